@@ -66,11 +66,14 @@ def sync_folder(folder: Path) -> None:
         os.close(descriptor)
 
 
-def lock(path: Path) -> IO[str]:
-    """Return a lock, held until it is closed; raise `BlockingIOError` while another process has it."""
+def lock(path: Path, *, wait: bool = False) -> IO[str]:
+    """Return a lock, held until it is closed.
+
+    While another process has it, raise `BlockingIOError`, or with `wait` return only once that has ended.
+    """
     held = path.open("w")
     try:
-        fcntl.flock(held, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        fcntl.flock(held, fcntl.LOCK_EX if wait else fcntl.LOCK_EX | fcntl.LOCK_NB)
     except OSError:
         held.close()
         raise

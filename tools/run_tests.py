@@ -15,14 +15,20 @@ from xml.etree import ElementTree
 Lanes = Mapping[str, Sequence[str]]
 LANES: dict[bool, Lanes] = {
     False: {
-        "ledgers": ("tests/conformance", "tests/identity", "tests/loadtest", "tests/network", "tests/replay"),
+        "ledgers": ("tests/conformance", "tests/network", "tests/replay"),
         "market": ("tests/market",),
+        "portal": (
+            "tests/market/portal",
+            "tests/market/replay",
+            "tests/market/service",
+            "tests/market/holds",
+        ),
         "others": ("tests",),
     },
     True: {
         "networks": ("tests/network/faults", "tests/network/consortium"),
-        "ledgers": ("tests/conformance", "tests/network"),
-        "pages": ("tests/docs",),
+        "ledgers": ("tests/conformance", "tests/network", "tests/market/portal"),
+        "pages": ("tests/docs", "tests/loadtest"),
         "others": ("tests",),
     },
 }
@@ -71,6 +77,9 @@ def summarise(reports: list[Path]) -> bool:
     failed = [case for case in cases if case.find("failure") is not None or case.find("error") is not None]
     skips = [(case, skip) for case in cases if (skip := case.find("skipped")) is not None]
     silent = [case for case, skip in skips if skip.get("message", "").strip() in ("", "unconditional skip")]
+    for case in failed:  # again at the end, because lanes print between each other
+        reason = next(each for each in case if each.tag in ("failure", "error")).get("message", "")
+        _say(f"failed: {case.get('classname')}.{case.get('name')}: {reason[:1_000]}\n")
     for case in silent:
         _say(f"skipped without a reason: {case.get('classname')}.{case.get('name')}\n")
     _say(f"{len(cases) - len(failed) - len(skips)} passed, {len(failed)} failed, {len(skips)} skipped\n")

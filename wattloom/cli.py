@@ -18,6 +18,7 @@ ROOMS: Final = ("chaincode", "identity", "loadtest", "market", "network")
 """Our packages. Their names are common words, so other packages may be found in their place."""
 
 COMMANDS: Final = {
+    "account": "network.call_commands:account_app",
     "auction": "market.auction.commands:app",
     "bill": "market.billing.commands:app",
     "compare": "market.studies.comparison:app",
@@ -26,20 +27,25 @@ COMMANDS: Final = {
     "identity": "network.identity_commands:app",
     "ledger": "network.commands:app",
     "lint-chaincode": "chaincode.lint.commands:app",
+    "loadtest": "loadtest.commands:app",
+    "market": "market.service.commands:app",
     "meter": "market.meter.commands:app",
     "negotiate": "market.negotiation.commands:app",
     "network": "network.consortium.commands:app",
-    "readings": "market.data.commands:app",
     "purse": "market.holds.commands:app",
+    "query": "network.call_commands:query_app",
+    "readings": "market.data.commands:app",
     "reproduce": "market.studies.papers.commands:app",
     "simulate auction": "market.studies.auction.commands:app",
     "simulate homes": "market.studies.simulation:app",
     "simulate linkability": "market.studies.linkability:app",
+    "submit": "network.call_commands:submit_app",
     "tariff": "market.tariffs.commands:app",
 }
 """Command to the `Typer` that serves it."""
 
 SUMMARIES: Final = {
+    "account": "Show an account: its balance, credit, and what is free, locked and held.",
     "auction": "Trade one day of a community by auction on a new ledger, and check the results.",
     "bill": "Bill a community that shares its surplus, and check bills.",
     "compare": "Compare one day of a community with the grid only, by auction and by ADMM.",
@@ -48,15 +54,19 @@ SUMMARIES: Final = {
     "identity": "Make keys and certificates, and run the service that enrols meters.",
     "ledger": "Make, serve, inspect and verify a solo ledger.",
     "lint-chaincode": "Find contract code that could give validators different results.",
+    "loadtest": "Measure throughput and latency, and size machines for a number of homes.",
+    "market": "Run a community's market, day after day.",
     "meter": "Run a reference meter, a witness or a relay.",
     "negotiate": "Agree with a neighbour on a trade, in private.",
     "network": "Make, run and maintain a network of validators.",
-    "readings": "Check files of meters, and convert them.",
     "purse": "Pay neighbours out of purses that nobody can link to a home.",
+    "query": "Ask a contract, and show its answer.",
+    "readings": "Check files of meters, and convert them.",
     "reproduce": "Repeat the papers' experiments on a ledger, and draw their figures.",
     "simulate auction": "Repeat the CE-SDT paper's study of a community that trades by auction.",
     "simulate homes": "Measure how coordination scales with the number of homes.",
     "simulate linkability": "Measure how often an observer can link receipts to meters, and trades to homes.",
+    "submit": "Submit a transaction to a contract, and show its result once a block holds it.",
     "tariff": "Check tariff files, show what energy costs, and bill readings.",
 }
 """Help of each command, so that lists need no import; a test compares it with the command's own."""

@@ -1,17 +1,17 @@
 """A relational database of a server: SQLite or PostgreSQL, with migrations by Alembic."""
 
 import sqlite3
-from collections.abc import Iterator
-from contextlib import contextmanager
+from collections.abc import Iterator, Sequence
+from contextlib import closing, contextmanager
 from pathlib import Path
 from threading import Lock
 from typing import Any, Final
 
 from alembic import command
 from alembic.config import Config
-from sqlalchemy import Connection, Engine, create_engine, event, text
+from sqlalchemy import Connection, Engine, Executable, Row, create_engine, event, text
 from sqlalchemy.engine import make_url
-from sqlalchemy.exc import ArgumentError, NoSuchModuleError, SQLAlchemyError
+from sqlalchemy.exc import ArgumentError, DBAPIError, NoSuchModuleError, SQLAlchemyError
 
 from wattloom.errors import WattloomError
 
@@ -59,6 +59,7 @@ class Database:
         self._migrations = migrations
         self._turn = Lock()  # SQLite's own waiting sleeps, for up to a tenth of a second at a time
         self._engine = self._open("BEGIN")
+        self._reader = self._open(None)
         self._writer = self._open("BEGIN IMMEDIATE") if self._is_sqlite else self._engine
 
     @property
@@ -80,6 +81,22 @@ class Database:
         config.attributes["connection"] = connection
         return config
 
+    def rows(self, question: Executable, **values: object) -> Sequence[Row[Any]]:
+        """Return the rows of one statement, in one round trip where `reading` takes four.
+
+        Build the statement once, with `bindparam`: building it takes longer than running it.
+        """
+        try:
+            return self._rows(question, values)
+        except DBAPIError as error:
+            if not error.connection_invalidated:
+                raise
+            return self._rows(question, values)  # the server has restarted, and the pool connects anew
+
+    def _rows(self, question: Executable, values: dict[str, object]) -> Sequence[Row[Any]]:
+        with self._reader.connect() as connection:
+            return connection.execute(question, values).all()
+
     @contextmanager
     def reading(self) -> Iterator[Connection]:
         """Give one transaction for reading."""
@@ -94,18 +111,31 @@ class Database:
                 connection.execute(_ONE_WRITER)
             yield connection
 
+    @contextmanager
+    def erasing(self) -> Iterator[Connection]:
+        """Open a writing transaction whose deleted rows leave SQLite's log too; PostgreSQL vacuums later."""
+        with self.writing() as connection:
+            yield connection
+        if self._is_sqlite:
+            with closing(self._writer.raw_connection()) as outside_transactions:
+                outside_transactions.cursor().execute("PRAGMA wal_checkpoint(TRUNCATE)")
+
     def close(self) -> None:
         """Let every connection go."""
         self._engine.dispose()
+        self._reader.dispose()
         self._writer.dispose()
 
-    def _open(self, begin: str) -> Engine:
+    def _open(self, begin: str | None) -> Engine:
+        """Return an engine whose transactions begin so in SQLite; None: one without transactions."""
+        options = {"pool_pre_ping": not self._is_sqlite} if begin else {"isolation_level": "AUTOCOMMIT"}
         try:
-            engine = create_engine(self.url, pool_pre_ping=not self._is_sqlite)
+            engine = create_engine(self.url, **options)
         except (ArgumentError, NoSuchModuleError) as error:
             raise DatabaseUnusable(url=self.url, reason=_first_line(error)) from error
         if self._is_sqlite:
             event.listen(engine, "connect", _prepare_sqlite)
+        if self._is_sqlite and begin:
             event.listen(engine, "begin", lambda connection: connection.exec_driver_sql(begin))
         return engine
 
@@ -125,6 +155,7 @@ def _prepare_sqlite(connection: Any, _record: object) -> None:  # noqa: ANN401 -
         "synchronous=FULL",
         f"busy_timeout={_BUSY_S * 1000}",
         "foreign_keys=ON",
+        "secure_delete=ON",
     ):
         connection.execute(f"PRAGMA {pragma}")
 

@@ -4,6 +4,7 @@ import contextlib
 import os
 import signal
 import subprocess
+import sys
 import threading
 import time
 from pathlib import Path
@@ -48,6 +49,26 @@ def end_with_starters() -> None:
     starters = _starters()
     if starters:
         threading.Thread(target=_end_after, args=(starters,), name="starters", daemon=True).start()
+
+
+_TIE = """
+import ctypes, os, signal, sys
+ctypes.CDLL(None).prctl(1, signal.SIGKILL)  # PR_SET_PDEATHSIG
+for ignored_by_python in (signal.SIGPIPE, signal.SIGXFSZ):
+    signal.signal(ignored_by_python, signal.SIG_DFL)
+if os.getppid() == int(sys.argv[1]):
+    os.execv(sys.argv[2], sys.argv[2:])
+"""
+
+
+def tied_to_this_thread(program: Path | str, *arguments: Path | str) -> list[Path | str]:
+    """Return a command that Linux kills when the thread that started it ends; elsewhere the plain command.
+
+    A new interpreter asks for this and then becomes the program. `preexec_fn` would fork this process, and
+    gRPC's threads then start again in the child and can abort it.
+    """
+    tie = [sys.executable, "-I", "-S", "-c", _TIE, str(os.getpid())] if sys.platform == "linux" else []
+    return [*tie, program, *arguments]
 
 
 class StartersUnreadable(WattloomError):

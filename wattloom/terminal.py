@@ -26,8 +26,22 @@ AsJson = Annotated[bool, typer.Option("--json", help="Print JSON.")]
 
 EXTRAS = {
     **dict.fromkeys(("alembic", "pkcs11", "psycopg", "pymerkle", "sqlalchemy"), "identity"),
-    "locust": "loadtest",
-    **dict.fromkeys(("clarabel", "cvxpy", "matplotlib", "numba", "numpy", "piqp", "scipy"), "market"),
+    **dict.fromkeys(("hdrh", "locust", "psutil"), "loadtest"),
+    **dict.fromkeys(
+        (
+            "clarabel",
+            "cvxpy",
+            "fpdf",
+            "matplotlib",
+            "numba",
+            "numpy",
+            "piqp",
+            "scipy",
+            "sepaxml",
+            "stdnum",
+        ),
+        "market",
+    ),
 }
 """Packages that only some commands need, and the extra of `wattloom` that installs each."""
 
@@ -139,6 +153,17 @@ def host_and_port(text: str) -> str:
     if not is_address(text):
         raise typer.BadParameter(f"{text!r} is no address; write host:port")
     return text
+
+
+def whole_numbers(option: str, text: str, *, low: int, high: int) -> list[int]:
+    """Return the numbers in an option's list such as `10,100`, ascending; raise `typer.BadParameter`."""
+    if not re.fullmatch(r"\d{1,5}(,\d{1,5})*", text):
+        raise typer.BadParameter(f"{text}: write whole numbers, such as 10,50", param_hint=option)
+    found = sorted({int(number) for number in text.split(",")})
+    for number in found:
+        if not low <= number <= high:
+            raise typer.BadParameter(f"{number}: choose from {low} to {high}", param_hint=option)
+    return found
 
 
 def warn(sentence: str) -> None:

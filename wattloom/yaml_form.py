@@ -19,6 +19,8 @@ _YAML_WORDS = {
     "Invalid decimal string": "Expected a number such as 15.25",
     "Invalid RFC3339 encoded date": "Expected a day such as 2026-01-31",
     "`array` of length >= 1": "a list with at least one entry",
+    "`datetime` with a timezone component": "a time such as 2026-01-31T09:00:00+01:00",
+    "`datetime`": "a time such as 2026-01-31T09:00:00+01:00",
     "`int`": "a whole number",
     "`str`": "a text",
     "`object`": "a mapping of names to values",
@@ -114,8 +116,12 @@ def _refusal(
     if missing := re.fullmatch(r"Object missing required field `(.*)`", what):
         return FieldError(place, f"lacks {missing[1]}; add it")
     if word := re.fullmatch(r"Invalid enum value (.*)", what):
-        words = ", ".join(_words_of(record, re.findall(r"[a-z]\w*", place)[-1]))
+        words = ", ".join(str(word) for each in _kinds_of(record, place) for word in each.get("enum", ()))
         return FieldError(place, f"{word[1]} is unknown; write one of {words}")
+    if "matching regex" in what:
+        patterns = [each for each in _kinds_of(record, place) if "pattern" in each]
+        told = [each["description"] for each in patterns if "description" in each]
+        return FieldError(place, f"expected {told[0]}" if told else "is not written as it must be")
     unknown = re.fullmatch(r"Object contains unknown field `(.*)`", what)
     if unknown is None:
         return FieldError(place, _in_yaml_words(what))
@@ -124,12 +130,13 @@ def _refusal(
     return FieldError(name, f"is unknown; write one of {', '.join(fields)}")
 
 
-def _words_of(record: type, field: str) -> list[str]:
-    """Return the words that a field takes, whichever of the file's records has it."""
+def _kinds_of(record: type, place: str) -> list[dict[str, Any]]:
+    """Return what a field takes, as JSON schemas, whichever of the file's records has it."""
+    field = re.findall(r"[a-z]\w*", place)[-1]
     kinds = msgspec.json.schema(record)["$defs"]
     fields = [kind["properties"][field] for kind in kinds.values() if field in kind.get("properties", ())]
     named = re.findall(r"#/\$defs/(\w+)", str(fields))
-    return [str(word) for name in dict.fromkeys(named) for word in kinds[name].get("enum", ())]
+    return [*fields, *(kinds[name] for name in dict.fromkeys(named))]
 
 
 def _in_yaml_words(what: str) -> str:

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping
+from contextlib import closing
 from dataclasses import dataclass
 from typing import Any, Final, Protocol
 
@@ -19,7 +20,7 @@ from prometheus_client import Counter
 
 from wattloom.logs import log
 from wattloom.rpc import DOMAIN
-from wattloom.rpc.calls import CALL, AnswerUnread, BadRequest, Call, CallRefusal, IdleCalls
+from wattloom.rpc.calls import CALL, BadRequest, Call, CallRefusal, IdleCalls, Sender
 
 MAX_TEXT: Final = 1_000
 
@@ -162,13 +163,7 @@ class _Method:
         self._ended[grpc.StatusCode.OK].inc()
 
     async def _run(self, call: Call, context: Context) -> None:
-        async def send(message: Message) -> None:
-            try:
-                async with asyncio.timeout(self._border.stall_s):
-                    await context.write(message)
-            except TimeoutError:
-                raise AnswerUnread(stall_s=self._border.stall_s) from None
-
+        send = call.enter_context(closing(Sender(context.write, stall_s=self._border.stall_s))).send
         request = _requests(context) if self._takes_stream else await _read(context)
         if request is grpc.aio.EOF:
             raise BadRequest

@@ -7,11 +7,12 @@ CallRefusal             the server does not serve the call, whatever its method
 """
 
 import asyncio
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import ExitStack, asynccontextmanager
 from contextvars import ContextVar
 from typing import Any, ClassVar, Final
 
+from google.protobuf.message import Message
 from grpc import StatusCode
 
 STALL_S: Final = 20.0
@@ -51,6 +52,50 @@ class AnswerUnread(CallRefusal):
 
     def __init__(self, *, stall_s: float) -> None:
         super().__init__(f"the answer was not read for {stall_s:g} s: ask again, and read faster")
+
+
+class Sender:
+    """Sends the messages of one call, one at a time, and gives up on one that stays unread for `stall_s`.
+
+    One timer serves many messages: `asyncio.timeout` would set and cancel one for each.
+    """
+
+    def __init__(self, write: Callable[[Message], Awaitable[None]], *, stall_s: float) -> None:
+        self._write, self._stall_s = write, stall_s
+        self._loop = asyncio.get_running_loop()
+        self._timer: asyncio.TimerHandle | None = None
+        self._writer: asyncio.Task[object] | None = None
+        self._due_s = 0.0
+        self._stalled = False
+
+    async def send(self, message: Message) -> None:
+        """Return once the caller has room for the message; raise `AnswerUnread`."""
+        self._writer, self._due_s = asyncio.current_task(self._loop), self._loop.time() + self._stall_s
+        if self._timer is None:
+            self._timer = self._loop.call_at(self._due_s, self._check)
+        try:
+            await self._write(message)
+        except asyncio.CancelledError:
+            if self._stalled and self._writer is not None and not self._writer.uncancel():
+                raise AnswerUnread(stall_s=self._stall_s) from None
+            raise
+        finally:
+            self._writer, self._stalled = None, False
+
+    def close(self) -> None:
+        """End the timer."""
+        if self._timer is not None:
+            self._timer.cancel()
+
+    def _check(self) -> None:
+        self._timer = None
+        if self._writer is None:
+            return
+        if self._loop.time() < self._due_s:
+            self._timer = self._loop.call_at(self._due_s, self._check)
+        else:
+            self._stalled = True
+            self._writer.cancel()
 
 
 class Turns:

@@ -121,7 +121,7 @@ class RpcServer:
     async def start(self) -> None:
         """Listen and say so; raise `ServerNotStarted` where that cannot be."""
         self.address = self._listen()
-        _allow_many_connections()
+        allow_many_connections()
         await self._server.start()
 
     def announce_end(self) -> None:
@@ -164,7 +164,7 @@ class RpcServer:
         self._end_metrics = end
 
 
-def _allow_many_connections() -> None:
+def allow_many_connections() -> None:
     """Take all the open files that this process may have: strangers soon hold the usual 1,024."""
     _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
     with suppress(ValueError, OSError):  # macOS states a limit that it does not grant
