@@ -10,8 +10,10 @@ from chaincode.accounts import keys as account_keys
 from chaincode.accounts.issuing import load_issuer
 from chaincode.accounts.records import Account, Issuer, Supply
 from chaincode.api import AlreadyExists, InvalidArgument, NotFound, Record, State
+from chaincode.api.context import MarketClock
+from chaincode.api.execution import LEDGER
 from chaincode.api.keys import MAX_KEY_BYTES
-from chaincode.api.records import AmountNano, Name, PartyId, organisation_of
+from chaincode.api.records import AmountNano, Name, PartyId, decode, encode, organisation_of
 from chaincode.api.state import MAX_VALUE_BYTES, Overlay
 from chaincode.governance import keys as governance_keys
 from chaincode.governance import seats
@@ -104,6 +106,15 @@ class GenesisEntry(Record, frozen=True, kw_only=True):
     value: Annotated[bytes, Meta(max_length=MAX_VALUE_BYTES)]
 
 
+CLOCK = "clock"
+"""Where a test ledger keeps the clock that its contracts go by, beside its other facts."""
+
+
+def clock_entries(clock: MarketClock | None) -> list[GenesisEntry]:
+    """Return what a genesis carries so that contracts go by a clock; nothing for an ordinary ledger."""
+    return [] if clock is None else [GenesisEntry(contract=LEDGER, key=CLOCK, value=encode(clock))]
+
+
 ISSUING_LIMIT_NANO = 10**16
 """The most that a founding organisation may be liable for: ten million of the currency."""
 
@@ -123,6 +134,12 @@ class GenesisState(Record, frozen=True, kw_only=True):
     validators: list[GenesisSeat] = field(default_factory=list)
     parameters: GenesisParameters = GenesisParameters()
     plugins: Plugins = field(default_factory=dict)
+
+
+def stated_clock(state: GenesisState) -> MarketClock | None:
+    """Return the clock of a test ledger; None for an ordinary one."""
+    stated = (each.value for each in state.carried if (each.contract, each.key) == (LEDGER, CLOCK))
+    return next((decode(value, MarketClock) for value in stated), None)
 
 
 def write_genesis(overlay: Overlay, state: GenesisState) -> None:

@@ -82,6 +82,18 @@ def owe_for_energy(ctx: Context, seller: str, buyer: str, amount_nano: int) -> N
         owe(state, seller, buyer, amount_nano)
 
 
+def owe_within_limit(ctx: Context, debtor: str, creditor: str, amount_nano: int) -> None:
+    """Let an organisation owe another one more, which the other is liable for no longer.
+
+    For any contract's context. Raises `IssuingLimitReached` if the debtor would be liable for more than the
+    members allow.
+    """
+    state = ctx.within("accounts").state
+    add_liability(state, debtor, amount_nano)
+    add_liability(state, creditor, -amount_nano)
+    owe(state, debtor, creditor, amount_nano)
+
+
 def confirm_debt_paid(ctx: Context, request: DebtPaid) -> None:
     """Confirm that another organisation has paid the caller's, outside the ledger, what it owed.
 
@@ -99,7 +111,5 @@ def confirm_debt_paid(ctx: Context, request: DebtPaid) -> None:
     if request.debtor == creditor or owed_nano < request.amount_nano:
         raise LessOwed(debtor=request.debtor, owed_nano=max(owed_nano, 0))
     # WRITE
-    add_liability(ctx.state, creditor, request.amount_nano)
-    add_liability(ctx.state, request.debtor, -request.amount_nano)
-    owe(ctx.state, creditor, request.debtor, request.amount_nano)
+    owe_within_limit(ctx, creditor, request.debtor, request.amount_nano)
     ctx.emit("debt_paid", request)

@@ -1,11 +1,12 @@
 """The context: everything that a contract may know of the outside, handed in as one value."""
 
-from typing import ClassVar
+from typing import Annotated, ClassVar
 
 import msgspec
+from msgspec import Meta
 
 from chaincode.api.errors import BeyondMandate, Forbidden, InvalidArgument
-from chaincode.api.records import EnergyWh, PriceNanoPerWh, Record, encode
+from chaincode.api.records import EnergyWh, PriceNanoPerWh, Record, TimeS, encode
 from chaincode.api.state import Overlay, State
 
 MAX_EVENTS = 1_000
@@ -76,9 +77,44 @@ class Position(Record, frozen=True, kw_only=True, order=True):
     index: int
 
 
+FASTEST = 3_600
+
+
+class MarketClock(Record, frozen=True, kw_only=True):
+    """The time in which the contracts of a test ledger live; it begins with the ledger and may run fast.
+
+    Transactions, certificates and the engine go by the machines' time on every ledger.
+
+    Fields
+    ------
+    start_s : what the clock showed when the ledger began
+    speed : seconds that pass for contracts in one second of the machines
+    since_s : when the ledger began, by the machines' time
+    """
+
+    start_s: TimeS
+    speed: Annotated[int, Meta(ge=1, le=FASTEST)] = 1
+    since_s: TimeS
+
+    def market_s(self, time_s: int) -> int:
+        """Return what this clock shows at a time of the machines."""
+        return self.start_s + (time_s - self.since_s) * self.speed
+
+    def machine_s(self, market_s: int) -> int:
+        """Return the machines' time at which this clock shows a time, rounded down."""
+        return self.since_s + (market_s - self.start_s) // self.speed
+
+    @property
+    def mark(self) -> str:
+        """What commands and pages say of such a ledger."""
+        speed = "as fast as life" if self.speed == 1 else f"{self.speed} times as fast as life"
+        return f"a test ledger: its contracts live in another time, {speed}"
+
+
 class Block(Record, frozen=True, kw_only=True):
     """The block being executed: its height, its agreed time, and its hash (hex).
 
+    With a `clock`, which only test ledgers have, `time_s` is what that shows.
     `signers` are the addresses of the validators whose votes for the block before stand in this one; a vote
     that came late is missing. None where the engine has no validators to tell of.
     """
@@ -88,6 +124,11 @@ class Block(Record, frozen=True, kw_only=True):
     time_s: int
     hash: str
     signers: tuple[bytes, ...] | None = None
+    clock: MarketClock | None = None
+
+    def machine_s(self, time_s: int) -> int:
+        """Return when a time of the contracts comes by the machines' clocks, which certificates go by."""
+        return time_s if self.clock is None else self.clock.machine_s(time_s)
 
 
 class Event(Record, frozen=True, kw_only=True):

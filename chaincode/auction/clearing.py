@@ -143,7 +143,9 @@ def _settle_home(ctx: Context, market: Market, slot: Slot, due: HomeSettlement) 
         unsold_wh, flow = due.ordered_wh - due.traded_wh, market.slot(slot.slot_start_s)
         held = slots.reduce_exposure(held, due.side, unsold_wh)
         slots.promise(ctx, due.party_id, flow, due.side, -unsold_wh)
-    slots.save_exposure(ctx, *where, replace(held, fills=[*held.fills, *due.fills]))
+    slots.save_exposure(
+        ctx, market.market_id, slot.slot_start_s, replace(held, fills=[*held.fills, *due.fills])
+    )
     if due.traded_wh:
         slots.record_trade(
             ctx, due.party_id, market.slot(slot.slot_start_s), _bought_wh(due), paid_nano=due.owes_nano

@@ -56,6 +56,20 @@ def read_exposure(ctx: Context, request: ExposureRef) -> Exposure:
     return slots.load_exposure(ctx, request.market_id, request.slot_start_s, request.party_id)
 
 
+def list_exposures(ctx: Context, request: PageOfSlot) -> Page[Exposure]:
+    """Show all homes' orders, exposures and fills in a slot, page by page, to its utility or to an auditor.
+
+    Raises
+    ------
+    NotFound : no such market
+    """
+    _require_overseer(ctx, request.market_id)
+    start = api_keys.number(request.slot_start_s)
+    return ctx.state.page(
+        Exposure, "exposure", request.market_id, start, limit=request.limit, bookmark=request.bookmark
+    )
+
+
 def read_order(ctx: Context, request: OrderRef) -> OrderView:
     """Show an order and its result to its home, to the market's utility or to an auditor.
 
@@ -160,6 +174,7 @@ auction.query()(list_markets)
 auction.query()(tariffs.read_tariff)
 auction.query(roles=MEMBERS)(read_slot)
 auction.query(roles=MEMBERS)(read_exposure)
+auction.query(roles=[UTILITY, AUDITOR])(list_exposures)
 auction.query(roles=MEMBERS)(read_order)
 auction.query(roles=[UTILITY, AUDITOR])(list_orders)
 auction.query(roles=MEMBERS)(read_request)

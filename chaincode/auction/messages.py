@@ -197,7 +197,7 @@ class PageOfMarkets(Record, frozen=True, kw_only=True):
 
 
 class PageOfSlot(Record, frozen=True, kw_only=True):
-    """Part of a slot's orders or requests, after a page's bookmark."""
+    """Part of a slot's orders, requests or exposures, after a page's bookmark."""
 
     market_id: Name
     slot_start_s: TimeS

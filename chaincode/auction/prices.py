@@ -119,8 +119,8 @@ def count_paid(ctx: Context, due: SlotRef) -> None:
     grid, feed_in, _ = slot_rates(ctx, market, due.slot_start_s)
     where = (due.market_id, api_keys.number(due.slot_start_s))
     sellers = {
-        key.rpartition("/")[2]: home.selling_wh
-        for key, home in ctx.state.range(Exposure, "exposure", *where)
+        home.party_id: home.selling_wh
+        for _, home in ctx.state.range(Exposure, "exposure", *where)
         if home.selling_wh
     }
     ctx.take_work(len(sellers))

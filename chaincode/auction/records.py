@@ -211,6 +211,7 @@ class Exposure(Record, frozen=True, kw_only=True):
     `side` is the side of its orders, `fills` their results once the book is settled.
     """
 
+    party_id: str
     buying_wh: int = 0
     selling_wh: int = 0
     side: Side | None = None

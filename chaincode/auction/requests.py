@@ -149,7 +149,7 @@ def request_energy(ctx: Context, request: RequestEnergy) -> Request:
     slots.promise(ctx, home.party_id, asked.flow, Side.BUY, asked.need_wh)
     transfers.save_account(ctx, account)
     if not request.bidding:
-        slots.save_exposure(ctx, market.market_id, asked.slot_start_s, home.party_id, home.exposure)
+        slots.save_exposure(ctx, market.market_id, asked.slot_start_s, home.exposure)
         return settle_request(ctx, market, asked, [])
     slots.save_home_slot(ctx, home)
     ctx.state.put(keys.request(market.market_id, asked.slot_start_s, asked.request_id), asked)

@@ -52,12 +52,13 @@ def require_gate_open(ctx: Context, market: Market, slot_start_s: int) -> None:
 
 def load_exposure(ctx: Context, market_id: str, slot_start_s: int, party_id: str) -> Exposure:
     """Return a home's exposure in a slot; it is empty before the home's first order, request or offer."""
-    return ctx.state.find(keys.exposure(market_id, slot_start_s, party_id), Exposure) or Exposure()
+    key = keys.exposure(market_id, slot_start_s, party_id)
+    return ctx.state.find(key, Exposure) or Exposure(party_id=party_id)
 
 
-def save_exposure(ctx: Context, market_id: str, slot_start_s: int, party_id: str, exposure: Exposure) -> None:
+def save_exposure(ctx: Context, market_id: str, slot_start_s: int, exposure: Exposure) -> None:
     """Write a home's exposure in a slot."""
-    ctx.state.put(keys.exposure(market_id, slot_start_s, party_id), exposure)
+    ctx.state.put(keys.exposure(market_id, slot_start_s, exposure.party_id), exposure)
 
 
 def reduce_exposure(before: Exposure, side: Side, energy_wh: int) -> Exposure:
@@ -72,7 +73,7 @@ def release_exposure(
 ) -> None:
     """Reduce a home's exposure by energy that was not traded."""
     before = load_exposure(ctx, market_id, slot_start_s, party_id)
-    save_exposure(ctx, market_id, slot_start_s, party_id, reduce_exposure(before, side, energy_wh))
+    save_exposure(ctx, market_id, slot_start_s, reduce_exposure(before, side, energy_wh))
 
 
 @dataclass(frozen=True, slots=True)
@@ -161,7 +162,7 @@ def save_home_slot(ctx: Context, home: HomeSlot) -> None:
         ctx.schedule(home.market.clears_s(slot.slot_start_s), "clear", due)
         slot = replace(slot, scheduled=True)
     save_slot(ctx, market_id, slot)
-    save_exposure(ctx, market_id, slot.slot_start_s, home.party_id, home.exposure)
+    save_exposure(ctx, market_id, slot.slot_start_s, home.exposure)
 
 
 def promise(ctx: Context, party_id: str, flow: range, side: Side, energy_wh: int) -> None:

@@ -1,7 +1,7 @@
 """The contract `escrow`: which functions there are, and who may call them."""
 
 from chaincode.api import Contract
-from chaincode.escrow import agreements, hold_nodes, offers, payments, purses
+from chaincode.escrow import agreements, exchange, hold_nodes, offers, payments, purses
 
 escrow = Contract("escrow", summary="Purses that pay for energy when an anonymous meter has received it.")
 
@@ -16,6 +16,7 @@ escrow.transaction()(payments.settle)
 escrow.transaction()(payments.withdraw)
 escrow.transaction()(payments.reclaim)
 escrow.transaction()(payments.report_conflict)
+escrow.transaction(roles=["settlement-agent"])(exchange.owe_energy)
 escrow.transaction()(offers.place_offer)
 escrow.transaction()(offers.withdraw_offer)
 escrow.transaction()(agreements.deploy)
@@ -28,6 +29,7 @@ escrow.query()(hold_nodes.read_term)
 escrow.query()(hold_nodes.read_hold_root)
 escrow.query()(payments.read_paid)
 escrow.query(roles=["settlement-agent", "auditor"])(payments.list_paid)
+escrow.query(roles=["relayer", "settlement-agent", "auditor"])(exchange.read_energy_owed)
 escrow.query()(offers.read_offer)
 escrow.query()(offers.list_offers)
 escrow.query()(agreements.read_agreement)

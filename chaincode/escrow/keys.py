@@ -50,6 +50,11 @@ def paid(term: int, commitment_id: str) -> str:
     return keys.join("paid", keys.number(term), commitment_id)
 
 
+def energy_owed(term: int, seller: str, buyer: str) -> str:
+    """`energy_owed/<term>/<seller's organisation>/<buyer's>`."""
+    return keys.join("energy_owed", keys.number(term), seller, buyer)
+
+
 def order(term: int, organisation: str, order_id: str) -> str:
     """`order/<term>/<organisation>/<id>`."""
     return keys.join("order", keys.number(term), organisation, order_id)

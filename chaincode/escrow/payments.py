@@ -21,7 +21,7 @@ from chaincode.escrow.errors import (
     TermOver,
 )
 from chaincode.escrow.hold_nodes import load_term
-from chaincode.escrow.purses import check_order, load_purse, place_order, unsigned
+from chaincode.escrow.purses import SIGN_S, check_order, load_purse, place_order, unsigned
 from chaincode.escrow.records import (
     Exit,
     Held,
@@ -30,6 +30,7 @@ from chaincode.escrow.records import (
     PaidRef,
     Purse,
     Reclaim,
+    Reclaimed,
     ReportConflict,
     Settle,
     Withdraw,
@@ -209,11 +210,13 @@ def _leave(ctx: Context, purse: Purse, way: Exit, amount_nano: int) -> str:
 def reclaim(ctx: Context, request: Reclaim) -> None:
     """Take what is left in a purse when its term is over: no hold node has a say any more.
 
-    An order takes what it costs, an account all.
+    An order takes what it costs, an account all. The request must have expired before its order can be
+    cancelled: else anybody could hand it in again, and the money would never stay in the purse.
 
     Raises
     ------
     TermOver : the term has not ended, commitments may be open
+    InvalidArgument : the request has expired, or would last for more than a day
     ProofRefused : the purse's key has not signed this
     NothingLeft : the purse is empty, or has less than the order costs
     NotAPurse, NotFound, IssuingLimitReached : see `purses.load_purse`
@@ -221,17 +224,26 @@ def reclaim(ctx: Context, request: Reclaim) -> None:
     term = load_term(ctx, request.term)
     if ctx.block_time_s <= term.ends_at_s:
         raise TermOver(term=term.number, ends_at_s=term.ends_at_s, block_time_s=ctx.block_time_s)
-    statement = reclaim_statement(ctx.block.chain_id, purse=request.purse, purpose=purpose_of(request.exit))
+    if not 0 <= request.until_s - ctx.block_time_s <= SIGN_S:
+        last_s = ctx.block_time_s + SIGN_S
+        raise InvalidArgument(reason=f"until_s must be between {ctx.block_time_s} and {last_s}")
+    statement = reclaim_statement(
+        ctx.block.chain_id,
+        purse=request.purse,
+        purpose=purpose_of(request.exit),
+        until_s=request.until_s,
+    )
     verify_own(
         request.purse, request.term, statement, public_key=request.public_key, signature=request.signature
     )
-    purse: Purse = load_purse(ctx, request.purse, request.term, request.opening)
+    purse = load_purse(ctx, request.purse, request.term, request.opening)
     left_nano = transfers.locked_nano(ctx, purse.purse)
     if not left_nano:
         raise NothingLeft(purse=purse.purse, left_nano=0)
     order = request.exit.order
-    _leave(ctx, purse, request.exit, left_nano if order is None else order.total_nano)
-    ctx.emit("reclaimed", purse)
+    amount_nano = left_nano if order is None else order.total_nano
+    payee = _leave(ctx, purse, request.exit, amount_nano)
+    ctx.emit("reclaimed", Reclaimed(purse=purse.purse, payee=payee, amount_nano=amount_nano))
 
 
 def report_conflict(ctx: Context, request: ReportConflict) -> Purse:

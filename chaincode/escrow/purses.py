@@ -15,6 +15,7 @@ from chaincode.api import AlreadyExists, Context, InvalidArgument, Page, Record
 from chaincode.api.records import organisation_of
 from chaincode.escrow import keys
 from chaincode.escrow.errors import NotAPurse, OrderClosed
+from chaincode.escrow.exchange import EnergyOwed
 from chaincode.escrow.hold_nodes import require_running
 from chaincode.escrow.records import (
     Newest,
@@ -162,13 +163,13 @@ def cancel_order(ctx: Context, request: OrderRef) -> None:
     """
     # READ
     key = keys.order(request.term, request.organisation, request.order_id)
-    ordered = ctx.state.get(key, Ordered)
+    ordered: Ordered = ctx.state.get(key, Ordered)
     # CHECK
     _require_open(ordered, in_time=ctx.block_time_s > ordered.made_at_s + SIGN_S)
     # WRITE
     _pay_back(ctx, ordered)
     ctx.state.delete(key)
-    ctx.emit("order_cancelled", request)
+    ctx.emit("order_cancelled", ordered)
 
 
 def _pay_back(ctx: Context, ordered: Ordered) -> None:
@@ -237,12 +238,13 @@ FORGOTTEN: tuple[tuple[str, type[Record]], ...] = (
     ("purse", Purse),
     ("paid", Paid),
     ("order", Ordered),
+    ("energy_owed", EnergyOwed),
 )
 """Series first: without them no opening can fill a forgotten purse again."""
 
 
 def forget_term(ctx: Context, request: TermRef) -> None:
-    """Remove series, purses, payments and orders of a term that is long over, some in each block.
+    """Remove series, purses, payments, orders and sums of a term that is long over, some in each block.
 
     Unsigned orders are paid back. Money in purses that the ledger has seen stays in their accounts and can
     still be reclaimed.

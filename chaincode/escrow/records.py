@@ -241,6 +241,14 @@ class Paid(Record, frozen=True, kw_only=True):
     amount_nano: AmountNano
 
 
+class Reclaimed(Record, frozen=True, kw_only=True):
+    """Event: what was left in a purse after its term went to a member, or waits for new purses."""
+
+    purse: PurseId
+    payee: PartyId
+    amount_nano: AmountNano
+
+
 class PageOfPayments(Record, frozen=True, kw_only=True):
     """Part of what was paid for energy out of a term's purses, after a page's bookmark."""
 
@@ -264,13 +272,17 @@ class Withdraw(Record, frozen=True, kw_only=True):
 
 
 class Reclaim(Record, frozen=True, kw_only=True):
-    """Takes all that is left in a purse whose term is over; the purse's key has signed where it goes."""
+    """Takes all that is left in a purse whose term is over; the purse's key has signed where it goes.
+
+    This counts until `until_s`, at most a day ahead.
+    """
 
     purse: PurseId
     term: TermNumber
     public_key: PublicKey
     signature: Signature
     exit: Exit
+    until_s: TimeS
     opening: Opening | None = None
 
 

@@ -49,9 +49,10 @@ def hold_statement(commitment_id: str) -> bytes:
     return _statement("hold", bytes.fromhex(commitment_id))
 
 
-def reclaim_statement(chain_id: str, *, purse: str, purpose: str) -> bytes:
-    """Return what a purse's key signs, once its term is over, to send the rest to an `Exit`."""
-    return _statement("reclaim", chain_id.encode(), purse.encode(), bytes.fromhex(purpose))
+def reclaim_statement(chain_id: str, *, purse: str, purpose: str, until_s: int) -> bytes:
+    """Return what a purse's key signs, once its term is over, to send the rest to an `Exit` in time."""
+    where = bytes.fromhex(purpose)
+    return _statement("reclaim", chain_id.encode(), purse.encode(), where, until_s.to_bytes(8, "big"))
 
 
 def offer_statement(chain_id: str, *, offer_id: str, unsold_wh: int) -> bytes:

@@ -12,7 +12,8 @@ from chaincode.metering.records import (
     Commitments,
     HomeBill,
     HomePeriod,
-    PageOfBills,
+    HomeTrades,
+    PageOfPeriod,
     PageOfPeriods,
     Period,
     PeriodRef,
@@ -22,6 +23,7 @@ from chaincode.metering.records import (
     Trades,
 )
 from chaincode.registry.clients import require_own
+from chaincode.registry.records import Home
 
 OVERSEERS = ["utility", "meter-agent"]
 """Roles that see an organisation's homes, each its own organisation's."""
@@ -64,7 +66,28 @@ def read_trades(ctx: Context, request: HomePeriod) -> Trades:
     _require_concerned(ctx, request.party_id)
     organisation = organisation_of(request.party_id)
     period = ctx.state.get(keys.period(organisation, request.slot_start_s), Period)
-    trades = firm_trades.in_slots(ctx, request.party_id, period.starts())
+    return _trades(ctx, request.party_id, period)
+
+
+def list_trades(ctx: Context, request: PageOfPeriod) -> Page[HomeTrades]:
+    """Show the firm trades of an organisation's homes in a period, to its utility or to an auditor.
+
+    Raises
+    ------
+    NotFound : no such period
+    """
+    _require_utility(ctx, request.organisation)
+    period = ctx.state.get(keys.period(request.organisation, request.slot_start_s), Period)
+    registry = ctx.within("registry").state
+    found = registry.page(Home, "home", request.organisation, limit=request.limit, bookmark=request.bookmark)
+    listed = [
+        HomeTrades(party_id=each.party_id, trades=_trades(ctx, each.party_id, period)) for each in found.items
+    ]
+    return Page(items=listed, bookmark=found.bookmark)
+
+
+def _trades(ctx: Context, party_id: str, period: Period) -> Trades:
+    trades = firm_trades.in_slots(ctx, party_id, period.starts())
     return Trades(
         energy_wh=Int64Array(trade.energy_wh for trade in trades),
         paid_nano=Int64Array(trade.paid_nano for trade in trades),
@@ -93,15 +116,19 @@ def read_bill(ctx: Context, request: HomePeriod) -> HomeBill:
     return ctx.state.get(keys.bill(request.party_id, request.slot_start_s), HomeBill)
 
 
-def list_bills(ctx: Context, request: PageOfBills) -> Page[HomeBill]:
+def list_bills(ctx: Context, request: PageOfPeriod) -> Page[HomeBill]:
     """Show a period's bills, page by page, to its organisation's utility, or to an auditor."""
-    ctx.require_role("utility", "auditor")
-    if ctx.caller.role == "utility":
-        require_own(ctx, request.organisation)
+    _require_utility(ctx, request.organisation)
     start = f"{request.slot_start_s:010d}"
     return ctx.state.page(
         HomeBill, "bill", request.organisation, start, limit=request.limit, bookmark=request.bookmark
     )
+
+
+def _require_utility(ctx: Context, organisation: str) -> None:
+    ctx.require_role("utility", "auditor")
+    if ctx.caller.role == "utility":
+        require_own(ctx, organisation)
 
 
 def _require_concerned(ctx: Context, party_id: str) -> None:
@@ -131,4 +158,5 @@ metering.query()(read_sums)
 metering.query(roles=CONCERNED)(read_trades)
 metering.query(roles=CONCERNED)(read_commitments)
 metering.query(roles=CONCERNED)(read_bill)
+metering.query(roles=[UTILITY, AUDITOR])(list_trades)
 metering.query(roles=[UTILITY, AUDITOR])(list_bills)

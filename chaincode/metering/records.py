@@ -183,6 +183,13 @@ class Trades(Record, frozen=True, kw_only=True):
     paid_nano: Int64Array
 
 
+class HomeTrades(Record, frozen=True, kw_only=True):
+    """The firm trades of one home in each slot of a period."""
+
+    party_id: PartyId
+    trades: Trades
+
+
 class RoundSums(Record, frozen=True, kw_only=True):
     """One round of sharing in each slot.
 
@@ -216,6 +223,7 @@ class HomeBill(Record, frozen=True, kw_only=True):
     ------
     digest : the hash of the reading behind it
     official_digest : the hash of the home's shares, if the grid operator has computed them
+    private_digest : the hash of readings and private trades together; None in bills that have no such hash
     sums : the version of the community's sums behind it
     version : counts from 1
     end_s : the period's end
@@ -232,6 +240,7 @@ class HomeBill(Record, frozen=True, kw_only=True):
     quality: Quality
     digest: HexDigest
     official_digest: HexDigest | None
+    private_digest: HexDigest | None = None
     amount_nano: int
     paid_nano: int = 0
     scheduled: bool = True
@@ -311,6 +320,7 @@ class HomeAmount(Record, frozen=True, kw_only=True):
     party_id: PartyId
     digest: HexDigest
     official_digest: HexDigest | None = None
+    private_digest: HexDigest | None = None
     amount_nano: Annotated[int, Meta(ge=-MAX_INT, le=MAX_INT)]
 
 
@@ -337,8 +347,8 @@ class PageOfPeriods(Record, frozen=True, kw_only=True):
     bookmark: Bookmark = ""
 
 
-class PageOfBills(Record, frozen=True, kw_only=True):
-    """Part of a period's bills, after a page's bookmark."""
+class PageOfPeriod(Record, frozen=True, kw_only=True):
+    """Part of a period's bills, or of its homes' trades, after a page's bookmark."""
 
     organisation: Name
     slot_start_s: TimeS
@@ -354,18 +364,15 @@ class Summed(Record, frozen=True, kw_only=True):
     version: int
 
 
-class Billed(Record, frozen=True, kw_only=True):
-    """Event: a home was billed."""
-
-    party_id: PartyId
-    slot_start_s: TimeS
-    version: int
-
-
 class Reconciled(Record, frozen=True, kw_only=True):
-    """Event: money has moved for a bill; `is_settled` tells whether all is paid."""
+    """Event: a bill was due; `is_settled` tells whether all is paid.
+
+    `moved_nano` is what the home has paid just now (negative: was paid), `paid_nano` what it has so far.
+    """
 
     party_id: PartyId
     slot_start_s: TimeS
     version: int
+    moved_nano: int
+    paid_nano: int
     is_settled: bool

@@ -15,7 +15,6 @@ from chaincode.metering import firm_trades, keys
 from chaincode.metering.errors import AlreadyMeasured, AmountTooLarge, NothingDue
 from chaincode.metering.readings import check_time
 from chaincode.metering.records import (
-    Billed,
     BilledTogether,
     BillHomes,
     Commitment,
@@ -93,15 +92,19 @@ def bill_homes(ctx: Context, request: BillHomes) -> BilledTogether:
     written = [_bill(ctx, period, request.sums, each, highest=highest) for each in request.bills]
     # WRITE
     for bill in written:
-        key = keys.bill(bill.party_id, bill.slot_start_s)
-        before = ctx.state.find(key, HomeBill)
-        ctx.state.put(key, bill)
-        said = Billed(party_id=bill.party_id, slot_start_s=bill.slot_start_s, version=bill.version)
-        ctx.emit("billed", said)
-        if before is None or not before.scheduled:  # else corrections could pile up timers
-            due = HomePeriod(party_id=bill.party_id, slot_start_s=bill.slot_start_s)
-            ctx.schedule(max(period.pays_s, ctx.block_time_s), "reconcile", due)
+        _save_bill(ctx, period, bill)
     return BilledTogether(homes=len(written), amount_nano=sum(bill.amount_nano for bill in written))
+
+
+def _save_bill(ctx: Context, period: Period, bill: HomeBill) -> None:
+    """Write and announce a bill, and have the ledger settle it."""
+    key = keys.bill(bill.party_id, bill.slot_start_s)
+    before = ctx.state.find(key, HomeBill)
+    ctx.state.put(key, bill)
+    ctx.emit("billed", bill)
+    if before is None or not before.scheduled:  # else corrections could pile up timers
+        due = HomePeriod(party_id=bill.party_id, slot_start_s=bill.slot_start_s)
+        ctx.schedule(max(period.pays_s, ctx.block_time_s), "reconcile", due)
 
 
 def reconcile(ctx: Context, due: HomePeriod) -> None:
@@ -182,6 +185,7 @@ def _bill(ctx: Context, period: Period, sums: int, stated: HomeAmount, *, highes
         quality=quality,
         digest=stated.digest,
         official_digest=stated.official_digest,
+        private_digest=stated.private_digest,
         amount_nano=stated.amount_nano,
         paid_nano=0 if before is None else before.paid_nano,
     )
@@ -210,7 +214,7 @@ def _pay_due(ctx: Context, owed: HomeBill) -> HomeBill:
 
     A home pays first with what it has earned on the bill's days.
     """
-    payer = _payer(owed)
+    payer, before_nano = _payer(owed), owed.paid_nano
     if payer == owed.party_id:
         firm_trades.free_for_bill(ctx, payer, _whole(owed), owed.due_nano)
     payee = owed.utility if payer == owed.party_id else owed.party_id
@@ -224,6 +228,8 @@ def _pay_due(ctx: Context, owed: HomeBill) -> HomeBill:
         party_id=owed.party_id,
         slot_start_s=owed.slot_start_s,
         version=owed.version,
+        moved_nano=owed.paid_nano - before_nano,
+        paid_nano=owed.paid_nano,
         is_settled=owed.due_nano == 0,
     )
     ctx.emit("reconciled", done)

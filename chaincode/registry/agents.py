@@ -45,15 +45,15 @@ def authorise_agent(ctx: Context, request: AgentKey) -> Client:
         organisation=home.organisation,
         role=home.role,
         attributes={},
-        not_before_s=ctx.block_time_s,
-        not_after_s=request.until_s,
+        not_before_s=ctx.block.machine_s(ctx.block_time_s),
+        not_after_s=ctx.block.machine_s(request.until_s),
         public_key=request.public_key,
         mandate=request.mandate,
         authorised_by=home.client_id,
     )
     ctx.state.put(keys.client(client_id), agent)
     ctx.state.put(keys.agent(home.party_id, client_id), ClientId(client_id=client_id))
-    ctx.emit("agent_authorised", ClientId(client_id=client_id))
+    ctx.emit("agent_authorised", agent)
     return agent
 
 

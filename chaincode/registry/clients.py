@@ -22,10 +22,10 @@ def require_own(ctx: Context, organisation: str) -> None:
         raise Forbidden(needed=f"a caller of {organisation}")
 
 
-def require_overseer(ctx: Context, organisation: str) -> None:
-    """Raise `Forbidden` unless the caller is an auditor, or a registrar of the organisation."""
-    ctx.require_role("registrar", "auditor")
-    if ctx.caller.role == "registrar":
+def require_overseer(ctx: Context, organisation: str, *officers: str) -> None:
+    """Raise `Forbidden` unless the caller is an auditor, or the organisation's registrar or such officer."""
+    ctx.require_role("registrar", *officers, "auditor")
+    if ctx.caller.role != "auditor":
         require_own(ctx, organisation)
 
 

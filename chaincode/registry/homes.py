@@ -93,14 +93,14 @@ def _remember(ctx: Context, *homes: Home) -> None:
 
 
 def read_home(ctx: Context, request: HomeId) -> Home:
-    """Show a home to itself, to its registrar or to an auditor.
+    """Show a home to itself, to its organisation's registrar and settlement agent, or to an auditor.
 
     Raises
     ------
     NotFound : no such home
     """
     if request.party_id != ctx.caller.party_id:
-        require_overseer(ctx, organisation_of(request.party_id))
+        require_overseer(ctx, organisation_of(request.party_id), "settlement-agent")
     return ctx.state.get(keys.home(request.party_id), Home)
 
 

@@ -6,6 +6,7 @@ become refusals here.
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
+from functools import lru_cache
 from typing import Any
 
 import msgspec
@@ -32,7 +33,7 @@ from identity.errors import Code, IdentityRejected
 from identity.parsing import parse
 from identity.verify import Member, unsafe_organisation, verify_anchor, verify_client
 
-__all__ = ["Client", "MembershipRefusal", "admit", "find_client"]
+__all__ = ["REGISTRY", "Client", "MembershipRefusal", "admit", "find_client"]
 
 
 @contextmanager
@@ -81,7 +82,13 @@ def find_client(reader: Reader, creator: bytes) -> Client | None:
     if len(creator) != CREATOR_BYTES:
         return None
     known = reader.get(REGISTRY, keys.client(creator.hex()))
-    return None if known is None else decode(known, Client)
+    return None if known is None else _decode_client(known)
+
+
+@lru_cache(maxsize=10_000)
+def _decode_client(value: bytes) -> Client:
+    """Read a record that every transaction of its client needs, and whose patterns are slow to check."""
+    return decode(value, Client)
 
 
 def admit(overlay: Overlay, creator: bytes, chain: Sequence[bytes], *, at_s: int) -> Client:

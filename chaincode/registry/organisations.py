@@ -34,7 +34,9 @@ def admit_organisation(ctx: Context, request: Organisation) -> None:
     if former is not None and former != request:  # the accounts of its parties are still theirs
         sentence = f"{request.organisation} has left with another CA: choose another name"
         raise CertificateRefused(reason=Code.CERTIFICATE_UNTRUSTED, sentence=sentence)
-    check_authority(request.ca_certificate, organisation=request.organisation, at_s=ctx.block_time_s)
+    check_authority(
+        request.ca_certificate, organisation=request.organisation, at_s=ctx.block.machine_s(ctx.block_time_s)
+    )
     # WRITE
     if former is not None:
         registry.state.delete(former_key)
@@ -104,7 +106,7 @@ def rotate_authority(ctx: Context, request: Succession) -> None:
     # CHECK
     if request.accept_until_s < ctx.block_time_s:
         raise InvalidArgument(reason="accept_until_s must not be in the past")
-    check_authority(request.ca_certificate, organisation=name, at_s=ctx.block_time_s)
+    check_authority(request.ca_certificate, organisation=name, at_s=ctx.block.machine_s(ctx.block_time_s))
     if request.ca_certificate == present or ctx.state.exists(
         _former_authority_key(name, request.ca_certificate)
     ):
@@ -114,7 +116,11 @@ def rotate_authority(ctx: Context, request: Succession) -> None:
         statement = succession_statement(request.ca_certificate)
         VerifyingKey.from_certificate(present).verify(request.signature, statement)
     # WRITE
-    former = FormerAuthority(organisation=name, ca_certificate=present, accept_until_s=request.accept_until_s)
+    former = FormerAuthority(
+        organisation=name,
+        ca_certificate=present,
+        accept_until_s=ctx.block.machine_s(request.accept_until_s),
+    )
     ctx.state.put(_former_authority_key(name, present), former)
     organisation = Organisation(organisation=name, ca_certificate=request.ca_certificate)
     ctx.state.put(keys.organisation(name), organisation)

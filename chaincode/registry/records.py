@@ -59,7 +59,7 @@ class Client(Record, frozen=True, kw_only=True):
             party_id=self.party_id,
             organisation=self.organisation,
             role=self.role,
-            attributes=self.attributes,
+            attributes=dict(self.attributes),  # a contract must not reach the record, which is cached
             mandate=self.mandate,
         )
 

@@ -7,6 +7,7 @@ timer, ends a step.
 from msgspec.structs import replace
 
 from chaincode.api import Context, Contract, Forbidden, Int64Array, Page
+from chaincode.api.records import organisation_of
 from chaincode.transactive import admm, confirming, keys, limits, rounds, sessions
 from chaincode.transactive.messages import (
     BillRef,
@@ -50,6 +51,7 @@ def read_session(ctx: Context, request: SessionId) -> SessionView:
         homes=ctx.state.get(keys.roster(session_id), Roster).homes,
         rho_nano=session.terms.rho_at(max(progress.iteration, 1)),
         mu_pico_per_kwh=prices.mu_pico_per_kwh,
+        pooled_nano_kwh=prices.pooled_nano_kwh,
         own=None if seat is None else _own(ctx, session, progress, prices, seat),
     )
 
@@ -71,6 +73,18 @@ def read_bill(ctx: Context, request: BillRef) -> Bill:
     if request.party_id != ctx.caller.party_id and ctx.caller.role == "home":
         raise Forbidden(needed="the bill's own home, a coordinator or an auditor")
     return ctx.state.get(keys.bill(request.session_id, request.party_id), Bill)
+
+
+def list_bills(ctx: Context, request: PageOfRecords) -> Page[Bill]:
+    """Show a session's bills, page by page, to a coordinator or to an auditor; to a utility its own homes'.
+
+    A page may hold fewer than its limit, even none: go on until the bookmark is empty.
+    """
+    page = ctx.state.page(Bill, "bill", request.session_id, limit=request.limit, bookmark=request.bookmark)
+    if ctx.caller.role != UTILITY:
+        return page
+    own = [bill for bill in page.items if organisation_of(bill.party_id) == ctx.caller.organisation]
+    return Page(items=own, bookmark=page.bookmark)
 
 
 def list_sessions(ctx: Context, request: PageOfSessions) -> Page[SessionSummary]:
@@ -128,7 +142,7 @@ transactive = Contract(
     "transactive", summary="Trading sessions: ADMM in integers, agreement on whole Wh, bills."
 )
 
-COORDINATOR, HOME, AUDITOR = "coordinator", "home", "auditor"
+COORDINATOR, HOME, UTILITY, AUDITOR = "coordinator", "home", "utility", "auditor"
 MEMBERS = [COORDINATOR, HOME, AUDITOR]
 
 transactive.transaction(roles=[COORDINATOR])(sessions.open_session)
@@ -143,4 +157,5 @@ transactive.query(roles=MEMBERS)(read_session)
 transactive.query(roles=MEMBERS)(list_residuals)
 transactive.query(roles=MEMBERS)(list_sessions)
 transactive.query(roles=MEMBERS)(read_bill)
+transactive.query(roles=[COORDINATOR, UTILITY, AUDITOR])(list_bills)
 transactive.query(roles=[COORDINATOR, AUDITOR])(read_trades)

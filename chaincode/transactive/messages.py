@@ -110,7 +110,8 @@ class SessionView(Record, frozen=True, kw_only=True):
     """The present state of a session.
 
     `homes` are the invited, then the participants in index order; `rho_nano` and `mu_pico_per_kwh` (one per
-    slot; pairwise: pi less the mean multiplier) are those of the open iteration.
+    slot; pairwise: pi less the mean multiplier) are those of the open iteration. `pooled_nano_kwh` is the sum
+    of the relaxed decisions before it (pairwise: empty), from which each anchor follows.
     """
 
     session: Session
@@ -118,6 +119,7 @@ class SessionView(Record, frozen=True, kw_only=True):
     homes: list[str]
     rho_nano: int
     mu_pico_per_kwh: Int64Array
+    pooled_nano_kwh: Int64Array
     own: ParticipantView | None = None
 
 
@@ -130,11 +132,14 @@ class StepDeadline(Record, frozen=True, kw_only=True):
 
 
 class Opened(Record, frozen=True, kw_only=True):
-    """Event: a session awaits its homes."""
+    """Event: a session awaits its homes; `slots` of `slot_s` are to be traded from `slot_start_s` on."""
 
     session_id: str
     homes: list[str]
     deadline_s: int
+    slot_start_s: int
+    slot_s: int
+    slots: int
 
 
 class Started(Record, frozen=True, kw_only=True):
@@ -189,6 +194,13 @@ class Voided(Record, frozen=True, kw_only=True):
 
     session_id: str
     reason: str
+
+
+class WithdrawalsPaid(Record, frozen=True, kw_only=True):
+    """Event: homes that withdrew have paid the others of a void session (negative: were paid)."""
+
+    session_id: str
+    paid_nano: dict[str, int]
 
 
 class Receipt(Record, frozen=True, kw_only=True):

@@ -16,6 +16,7 @@ from chaincode.transactive.admm import Residuals
 from chaincode.transactive.confirming import propose
 from chaincode.transactive.errors import AlreadySubmitted, ClosedRound, NotAParticipant, Overflow
 from chaincode.transactive.messages import DualsUpdated, Receipt, RoundLate, StepDeadline, SubmitDecision
+from chaincode.transactive.money import check_mandate, money_prices
 from chaincode.transactive.records import Pairs, Phase, Prices, Progress, Residual, Seat, Session
 from chaincode.transactive.rounding import (
     PICO_KWH_IN_NANO,
@@ -24,7 +25,7 @@ from chaincode.transactive.rounding import (
     clamp,
     in_64_bits,
 )
-from chaincode.transactive.settlement import bill_nano, money_prices
+from chaincode.transactive.settlement import bill_nano
 from chaincode.transactive.terms import Absent, Billing, Form, Terms, check_decision, whole_decision
 
 
@@ -186,7 +187,7 @@ def submit_decision(ctx: Context, request: SubmitDecision) -> Receipt:
     check_decision(trades.values, session.terms, limit_wh=seat.limit_wh, homes=homes)
     prices = state.get(keys.prices(session_id), Prices)
     if ctx.caller.mandate is not None:
-        _check_mandate(ctx, session.terms, prices, trades)
+        check_mandate(ctx, session.terms, prices, trades)
     # WRITE
     anchor = next_anchor(seat, prices, session.terms, homes=homes)
     now = progress.iteration
@@ -198,14 +199,6 @@ def submit_decision(ctx: Context, request: SubmitDecision) -> Receipt:
     else:
         state.put(keys.progress(session_id), progress)
     return Receipt(session_id=session_id, progress=progress)
-
-
-def _check_mandate(ctx: Context, terms: Terms, prices: Prices, trades: Int64Array) -> None:
-    """Raise `BeyondMandate` if an agent would trade at a worse price than its home allows."""
-    own = whole_decision(trades.values, terms)
-    for energy_wh, price in zip(own, money_prices(terms, prices), strict=True):
-        if energy_wh:
-            ctx.caller.require_price(price, buying=energy_wh > 0)
 
 
 def update_duals(ctx: Context, due: StepDeadline) -> None:

@@ -29,6 +29,7 @@ from chaincode.transactive.messages import (
     StepDeadline,
     Voided,
 )
+from chaincode.transactive.money import check_mandate
 from chaincode.transactive.records import Pairs, Phase, Prices, Progress, Roster, Seat, Session
 from chaincode.transactive.rounding import PICO_PER_KWH_IN_NANO_PER_WH, clamp
 from chaincode.transactive.terms import MIN_HOMES, Form, Terms, check_start
@@ -173,7 +174,14 @@ def open_session(ctx: Context, request: OpenSession) -> Receipt:
     ctx.state.put(keys.prices(session_id), prices)
     awaiting = Progress(phase=Phase.JOINING, awaited=len(request.homes))
     progress = open_step(ctx, session_id, awaiting, within_s=agreed.join_s)
-    invited = Opened(session_id=session_id, homes=request.homes, deadline_s=progress.deadline_s)
+    invited = Opened(
+        session_id=session_id,
+        homes=request.homes,
+        deadline_s=progress.deadline_s,
+        slot_start_s=agreed.slot_start_s,
+        slot_s=agreed.slot_s,
+        slots=agreed.slots,
+    )
     ctx.emit("opened", invited)
     return Receipt(session_id=session_id, progress=progress)
 
@@ -190,6 +198,7 @@ def join(ctx: Context, request: Join) -> Receipt:
     NotAParticipant : not invited
     AlreadyJoined : joined before
     WrongShape, BeyondLimit : starting trades are not T (pairwise: not none), or pass the home's limit
+    BeyondMandate : an agent would start with trades at a worse price than its home allows
     BeyondCapacity : the home has promised all that its connection carries in one of the slots
     NotFound, InsufficientFunds : no account, or not enough free money for the collateral
     """
@@ -204,6 +213,8 @@ def join(ctx: Context, request: Join) -> Receipt:
     if ctx.state.exists(keys.seat(session_id, party_id)):
         raise AlreadyJoined(session_id=session_id)
     seat = _new_seat(ctx, session.terms, request.start_nano_kwh)
+    if ctx.caller.mandate is not None and len(seat.trades):
+        check_mandate(ctx, session.terms, ctx.state.get(keys.prices(session_id), Prices), seat.trades)
     account = transfers.load_account(ctx, party_id).lock(seat.collateral_nano)
     promised = [seat.limit_wh] * session.terms.slots
     # WRITE

@@ -14,30 +14,15 @@ from chaincode.api import Context, Int64Array
 from chaincode.api.records import organisation_of
 from chaincode.metering import firm_trades
 from chaincode.transactive import keys, limits, sessions
-from chaincode.transactive.messages import Settled
+from chaincode.transactive.messages import Settled, WithdrawalsPaid
+from chaincode.transactive.money import money_prices
 from chaincode.transactive.records import Bill, Phase, Prices, Progress, Session, Trade, TradeStatus
-from chaincode.transactive.rounding import PICO_PER_KWH_IN_NANO_PER_WH, clamp, round_half_up
-from chaincode.transactive.terms import Billing, Terms
-
-
-def clearing_prices(mu_pico_per_kwh: Sequence[int], *, cap_nano_per_wh: int) -> list[int]:
-    """Return the dual prices as money per Wh: rounded half up, then held within [-cap, cap]."""
-    return [
-        clamp(round_half_up(price, PICO_PER_KWH_IN_NANO_PER_WH), -cap_nano_per_wh, cap_nano_per_wh)
-        for price in mu_pico_per_kwh
-    ]
+from chaincode.transactive.terms import Terms
 
 
 def bill_nano(trades_wh: Sequence[int], prices_nano_per_wh: Sequence[int]) -> int:
     """Return what a home owes (negative: is owed) for its trades; exact."""
     return sum(map(mul, trades_wh, prices_nano_per_wh))
-
-
-def money_prices(terms: Terms, prices: Prices) -> list[int]:
-    """Return what a Wh costs in each slot at an iteration's prices."""
-    if terms.billing is Billing.FIXED:
-        return terms.fixed_prices()
-    return clearing_prices(prices.mu_pico_per_kwh.values, cap_nano_per_wh=terms.price_cap_nano_per_wh)
 
 
 def withdrawal_bills(trades: Sequence[Trade], *, nano_per_wh: int) -> list[int]:
@@ -140,6 +125,9 @@ def pay_withdrawals(ctx: Context, session: Session, trades: Sequence[Trade]) -> 
         if amount_nano > 0:
             left = replace(seat, collateral_nano=seat.collateral_nano - amount_nano)
             ctx.state.put(keys.seat(session.session_id, seat.party_id), left)
+    if any(bills):
+        paid_nano = {trade.party_id: bill for trade, bill in zip(trades, bills, strict=True) if bill}
+        ctx.emit("withdrawals_paid", WithdrawalsPaid(session_id=session.session_id, paid_nano=paid_nano))
 
 
 def _bill(

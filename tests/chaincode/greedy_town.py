@@ -41,7 +41,7 @@ from chaincode.metering.records import (
     HomeAmount,
     HomeBill,
     OpenPeriod,
-    PageOfBills,
+    PageOfPeriod,
     Part,
     Rule,
     Sharing,
@@ -400,5 +400,5 @@ class GreedyTown(MemoryLedger):
         assert held_nano == supply.total_nano == sum(issuer.liable_nano for issuer in issuers)
 
     def bills(self, organisation: str, day_start_s: int) -> list[HomeBill]:
-        wanted = PageOfBills(organisation=organisation, slot_start_s=day_start_s)
+        wanted = PageOfPeriod(organisation=organisation, slot_start_s=day_start_s)
         return self.evaluate(AUDITOR, "metering:list_bills", wanted, Page[HomeBill]).items

@@ -189,6 +189,8 @@ def test_the_ledger_clears_the_book_at_one_price(booked, homes):
     ]
     listed = street.utility.query("auction:list_orders", PageOfSlot(**street.where), Page[Order]).items
     assert {order.order_id for order in listed} == {order.order_id for order in orders}
+    exposed = street.utility.query("auction:list_exposures", PageOfSlot(**street.where), Page[Exposure]).items
+    assert {order_id for each in exposed for order_id in each.orders} == {each.order_id for each in orders}
     late = homes[0].refusal("auction:place_order", street.order(bid(1, 200)))
     assert (late.code, late.details["closed_s"]) == ("BOOK_CLOSED", street.market.closes_s(SLOT_S))
 

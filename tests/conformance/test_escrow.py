@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from chaincode.api import Page
 from chaincode.escrow.agreements import Agreement, AgreementRef, Deploy
+from chaincode.escrow.exchange import EnergyOwed, EnergyOwedRef, OweEnergy
 from chaincode.escrow.offers import Offer, Offered, OfferRef, PageOfOffers
 from chaincode.escrow.records import (
     Exit,
@@ -115,6 +116,14 @@ def test_energy_is_offered_by_a_purse_and_found_by_its_time(saver):
     assert saver.home.query("escrow:read_offer", named, Offered) == lowered
 
 
+def test_an_organisation_says_itself_what_it_owes_for_energy(town):
+    bank = town.member("cashier", "settlement-agent", organisation="east")
+    owing = OweEnergy(term=1, buyer="west", energy_wh=10_000)
+    owed = bank.submit("escrow:owe_energy", owing, EnergyOwed).result
+    named = EnergyOwedRef(term=1, seller="east", buyer="west")
+    assert bank.query("escrow:read_energy_owed", named, EnergyOwed) == owed
+
+
 def test_an_agreement_is_paid_when_the_buyer_confirms_and_refunded_when_it_does_not(town):
     seller, buyer = town.homes(2, money_nano=UNIT)
     lasting, brief = (
@@ -147,5 +156,6 @@ def test_a_purse_that_commits_twice_under_one_number_is_frozen_until_its_term_is
         public_key=first.public_key,
         signature=first.signature,
         exit=Exit(party_id=saver.home.party_id),
+        until_s=first.commitment.expires_at_s,
     )
     assert saver.home.refusal("escrow:reclaim", reclaim).code == "TERM_OVER"

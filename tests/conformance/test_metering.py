@@ -16,7 +16,8 @@ from chaincode.metering.records import (
     HomeAmount,
     HomeBill,
     HomePeriod,
-    PageOfBills,
+    HomeTrades,
+    PageOfPeriod,
     PageOfPeriods,
     Period,
     PeriodRef,
@@ -136,8 +137,9 @@ def test_bills_and_periods_are_read_page_by_page_by_those_concerned(town, period
     [home], auditor = town.homes(1), town.member("audit", "auditor")
     version = state(desk, period, surplus_wh=7)
     desk.submit("metering:bill_homes", bills(period, home, 5, version), BilledTogether)
-    every = PageOfBills(organisation="north", slot_start_s=period.slot_start_s, limit=1_000)
+    every = PageOfPeriod(organisation="north", slot_start_s=period.slot_start_s, limit=1_000)
     found = auditor.query("metering:list_bills", every, Page[HomeBill]).items
+    assert auditor.query("metering:list_trades", every, Page[HomeTrades]).items
     assert home.party_id in {bill.party_id for bill in found}
     assert home.refusal("metering:list_bills", every, query=True).code == "FORBIDDEN"
     wanted = PeriodRef(organisation="north", slot_start_s=period.slot_start_s)

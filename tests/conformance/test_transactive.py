@@ -103,6 +103,7 @@ def test_what_a_session_keeps_is_read_page_by_page_by_those_concerned(trading):
     auditor, [buyer, seller] = trading.town.member("audit", "auditor"), trading.homes
     every = PageOfRecords(session_id=trading.session_id)
     trades = auditor.query("transactive:read_trades", every, Page[Trade])
+    assert auditor.query("transactive:list_bills", every, Page[Bill]).items
     assert [(trade.party_id, trade.trades_wh.values) for trade in trades.items] == [
         (buyer.party_id, (850,)),
         (seller.party_id, (-850,)),

@@ -10,7 +10,7 @@ from chaincode.auction.messages import (
     RequestSummary,
     SlotRef,
 )
-from chaincode.auction.records import Market, Offer, Order, Tariff
+from chaincode.auction.records import Exposure, Market, Offer, Order, Tariff
 from chaincode.testing import caller
 from tests.chaincode.auction.neighbourhood import AUDITOR, MARKET, SLOT_S, UTILITY
 
@@ -52,6 +52,25 @@ def test_a_home_reads_its_own_orders_and_nobody_elses(street):
             street.exposure(anna, stranger)
     with pytest.raises(Forbidden):
         street.evaluate(bert, "auction:list_orders", slot_page(), Page[Order])
+
+
+def test_the_markets_utility_reads_all_fills_of_a_slot_page_by_page(street):
+    anna, bert, _ = street.homes
+    street.bid(anna, 10, 200)
+    street.ask(bert, 10, 200)
+    street.clear()
+    found, bookmark = [], None
+    while bookmark != "":
+        request = slot_page(limit=1, bookmark=bookmark or "")
+        page = street.evaluate(UTILITY, "auction:list_exposures", request, Page[Exposure])
+        found, bookmark = [*found, *page.items], page.bookmark
+    assert [(each.party_id, each.fills[0].amount_nano) for each in found] == [
+        (anna.party_id, 2_000),
+        (bert.party_id, -2_000),
+    ]
+    for stranger in (anna, OTHER_UTILITY):
+        with pytest.raises(Forbidden):
+            street.evaluate(stranger, "auction:list_exposures", slot_page(), Page[Exposure])
 
 
 def test_requests_are_listed_without_their_homes(street):

@@ -6,6 +6,7 @@ from msgspec.structs import replace
 from chaincode.accounts.errors import IssuingLimitReached
 from chaincode.accounts.records import Issuer, PageOfOrganisations, Supply
 from chaincode.api import InvalidArgument, NotFound, Page
+from chaincode.api.records import decode
 from chaincode.escrow.errors import (
     CommitmentExpired,
     NotAConflict,
@@ -18,14 +19,18 @@ from chaincode.escrow.errors import (
     TooFewVotes,
 )
 from chaincode.escrow.hold_nodes import TERM_S
-from chaincode.escrow.purses import unsigned
+from chaincode.escrow.purses import SIGN_S, unsigned
 from chaincode.escrow.records import (
     Exit,
+    OpenSeries,
+    OrderRef,
     Paid,
     PaidRef,
     Purse,
     Reclaim,
+    Reclaimed,
     ReportConflict,
+    Term,
     Withdraw,
 )
 from chaincode.escrow.statements import purpose_of, reclaim_statement
@@ -46,6 +51,7 @@ from tests.chaincode.escrow.world import (
     signed,
     votes,
 )
+from tests.identity.existence import samples
 
 RELAY = caller("west.relay", "relayer")
 AUDITOR = caller("north.eye", "auditor")
@@ -72,11 +78,11 @@ def leaving(world, name, way=HOME, amount_nano=UNIT, **options):
     return Withdraw(held=held(name, commitment, **options), exit=way)
 
 
-def reclaiming(name, way=HOME, **options):
-    statement = reclaim_statement(CHAIN, purse=purse(name), purpose=purpose_of(way))
+def reclaiming(name, until_s, way=HOME, **options):
+    statement = reclaim_statement(CHAIN, purse=purse(name), purpose=purpose_of(way), until_s=until_s)
     signature = key(name).sign(statement)
     own = {"purse": purse(name), "term": 1, "public_key": key(name).spki}
-    return Reclaim(**own, signature=signature, exit=way, **options)
+    return Reclaim(**own, signature=signature, exit=way, until_s=until_s, **options)
 
 
 # What is paid
@@ -187,7 +193,7 @@ def test_a_payer_cannot_take_back_what_is_committed(world, trade):
     with pytest.raises(TooFewVotes):
         world.submit(RELAY, "escrow:withdraw", leaving(world, "payer", opening=having.opening, nodes=(0, 1)))
     with pytest.raises(TermOver):
-        world.submit(ANN, "escrow:reclaim", reclaiming("payer", opening=having.opening))
+        world.submit(ANN, "escrow:reclaim", reclaiming("payer", world.time_s, opening=having.opening))
     world.submit(RELAY, "escrow:settle", settlement(having, agreed))
 
 
@@ -327,12 +333,39 @@ def test_an_organisation_answers_for_purses_that_nobody_paid_for_up_to_its_limit
 def test_what_is_left_after_the_term_is_taken_back_by_the_purses_key_alone(world, trade):
     _, having = trade
     world.advance_to(world.term.ends_at_s + 1)
-    stolen = replace(reclaiming("payer", opening=having.opening), exit=Exit(party_id="west.relay"))
+    stolen = replace(
+        reclaiming("payer", world.time_s, opening=having.opening), exit=Exit(party_id="west.relay")
+    )
     with pytest.raises(ProofRefused):
         world.submit(RELAY, "escrow:reclaim", stolen)
     with pytest.raises(NotAPurse):
-        world.submit(RELAY, "escrow:reclaim", reclaiming("payer"))
-    world.submit(RELAY, "escrow:reclaim", reclaiming("payer", opening=having.opening))
+        world.submit(RELAY, "escrow:reclaim", reclaiming("payer", world.time_s))
+    world.submit(RELAY, "escrow:reclaim", reclaiming("payer", world.time_s, opening=having.opening))
     assert world.balance("north.ann") == 10 * UNIT
+    told = decode(world.events[-1].payload, Reclaimed)
+    assert (told.payee, told.amount_nano) == ("north.ann", UNIT)
     with pytest.raises(NothingLeft):
-        world.submit(AGENT, "escrow:reclaim", reclaiming("payer", opening=having.opening))
+        world.submit(AGENT, "escrow:reclaim", reclaiming("payer", world.time_s, opening=having.opening))
+
+
+def test_an_order_out_of_a_purse_whose_term_is_over_cannot_be_repeated_once_it_is_cancelled(world, trade):
+    """Else anybody could do so for ever, and the money would never stay in the purse."""
+    _, having = trade
+    world.advance_to(world.term.ends_at_s + 1)
+    world.call(ANN, "escrow:open_term", None, Term)
+    series = OpenSeries(amount_nano=UNIT, blind_key=samples.witness_key(1).blind_key)
+    world.submit(AGENT, "escrow:open_series", series)
+    order = replace(ordering("new")[0], term=2)
+    last_s = world.time_s + SIGN_S
+    for until_s in (world.time_s - 1, last_s + 1):
+        with pytest.raises(InvalidArgument, match="until_s must be between"):
+            world.submit(RELAY, "escrow:reclaim", reclaiming("payer", until_s, Exit(order=order)))
+    request = reclaiming("payer", last_s, Exit(order=order), opening=having.opening)
+    world.submit(RELAY, "escrow:reclaim", request)
+    assert world.view("payer").balance_nano == 0
+    world.advance_to(last_s + 1)
+    cancelled = OrderRef(term=2, organisation="north", order_id=purpose_of(order))
+    world.submit(RELAY, "escrow:cancel_order", cancelled)
+    with pytest.raises(InvalidArgument):
+        world.submit(RELAY, "escrow:reclaim", request)
+    assert world.view("payer").balance_nano == UNIT

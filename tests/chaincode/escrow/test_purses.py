@@ -70,7 +70,7 @@ def test_an_order_that_is_not_signed_in_a_day_is_paid_back_once(world, ordered):
 def test_purses_that_nobody_paid_for_cannot_take_what_an_unsigned_order_has_cost(world, ordered):
     opening = world.sign_unpaid("forged")
     world.advance_to(world.term.ends_at_s + 1)
-    world.submit(ANN, "escrow:reclaim", reclaiming("forged", opening=opening))
+    world.submit(ANN, "escrow:reclaim", reclaiming("forged", world.time_s, opening=opening))
     assert world.waiting(unsigned("north")) == UNIT
     world.submit(ANN, "escrow:cancel_order", named(ordered))
 
@@ -116,14 +116,14 @@ def test_while_a_term_is_forgotten_no_purse_is_filled_again(world, ordered):
     """One block removes a thousand records, and their purses' openings are still known to their holders."""
     opening = world.buy("old")
     world.advance_to(world.term.ends_at_s + 1)
-    world.submit(ANN, "escrow:reclaim", reclaiming("old", opening=opening))
+    world.submit(ANN, "escrow:reclaim", reclaiming("old", world.time_s, opening=opening))
     many = [f"north.{'f' * 60}{number:04x}" for number in range(PRUNED_AT_ONCE)]
     records = {keys.purse(1, each): encode(Purse(purse=each, term=1)) for each in many}
     world.committed.apply({"escrow": records})
     world.advance_to(world.term.ends_at_s + KEEP_S + 1)
     for _ in range(3):
         with pytest.raises((NotFound, NothingLeft)):
-            world.submit(ANN, "escrow:reclaim", reclaiming("old", opening=opening))
+            world.submit(ANN, "escrow:reclaim", reclaiming("old", world.time_s, opening=opening))
         world.advance_to(world.time_s + 1)
     assert world.balance("north.ann") == 10 * UNIT  # the order that nobody signed is paid back too
     left = [key for key in world.committed.values["escrow"] if key.startswith(("purse", "order", "series"))]

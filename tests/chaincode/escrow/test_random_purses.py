@@ -114,7 +114,7 @@ class Bazaar(World):
         self.submit(ANN, "escrow:settle", request)
 
     def reclaim(self, name: str) -> None:
-        self.submit(ANN, "escrow:reclaim", replace(reclaiming(name), opening=self.opening(name)))
+        self.submit(ANN, "escrow:reclaim", replace(reclaiming(name, self.time_s), opening=self.opening(name)))
 
     def check_money(self) -> None:
         """All accounts together are the supply, which the organisations stand for."""

@@ -4,12 +4,14 @@ from chaincode.accounts.errors import InsufficientFunds
 from chaincode.accounts.records import Amount
 from chaincode.api import Forbidden, Int64Array, InvalidArgument, NotFound, Page
 from chaincode.api.errors import WrongKind
+from chaincode.api.records import decode
 from chaincode.metering.errors import AmountTooLarge, NothingDue, NotYetDelivered, WindowClosed
 from chaincode.metering.records import (
     BillHomes,
     HomeAmount,
     HomeBill,
-    PageOfBills,
+    PageOfPeriod,
+    Reconciled,
     RoundSums,
     StateSums,
     Sums,
@@ -105,6 +107,11 @@ def test_a_correction_moves_the_difference_alone(world):
     world.next_block()
     corrected = world.owed(home)
     assert (corrected.version, corrected.amount_nano, corrected.due_nano) == (2, 70 * SHORTFALL, 0)
+    told = [decode(event.payload, Reconciled) for event in world.events if event.name == "reconciled"]
+    assert [(each.moved_nano, each.paid_nano) for each in told] == [
+        (100 * SHORTFALL, 100 * SHORTFALL),
+        (-30 * SHORTFALL, 70 * SHORTFALL),
+    ]
     assert world.free(home) - before == 30 * SHORTFALL
     world.bill_for(home, [-10])
     world.next_block()
@@ -318,7 +325,7 @@ def test_bills_are_for_those_concerned(world):
         assert world.owed(home, by=who).amount_nano == 100 * SHORTFALL
     with pytest.raises(Forbidden):
         world.owed(home, by=world.homes[1])
-    every = PageOfBills(organisation="north", slot_start_s=DELIVERY_S)
+    every = PageOfPeriod(organisation="north", slot_start_s=DELIVERY_S)
     for who in (UTILITY, AUDITOR):
         page = world.evaluate(who, "metering:list_bills", every, Page[HomeBill])
         assert [bill.party_id for bill in page.items] == [home.party_id]

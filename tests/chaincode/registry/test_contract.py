@@ -171,12 +171,16 @@ class TestClients:
 class TestHomes:
     HOME = Home(party_id="north.h1", limit_wh=5_000)
 
-    @pytest.mark.parametrize("reader", [caller("north.h1", "home"), DESK, AUDITOR])
-    def test_a_home_is_shown_to_itself_its_registrar_and_auditors(self, world, reader):
+    @pytest.mark.parametrize(
+        "reader", [caller("north.h1", "home"), DESK, caller("north.bank", "settlement-agent"), AUDITOR]
+    )
+    def test_a_home_is_shown_to_itself_its_officers_and_auditors(self, world, reader):
         world.submit(DESK, "registry:register_home", self.HOME)
         assert world.evaluate(reader, "registry:read_home", HomeId(party_id="north.h1"), Home) == self.HOME
 
-    @pytest.mark.parametrize("reader", [caller("north.h2", "home"), SOUTH_DESK])
+    @pytest.mark.parametrize(
+        "reader", [caller("north.h2", "home"), SOUTH_DESK, caller("south.bank", "settlement-agent")]
+    )
     def test_a_home_is_shown_to_nobody_else(self, world, reader):
         world.submit(DESK, "registry:register_home", self.HOME)
         with pytest.raises(Forbidden):

@@ -24,3 +24,12 @@ def test_an_agent_joins_with_its_limit_and_decides_within_its_prices():
         pair.decide(agents[0], [0, -1 * WH])
     pair.decide(agents[0], [-5 * WH, 5 * WH])
     pair.decide(pair.homes[1], [5 * WH, -5 * WH])
+
+
+def test_an_agent_joins_only_with_trades_within_its_prices():
+    pair = Community(2)
+    agent = replace(pair.homes[0], mandate=MANDATE)
+    pair.open(terms(slots=1, start_price_pico_per_kwh=Int64Array([300_000 * 10**6])))
+    with pytest.raises(BeyondMandate):
+        pair.join_from(agent, [5 * WH])
+    pair.join_from(agent, [-5 * WH])

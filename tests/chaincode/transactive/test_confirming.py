@@ -1,6 +1,8 @@
 import pytest
 
+from chaincode.api.records import decode
 from chaincode.transactive.errors import ClosedProposal, NotAParticipant, NotAwaited, WrongPhase
+from chaincode.transactive.messages import WithdrawalsPaid
 from chaincode.transactive.records import Phase, TradeStatus
 from chaincode.transactive.terms import Form
 from tests.chaincode.transactive.community import RICH_NANO, START_S, Community, terms
@@ -231,3 +233,6 @@ def test_where_the_others_cannot_do_without_a_home_that_withdraws_it_pays_them_a
     assert trio.locked_nano() == 0
     gained = [trio.account(home).free_nano - RICH_NANO for home in trio.homes]
     assert gained == [600 * 50 * 1000 // 1400, 600 * 50 - 600 * 50 * 1000 // 1400, -600 * 50]
+    [told] = [each for each in trio.events if each.name == "withdrawals_paid"]
+    paid_nano = decode(told.payload, WithdrawalsPaid).paid_nano
+    assert [-paid_nano[home.party_id] for home in trio.homes] == gained

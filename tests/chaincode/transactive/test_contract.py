@@ -33,6 +33,7 @@ def test_every_function_is_described():
         "list_residuals": "query",
         "list_sessions": "query",
         "read_bill": "query",
+        "list_bills": "query",
         "read_trades": "query",
     }
 
@@ -167,6 +168,17 @@ def test_a_bill_is_for_its_home_the_coordinator_and_the_auditor(trio):
     for who in (trio.homes[1], BANK, caller("north.h00x", "home")):
         with pytest.raises(Forbidden):
             trio.evaluate(who, "transactive:read_bill", request, Bill)
+
+
+def test_a_utility_lists_the_bills_of_its_own_homes(trio):
+    ended(trio)
+    request = PageOfRecords(session_id=DAY)
+    own, foreign = caller("north.grid", "utility"), caller("south.grid", "utility")
+    for who, seen in ((COORDINATOR, 3), (AUDITOR, 3), (own, 3), (foreign, 0)):
+        page = trio.evaluate(who, "transactive:list_bills", request, Page[Bill])
+        assert [bill.party_id for bill in page.items] == [home.party_id for home in trio.homes][:seen]
+    with pytest.raises(Forbidden):
+        trio.evaluate(trio.homes[0], "transactive:list_bills", request, Page[Bill])
 
 
 def test_trades_are_for_the_coordinator_and_the_auditor(trio):

@@ -7,8 +7,9 @@ from hypothesis import strategies as st
 from chaincode.api import Int64Array
 from chaincode.api.records import decode
 from chaincode.transactive.messages import Settled
+from chaincode.transactive.money import clearing_prices
 from chaincode.transactive.records import Phase
-from chaincode.transactive.settlement import bill_nano, clearing_prices, even_shares, payments
+from chaincode.transactive.settlement import bill_nano, even_shares, payments
 from chaincode.transactive.terms import Billing, Form
 from tests.chaincode.transactive.community import DAY, RICH_NANO, Community, terms
 

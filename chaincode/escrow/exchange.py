@@ -1,0 +1,89 @@
+"""What one organisation owes another for energy that its homes have sold to the other's out of purses.
+
+The buyer draws from its own utility, while the seller's utility takes in what the seller feeds in. The ledger
+cannot know whose home a purse belongs to, so the seller's organisation says itself what it owes. It alone
+could lose by a wrong word.
+"""
+
+from typing import Annotated
+
+from msgspec import Meta
+
+from chaincode.accounts import issuing
+from chaincode.api import Context, InvalidArgument, Record
+from chaincode.api.records import Name
+from chaincode.escrow import keys
+from chaincode.escrow.errors import TermOver
+from chaincode.escrow.hold_nodes import KEEP_S, load_term
+from chaincode.escrow.records import TermNumber
+from chaincode.governance.rules import market_rules
+from chaincode.registry.organisations import require_member
+
+TotalWh = Annotated[int, Meta(ge=0, le=10**12, description="energy since the term began, whole watt-hours")]
+
+
+class EnergyOwed(Record, frozen=True, kw_only=True):
+    """Energy that homes of one organisation have sold to another's out of a term's purses, as it says."""
+
+    term: TermNumber
+    seller: Name
+    buyer: Name
+    energy_wh: TotalWh = 0
+
+
+class OweEnergy(Record, frozen=True, kw_only=True):
+    """The caller's organisation owes another one for so much energy in all; some may still be to come."""
+
+    term: TermNumber
+    buyer: Name
+    energy_wh: TotalWh
+
+
+class EnergyOwedRef(Record, frozen=True, kw_only=True):
+    """Names two organisations and a term."""
+
+    term: TermNumber
+    seller: Name
+    buyer: Name
+
+
+def owe_energy(ctx: Context, request: OweEnergy) -> EnergyOwed:
+    """Let the caller's organisation owe another one for energy, at the members' price.
+
+    The energy counts from the beginning of the term, so what is said twice is owed once. A lower number
+    changes nothing.
+
+    Raises
+    ------
+    InvalidArgument : the buyer is the caller's own organisation
+    NotFound : no such term or organisation
+    TermOver : the ledger has forgotten the term's payments
+    IssuingLimitReached : the organisation would be liable for more than the members allow
+    """
+    # READ
+    seller = ctx.caller.organisation
+    term = load_term(ctx, request.term)
+    reference = EnergyOwedRef(term=request.term, seller=seller, buyer=request.buyer)
+    before = read_energy_owed(ctx, reference)
+    # CHECK
+    if request.buyer == seller:
+        raise InvalidArgument(reason="buyer is the caller's own organisation, name another one")
+    require_member(ctx, request.buyer)
+    if ctx.block_time_s > term.ends_at_s + KEEP_S:
+        raise TermOver(term=term.number, ends_at_s=term.ends_at_s, block_time_s=ctx.block_time_s)
+    more_wh = request.energy_wh - before.energy_wh
+    if more_wh <= 0:
+        return before
+    # WRITE
+    price = market_rules(ctx).exchange_nano_per_wh
+    issuing.owe_within_limit(ctx, seller, request.buyer, more_wh * price)
+    owed = EnergyOwed(term=term.number, seller=seller, buyer=request.buyer, energy_wh=request.energy_wh)
+    ctx.state.put(keys.energy_owed(term.number, seller, request.buyer), owed)
+    return owed
+
+
+def read_energy_owed(ctx: Context, request: EnergyOwedRef) -> EnergyOwed:
+    """Show for how much energy of a term one organisation owes another."""
+    key = keys.energy_owed(request.term, request.seller, request.buyer)
+    nothing = EnergyOwed(term=request.term, seller=request.seller, buyer=request.buyer)
+    return ctx.state.find(key, EnergyOwed) or nothing

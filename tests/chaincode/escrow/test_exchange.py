@@ -1,0 +1,66 @@
+"""An organisation says for how much energy it owes another, and harms nobody but itself by a wrong word."""
+
+import pytest
+from msgspec.structs import replace
+
+from chaincode.accounts.errors import IssuingLimitReached
+from chaincode.accounts.records import Debt, PageOfOrganisations
+from chaincode.api import Forbidden, InvalidArgument, NotFound, Page
+from chaincode.escrow.errors import TermOver
+from chaincode.escrow.exchange import EnergyOwed, EnergyOwedRef, OweEnergy
+from chaincode.escrow.hold_nodes import KEEP_S
+from chaincode.testing import caller
+from tests.chaincode.escrow.world import AGENT
+
+SOUTH = caller("south.bank", "settlement-agent")
+PRICE = 60_000
+"""What the members let organisations pay each other for a Wh, nano."""
+SOLD = OweEnergy(term=1, buyer="north", energy_wh=10_000)
+
+
+def debt_nano(world):
+    """Return what south owes north."""
+    found = world.evaluate(AGENT, "accounts:list_debts", PageOfOrganisations(), Page[Debt]).items
+    return sum(-each.amount_nano for each in found if (each.debtor, each.creditor) == ("north", "south"))
+
+
+def owed_wh(world):
+    reference = EnergyOwedRef(term=1, seller="south", buyer="north")
+    return world.evaluate(AGENT, "escrow:read_energy_owed", reference, EnergyOwed).energy_wh
+
+
+def test_an_organisation_owes_once_for_what_it_says_twice(world):
+    assert owed_wh(world) == 0
+    for energy_wh in (10_000, 10_000, 4_000, 25_000):
+        world.submit(SOUTH, "escrow:owe_energy", replace(SOLD, energy_wh=energy_wh))
+    assert (owed_wh(world), debt_nano(world)) == (25_000, 25_000 * PRICE)
+
+
+def test_nobody_lets_another_organisation_owe(world):
+    """The buyer's organisation would gain, and so would a home that pays less for its energy then."""
+    world.submit(AGENT, "escrow:owe_energy", replace(SOLD, buyer="south"))
+    assert (owed_wh(world), debt_nano(world)) == (0, -10_000 * PRICE), "north has let itself owe"
+    for stranger in (caller("south.bob", "home"), caller("south.relay", "relayer")):
+        with pytest.raises(Forbidden):
+            world.submit(stranger, "escrow:owe_energy", SOLD)
+
+
+def test_no_organisation_owes_beyond_its_limit(world):
+    """Else one that never pays could let its accomplice issue any amount of money."""
+    world.let_issue("south", 10_000 * PRICE - 1)
+    with pytest.raises(IssuingLimitReached):
+        world.submit(SOUTH, "escrow:owe_energy", SOLD)
+    assert (owed_wh(world), debt_nano(world)) == (0, 0)
+
+
+def test_only_another_member_is_owed_and_only_while_payments_are_known(world):
+    with pytest.raises(InvalidArgument):
+        world.submit(SOUTH, "escrow:owe_energy", replace(SOLD, buyer="south"))
+    for unknown in (replace(SOLD, buyer="nobody"), replace(SOLD, term=2)):
+        with pytest.raises(NotFound):
+            world.submit(SOUTH, "escrow:owe_energy", unknown)
+    world.submit(SOUTH, "escrow:owe_energy", SOLD)
+    world.advance_to(world.term.ends_at_s + KEEP_S + 1)
+    assert owed_wh(world) == 0
+    with pytest.raises(TermOver):
+        world.submit(SOUTH, "escrow:owe_energy", SOLD)
