@@ -50,25 +50,14 @@ def make_record(
     block: "DecidedBlock", result: "BlockResult", *, encoded_block: bytes = b"", commit: bytes = b""
 ) -> ledger_pb2.BlockRecord:
     """Return the record of an executed block; the solo engine adds the encoded block and its commit."""
-    return ledger_pb2.BlockRecord(
-        block=encoded_block,
-        commit=commit,
-        results=[
-            ledger_pb2.Result(tx_id=tx_id, status=outcome.status, data=outcome.data)
-            for tx_id, outcome in zip(result.tx_ids, result.outcomes, strict=True)
-        ],
-        events=[
-            ledger_pb2.Event(
-                tx_id=each.tx_id,
-                contract=each.event.contract,
-                name=each.event.name,
-                payload=each.event.payload,
-            )
-            for each in result.events
-        ],
-        time_s=block.time_s,
-        hash=block.hash,
-    )
+    record = ledger_pb2.BlockRecord(block=encoded_block, commit=commit, time_s=result.time_s, hash=block.hash)
+    add_result, add_event = record.results.add, record.events.add
+    for tx_id, outcome in zip(result.tx_ids, result.outcomes, strict=True):
+        add_result(tx_id=tx_id, status=outcome.status, data=outcome.data)
+    for each in result.events:
+        event = each.event
+        add_event(tx_id=each.tx_id, contract=event.contract, name=event.name, payload=event.payload)
+    return record
 
 
 def write_record(batch: Batch, height: int, record: ledger_pb2.BlockRecord) -> None:

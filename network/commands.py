@@ -12,13 +12,11 @@ from typing import Annotated, Any
 
 import typer
 
-from identity.passphrases import PassphraseFile, read_passphrase
 from wattloom import logs
 from wattloom.terminal import (
     AsJson,
     Commands,
     fail,
-    host_and_port,
     show_facts,
     show_progress,
     show_table,
@@ -107,37 +105,10 @@ def serve(
 
 
 @app.command()
-def submit(
-    function: Annotated[str, typer.Argument(help="Contract and function, such as accounts:transfer.")],
-    gateway_ca: Annotated[Path, typer.Option(help="PEM of the root of the gateways' TLS.")],
-    member: Annotated[Path, typer.Option("--as", help="Folder of the member's key and certificate.")],
-    argument: Annotated[str | None, typer.Argument(help="Its argument, as a JSON object.")] = None,
-    gateway: Annotated[
-        list[str] | None,
-        typer.Option(
-            parser=host_and_port,
-            metavar="HOST:PORT",
-            help="A gateway of the ledger; may be repeated.  [default: 127.0.0.1:7460]",
-        ),
-    ] = None,
-    passphrase_file: PassphraseFile = None,
-) -> None:
-    """Submit a transaction, wait for its block, and print the result as JSON."""
-    from identity.credentials import ClientIdentity, load_roots
-    from network.client import Client
-
-    with Client(
-        gateway or [USUAL_ADDRESS],
-        ca_certificate=load_roots(gateway_ca),
-        identity=ClientIdentity.load(member, password=read_passphrase(passphrase_file)),
-    ) as client:
-        done = client.submit(function, None if argument is None else _object(argument))
-    typer.echo(done.data.decode())
-
-
-@app.command()
 def status(folder: Folder, as_json: AsJson = False) -> None:
     """Show where a ledger stands."""
+    from chaincode.api.records import decode
+    from chaincode.genesis import GenesisState, stated_clock
     from network.block_records import BLOCKS, TRANSACTIONS
     from network.chain.block import Block
     from network.solo.folder import LedgerFolder
@@ -145,12 +116,14 @@ def status(folder: Folder, as_json: AsJson = False) -> None:
 
     ledger = LedgerFolder(folder)
     genesis = ledger.genesis()
+    clock = stated_clock(decode(genesis.app_state, GenesisState))
     with ledger.read_store() as store, store.snapshot() as view:
         newest = deque(view.items(BLOCKS), maxlen=1)
         transactions = sum(1 for _ in view.items(TRANSACTIONS))
     facts: dict[str, Any] = {
         "chain_id": genesis.chain_id,
         "engine": "solo",
+        **({} if clock is None else {"test": clock.mark}),
         "genesis_hash": genesis.hash.hex(),
         "height": 0,
         "transactions": transactions,
@@ -260,16 +233,6 @@ def _block_row(value: bytes) -> dict[str, Any]:
         "events": len(record.events),
         "hash": block.header.hash.hex(),
     }
-
-
-def _object(text: str) -> dict[str, object]:
-    try:
-        found = json.loads(text)
-    except (ValueError, RecursionError):
-        found = None
-    if not isinstance(found, dict):
-        fail("ARGUMENT: is no JSON object; write it as '{\"name\": value}'")
-    return found
 
 
 def _require_once(organisations: list[str]) -> None:

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from types import MappingProxyType
 from typing import ClassVar
 
+from chaincode.api.context import MarketClock
 from chaincode.api.errors import ChaincodeError
 from chaincode.api.execution import Status
 from chaincode.governance.records import Rules
@@ -72,7 +73,7 @@ class NewBlock:
 
     @property
     def time_s(self) -> int:
-        """The block's time, Unix seconds."""
+        """The block's time as its contracts knew it, Unix seconds."""
         return self.record.time_s
 
 
@@ -154,6 +155,10 @@ class Engine(ABC):
         """Return height and block time (s) of the last committed block; height 0 before the first."""
         info = self._application.info()
         return info.height, info.block_time_s
+
+    def market_clock(self) -> MarketClock | None:
+        """Return the clock that contracts go by; None unless this is a test ledger with its own."""
+        return self._application.market_clock()
 
     def check(self, raw: bytes) -> SignedTransaction:
         """Judge a transaction against committed state before it is queued.

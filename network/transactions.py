@@ -16,10 +16,10 @@ Membership has its own refusals in `chaincode.registry.membership`.
 """
 
 import secrets
-from dataclasses import dataclass
 from hashlib import sha256
 from typing import Protocol
 
+import msgspec
 from google.protobuf.message import DecodeError
 
 from chaincode.api.errors import ChaincodeError
@@ -149,8 +149,7 @@ class Signer(Protocol):
         ...
 
 
-@dataclass(frozen=True, slots=True)
-class SignedTransaction:
+class SignedTransaction(msgspec.Struct, frozen=True, gc=False):
     """A decoded transaction: `raw` is what travels, `body` what is signed, `tx_id` the SHA-256 of `body`."""
 
     raw: bytes
@@ -214,15 +213,19 @@ def sign(
     arguments: bytes,
     valid_until_s: int,
     introduce: bool,
+    nonce: bytes | None = None,
 ) -> SignedTransaction:
-    """Make and sign a transaction; `introduce` encloses the certificate chain, needed on its first use."""
+    """Make and sign a transaction; `introduce` encloses the certificate chain, needed on its first use.
+
+    With the same `nonce` (16 bytes) and content it is the same transaction, which no ledger executes twice.
+    """
     body = TransactionBody(
         chain_id=chain_id,
         function=function,
         arguments=arguments,
         creator=bytes.fromhex(signer.client_id),
         certificates=signer.chain if introduce else (),
-        nonce=secrets.token_bytes(NONCE_BYTES),
+        nonce=nonce or secrets.token_bytes(NONCE_BYTES),
         valid_until_s=valid_until_s,
     ).SerializeToString()
     return decode(Transaction(body=body, signature=signer.sign(body)).SerializeToString())
@@ -230,16 +233,9 @@ def sign(
 
 def _check_canonical(raw: bytes, envelope: Transaction, body: TransactionBody) -> None:
     """Refuse every other encoding of the same content: unknown fields, other orders, padded numbers."""
-    if Transaction(body=envelope.body, signature=envelope.signature).SerializeToString() != raw:
+    envelope.DiscardUnknownFields()
+    if envelope.SerializeToString() != raw:
         raise MalformedTransaction(reason="not the canonical encoding")
-    again = TransactionBody(
-        chain_id=body.chain_id,
-        function=body.function,
-        arguments=body.arguments,
-        creator=body.creator,
-        certificates=body.certificates,
-        nonce=body.nonce,
-        valid_until_s=body.valid_until_s,
-    )
-    if again.SerializeToString() != envelope.body:
+    body.DiscardUnknownFields()
+    if body.SerializeToString() != envelope.body:
         raise MalformedTransaction(reason="its body is not the canonical encoding")

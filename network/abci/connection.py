@@ -154,6 +154,7 @@ GATHER_BYTES = 64 * 1024
 """Answers beyond it are sent, though more requests wait."""
 
 FLUSH = wire.Request(flush=wire.RequestFlush()).SerializeToString()
+FLUSHED = delimited(wire.Response(flush=wire.ResponseFlush()))
 
 PARTING_S = 10.0
 """How long a peer that receives an exception may take to flush, to read it and to close."""
@@ -214,7 +215,11 @@ class Connection:
 
     def _serve(self, requests: Iterator[bytes]) -> None:
         for raw in requests:
-            self._answer(self._caller.call(raw))
+            if raw == FLUSH:  # every second request of a mempool: not worth decoding
+                self._answers += FLUSHED
+                self._send()
+            else:
+                self._answer(self._caller.call(raw))
             if self._leaving.is_set():
                 self._send()
                 return

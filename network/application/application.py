@@ -6,18 +6,19 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import partial
 
-from chaincode.api.context import Block, Caller, Position
+from chaincode.api.context import Block, Caller, MarketClock, Position
 from chaincode.api.contract import Contract, Kind
 from chaincode.api.errors import ChaincodeError, InvalidArgument
-from chaincode.api.execution import LEDGER, Status, apply, resolve
+from chaincode.api.execution import LEDGER, apply, resolve
 from chaincode.api.records import decode, encode
-from chaincode.api.state import Overlay
-from chaincode.genesis import GenesisState, write_genesis
+from chaincode.api.state import Overlay, Reader
+from chaincode.genesis import CLOCK, GenesisState, write_genesis
 from chaincode.governance import consensus
 from chaincode.governance.consensus import ConsensusLimits
 from chaincode.governance.records import Rules
-from chaincode.registry.membership import Client, admit
-from network.application.admission import Admission, SeenTransaction, remember_id
+from chaincode.registry.membership import REGISTRY, Client, admit
+from network.application.admission import Admission
+from network.application.admitted import AdmittedTransactions
 from network.application.execution import (
     BlockExecution,
     BlockResult,
@@ -34,7 +35,13 @@ from network.state.store import META, Store
 from network.state.trees import Changes
 from network.state.views import Batch
 from network.state.world import Prepared
-from network.transactions import MAX_VALIDITY_S, READING, BlockTooLarge, SignedTransaction
+from network.transactions import (
+    MAX_VALIDITY_S,
+    READING,
+    BlockTooLarge,
+    DuplicateTransaction,
+    SignedTransaction,
+)
 
 MAX_BLOCK_BYTES = 4 << 20
 
@@ -49,6 +56,11 @@ class _CommittedFacts:
     chain_id: str
     block_time_s: int
     rules: Rules
+    clock: MarketClock | None
+
+    def time_of(self, time_s: int) -> int:
+        """Return what contracts take for a block's time."""
+        return time_s if self.clock is None else self.clock.market_s(time_s)
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,6 +76,7 @@ class _Pending:
     facts: _CommittedFacts
     prepared: Prepared
     executed: BlockResult
+    changes_registry: bool = True
 
 
 class Application:
@@ -83,6 +96,7 @@ class Application:
         self._store = store
         self._world = open_state(store, self.rules)
         self._admission = Admission()
+        self._admitted = AdmittedTransactions()
         self._pending: _Pending | None = None
         self._facts = self._read_facts()
 
@@ -102,12 +116,17 @@ class Application:
         with self._committed() as overlay:
             write_genesis(overlay, app_state)
             overlay.put(LEDGER, "facts", encode(LedgerFacts(chain_id=chain_id)))
-            rules = self.rules.at(overlay, 1)
+            rules, clock = self.rules.at(overlay, 1), _clock(overlay)
         prepared = self._world.prepare(overlay.changes, height=0, contracts=self.rules.stores_of(rules))
         executed = BlockResult(
-            tx_ids=[], outcomes=[], events=[], app_hash=prepared.root, rules_version=rules.version
+            tx_ids=[],
+            outcomes=[],
+            events=[],
+            app_hash=prepared.root,
+            rules_version=rules.version,
+            time_s=time_s,
         )
-        self._pending = _Pending(_CommittedFacts(chain_id, time_s, rules), prepared, executed)
+        self._pending = _Pending(_CommittedFacts(chain_id, time_s, rules, clock), prepared, executed)
         return self.commit(batch)
 
     def check(self, raw: bytes) -> SignedTransaction:
@@ -118,9 +137,14 @@ class Application:
         ChaincodeError : refused, with the code that a block would give it
         """
         tx = self._admission.read(raw)
+        version, time_s = self._admitted.version, self._facts.block_time_s
+        if self._admitted.holds(tx, time_s=time_s):
+            return tx
         with self._store.snapshot() as snapshot:
             overlay = Overlay(self._world.reader(snapshot))
-            self._judge(overlay, tx, kind=Kind.TRANSACTION, time_s=self._facts.block_time_s)
+            client = self._judge(overlay, tx, kind=Kind.TRANSACTION, time_s=time_s)
+        if not overlay.changes:  # a certificate's first use also depends on what precedes it in a block
+            self._admitted.add(tx, client, version=version)
         return tx
 
     def prepare(
@@ -131,7 +155,7 @@ class Application:
         Returns the transactions that fit, and by id the refusals of those that no block can hold any more.
         The first that does not fit ends the proposal, so that order is kept.
         """
-        chosen: list[bytes] = []
+        chosen: dict[bytes, bytes] = {}
         dropped: dict[bytes, ChaincodeError] = {}
         size_bytes = 0
         with self._committed() as overlay:
@@ -142,40 +166,39 @@ class Application:
                     tx = self._admission.read(raw)
                 except ChaincodeError:
                     continue  # malformed bytes have no id
-                trial = Overlay(overlay)
                 try:
-                    self._propose(trial, tx, time_s)
+                    self._propose(overlay, tx, chosen, time_s)
                 except ChaincodeError as error:
                     dropped[tx.tx_id] = error
                 else:
-                    trial.merge_into(overlay)
-                    chosen.append(raw)
                     size_bytes += len(raw)
-        return chosen, dropped
+        return list(chosen.values()), dropped
 
     def process(self, raws: Sequence[bytes], *, time_s: int) -> ChaincodeError | None:
         """Return why a proposal must be refused, judged by it and committed state (ABCI ProcessProposal)."""
         size_bytes = sum(map(len, raws))
         if size_bytes > MAX_BLOCK_BYTES:
             return BlockTooLarge(size_bytes=size_bytes, limit_bytes=MAX_BLOCK_BYTES)
+        chosen: dict[bytes, bytes] = {}
         try:
             with self._committed() as overlay:
                 for raw in raws:
-                    self._propose(overlay, self._admission.read(raw), time_s)
+                    self._propose(overlay, self._admission.read(raw), chosen, time_s)
         except ChaincodeError as error:
             return error
         return None
 
     def finalize(self, block: DecidedBlock) -> BlockResult:
         """Execute a decided block and return its results; nothing is written yet (ABCI FinalizeBlock)."""
-        chain_id = self._facts.chain_id
+        chain_id, clock = self._facts.chain_id, self._facts.clock
         with self._committed() as overlay:
             ledger_block = Block(
                 chain_id=chain_id,
                 height=block.height,
-                time_s=block.time_s,
+                time_s=self._facts.time_of(block.time_s),
                 hash=block.hash.hex(),
                 signers=None if block.signers is None else tuple(block.signers),
+                clock=clock,
             )
             rules = self.rules.at(overlay, block.height)
             seats, limits = consensus.active_validators(overlay), consensus.consensus_params(overlay)
@@ -193,11 +216,12 @@ class Application:
                 events=[*(LedgerEvent(b"", event) for event in begun), *execution.events],
                 app_hash=prepared.root,
                 rules_version=rules_after.version,
+                time_s=ledger_block.time_s,
                 validator_updates=_updates(seats, consensus.active_validators(overlay)),
                 limits=limits_after if limits_after != limits else None,
             )
-            facts = _CommittedFacts(chain_id, block.time_s, rules_after)
-            self._pending = _Pending(facts, prepared, executed)
+            facts = _CommittedFacts(chain_id, block.time_s, rules_after, clock)
+            self._pending = _Pending(facts, prepared, executed, REGISTRY in overlay.changes)
         return executed
 
     def commit(self, batch: Batch) -> bytes:
@@ -223,6 +247,7 @@ class Application:
         """
         restore = self._world.begin_restore(contracts)
         self._facts = self._read_facts()
+        self._admitted.forget_all()
         return restore
 
     def finish_restore(
@@ -244,6 +269,7 @@ class Application:
         """
         self._world.finish_restore(restore, height=height, root=app_hash, write_more=write_more)
         self._facts = self._read_facts()
+        self._admitted.forget_all()
 
     def evaluate(self, raw: bytes) -> tuple[bytes, int]:
         """Run a signed query on committed state; return its result and the height read (ABCI Query).
@@ -258,7 +284,7 @@ class Application:
         """Find out which member signed a query, without running it; raise its refusal."""
         tx = self._admission.read(raw)
         with self._committed() as overlay:
-            caller = self._judge(overlay, tx, kind=Kind.QUERY, time_s=self._facts.block_time_s)
+            caller = self._judge(overlay, tx, kind=Kind.QUERY, time_s=self._facts.block_time_s).caller()
         return Question(tx.creator, partial(self._answer, tx, caller, overlay.changes))
 
     def _answer(self, tx: SignedTransaction, caller: Caller, introduced: Changes) -> tuple[bytes, int]:
@@ -267,7 +293,9 @@ class Application:
             overlay = Overlay(self._world.reader(snapshot))
             overlay.changes = introduced
             height = self._world.height_of(snapshot)
-            block = Block(chain_id=tx.chain_id, height=height, time_s=self._facts.block_time_s, hash="")
+            facts = self._facts
+            time_s = facts.time_of(facts.block_time_s)
+            block = Block(chain_id=tx.chain_id, height=height, time_s=time_s, hash="", clock=facts.clock)
             position = Position(height=height, index=0)
             ctx = context_of(overlay, block, position, caller, tx, read_only=True)
             data, _ = apply(self._contracts(), ctx, tx.function, tx.arguments, kind=Kind.QUERY)
@@ -306,6 +334,10 @@ class Application:
         with self._store.snapshot() as snapshot:
             return consensus.anybody_may_follow(self._world.reader(snapshot))
 
+    def market_clock(self) -> MarketClock | None:
+        """Return the clock that contracts go by; None unless this is a test ledger with its own."""
+        return self._facts.clock
+
     def next_rules(self) -> Rules:
         """Return the rules of the next block, whether this software knows them or not."""
         return self._facts.rules
@@ -324,11 +356,11 @@ class Application:
         with self._store.snapshot() as snapshot:
             reader = self._world.reader(snapshot)
             value, time_s = reader.get(LEDGER, "facts"), snapshot.get(META, BLOCK_TIME)
-            rules = self.rules.at(reader, self._world.height + 1)
+            rules, clock = self.rules.at(reader, self._world.height + 1), _clock(reader)
         chain_id = "" if value is None else decode(value, LedgerFacts).chain_id
-        return _CommittedFacts(chain_id, 0 if time_s is None else decode(time_s, int), rules)
+        return _CommittedFacts(chain_id, 0 if time_s is None else decode(time_s, int), rules, clock)
 
-    def _judge(self, overlay: Overlay, tx: SignedTransaction, *, kind: Kind, time_s: int) -> Caller:
+    def _judge(self, overlay: Overlay, tx: SignedTransaction, *, kind: Kind, time_s: int) -> Client:
         """Return who calls; raise every refusal that can be told before the call runs."""
         contract, name = resolve(self._contracts(), tx.function)
         function = contract.find(name, kind=kind)
@@ -336,9 +368,8 @@ class Application:
             client = self._judge_question(overlay, tx)
         else:
             client = self._admission.judge(overlay, tx, chain_id=self._facts.chain_id, time_s=time_s)
-        caller = client.caller()
-        function.admit(caller, tx.arguments)
-        return caller
+        function.admit(client.caller(), tx.arguments)
+        return client
 
     def _judge_question(self, overlay: Overlay, tx: SignedTransaction) -> Client:
         """Judge what is never ordered: members also ask a ledger whose time has stood still for long."""
@@ -348,13 +379,29 @@ class Application:
             overlay, tx, chain_id=facts.chain_id, time_s=facts.block_time_s, latest_s=latest_s
         )
 
-    def _propose(self, overlay: Overlay, tx: SignedTransaction, time_s: int) -> None:
-        self._judge(overlay, tx, kind=Kind.TRANSACTION, time_s=time_s)
-        seen = SeenTransaction(status=Status.OK)
-        remember_id(overlay, seen, valid_until_s=tx.valid_until_s, tx_id=tx.tx_id)
+    def _propose(
+        self, overlay: Overlay, tx: SignedTransaction, chosen: dict[bytes, bytes], time_s: int
+    ) -> None:
+        """Add a transaction to those `chosen` by id, or raise its refusal and change nothing."""
+        if tx.tx_id in chosen:
+            raise DuplicateTransaction(tx_id=tx.tx_id.hex())
+        if not self._admitted.holds(tx, time_s=time_s):
+            trial = Overlay(overlay)
+            self._judge(trial, tx, kind=Kind.TRANSACTION, time_s=time_s)
+            trial.merge_into(overlay)
+        chosen[tx.tx_id] = tx.raw
 
     def _follow(self, pending: _Pending) -> None:
-        self._facts = pending.facts
+        before, self._facts = self._facts, pending.facts
+        if pending.changes_registry or pending.facts.rules != before.rules:
+            self._admitted.forget_all()
+        else:
+            self._admitted.forget(pending.executed.tx_ids)
+
+
+def _clock(reader: Reader) -> MarketClock | None:
+    value = reader.get(LEDGER, CLOCK)
+    return None if value is None else decode(value, MarketClock)
 
 
 def _updates(before: Mapping[bytes, int], after: Mapping[bytes, int]) -> dict[bytes, int]:

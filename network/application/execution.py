@@ -3,6 +3,8 @@
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
+import msgspec
+
 from chaincode.api.context import Block, Caller, Context, Event, Position
 from chaincode.api.contract import Contract, Kind
 from chaincode.api.errors import ChaincodeError
@@ -52,8 +54,7 @@ class DecidedBlock:
     signers: Sequence[bytes] | None = None
 
 
-@dataclass(frozen=True, slots=True)
-class LedgerEvent:
+class LedgerEvent(msgspec.Struct, frozen=True):
     """An event with the transaction that caused it; the id is empty where the ledger acted by itself."""
 
     tx_id: bytes
@@ -65,7 +66,8 @@ class BlockResult:
     """What a block came to: one outcome per transaction, all events in order, and the new state root.
 
     `validator_updates` are the new powers of validators, by public key, where the block changed them (0: it
-    signs no more); `limits` and `rules_version` hold from the next block on.
+    signs no more); `limits` and `rules_version` hold from the next block on. `time_s` is what contracts took
+    for its time.
     """
 
     tx_ids: list[bytes]
@@ -73,6 +75,7 @@ class BlockResult:
     events: list[LedgerEvent]
     app_hash: bytes
     rules_version: int
+    time_s: int
     validator_updates: dict[bytes, int] = field(default_factory=dict)
     limits: ConsensusLimits | None = None
 
@@ -89,13 +92,14 @@ class BlockExecution:
     ) -> None:
         self._contracts, self._admission = contracts, admission
         self._overlay, self._block = overlay, block
+        self._machine_s = block.machine_s(block.time_s)
         self.events: list[LedgerEvent] = []
 
     def run(self, raws: Sequence[bytes]) -> list[Delivered]:
         """Run due timers and the transactions, and forget ids whose validity has passed."""
         self._run_timers()
         delivered = [self._deliver(index, raw) for index, raw in enumerate(raws)]
-        forget_expired_ids(self._overlay, block_time_s=self._block.time_s)
+        forget_expired_ids(self._overlay, block_time_s=self._machine_s)
         return delivered
 
     def _run_timers(self) -> None:
@@ -120,7 +124,7 @@ class BlockExecution:
     def _execute(self, index: int, tx: SignedTransaction) -> Outcome:
         block, trial = self._block, Overlay(self._overlay)
         try:
-            client = self._admission.judge(trial, tx, chain_id=block.chain_id, time_s=block.time_s)
+            client = self._admission.judge(trial, tx, chain_id=block.chain_id, time_s=self._machine_s)
         except MembershipRefusal as error:
             outcome = refused(error)  # who signed may be a member again; these bytes stay refused
             _remember(self._overlay, tx, outcome)

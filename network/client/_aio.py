@@ -3,6 +3,7 @@
 import asyncio
 import time
 from collections.abc import AsyncIterator, Sequence
+from copy import copy
 from dataclasses import replace
 from typing import Any, TypeVar, overload
 
@@ -55,6 +56,12 @@ class AsyncClient:
         self._stubs = [GatewayStub(channel) for channel in self._channels]
         self._streams: dict[int, SubmissionStream] = {}
         self._closed = asyncio.Event()
+
+    def acting_as(self, identity: Signer) -> "AsyncClient":
+        """Return a client for another member over the same connections, which end with this one."""
+        other = copy(self)
+        other._steps = self._steps.of(identity)  # noqa: SLF001 - another of the same class
+        return other
 
     async def close(self) -> None:
         """End every call and stream."""
@@ -128,11 +135,12 @@ class AsyncClient:
         )
 
     async def events(
-        self, from_height: int = 0, *, contract: str = "", name: str = ""
+        self, from_height: int = 0, *, to_height: int = 0, contract: str = "", name: str = ""
     ) -> AsyncIterator[Event]:
-        """Yield events from a height on, without end; see `Client.events`."""
+        """Yield events, to a height or without end; see `Client.events`."""
         from_height = from_height or await self._run(self._steps.next_height())
-        async for event in self._follow(EventCursor(from_height, contract=contract, name=name)):
+        cursor = EventCursor(from_height, to_height=to_height, contract=contract, name=name)
+        async for event in self._follow(cursor):
             yield event
 
     async def blocks(self, from_height: int = 0, *, to_height: int = 0) -> AsyncIterator[LedgerBlock]:

@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Any, Generic, TypeVar
 
+from chaincode.api.context import MarketClock
 from chaincode.api.execution import Refusal, Status
 from chaincode.api.records import MalformedRecord, decode
 from network.chain.errors import ChainError
@@ -74,6 +75,7 @@ class Event:
     tx_id : empty where the ledger itself acted (a timer)
     payload : canonical JSON
     sequence : place among the block's events, from 0
+    is_last : whether no other event that was asked for follows in its block
     """
 
     height: int
@@ -83,6 +85,7 @@ class Event:
     contract: str
     name: str
     payload: bytes
+    is_last: bool = False
 
     def read(self, kind: type[T]) -> T:
         """Return the payload as a record; raise `UnexpectedAnswer`."""
@@ -120,6 +123,8 @@ class Description:
     known_rules : every version that the gateway's software can execute, oldest first
     plugins : contracts of the members' own that the gateway's node has installed, by name and version: a
         digest, the same on two nodes that have the same contract
+    market_clock : only test ledgers have one; `block_time_s` is what it shows, and transactions are signed by
+        the machines' time all the same
     """
 
     chain_id: str
@@ -132,6 +137,7 @@ class Description:
     rules_version: int
     known_rules: tuple[int, ...]
     plugins: Mapping[tuple[str, int], str]
+    market_clock: MarketClock | None = None
 
 
 def read_result(data: bytes, kind: type[T], *, tx_id: str = "") -> T:
@@ -187,6 +193,7 @@ def read_event(message: wire.EventsResponse) -> Event:
         contract=message.contract,
         name=message.name,
         payload=message.payload,
+        is_last=message.is_last,
     )
 
 
@@ -217,7 +224,12 @@ def read_description(response: wire.DescribeResponse) -> Description:
         rules_version=response.rules_version,
         known_rules=tuple(response.known_rules),
         plugins={(each.name, each.version): each.digest for each in response.plugins},
+        market_clock=_read_clock(response.market_clock) if response.HasField("market_clock") else None,
     )
+
+
+def _read_clock(told: wire.MarketClock) -> MarketClock:
+    return MarketClock(start_s=told.start_s, speed=told.speed, since_s=told.since_s)
 
 
 @dataclass(frozen=True, slots=True)

@@ -172,6 +172,16 @@ class ClientSteps:
         self._introduces = {wire.SubmitRequest: True, wire.EvaluateRequest: False}
         self._reader: SignedTransaction | None = None
 
+    def of(self, identity: Signer) -> "ClientSteps":
+        """Return the calls of another member."""
+        return ClientSteps(
+            identity,
+            chain_id=self._chain_id,
+            patience_s=self._patience_s,
+            gateways=self._gateways,
+            clock=self._clock,
+        )
+
     def budget(self) -> RetryBudget:
         """Return the patience of a new call."""
         return RetryBudget(self._patience_s, gateways=self._gateways)

@@ -40,13 +40,18 @@ class EventCursor:
 
     method = "Events"
 
-    def __init__(self, from_height: int, *, contract: str, name: str) -> None:
+    def __init__(self, from_height: int, *, to_height: int, contract: str, name: str) -> None:
         self._last = (from_height, -1)
+        self._to_height = to_height
         self._contract, self._name = contract, name
 
     def request(self, reader: bytes) -> wire.EventsRequest:
         return wire.EventsRequest(
-            from_height=self._last[0], contract=self._contract, name=self._name, reader=reader
+            from_height=self._last[0],
+            to_height=self._to_height,
+            contract=self._contract,
+            name=self._name,
+            reader=reader,
         )
 
     def accept(self, message: wire.EventsResponse) -> Event | None:

@@ -145,17 +145,19 @@ class Client:
             answer, contract=contract, key=key, height=height, chain_id=chain_id, validators=validators
         )
 
-    def events(self, from_height: int = 0, *, contract: str = "", name: str = "") -> Iterator[Event]:
-        """Yield events from a height on, without end; 0 begins with the block after the first `next`.
+    def events(
+        self, from_height: int = 0, *, to_height: int = 0, contract: str = "", name: str = ""
+    ) -> Iterator[Event]:
+        """Yield events, to a height or without end; from 0 begins with the block after the first `next`.
 
         A broken stream goes on where it was. Raises `Refused` where a height is not kept any more, and
         `NotAnswered` once no gateway has answered for the client's patience.
         """
         from_height = from_height or self._run(self._steps.next_height())
-        yield from self._follow(EventCursor(from_height, contract=contract, name=name))
+        yield from self._follow(EventCursor(from_height, to_height=to_height, contract=contract, name=name))
 
     def blocks(self, from_height: int = 0, *, to_height: int = 0) -> Iterator[LedgerBlock]:
-        """Yield blocks, to a height or without end; otherwise as `events`."""
+        """Yield blocks; otherwise as `events`."""
         from_height = from_height or self._run(self._steps.next_height())
         yield from self._follow(BlockCursor(from_height, to_height=to_height))
 

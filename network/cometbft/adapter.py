@@ -15,10 +15,14 @@ from network.block_records import make_record, read_genesis_hash, write_genesis_
 from network.chain.genesis import Genesis
 from network.cometbft.answers import answer_query, block_response, outcome_of
 from network.engine import NewBlock
+from network.pause import Pause
 from network.state.store import Store
 from network.state.views import Batch
 from network.wire.ledger_pb2 import BlockRecord
 from wattloom.logs import log
+
+PAUSE_BLOCKS = 2
+"""The longest pause in blocks: an answer and the next transaction make fewer hops than a block's votes."""
 
 TX_FRAMING_BYTES = 6
 """What CometBFT counts for a transaction in a block beside its bytes, at most: field number and length."""
@@ -58,6 +62,7 @@ class LedgerApplication(AbciApplication):
         self._genesis = genesis
         self._indexes_events = indexes_events
         self._announce = announce
+        self._pause = Pause(blocks=PAUSE_BLOCKS)
         self._finalized: _Finalized | None = None
 
     def info(self, request: wire.RequestInfo) -> wire.ResponseInfo:
@@ -90,7 +95,7 @@ class LedgerApplication(AbciApplication):
     def check_tx(self, request: wire.RequestCheckTx) -> wire.ResponseCheckTx:
         """Judge a transaction against committed state."""
         try:
-            self._application.check(request.tx)
+            self._pause.note_arrival(self._application.check(request.tx))
         except Exception as error:  # noqa: BLE001 - a transaction must never end the node
             outcome = outcome_of(error)
             return wire.ResponseCheckTx(
@@ -99,13 +104,15 @@ class LedgerApplication(AbciApplication):
         return wire.ResponseCheckTx()
 
     def prepare_proposal(self, request: wire.RequestPrepareProposal) -> wire.ResponsePrepareProposal:
-        """Choose what the proposal holds."""
-        room_bytes = request.max_tx_bytes - TX_FRAMING_BYTES * len(request.txs)
-        chosen, _ = self._application.prepare(request.txs, time_s=request.time.seconds, max_bytes=room_bytes)
+        """Choose what the proposal holds, of the mempool and of what enters it during the pause."""
+        raws = list(dict.fromkeys([*request.txs, *self._pause.wait()]))
+        room_bytes = request.max_tx_bytes - TX_FRAMING_BYTES * len(raws)
+        chosen, _ = self._application.prepare(raws, time_s=request.time.seconds, max_bytes=room_bytes)
         return wire.ResponsePrepareProposal(txs=chosen)
 
     def process_proposal(self, request: wire.RequestProcessProposal) -> wire.ResponseProcessProposal:
         """Refuse a proposal that an honest proposer would not have made."""
+        self._pause.note_proposal()
         refusal = self._application.process(request.txs, time_s=request.time.seconds)
         status = wire.ResponseProcessProposal.PROPOSAL_STATUS_ACCEPT
         if refusal is not None:
@@ -148,6 +155,7 @@ class LedgerApplication(AbciApplication):
             write_record(batch, done.height, done.record)
             retained = self.forget(batch, done.height)
         self._finalized = None
+        self._pause.note_commit(done.result.tx_ids)
         self.after_commit(done.height)
         self._announce(NewBlock.of(done.height, done.record, done.result))
         return wire.ResponseCommit(retain_height=retained)

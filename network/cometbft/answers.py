@@ -6,16 +6,16 @@
 """
 
 import re
-from collections.abc import Iterable
 
 import msgspec
 
+from chaincode.api.context import Event
 from chaincode.api.errors import ChaincodeError
 from chaincode.api.execution import Outcome, Status, failed, refused
 from chaincode.governance.consensus import ConsensusLimits
 from network.abci import abci_pb2 as wire
 from network.application.application import Application
-from network.application.execution import BlockResult, LedgerEvent
+from network.application.execution import BlockResult
 from network.engine import ProofUnavailable
 from network.state.buckets import MAX_KEY_BYTES
 from network.state.errors import HeightUnavailable, KeyAbsent
@@ -32,15 +32,10 @@ def block_response(
     executed: BlockResult, *, rules_before: int, with_events: bool
 ) -> wire.ResponseFinalizeBlock:
     """Return the answer to FinalizeBlock; events are not hashed, so a node may leave them out."""
-    by_transaction: dict[bytes, list[wire.Event]] = {}
+    by_transaction: dict[bytes, list[Event]] = {}
     for happened in executed.events if with_events else ():
-        by_transaction.setdefault(happened.tx_id, []).append(_event(happened))
-    return wire.ResponseFinalizeBlock(
-        events=by_transaction.pop(b"", ()),
-        tx_results=[
-            _result(tx_id, outcome, by_transaction.get(tx_id, ()), with_events=with_events)
-            for tx_id, outcome in zip(executed.tx_ids, executed.outcomes, strict=True)
-        ],
+        by_transaction.setdefault(happened.tx_id, []).append(happened.event)
+    response = wire.ResponseFinalizeBlock(
         validator_updates=[
             wire.ValidatorUpdate(pub_key=wire.PublicKey(ed25519=key), power=power)
             for key, power in executed.validator_updates.items()
@@ -48,39 +43,32 @@ def block_response(
         consensus_param_updates=_params(executed, rules_before),
         app_hash=executed.app_hash,
     )
+    # Parts are written in their places: protobuf copies a finished message into each one around it.
+    for event in by_transaction.pop(b"", ()):
+        _write_event(response.events.add(), event)
+    for tx_id, outcome in zip(executed.tx_ids, executed.outcomes, strict=True):
+        sentence = outcome.log if outcome.status is Status.REFUSED else ""
+        result = response.tx_results.add(
+            code=outcome.status, data=outcome.data, log=sentence, codespace=outcome.code
+        )
+        if with_events:
+            result.events.add(type=TRANSACTION).attributes.add(key="id", value=tx_id.hex(), index=True)
+        for event in by_transaction.get(tx_id, ()):
+            _write_event(result.events.add(), event)
+    return response
 
 
-def _result(
-    tx_id: bytes, outcome: Outcome, events: Iterable[wire.Event], *, with_events: bool
-) -> wire.ExecTxResult:
-    result = wire.ExecTxResult(
-        code=outcome.status,
-        data=outcome.data,
-        log=outcome.log if outcome.status is Status.REFUSED else "",
-        codespace=outcome.code,
-    )
-    if with_events:
-        result.events.append(_identity(tx_id))
-        result.events.extend(events)
-    return result
+_decode_fields = msgspec.json.Decoder(dict[str, object]).decode
 
 
-def _identity(tx_id: bytes) -> wire.Event:
-    identity = wire.EventAttribute(key="id", value=tx_id.hex(), index=True)
-    return wire.Event(type=TRANSACTION, attributes=[identity])
-
-
-def _event(happened: LedgerEvent) -> wire.Event:
-    """Return an event as `contract.name`: one indexed attribute per plain field, and its payload whole."""
-    event = happened.event
-    fields = msgspec.json.decode(event.payload, type=dict[str, object])
-    attributes = [
-        wire.EventAttribute(key=name, value=str(value), index=True)
-        for name, value in fields.items()
-        if isinstance(value, str | int) and len(str(value)) <= MAX_INDEXED_CHARS
-    ]
-    payload = wire.EventAttribute(key="payload", value=event.payload.decode(), index=False)
-    return wire.Event(type=f"{event.contract}.{event.name}", attributes=[*attributes, payload])
+def _write_event(written: wire.Event, event: Event) -> None:
+    """Write an event as `contract.name`: one indexed attribute per plain field, and its payload whole."""
+    written.type = f"{event.contract}.{event.name}"
+    add = written.attributes.add
+    for name, value in _decode_fields(event.payload).items():
+        if isinstance(value, str | int) and len(text := str(value)) <= MAX_INDEXED_CHARS:
+            add(key=name, value=text, index=True)
+    add(key="payload", value=event.payload.decode(), index=False)
 
 
 def _params(executed: BlockResult, rules_before: int) -> wire.ConsensusParams | None:

@@ -4,12 +4,9 @@ Inspecting runs in a scratch home, so that nothing in the node's folder changes:
 engine never rewrites, are linked there, and its other files, which are small, are copied.
 """
 
-import ctypes
 import fcntl
 import shutil
-import signal
 import subprocess
-import sys
 import threading
 import time
 from collections.abc import Callable, Iterator
@@ -23,6 +20,7 @@ from network.cometbft.rpc import NO_SOCKET_PATH, SOCKET_PATH, RpcClient, RpcRefu
 from network.engine_binary import find_engine
 from wattloom.errors import WattloomError
 from wattloom.logs import log
+from wattloom.processes import tied_to_this_thread
 
 STOP_S = 20.0
 """How long the engine may take to end before it is killed; it syncs its stores."""
@@ -49,9 +47,6 @@ CAUSES = {
 
 KEPT_CHARS = 400
 
-_PR_SET_PDEATHSIG = 1
-_libc = ctypes.CDLL(None) if sys.platform == "linux" else None
-
 
 class EngineProcess:
     """One `cometbft start`; `on_end` hears each reason for an end that was not asked for, the cause first.
@@ -66,11 +61,10 @@ class EngineProcess:
         self._stopping = False
         self._log = log_path.open("ab", buffering=0)
         self._process = subprocess.Popen(  # noqa: S603 - the program that was found, in our own folder
-            [program, "start", "--home", home],
+            tied_to_this_thread(program, "start", "--home", home),
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
-            preexec_fn=die_with_parent,
         )
         self._thread = threading.Thread(target=self._listen, name="engine-log", daemon=True)
         self._thread.start()
@@ -121,12 +115,6 @@ def explain(line: bytes) -> str:
 
 class _Logged(msgspec.Struct):
     err: str
-
-
-def die_with_parent() -> None:
-    """Ask Linux to kill this process when its parent has died; elsewhere nothing is asked."""
-    if _libc is not None:
-        _libc.prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
 
 
 STORES = ("blockstore.db", "state.db")
@@ -204,11 +192,10 @@ def _serving(program: Path, home: Path) -> Iterator[RpcClient]:
     log_path = home / "log"
     with log_path.open("wb") as log:
         process = subprocess.Popen(  # noqa: S603 - the program that was found, in our own folder
-            [program, "inspect", "--home", home, "--rpc.laddr", address],
+            tied_to_this_thread(program, "inspect", "--home", home, "--rpc.laddr", address),
             stdin=subprocess.DEVNULL,
             stdout=log,
             stderr=subprocess.STDOUT,
-            preexec_fn=die_with_parent,
         )
     try:
         with RpcClient(address) as client:

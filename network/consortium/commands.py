@@ -218,6 +218,8 @@ def status(network: Network, as_json: AsJson = False) -> None:
     else:
         columns = ("node", "kind", "state", "height", "age", "peers", "agrees", "root")
         show_table(columns, map(status_row, found.nodes))
+        if found.market_clock is not None:
+            typer.echo(found.market_clock.mark)
         for alarm in found.alarms:
             typer.echo(f"alarm: {alarm}")
     raise typer.Exit(1 if found.alarms else 0)

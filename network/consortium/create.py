@@ -12,8 +12,9 @@ from types import MappingProxyType
 import msgspec
 import yaml
 
+from chaincode.api.context import MarketClock
 from chaincode.api.records import encode
-from chaincode.genesis import GenesisEntry, GenesisSeat, GenesisState
+from chaincode.genesis import GenesisEntry, GenesisSeat, GenesisState, clock_entries
 from chaincode.governance.keys import OBSERVERS, observer
 from chaincode.governance.records import POWER, ConsensusLimits, Observer, Observers
 from chaincode.governance.seats import GOVERNANCE
@@ -127,7 +128,7 @@ def make_genesis(
             )
             for node in seated
         ],
-        carried=[*predecessor.carried, *_admission(spec, keys)],
+        carried=[*predecessor.carried, *_admission(spec, keys), *clock_entries(_clock(spec, now_ns))],
         plugins=dict(plugins),
     )
     return Genesis(
@@ -166,6 +167,17 @@ def _admission(spec: NetworkSpec, keys: Mapping[str, NodeKeys]) -> list[GenesisE
     records = {observer(node_id): encode(Observer(node_id=node_id)) for node_id in named}
     records[OBSERVERS] = encode(Observers(admission=spec.observers, listed=len(named)))
     return [GenesisEntry(contract=GOVERNANCE, key=key, value=records[key]) for key in sorted(records)]
+
+
+def _clock(spec: NetworkSpec, now_ns: int) -> MarketClock | None:
+    """Return the clock of a test ledger that begins now; None for any other."""
+    if spec.market_clock is None:
+        return None
+    return MarketClock(
+        start_s=int(spec.market_clock.start.timestamp()),
+        speed=spec.market_clock.speed,
+        since_s=now_ns // 1_000_000_000,
+    )
 
 
 def settings_of(spec: NetworkSpec, keys: Mapping[str, NodeKeys]) -> list[NodeSettings]:

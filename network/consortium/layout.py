@@ -11,6 +11,9 @@ from typing import Annotated
 
 import msgspec
 
+from chaincode.api.context import MarketClock
+from chaincode.api.records import decode
+from chaincode.genesis import GenesisState, stated_clock
 from network.chain.errors import ChainError
 from network.chain.genesis import Genesis
 from network.cometbft.rpc import NO_SOCKET_PATH, SOCKET_PATH
@@ -202,6 +205,10 @@ class NetworkFolder:
     def genesis(self) -> Genesis:
         """Read the genesis document."""
         return read_genesis(self.genesis_path)
+
+    def market_clock(self) -> MarketClock | None:
+        """Return the clock that contracts go by; None unless this is a test ledger with its own."""
+        return stated_clock(decode(self.genesis().app_state, GenesisState))
 
     def nodes(self) -> list[NodeFolder]:
         """Return the nodes whose folders are here, by name."""

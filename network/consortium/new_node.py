@@ -71,7 +71,8 @@ ENGINE_SETTINGS: dict[str, int | str | bool] = {
     # A lone transaction waits for every hop of votes: gossip sleeps cost more than all else.
     "peer_gossip_sleep": "2ms",
     "flush_throttle": "1ms",
-    "skip_timeout_commit": False,
+    # With all votes in, the engine goes on at once: the application makes the pause before a block.
+    "skip_timeout_commit": True,
     # How long a dead proposer, or votes that do not come, hold the others up.
     "timeout_propose": "1s",
     "timeout_propose_delta": "500ms",
@@ -99,18 +100,16 @@ ENGINE_SETTINGS: dict[str, int | str | bool] = {
     "log_level": "error",
 }
 
-PAUSE_MS = 24
-PAUSE_MS_PER_SHARING = 6
+LATE_VOTES_MS = 24
+LATE_VOTES_MS_PER_SHARING = 6
 
 
 def timeout_commit(sharing: int) -> str:
-    """Return how long after a commit the next block begins, where `sharing` validators share a machine.
+    """Return how long a decided block waits for missing votes, where `sharing` validators share a machine.
 
-    A block is made as soon as there is a transaction. Execution takes most of this time; in the rest the next
-    transaction of a client that sends back to back arrives, and is in the block that would else hold the new
-    state root alone. On a shared machine everything takes longer.
+    Governance tells by the votes in blocks which validators are alive. On a shared machine votes take longer.
     """
-    return f"{max(PAUSE_MS, PAUSE_MS_PER_SHARING * sharing)}ms"
+    return f"{max(LATE_VOTES_MS, LATE_VOTES_MS_PER_SHARING * sharing)}ms"
 
 
 @cache

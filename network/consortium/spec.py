@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Iterator
+from datetime import datetime
 from ipaddress import ip_address
 from pathlib import Path
 from typing import Annotated, Any
@@ -9,6 +10,7 @@ from typing import Annotated, Any
 import msgspec
 from msgspec import Meta, field
 
+from chaincode.api.context import FASTEST
 from chaincode.api.records import Name
 from chaincode.genesis import GenesisAccount
 from chaincode.governance.records import Admission
@@ -64,6 +66,13 @@ class Parameters(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_field
     keep_blocks: Annotated[int, Meta(ge=EVIDENCE_BLOCKS)] = 100_000
 
 
+class ClockSpec(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """The time in which contracts live: what it shows when the ledger begins, and how fast it runs."""
+
+    start: Annotated[datetime, Meta(tz=True)]
+    speed: Annotated[int, Meta(ge=1, le=FASTEST)] = 1
+
+
 class PlannedNode(msgspec.Struct, frozen=True, kw_only=True):
     """A node that the file asks for."""
 
@@ -85,6 +94,7 @@ class NetworkSpec(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fiel
     rpc_host : where the nodes' RPC listens: loopback, or an address of the members' own network
     observers : who may follow with a node of their own, and read at gateways without being a member
     accounts : accounts that are open from the start, for development
+    market_clock : makes this a test ledger, whose contracts live in a time of their own
     """
 
     chain_id: str = "wattloom"
@@ -95,6 +105,7 @@ class NetworkSpec(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fiel
     parameters: Parameters = Parameters()
     observers: Admission = Admission.LISTED
     accounts: list[GenesisAccount] = field(default_factory=list)
+    market_clock: ClockSpec | None = None
 
     @property
     def members(self) -> list[OrganisationSpec]:
@@ -147,6 +158,7 @@ _KNOWN = (
     ("parameters", Parameters.__struct_fields__),
     ("ports", Ports.__struct_fields__),
     ("accounts", GenesisAccount.__struct_fields__),
+    ("market_clock", ClockSpec.__struct_fields__),
 )
 """The names that stand under the fields whose path begins so."""
 

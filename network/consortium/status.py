@@ -7,6 +7,7 @@ from pathlib import Path
 
 import msgspec
 
+from chaincode.api.context import MarketClock
 from identity.credentials import load_pem
 from identity.errors import IdentityError
 from identity.parsing import load_certificate, to_seconds
@@ -49,9 +50,13 @@ class NodeStatus(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class NetworkStatus(msgspec.Struct, frozen=True, kw_only=True):
-    """A network as operators see it; `validators` is how many sign, 0 where no node answers."""
+    """A network as operators see it; `validators` is how many sign, 0 where no node answers.
+
+    Only a test ledger has a `market_clock`, whose time its contracts live in.
+    """
 
     chain_id: str
+    market_clock: MarketClock | None
     validators: int
     nodes: list[NodeStatus]
     alarms: list[str]
@@ -69,6 +74,7 @@ def network_status(network: NetworkFolder) -> NetworkStatus:
     validators = next(filter(None, map(active_validators, answering)), 0)
     return NetworkStatus(
         chain_id=network.genesis().chain_id,
+        market_clock=network.market_clock(),
         validators=validators,
         nodes=nodes,
         alarms=[

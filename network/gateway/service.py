@@ -71,9 +71,11 @@ class BlockFeed:
                 raise HeightNotKept(height=height)
             yield height, record
 
-    async def results(self, from_height: int, turns: Turns) -> AsyncIterator[tuple[int, BlockRecord]]:
-        """Yield heights and what execution made of their blocks, without end; otherwise as `blocks`."""
-        async for height in self._heights(from_height, 0):
+    async def results(
+        self, from_height: int, to_height: int, turns: Turns
+    ) -> AsyncIterator[tuple[int, BlockRecord]]:
+        """Yield heights and what execution made of their blocks; otherwise as `blocks`."""
+        async for height in self._heights(from_height, to_height):
             record = self._in_hand(height)
             if record is None:
                 async with turns.next():
@@ -145,9 +147,9 @@ class GatewayService:
     async def Submit(self, request: wire.SubmitRequest) -> wire.SubmitResponse:  # noqa: N802
         """Order a transaction and wait for its block."""
         started = perf_counter()
-        answer = self._submissions.submit(request.transaction)
+        found = self._submissions.submit(request.transaction)
         CALL.get().works()
-        committed = await answer
+        committed = await self._submissions.committed(found) if isinstance(found, bytes) else found
         self.metrics.committed(committed.status, perf_counter() - started)
         return wire.SubmitResponse(committed=committed)
 
@@ -180,9 +182,10 @@ class GatewayService:
         return await self._submissions.status(request.tx_id, wait_s=request.wait_ms / 1_000)
 
     async def Events(self, request: wire.EventsRequest, send: Send) -> None:  # noqa: N802
-        """Send the events of every block from a height on."""
+        """Send the events of every block of a range of heights."""
         reader = self._count_stream(request.reader)
-        async for height, record in self.feed.results(request.from_height, reader.caller.turns):
+        turns = reader.caller.turns
+        async for height, record in self.feed.results(request.from_height, request.to_height, turns):
             reader.check()
             for event in _events(height, record, request):
                 await self._send(send, event, height)
@@ -207,11 +210,11 @@ class GatewayService:
     async def Describe(self, _request: wire.DescribeRequest) -> wire.DescribeResponse:  # noqa: N802
         """Describe the ledger."""
         height, block_time_s = self._engine.latest()
-        rules, known = self._engine.rules()
+        clock, (rules, known) = self._engine.market_clock(), self._engine.rules()
         return wire.DescribeResponse(
             chain_id=self._engine.chain_id,
             height=height,
-            block_time_s=block_time_s,
+            block_time_s=block_time_s if clock is None else clock.market_s(block_time_s),
             engine=self._engine.name,
             version=version("wattloom"),
             genesis_hash=self._engine.genesis_hash,
@@ -222,6 +225,7 @@ class GatewayService:
                 wire.Plugin(name=name, version=version, digest=digest)
                 for (name, version), digest in known.plugins.items()
             ],
+            market_clock=None if clock is None else wire.MarketClock(**msgspec.structs.asdict(clock)),
         )
 
     def _contracts(self, rules: Rules, known: RuleBook) -> bytes:
@@ -260,17 +264,23 @@ class GatewayService:
 
 
 def _events(height: int, record: BlockRecord, wanted: wire.EventsRequest) -> Iterator[wire.EventsResponse]:
-    for sequence, event in enumerate(record.events):
-        if wanted.contract in ("", event.contract) and wanted.name in ("", event.name):
-            yield wire.EventsResponse(
-                height=height,
-                block_time_s=record.time_s,
-                tx_id=event.tx_id,
-                contract=event.contract,
-                name=event.name,
-                payload=event.payload,
-                sequence=sequence,
-            )
+    found = [
+        sequence
+        for sequence, event in enumerate(record.events)
+        if wanted.contract in ("", event.contract) and wanted.name in ("", event.name)
+    ]
+    for sequence in found:
+        event = record.events[sequence]
+        yield wire.EventsResponse(
+            height=height,
+            block_time_s=record.time_s,
+            tx_id=event.tx_id,
+            contract=event.contract,
+            name=event.name,
+            payload=event.payload,
+            sequence=sequence,
+            is_last=sequence == found[-1],
+        )
 
 
 def _block(height: int, record: BlockRecord) -> wire.BlocksResponse:

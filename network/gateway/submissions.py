@@ -2,7 +2,9 @@
 
 import asyncio
 from collections import Counter
+from collections.abc import Callable
 from functools import partial
+from itertools import count
 from time import perf_counter
 
 from google.rpc.status_pb2 import Status
@@ -19,7 +21,12 @@ from network.wire.gateway_pb2 import CommitStatusResponse, Committed
 from wattloom.rpc.border import Receive, Send
 from wattloom.rpc.calls import CALL, Turns
 
-Answer = asyncio.Future[Committed]
+Outcome = Committed | Exception
+"""A transaction's place and result; a `ChaincodeError` where no block can hold it any more; or
+`OutcomeUnknown` where the engine stopped in the meantime."""
+
+Waiter = Callable[[Outcome], None]
+"""Is called once. A future in its place would cost each transaction further rounds of the event loop."""
 
 
 class Submissions:
@@ -35,24 +42,19 @@ class Submissions:
         self._loop = asyncio.get_running_loop()
         self._pending: dict[bytes, SignedTransaction] = {}
         self._places_taken: Counter[bytes] = Counter()
-        self._waiting: dict[bytes, list[Answer]] = {}
+        self._waiting: dict[bytes, list[Waiter]] = {}
         self._block_time_s = 0
 
     def __len__(self) -> int:
         return len(self._pending)
 
-    def submit(self, raw: bytes) -> Answer:
-        """Return what will hold a transaction's place and result once its block is durable.
-
-        To cancel it is to wait no more; the transaction stays ordered.
+    def submit(self, raw: bytes) -> bytes | Committed:
+        """Order a transaction and return its id to wait for, or its place and result if a block holds it.
 
         Raises
         ------
         ChaincodeError : refused before it was ordered
         Busy, MemberBusy, engine.Busy, EngineStopped : nothing was taken
-
-        The answer raises ChaincodeError where no block can hold the transaction any more, and OutcomeUnknown
-        where the engine stopped in the meantime.
         """
         try:
             tx = self._engine.check(raw)
@@ -60,14 +62,36 @@ class Submissions:
             return self._known(raw, refusal)
         if tx.tx_id not in self._pending:
             self._take(tx)
-        return self._answer(tx.tx_id)
+        return tx.tx_id
+
+    def watch(self, tx_id: bytes, waiter: Waiter) -> None:
+        """Tell the waiter a transaction's outcome when there is one."""
+        self._waiting.setdefault(tx_id, []).append(waiter)
+
+    def abandon(self, tx_id: bytes, waiter: Waiter) -> None:
+        """Tell the waiter nothing more."""
+        waiting = self._waiting.get(tx_id, [])
+        if waiter in waiting:
+            waiting.remove(waiter)
+        if not waiting:
+            self._waiting.pop(tx_id, None)
+
+    async def committed(self, tx_id: bytes) -> Committed:
+        """Return a transaction's place and result once its block is durable; raise any other `Outcome`."""
+        answer: asyncio.Future[Committed] = self._loop.create_future()
+        waiter = partial(_resolve, answer)
+        self.watch(tx_id, waiter)
+        try:
+            return await answer
+        finally:
+            self.abandon(tx_id, waiter)
 
     async def status(self, tx_id: bytes, *, wait_s: float) -> CommitStatusResponse:
         """Tell what became of a transaction, after waiting for it if it is not there yet."""
         if wait_s and self._engine.committed(tx_id) is None:
             try:
                 async with asyncio.timeout(wait_s):
-                    await self._answer(tx_id)
+                    await self.committed(tx_id)
             except (TimeoutError, ChaincodeError):
                 pass  # the state below says the rest
         # Time first: "unknown" at a time past its validity then means that no block ever holds it.
@@ -88,19 +112,20 @@ class Submissions:
             if waiting:
                 committed = committed_transaction(block.record, block.height, index)
                 committed.sentence = block.refusal_texts.get(result.tx_id, "")
-                for answer in waiting:
-                    _resolve(answer, committed)
+                for waiter in waiting:
+                    waiter(committed)
         for tx_id, refusal in block.dropped.items():
             self._give_up(tx_id, refusal)
-        if block.time_s != self._block_time_s:
-            self._block_time_s = block.time_s
-            self._expire(block.time_s)
+        _, time_s = self._engine.latest()  # by which validity goes
+        if time_s != self._block_time_s:
+            self._block_time_s = time_s
+            self._expire(time_s)
 
     def fail(self) -> None:
         """Answer all waiting callers that the engine stopped."""
         for tx_id in list(self._waiting):
-            for answer in self._waiting.pop(tx_id):
-                _resolve(answer, OutcomeUnknown())
+            for waiter in self._waiting.pop(tx_id):
+                waiter(OutcomeUnknown())
         self._pending.clear()
         self._places_taken.clear()
 
@@ -117,33 +142,18 @@ class Submissions:
         self._pending[tx.tx_id] = tx
         self._places_taken[tx.creator] += 1
 
-    def _known(self, raw: bytes, refusal: ChaincodeError) -> Answer:
+    def _known(self, raw: bytes, refusal: ChaincodeError) -> bytes | Committed:
         """Answer for a refused transaction that is on its way or recorded all the same, else raise."""
         try:
             tx_id = decode(raw).tx_id
         except ChaincodeError:
             raise refusal from None
         if tx_id in self._pending:
-            return self._answer(tx_id)
+            return tx_id
         recorded = self._engine.committed(tx_id)
         if recorded is None:
             raise refusal
-        answer: Answer = self._loop.create_future()
-        answer.set_result(recorded)
-        return answer
-
-    def _answer(self, tx_id: bytes) -> Answer:
-        answer: Answer = self._loop.create_future()
-        self._waiting.setdefault(tx_id, []).append(answer)
-        answer.add_done_callback(lambda done: self._abandon(tx_id, done) if done.cancelled() else None)
-        return answer
-
-    def _abandon(self, tx_id: bytes, answer: Answer) -> None:
-        waiting = self._waiting.get(tx_id, [])
-        if answer in waiting:
-            waiting.remove(answer)
-        if not waiting:
-            self._waiting.pop(tx_id, None)
+        return recorded
 
     def _release(self, tx_id: bytes) -> None:
         tx = self._pending.pop(tx_id, None)
@@ -155,8 +165,8 @@ class Submissions:
 
     def _give_up(self, tx_id: bytes, refusal: ChaincodeError) -> None:
         self._release(tx_id)
-        for answer in self._waiting.pop(tx_id, ()):
-            _resolve(answer, self._engine.committed(tx_id) or refusal)
+        for waiter in self._waiting.pop(tx_id, ()):
+            waiter(self._engine.committed(tx_id) or refusal)
 
     def _expire(self, time_s: int) -> None:
         """Give up what no block can hold any more and the engine has not spoken of."""
@@ -165,7 +175,7 @@ class Submissions:
             self._give_up(tx.tx_id, TransactionExpired(valid_until_s=tx.valid_until_s, block_time_s=time_s))
 
 
-def _resolve(answer: Answer, outcome: Committed | Exception) -> None:
+def _resolve(answer: asyncio.Future[Committed], outcome: Outcome) -> None:
     if answer.done():
         return
     if isinstance(outcome, Committed):
@@ -195,7 +205,8 @@ class SubmissionStream:
     def __init__(self, submissions: Submissions, metrics: Metrics, limits: Limits, refusals: Turns) -> None:
         self._submissions, self._metrics, self._limits = submissions, metrics, limits
         self._refusals, self._call = refusals, CALL.get()
-        self._under_way: set[Answer] = set()
+        self._under_way: dict[int, tuple[bytes, Waiter]] = {}
+        self._places = count()  # a sender may repeat its own numbers
         self._ready: list[wire.Submitted] = []
         self._news, self._room = asyncio.Event(), asyncio.Event()
         self._reading: asyncio.Task[None] | None = None
@@ -217,8 +228,8 @@ class SubmissionStream:
                 await self._reading  # raises what ended it
         finally:
             self._reading.cancel()
-            for answer in self._under_way:
-                answer.cancel()
+            for tx_id, waiter in self._under_way.values():
+                self._submissions.abandon(tx_id, waiter)
 
     def end(self) -> None:
         """Take nothing more; what was taken is still answered."""
@@ -240,24 +251,29 @@ class SubmissionStream:
                     await asyncio.sleep(0)
 
     def _begin(self, submission: wire.Submission) -> None:
-        answer = self._submissions.submit(submission.transaction)
-        self._under_way.add(answer)
+        number, started_s = submission.number, perf_counter()
+        found = self._submissions.submit(submission.transaction)
+        if isinstance(found, Committed):
+            self._answer(number, started_s, found)
+            return
+        place = next(self._places)
+        waiter = partial(self._finish, place, number, started_s)
+        self._under_way[place] = found, waiter
+        self._submissions.watch(found, waiter)
         self._call.works()
-        answer.add_done_callback(partial(self._finish, submission.number, perf_counter()))
 
-    def _finish(self, number: int, started_s: float, answer: Answer) -> None:
-        self._under_way.discard(answer)
+    def _finish(self, place: int, number: int, started_s: float, outcome: Outcome) -> None:
+        del self._under_way[place]
         if not self._under_way:
             self._call.idles()
-        if answer.cancelled():
+        self._answer(number, started_s, outcome)
+
+    def _answer(self, number: int, started_s: float, outcome: Outcome) -> None:
+        if isinstance(outcome, Exception):
+            self._refuse(number, status_of(outcome))
             return
-        error = answer.exception()
-        if isinstance(error, Exception):
-            self._refuse(number, status_of(error))
-            return
-        committed = answer.result()
-        self._metrics.committed(committed.status, perf_counter() - started_s)
-        self._tell(wire.Submitted(number=number, committed=committed))
+        self._metrics.committed(outcome.status, perf_counter() - started_s)
+        self._tell(wire.Submitted(number=number, committed=outcome))
 
     def _refuse(self, number: int, status: Status) -> None:
         self._tell(wire.Submitted(number=number, refusal=status.SerializeToString()))

@@ -17,6 +17,7 @@ from network.chain.header import BlockID
 from network.chain.validators import Commit, vote_time
 from network.chain.verify import make_block, next_time
 from network.engine import Busy, Engine, EngineStopped, NewBlock, ProofUnavailable
+from network.pause import Pause
 from network.solo.folder import LedgerFolder
 from network.solo.start import record_results_hash, resume
 from network.transactions import SignedTransaction
@@ -33,7 +34,10 @@ PROOF_BLOCK_AFTER_S = 0.05
 """After a block that changed the state, an idle ledger makes the block whose header holds the new root."""
 
 GATHER_S = 0.004
-"""Under load, that is after a block of several transactions, the next one gathers for this long."""
+"""Under load, that is after a block of several transactions, the next one gathers at least this long."""
+
+PAUSE_BLOCKS = 4
+"""The longest pause in blocks: the gateway takes longer over a transaction than its block does."""
 
 QUEUE_LIMIT = 10_000
 MAX_BLOCK_TRANSACTIONS = 1_000
@@ -48,7 +52,7 @@ class SoloEngine(Engine):
     """One validator that executes, signs and stores; see `network.engine.Engine` for the calls.
 
     One thread makes blocks; every other call may come from any thread. `clock` returns Unix nanoseconds; a
-    simulated day may move it forward.
+    simulated day may move it forward. `resumed_at_s` is the time of the first block after this start.
     """
 
     name = "solo"
@@ -73,10 +77,12 @@ class SoloEngine(Engine):
             store.close()
             raise
         super().__init__(application, store, genesis)
+        self.resumed_at_s = next_time(self._tip, self._last_commit).seconds
         self._under_load = False
+        self._pause = Pause(blocks=PAUSE_BLOCKS)
         self._queue: OrderedDict[bytes, SignedTransaction] = OrderedDict()
         self._wake = threading.Condition()
-        self._stopping = False
+        self._stopping = self._moved = False
         self._failure: BaseException | None = None
         self._ready = threading.Event()
         self._thread = threading.Thread(target=self._run, name="solo-sequencer", daemon=True)
@@ -114,6 +120,13 @@ class SoloEngine(Engine):
             if not self._queue:
                 self._wake.notify()
             self._queue.setdefault(transaction.tx_id, transaction)
+            self._pause.note_arrival(transaction)
+
+    def notice_time(self) -> None:
+        """Make blocks up to the present at once, because the clock was moved."""
+        with self._wake:
+            self._moved = True
+            self._wake.notify()
 
     def block(self, height: int) -> ledger_pb2.BlockRecord | None:
         """Return a block's record, or None."""
@@ -150,15 +163,19 @@ class SoloEngine(Engine):
         """Return the next block's transactions, an empty list if an empty block is due, or None to stop."""
         due = PROOF_BLOCK_AFTER_S if self._owes_proof else self._heartbeat_s
         with self._wake:
-            self._wake.wait_for(lambda: self._queue or self._stopping, timeout=due)
+            self._wake.wait_for(lambda: self._queue or self._stopping or self._moved, timeout=due)
+            self._moved = False
         if self._under_load:
             time.sleep(GATHER_S)  # not on the condition: a wake-up per transaction costs more than it gains
+            if 0 < len(self._queue) < MAX_BLOCK_TRANSACTIONS:
+                self._pause.wait()
         with self._wake:
             if self._stopping:
                 return None
             return list(islice(self._queue.values(), MAX_BLOCK_TRANSACTIONS))
 
     def _make_block(self, taken: list[SignedTransaction]) -> None:
+        self._pause.note_proposal()
         tip = self._tip
         time_s = next_time(tip, self._last_commit).seconds
         raws, dropped = self._application.prepare([tx.raw for tx in taken], time_s=time_s)
@@ -205,6 +222,9 @@ class SoloEngine(Engine):
         with self._wake:
             for tx_id in tx_ids:
                 self._queue.pop(tx_id, None)
+            self._pause.note_commit(tx_ids)
+            for transaction in islice(self._queue.values(), MAX_BLOCK_TRANSACTIONS):
+                self._pause.note_arrival(transaction)
 
 
 NS = 1_000_000_000

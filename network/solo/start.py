@@ -6,9 +6,10 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from types import MappingProxyType
 
+from chaincode.api.context import MarketClock
 from chaincode.api.errors import ChaincodeError
 from chaincode.api.records import MalformedRecord, decode, encode
-from chaincode.genesis import GenesisAccount, GenesisState
+from chaincode.genesis import GenesisAccount, GenesisState, clock_entries
 from chaincode.registry.records import Organisation
 from identity.certificates import BACKDATE_S, Authority, PublicAuthority
 from identity.tls import TlsAuthority
@@ -33,11 +34,13 @@ def create_ledger(
     organisations: Sequence[Authority | PublicAuthority],
     accounts: Sequence[GenesisAccount] = (),
     plugins: Mapping[str, int] = MappingProxyType({}),
+    market_clock: MarketClock | None = None,
     now_ns: int | None = None,
 ) -> LedgerFolder:
     """Make the folder of a new ledger of these organisations, which begins at `now_ns`, Unix nanoseconds.
 
-    `plugins` are the members' own contracts that it begins with, by name and version.
+    `plugins` are the members' own contracts that it begins with, by name and version. A
+    `market_clock` makes it a test ledger.
 
     Raises
     ------
@@ -52,6 +55,7 @@ def create_ledger(
             for authority in sorted(organisations, key=lambda authority: authority.organisation)
         ],
         accounts=list(accounts),
+        carried=clock_entries(market_clock),
         plugins=dict(plugins),
     )
     genesis = Genesis(
@@ -60,7 +64,7 @@ def create_ledger(
         validators=(GenesisValidator(key.public_key, 1, name="solo"),),
         app_state=encode(state),
     )
-    start_s = now_ns // 1_000_000_000 - BACKDATE_S
+    start_s = int(time.time()) - BACKDATE_S  # connections go by the machine's clock, whatever the ledger's is
     authority = TlsAuthority.create(f"{chain_id} TLS", not_before_s=start_s)
     folder = LedgerFolder.create(path)
     try:

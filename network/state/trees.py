@@ -10,6 +10,7 @@ import functools
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from itertools import pairwise
 
 import msgspec
 
@@ -33,6 +34,11 @@ from network.state.errors import ContractUnknown, StateCorrupt
 _CHUNK_BITS = BUCKET_BITS // 2
 _CHUNK = 1 << _CHUNK_BITS
 _PLACES = [bytes([place]) for place in range(_CHUNK)]
+
+# Where a node, and where both its children, stand in a heap: computing that takes as long as the hash.
+_MOST_LEAVES = BUCKETS_PER_CONTRACT // _CHUNK
+_NODES = [slice(HASH_BYTES * node, HASH_BYTES * (node + 1)) for node in range(2 * _MOST_LEAVES)]
+_CHILDREN = [slice(2 * node.start, 2 * node.stop) for node in _NODES[:_MOST_LEAVES]]
 
 
 class PastHashes(msgspec.Struct, frozen=True, array_like=True):
@@ -157,17 +163,16 @@ def _heap_with(heap: bytes, leaves: Mapping[int, bytes]) -> bytes:
     """Return the heap with other leaves; unlike `merkle.levels` it hashes the paths above them alone."""
     changed = bytearray(heap)
     first = len(heap) // (2 * HASH_BYTES)
-    for index, leaf in leaves.items():
-        at = HASH_BYTES * (first + index)
-        changed[at : at + HASH_BYTES] = leaf
-    nodes = {(first + index) >> 1 for index in leaves}
-    while nodes - {0}:
-        for node in nodes:
-            at = HASH_BYTES * node
+    nodes = sorted(first + index for index in leaves)
+    for leaf, following in pairwise([*nodes, 0]):
+        node = leaf
+        changed[_NODES[node]] = leaves[leaf - first]
+        # Up to where the following leaf's path joins, which hashes the rest; the last leaf goes to the root.
+        for _ in range((leaf ^ following).bit_length() - 1):
+            node >>= 1
             inner = NEW_INNER_NODE()
-            inner.update(changed[2 * at : 2 * at + 2 * HASH_BYTES])
-            changed[at : at + HASH_BYTES] = inner.digest()
-        nodes = {node >> 1 for node in nodes}
+            inner.update(changed[_CHILDREN[node]])
+            changed[_NODES[node]] = inner.digest()
     return bytes(changed)
 
 

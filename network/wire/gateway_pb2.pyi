@@ -341,6 +341,7 @@ class EventsRequest(_message.Message):
     CONTRACT_FIELD_NUMBER: _builtins.int
     NAME_FIELD_NUMBER: _builtins.int
     READER_FIELD_NUMBER: _builtins.int
+    TO_HEIGHT_FIELD_NUMBER: _builtins.int
     from_height: _builtins.int
     """0: from the next block on"""
     contract: _builtins.str
@@ -349,6 +350,8 @@ class EventsRequest(_message.Message):
     """empty: every event"""
     reader: _builtins.bytes
     """who reads, signed: see the service"""
+    to_height: _builtins.int
+    """0: go on with the blocks to come"""
     def __init__(
         self,
         *,
@@ -356,10 +359,11 @@ class EventsRequest(_message.Message):
         contract: _builtins.str = ...,
         name: _builtins.str = ...,
         reader: _builtins.bytes = ...,
+        to_height: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["contract", b"contract", "from_height", b"from_height", "name", b"name", "reader", b"reader"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["contract", b"contract", "from_height", b"from_height", "name", b"name", "reader", b"reader", "to_height", b"to_height"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -376,6 +380,7 @@ class EventsResponse(_message.Message):
     NAME_FIELD_NUMBER: _builtins.int
     PAYLOAD_FIELD_NUMBER: _builtins.int
     SEQUENCE_FIELD_NUMBER: _builtins.int
+    IS_LAST_FIELD_NUMBER: _builtins.int
     height: _builtins.int
     block_time_s: _builtins.int
     tx_id: _builtins.bytes
@@ -386,6 +391,8 @@ class EventsResponse(_message.Message):
     """canonical JSON"""
     sequence: _builtins.int
     """place among the block's events, from 0"""
+    is_last: _builtins.bool
+    """no other event that was asked for follows in its block"""
     def __init__(
         self,
         *,
@@ -396,10 +403,11 @@ class EventsResponse(_message.Message):
         name: _builtins.str = ...,
         payload: _builtins.bytes = ...,
         sequence: _builtins.int = ...,
+        is_last: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["block_time_s", b"block_time_s", "contract", b"contract", "height", b"height", "name", b"name", "payload", b"payload", "sequence", b"sequence", "tx_id", b"tx_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["block_time_s", b"block_time_s", "contract", b"contract", "height", b"height", "is_last", b"is_last", "name", b"name", "payload", b"payload", "sequence", b"sequence", "tx_id", b"tx_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -554,6 +562,7 @@ class DescribeResponse(_message.Message):
     RULES_VERSION_FIELD_NUMBER: _builtins.int
     KNOWN_RULES_FIELD_NUMBER: _builtins.int
     PLUGINS_FIELD_NUMBER: _builtins.int
+    MARKET_CLOCK_FIELD_NUMBER: _builtins.int
     chain_id: _builtins.str
     height: _builtins.int
     block_time_s: _builtins.int
@@ -573,6 +582,10 @@ class DescribeResponse(_message.Message):
     def plugins(self) -> _containers.RepeatedCompositeFieldContainer[Global___Plugin]:
         """the members' own contracts that this node has installed"""
 
+    @_builtins.property
+    def market_clock(self) -> Global___MarketClock:
+        """only test ledgers have one; block_time_s is what it shows"""
+
     def __init__(
         self,
         *,
@@ -586,14 +599,42 @@ class DescribeResponse(_message.Message):
         rules_version: _builtins.int = ...,
         known_rules: _abc.Iterable[_builtins.int] | None = ...,
         plugins: _abc.Iterable[Global___Plugin] | None = ...,
+        market_clock: Global___MarketClock | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["market_clock", b"market_clock"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["block_time_s", b"block_time_s", "chain_id", b"chain_id", "contracts_json", b"contracts_json", "engine", b"engine", "genesis_hash", b"genesis_hash", "height", b"height", "known_rules", b"known_rules", "plugins", b"plugins", "rules_version", b"rules_version", "version", b"version"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["block_time_s", b"block_time_s", "chain_id", b"chain_id", "contracts_json", b"contracts_json", "engine", b"engine", "genesis_hash", b"genesis_hash", "height", b"height", "known_rules", b"known_rules", "market_clock", b"market_clock", "plugins", b"plugins", "rules_version", b"rules_version", "version", b"version"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___DescribeResponse: _TypeAlias = DescribeResponse  # noqa: Y015
+
+@_typing.final
+class MarketClock(_message.Message):
+    """The time in which a test ledger's contracts live: start_s + (machines' time - since_s) * speed."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    START_S_FIELD_NUMBER: _builtins.int
+    SPEED_FIELD_NUMBER: _builtins.int
+    SINCE_S_FIELD_NUMBER: _builtins.int
+    start_s: _builtins.int
+    speed: _builtins.int
+    since_s: _builtins.int
+    def __init__(
+        self,
+        *,
+        start_s: _builtins.int = ...,
+        speed: _builtins.int = ...,
+        since_s: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["since_s", b"since_s", "speed", b"speed", "start_s", b"start_s"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___MarketClock: _TypeAlias = MarketClock  # noqa: Y015
 
 @_typing.final
 class Plugin(_message.Message):

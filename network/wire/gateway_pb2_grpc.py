@@ -114,7 +114,7 @@ class GatewayServicer:
         raise NotImplementedError('Method not implemented!')
 
     def Events(self, request, context):
-        """Streams contract events from any height on.
+        """Streams contract events of a range of heights.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

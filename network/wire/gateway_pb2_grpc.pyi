@@ -45,7 +45,7 @@ class GatewayStub:
     CommitStatus: _grpc.UnaryUnaryMultiCallable[_gateway_pb2.CommitStatusRequest, _gateway_pb2.CommitStatusResponse]
     """Tells what became of a transaction; waits for it if asked."""
     Events: _grpc.UnaryStreamMultiCallable[_gateway_pb2.EventsRequest, _gateway_pb2.EventsResponse]
-    """Streams contract events from any height on."""
+    """Streams contract events of a range of heights."""
     Blocks: _grpc.UnaryStreamMultiCallable[_gateway_pb2.BlocksRequest, _gateway_pb2.BlocksResponse]
     """Streams blocks, with commits and results, from any height on."""
     Prove: _grpc.UnaryUnaryMultiCallable[_gateway_pb2.ProveRequest, _gateway_pb2.ProveResponse]
@@ -70,7 +70,7 @@ class GatewayAsyncStub(GatewayStub):
     CommitStatus: _aio.UnaryUnaryMultiCallable[_gateway_pb2.CommitStatusRequest, _gateway_pb2.CommitStatusResponse]  # type: ignore[assignment]
     """Tells what became of a transaction; waits for it if asked."""
     Events: _aio.UnaryStreamMultiCallable[_gateway_pb2.EventsRequest, _gateway_pb2.EventsResponse]  # type: ignore[assignment]
-    """Streams contract events from any height on."""
+    """Streams contract events of a range of heights."""
     Blocks: _aio.UnaryStreamMultiCallable[_gateway_pb2.BlocksRequest, _gateway_pb2.BlocksResponse]  # type: ignore[assignment]
     """Streams blocks, with commits and results, from any height on."""
     Prove: _aio.UnaryUnaryMultiCallable[_gateway_pb2.ProveRequest, _gateway_pb2.ProveResponse]  # type: ignore[assignment]
@@ -122,7 +122,7 @@ class GatewayServicer(metaclass=_abc_1.ABCMeta):
         request: _gateway_pb2.EventsRequest,
         context: _ServicerContext,
     ) -> _typing.Union[_abc.Iterator[_gateway_pb2.EventsResponse], _abc.AsyncIterator[_gateway_pb2.EventsResponse]]:
-        """Streams contract events from any height on."""
+        """Streams contract events of a range of heights."""
 
     @_abc_1.abstractmethod
     def Blocks(

@@ -35,7 +35,7 @@ class BlockRecord(_message.Message):
     commit: _builtins.bytes
     """an encoded wattloom.cometbft.v1.Commit for it; likewise"""
     time_s: _builtins.int
-    """the block's time, Unix seconds, UTC"""
+    """the block's time as contracts knew it, Unix seconds, UTC"""
     hash: _builtins.bytes
     """the hash of the block's header"""
     @_builtins.property

@@ -49,10 +49,13 @@ class Community:
         """Return the party of one of the members by its certificate's SHA-256."""
         return next(self.party(name) for name, one in self._members.items() if one.client_id == client_id)
 
-    def create_ledger(self, path: Path, *, accounts: tuple[str, ...] = ()) -> LedgerFolder:
-        """Make a ledger on which the named members have money."""
+    def create_ledger(
+        self, path: Path, *, accounts: tuple[str, ...] = (), neighbours: Sequence["Community"] = ()
+    ) -> LedgerFolder:
+        """Make a ledger on which the named members have money, for neighbouring communities as well."""
         funded = [GenesisAccount(party_id=self.party(name), free_nano=WEALTH_NANO) for name in accounts]
-        return create_ledger(path, chain_id=CHAIN_ID, organisations=[self.authority], accounts=funded)
+        organisations = [each.authority for each in (self, *neighbours)]
+        return create_ledger(path, chain_id=CHAIN_ID, organisations=organisations, accounts=funded)
 
     def sign(
         self,

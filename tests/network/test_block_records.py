@@ -29,6 +29,7 @@ def execute(store, height, tx_ids=None, *, hash_=b"\x11" * 32):
         ],
         app_hash=bytes(32),
         rules_version=1,
+        time_s=1_000 + height,
     )
     with store.batch() as batch:
         block_records.write_record(batch, height, block_records.make_record(block, executed))

@@ -6,11 +6,13 @@ from typing import Any, Final
 
 from chaincode.api.contract import Contract, Function
 from chaincode.installed import CONTRACTS
-from reference import docstrings, records
-from reference.docstrings import Docstring
+from network.describing import docstrings
+from network.describing.docstrings import Docstring
+from network.describing.records import reached_from
 from reference.events import events_of
 from reference.markdown import anchor, code, header, page, table
 from reference.reasons import reason_table
+from reference.records import WRITER, section
 from reference.refusals import refusal_table, refusals_of
 
 INTRODUCTION: Final = """\
@@ -75,8 +77,8 @@ def _contract(contract: Contract) -> Iterator[str]:
 def _function(contract: Contract, function: Function) -> Iterator[str]:
     told = docstrings.parse(function.call)
     yield from (f"### {_heading(contract, function)}", "", told.prose, "")
-    yield f"- takes {records.link(function.argument) if function.argument else 'nothing'}"
-    yield f"- returns {records.link(function.result) if function.result else 'nothing'}"
+    yield f"- takes {WRITER.name_of(function.argument) if function.argument else 'nothing'}"
+    yield f"- returns {WRITER.name_of(function.result) if function.result else 'nothing'}"
     yield from (f"- refuses with {refusal}" for refusal in _refused(told))
     yield ""
 
@@ -90,7 +92,8 @@ def _refused(told: Docstring) -> Iterator[str]:
 
 def _events(contract: Contract) -> Iterator[str]:
     rows = [
-        (code(name), records.link(payload), _sentence(payload)) for name, payload in events_of(contract.name)
+        (code(name), WRITER.name_of(payload), _sentence(payload))
+        for name, payload in events_of(contract.name)
     ]
     if rows:
         yield from (f"### Events of {contract.name}", "", *table(("event", "payload", "what it says"), rows))
@@ -116,8 +119,8 @@ def _refusals() -> Iterator[str]:
 
 def _records() -> Iterator[str]:
     yield from ("## Records", "")
-    for record in records.reached_from(_kinds()):
-        yield from records.section(record)
+    for record in reached_from(_kinds()):
+        yield from section(record)
 
 
 def _kinds() -> Iterator[Any]:

@@ -15,7 +15,7 @@ from google.protobuf.descriptor_pb2 import (
 )
 from grpc_tools import protoc
 
-from reference import docstrings
+from network.describing import docstrings
 from reference.markdown import anchor, code, header, page, table
 from reference.refusals import refusals_of, sentence
 

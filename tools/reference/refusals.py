@@ -8,7 +8,7 @@ from importlib import import_module
 from typing import Any, Final
 
 from chaincode.api.errors import ChaincodeError
-from reference import docstrings
+from network.describing import docstrings
 from reference.markdown import code, table
 
 MODULES: Final = (

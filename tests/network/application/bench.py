@@ -3,7 +3,7 @@
 from pathlib import Path
 
 from chaincode.api.records import Record, encode
-from chaincode.genesis import GenesisAccount, GenesisState
+from chaincode.genesis import GenesisAccount, GenesisEntry, GenesisState
 from chaincode.registry.records import Organisation
 from network.application.application import Application
 from network.application.execution import BlockResult, DecidedBlock
@@ -24,6 +24,7 @@ class Bench:
         *,
         rules: RuleBook = WITH_TRIALS,
         plugins: dict[str, int] | None = None,
+        carried: list[GenesisEntry] | None = None,
     ) -> None:
         self.community = community
         self.path = path
@@ -36,7 +37,9 @@ class Bench:
         accounts = [
             GenesisAccount(party_id=community.party(name), free_nano=1_000) for name in ("ann", "bob")
         ]
-        state = GenesisState(organisations=[organisation], accounts=accounts, plugins=plugins or {})
+        state = GenesisState(
+            organisations=[organisation], accounts=accounts, plugins=plugins or {}, carried=carried or []
+        )
         with self.store.batch() as batch:
             self.application.init_chain(chain_id=CHAIN_ID, time_s=self.time_s, app_state=state, batch=batch)
 

@@ -3,9 +3,9 @@
 import subprocess
 from contextlib import contextmanager, suppress
 
-from network.cometbft.engine_process import die_with_parent
 from network.cometbft.rpc import RpcClient, RpcUnavailable
 from tests.network.waiting import PATIENCE_S, wait_for
+from wattloom.processes import tied_to_this_thread
 
 
 @contextmanager
@@ -13,7 +13,7 @@ def running(program, home, *arguments):
     """Run the engine's program on a home until the block ends; its log is `home/log`."""
     with (home / "log").open("ab") as log:
         process = subprocess.Popen(
-            [program, *arguments, "--home", home], stdout=log, stderr=log, preexec_fn=die_with_parent
+            tied_to_this_thread(program, *arguments, "--home", home), stdout=log, stderr=log
         )
     try:
         yield process

@@ -115,3 +115,12 @@ def test_names_of_the_greatest_length_can_be_asked_for(bench):
     wanted = ExposureRef(market_id=longest, slot_start_s=10**10 - 1, party_id=f"{longest}.{longest}")
     query = bench.sign("grid", "auction:read_exposure", wanted, signer=grid)
     assert code_of(ask(bench, "/evaluate", query.raw)) == "NOT_FOUND"
+
+
+def test_a_proposal_also_holds_what_entered_the_mempool_after_the_engine_looked(bench):
+    node = LedgerApplication(bench.application, bench.store, None)
+    raws = [bench.sign("ann", "trials:write", Note(name=name)).raw for name in "ab"]
+    for raw in [*raws, b"no transaction"]:
+        node.check_tx(wire.RequestCheckTx(tx=raw))
+    request = wire.RequestPrepareProposal(txs=raws[:1], max_tx_bytes=1 << 20, time={"seconds": bench.time_s})
+    assert list(node.prepare_proposal(request).txs) == raws

@@ -21,6 +21,7 @@ from network.consortium.errors import FolderError
 from network.consortium.layout import NetworkFolder, NodeKind
 from network.consortium.new_node import NodeKey
 from network.consortium.spec import load_spec, parse_spec
+from network.consortium.status import network_status
 
 
 def state_of(network):
@@ -181,3 +182,12 @@ def test_a_folder_that_is_no_network_says_how_to_make_one(tmp_path):
 def test_a_node_that_is_not_there_is_told_with_those_that_are(made):
     with pytest.raises(FolderError, match="a-1, b-1, c-1, d-1"):
         made.node("e-1")
+
+
+def test_a_test_network_says_so_and_others_have_no_clock(made, make):
+    text = "{organisations: [a], market_clock: {start: 2012-11-10T09:00:00+10:00, speed: 60}}"
+    network = make(text, name="fast")
+    found = network_status(network)
+    assert found.market_clock == network.market_clock()
+    assert (found.market_clock.start_s, found.market_clock.speed) == (1_352_502_000, 60)
+    assert network_status(made).market_clock is None

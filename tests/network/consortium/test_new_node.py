@@ -26,7 +26,8 @@ def test_a_block_is_made_as_soon_as_there_is_a_transaction_and_an_idle_chain_kee
     consensus = read(node.settings(), node)["consensus"]
     assert consensus["create_empty_blocks"] is False
     assert consensus["create_empty_blocks_interval"] == "1s"
-    assert consensus["timeout_commit"] == "24ms"  # time for whoever sends back to back
+    assert consensus["timeout_commit"] == "24ms"  # for late votes alone
+    assert consensus["skip_timeout_commit"] is True
 
 
 def test_the_mempool_is_the_one_that_wakes_consensus(node):

@@ -106,7 +106,7 @@ def test_fewer_than_four_validators_are_allowed_and_warned_of(validators):
         ("parameters: {keep_blocks: 10}", "parameters.keep_blocks", ">= 1000"),
         ("parameters: 3", "parameters", "a mapping"),
         ("observers: some", "observers", "some"),
-        ("accounts: [{party_id: nobody}]", "accounts[0].party_id", "a text"),
+        ("accounts: [{party_id: nobody}]", "accounts[0].party_id", "organisation.name"),
         ("accounts: [{party_id: a.b, free_nano: -1}]", "accounts[0].free_nano", ">= 0"),
         ("chain_id: a\nchain_id: b", "chain_id", "line 2"),
         ("organisations: [a", "the file", "not valid YAML"),

@@ -93,13 +93,16 @@ def test_events_carry_their_transaction_and_their_place_among_all_of_the_block(s
     stream.cancel()
     assert written.tx_id == counted.tx_id == committed.tx_id
     assert (written.sequence, counted.sequence) == (0, 1)
+    assert (written.is_last, counted.is_last) == (False, True)
     assert counted.payload == b'{"length":3}'
     assert written.block_time_s == committed.block_time_s
-    only = stub.Events(
-        read(wire.EventsRequest, from_height=committed.height, name="counted"), timeout=PATIENCE_S
-    )
-    assert next(only).sequence == 1
-    only.cancel()
+    for name, sequence in (("written", 0), ("counted", 1)):
+        only = stub.Events(
+            read(wire.EventsRequest, from_height=committed.height, name=name), timeout=PATIENCE_S
+        )
+        found = next(only)
+        only.cancel()
+        assert (found.sequence, found.is_last) == (sequence, True)
 
 
 def test_blocks_come_as_they_are_stored_and_end_where_asked(stub, engine, write, read):

@@ -1,0 +1,165 @@
+"""`wattloom submit`, `query` and `account`: call any function of any contract."""
+
+import json
+from contextlib import suppress
+from pathlib import Path
+from typing import Annotated, Any
+
+import msgspec
+import typer
+
+from chaincode.accounts.records import Account, Party
+from chaincode.api.contract import Kind
+from chaincode.api.records import MalformedRecord, Record, decode
+from chaincode.registry.membership import claimed_organisation
+from identity.parsing import parse
+from network.client import Client, ClientError, Receipt
+from network.describing.arguments import as_argument, read_object
+from network.describing.examples import example
+from network.describing.functions import explain_function, find_function, list_functions, tomorrow_s
+from network.describing.results import readable, show_result
+from network.ledger_options import LedgerOptions, with_ledger
+from network.transactions import MAX_TRANSACTION_BYTES
+from wattloom.terminal import AsJson, Commands, fail, show_table, warn
+
+submit_app, query_app, account_app = Commands("submit"), Commands("query"), Commands("account")
+
+FunctionName = Annotated[
+    str | None,
+    typer.Argument(metavar="FUNCTION", help="Such as accounts:transfer; without it, all are listed."),
+]
+Argument = Annotated[
+    str | None,
+    typer.Argument(
+        metavar="JSON",
+        help="What it takes: JSON, @FILE, or - for standard input; without it, this is explained.",
+    ),
+]
+
+
+@submit_app.command()
+@with_ledger
+def submit(
+    ledger: LedgerOptions,
+    function: FunctionName = None,
+    argument: Argument = None,
+    with_events: Annotated[
+        bool, typer.Option("--events", help="Show transaction, block and events, too.")
+    ] = False,
+    as_json: AsJson = False,
+) -> None:
+    """Submit a transaction to a contract, and show its result once a block holds it."""
+    name, given, result_type = _call(Kind.TRANSACTION, function, argument)
+    with ledger.client() as client:
+        done = client.submit(name, given)
+        events = _events(client, done) if with_events else []
+    if not with_events:
+        _show(done.data, result_type, as_json=as_json, empty="done")
+        return
+    place = {"tx_id": done.tx_id, "height": done.height, "block_time_s": done.block_time_s}
+    if as_json:
+        typer.echo(json.dumps({"result": json.loads(done.data), **place, "events": events}))
+        return
+    _show(done.data, result_type, as_json=False, empty="done")
+    show_result(place)
+    show_table(("event", "payload"), [(each["event"], readable("", each["payload"])[1]) for each in events])
+
+
+@query_app.command()
+@with_ledger
+def query(
+    ledger: LedgerOptions, function: FunctionName = None, argument: Argument = None, as_json: AsJson = False
+) -> None:
+    """Ask a contract, and show its answer."""
+    name, given, result_type = _call(Kind.QUERY, function, argument)
+    with ledger.client() as client:
+        found = client.evaluate(name, given, msgspec.Raw)
+    _show(bytes(found), result_type, as_json=as_json, empty="nothing")
+
+
+@account_app.command()
+@with_ledger
+def account(
+    ledger: LedgerOptions,
+    party: Annotated[
+        str | None,
+        typer.Argument(help="Whose, if not the caller's, such as north.ann; as auditor or settlement agent."),
+    ] = None,
+    as_json: AsJson = False,
+) -> None:
+    """Show an account: its balance, credit, and what is free, locked and held."""
+    certificate = ledger.identity().certificate
+    party_id = party or parse(certificate).common_name
+    if "." not in party_id:
+        party_id = f"{claimed_organisation(certificate)}.{party_id}"
+    asked = as_argument({"party_id": party_id}, Party, at_s=tomorrow_s())
+    with ledger.client() as client:
+        found = client.evaluate("accounts:statement", asked, Account)
+    facts = {
+        "party_id": found.party_id,
+        "balance_nano": found.balance_nano,
+        "credit_nano": found.credit_limit_nano,
+        "free_nano": found.free_nano,
+        "locked_nano": found.locked_nano,
+        "held_nano": found.held_nano,
+    }
+    if as_json:
+        typer.echo(json.dumps(facts))
+    else:
+        show_result(facts)
+
+
+def _call(kind: Kind, name: str | None, text: str | None) -> tuple[str, Record | dict[str, Any] | None, Any]:
+    """Return a function's name, its argument and the type of its result; end here where one asks for help."""
+    if name is None or ":" not in name:
+        list_functions(kind, name)
+        raise typer.Exit
+    function = find_function(name, kind)
+    given = None if text is None else read_object(_read(text))
+    if function is None:
+        return name, given, None  # only the ledger knows the contract
+    record = function.argument
+    if record is None:
+        if given:
+            fail(f"{name} takes no argument: leave the JSON out")
+        return name, None, function.result
+    if not issubclass(record, Record):
+        return name, given, function.result
+    if given is None and example(record, at_s=0):
+        explain_function(name, function)
+        raise typer.Exit
+    return name, as_argument(given or {}, record, at_s=tomorrow_s()), function.result
+
+
+def _read(text: str) -> bytes:
+    """Return JSON that stands in an argument, in a file or in standard input, as much as a ledger takes."""
+    limit = MAX_TRANSACTION_BYTES + 1
+    if text == "-":
+        return typer.get_binary_stream("stdin").read(limit)
+    if text.startswith("@"):
+        with Path(text[1:]).open("rb") as file:
+            return file.read(limit)
+    return text.encode()
+
+
+def _show(data: bytes, kind: Any, *, as_json: bool, empty: str) -> None:  # noqa: ANN401 - as in `Function`
+    if as_json:
+        typer.echo(data)
+        return
+    result = json.loads(data)
+    with suppress(MalformedRecord):  # a ledger of later rules may tell more
+        result = msgspec.to_builtins(decode(data, kind or dict), enc_hook=list)
+    show_result(result, empty=empty)
+
+
+def _events(client: Client, done: Receipt[None]) -> list[dict[str, Any]]:
+    """Return a transaction's events; it stands in the ledger, whether these can be read or not."""
+    try:
+        return [
+            {"event": f"{each.contract}:{each.name}", "payload": json.loads(each.payload)}
+            for each in client.events(done.height, to_height=done.height)
+            if each.tx_id == done.tx_id
+        ]
+    except ClientError as error:
+        warn(f"{done.tx_id} is in block {done.height}, but its events could not be read: {error}")
+        return []

@@ -1,0 +1,75 @@
+"""An example for every argument: a field's name says what its value is, its type which values it takes."""
+
+import re
+from base64 import b64encode
+from typing import Any, Final
+
+import msgspec
+from msgspec import inspect
+
+from chaincode.api import Int64Array
+from chaincode.api.records import TimeS
+from network.describing.records import struct_of
+
+TEXTS: Final = {
+    "payee": "north.bob",
+    "partner": "north.bob",
+    "market_id": "valley",
+    "session_id": "tomorrow",
+    "manufacturer": "acme",
+    "node": "north-1",
+    "debtor": "south",
+    "address": "127.0.0.1:7490",
+}
+"""What stands in texts of these names."""
+
+HEX: Final = "0123456789abcdef"
+USUAL_TEXTS: Final = ("north", "north.ann", "0000000042.000001", f"north.{HEX * 4}", HEX * 4, (HEX * 3)[:40])
+"""What stands in others: the first that fits."""
+
+NUMBERS: Final = (("_nano_per_wh", 200_000), ("_nano", 10**9), ("_wh", 1_000), ("day_s", 86_400), ("_s", 900))
+"""What stands in numbers whose names end so: 0.20 per kWh, 1.00, 1 kWh, a day, a quarter of an hour."""
+
+TIME: Final = inspect.type_info(TimeS)
+
+
+def example(record: type[msgspec.Struct], *, at_s: int) -> dict[str, Any]:
+    """Return an argument with all that it must have; every time in it is `at_s`."""
+    info = struct_of(record)
+    tag = {} if info.tag_field is None else {info.tag_field: info.tag}
+    given = (field for field in info.fields if field.required)
+    return tag | {field.encode_name: value_of(field.name, field.type, at_s=at_s) for field in given}
+
+
+def value_of(name: str, kind: inspect.Type, *, at_s: int) -> Any:  # noqa: ANN401 - JSON
+    """Return a value for a field."""
+    if kind == TIME:
+        return at_s
+    match kind:
+        case inspect.Metadata(type=inner):
+            return value_of(name, inner, at_s=at_s)
+        case inspect.IntType(ge=low, le=high):
+            usual = next((number for end, number in NUMBERS if name.endswith(end)), 1)
+            return min(max(usual, usual if low is None else low), usual if high is None else high)
+        case inspect.StrType(pattern=pattern):
+            texts = (TEXTS.get(name, ""), *USUAL_TEXTS)
+            return next(text for text in texts if text and re.search(pattern or "", text))
+        case inspect.BytesType(min_length=low):
+            return b64encode(bytes(low or 1)).decode()
+        case inspect.CustomType(cls=cls) if cls is Int64Array:
+            return [value_of(name, inspect.IntType(), at_s=at_s)]
+        case inspect.ListType(item_type=item, min_length=low):
+            first = value_of(name, item, at_s=at_s)
+            other = "north.bob" if first == "north.ann" else first
+            return [first, *[other] * ((low or 1) - 1)]
+        case inspect.DictType(key_type=key, value_type=value):
+            return {value_of(name, key, at_s=at_s): value_of(name, value, at_s=at_s)}
+        case inspect.StructType(cls=cls):
+            return example(cls, at_s=at_s)
+        case inspect.UnionType(types=types):
+            return value_of(name, types[0], at_s=at_s)
+        case inspect.EnumType(cls=cls):
+            return next(iter(cls)).value
+        case inspect.LiteralType(values=values):
+            return values[0]
+    return True

@@ -1,0 +1,176 @@
+"""Which ledger a command talks to, and as whom: options, the environment, or the folder that it runs in.
+
+A command that is decorated by `with_ledger` has all these options, and is handed what they say.
+"""
+
+import asyncio
+import inspect
+import tomllib
+from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import dataclass
+from functools import wraps
+from pathlib import Path
+from typing import Annotated, Any, Final, TypeVar
+
+import msgspec
+import typer
+
+from identity.credentials import ClientIdentity, load_roots
+from identity.passphrases import PassphraseFile, read_passphrase
+from network.client import AsyncClient, Client, connect_async
+from wattloom.errors import WattloomError
+from wattloom.terminal import host_and_port
+from wattloom.yaml_form import FieldError, as_record
+
+T = TypeVar("T")
+
+USUAL_ADDRESS: Final = "127.0.0.1:7460"
+SETTINGS_FILE: Final = "market.toml"
+MOST_NAMES: Final = 10
+"""How many of a town's members an error lists."""
+
+
+class LedgerUnclear(WattloomError):
+    """Neither the options nor the folder say which ledger is meant, or who signs."""
+
+
+class LedgerSettings(msgspec.Struct, frozen=True):
+    """What a town's settings say of its ledger in their table `ledger`; other names there are for others.
+
+    Attributes
+    ----------
+    address : of the town's own ledger, whose folder is `ledger`
+    gateways, gateway_ca : of a network's ledger in its place: host:port of each, and the root of their TLS
+    """
+
+    address: str = USUAL_ADDRESS
+    gateways: tuple[str, ...] = ()
+    gateway_ca: str = "tls-ca.pem"
+
+
+@dataclass(frozen=True, kw_only=True)
+class LedgerOptions:
+    """A ledger and one of its members; nothing is read before it is needed."""
+
+    town: Annotated[
+        Path,
+        typer.Option(
+            envvar="WATTLOOM_TOWN",
+            help="Folder that says the rest: it has `market.toml`, or `ledger`, and `keys/NAME` of members.",
+        ),
+    ] = Path()
+    ledger: Annotated[
+        list[str] | None,
+        typer.Option(
+            envvar="WATTLOOM_LEDGER",
+            parser=host_and_port,
+            metavar="HOST:PORT",
+            help=f"A gateway of the ledger, if not the town's or {USUAL_ADDRESS}; may be repeated.",
+        ),
+    ] = None
+    ledger_ca: Annotated[
+        Path | None,
+        typer.Option(
+            envvar="WATTLOOM_LEDGER_CA",
+            help="PEM of the root of the gateways' TLS, if not the town's.",
+        ),
+    ] = None
+    member: Annotated[
+        str | None,
+        typer.Option(
+            "--as",
+            "--identity",
+            envvar="WATTLOOM_IDENTITY",
+            metavar="NAME",
+            help="Who signs: a name below the town's `keys`, or a folder with client.key and client.pem.",
+        ),
+    ] = None
+    passphrase_file: PassphraseFile = None
+
+    def client(self) -> Client:
+        """Return the member's client of the ledger."""
+        return Client(self.gateways(), ca_certificate=self.ca_certificate(), identity=self.identity())
+
+    def run(self, act: Callable[[AsyncClient], Awaitable[T]]) -> T:
+        """Return what a coroutine returns that is handed the member's client."""
+
+        async def run() -> T:
+            client = await connect_async(
+                self.gateways(), ca_certificate=self.ca_certificate(), identity=self.identity()
+            )
+            try:
+                return await act(client)
+            finally:
+                await client.close()
+
+        return asyncio.run(run())
+
+    def gateways(self) -> Sequence[str]:
+        """Return host:port of the gateways, the preferred one first."""
+        if self.ledger:
+            return self.ledger
+        settings = self._settings()
+        return settings.gateways or [settings.address]
+
+    def ca_certificate(self) -> bytes:
+        """Return the root of the gateways' TLS; raise `LedgerUnclear` where none is named."""
+        if self.ledger_ca is not None:
+            return load_roots(self.ledger_ca)
+        settings = self._settings()
+        path = self.town / (settings.gateway_ca if settings.gateways else "ledger/tls/tls-ca.pem")
+        if not path.is_file():
+            raise LedgerUnclear(
+                f"{path} does not exist: name the root of the gateways' TLS with --ledger-ca, "
+                "or with --town the folder that has it"
+            )
+        return load_roots(path)
+
+    def identity(self) -> ClientIdentity:
+        """Return the member's key and certificate; raise `LedgerUnclear` or `KeyFileError`."""
+        return ClientIdentity.load(self._member_path(), password=read_passphrase(self.passphrase_file))
+
+    def _member_path(self) -> Path:
+        keys = self.town / "keys"
+        known = {path.parent.name: path.parent for path in sorted(keys.glob("*/client.pem"))}
+        name = self.member
+        if name is None and len(known) == 1:
+            return next(iter(known.values()))
+        more = [f"{len(known) - MOST_NAMES} more"] if len(known) > MOST_NAMES else []
+        there = f"{keys} has {', '.join([*list(known)[:MOST_NAMES], *more]) or 'no identities'}"
+        if name is None:
+            raise LedgerUnclear(f"say who signs with --as; {there}")
+        if name not in known and not Path(name).is_dir():
+            raise LedgerUnclear(f"--as {name}: is neither a folder nor a name of the town's; {there}")
+        return known.get(name, Path(name))
+
+    def _settings(self) -> LedgerSettings:
+        path = self.town / SETTINGS_FILE
+        try:
+            found = tomllib.loads(path.read_text("utf-8"))
+        except FileNotFoundError:
+            return LedgerSettings()
+        except (tomllib.TOMLDecodeError, UnicodeDecodeError) as error:
+            raise LedgerUnclear(f"{path}: is no TOML file: {error}") from error
+        try:
+            return as_record(found.get("ledger"), LedgerSettings, [("", LedgerSettings.__struct_fields__)])
+        except FieldError as error:
+            raise LedgerUnclear(f"{path}, ledger.{error}") from error
+
+
+OPTIONS: Final = inspect.signature(LedgerOptions).parameters
+"""The options as `typer` reads them."""
+
+
+def with_ledger(command: Callable[..., None]) -> Callable[..., None]:
+    """Give a command the options above in place of its parameter `ledger`, which is a `LedgerOptions`."""
+    own = [each for each in inspect.signature(command).parameters.values() if each.name != "ledger"]
+    together = [each.replace(kind=inspect.Parameter.KEYWORD_ONLY) for each in (*own, *OPTIONS.values())]
+
+    @wraps(command)
+    def run(**given: Any) -> None:  # noqa: ANN401 - whatever the command takes
+        options = LedgerOptions(**{name: given.pop(name) for name in OPTIONS})
+        command(ledger=options, **given)
+
+    run.__signature__ = inspect.Signature(together)  # type: ignore[attr-defined]
+    run.__annotations__ = {each.name: each.annotation for each in together}
+    return run
