@@ -1,6 +1,6 @@
 """A hold node's book in its database; a change of a table needs a migration in `migrations/versions`."""
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
@@ -10,6 +10,7 @@ from sqlalchemy import (
     BigInteger,
     Boolean,
     Column,
+    ColumnElement,
     Connection,
     Index,
     Integer,
@@ -20,13 +21,15 @@ from sqlalchemy import (
     bindparam,
     func,
     insert,
+    not_,
+    or_,
     select,
     update,
 )
 
 from chaincode.api.records import decode, encode
 from chaincode.escrow.records import Held
-from market.holds.declarations import PrivateTrade
+from market.holds.declarations import PrivateTrade, Side
 from market.holds.errors import DeclarationRefused
 from market.holds.rule import Entry
 from wattloom import databases
@@ -57,9 +60,12 @@ trades = Table(
     Column("commitment_id", String(64), primary_key=True),
     Column("purse", String(130), primary_key=True),  # of the home that has declared it
     Column("party_id", String(130), nullable=False),
+    Column("partner", String(64), nullable=False),  # organisation of the other side
+    Column("term", BigInteger, nullable=False),
     Column("energy_wh", BigInteger, nullable=False),
     Column("starts_at_s", BigInteger, nullable=False),
     Column("ends_at_s", BigInteger, nullable=False),
+    Column("agreed", Boolean, nullable=False),  # with the partner, if that is another organisation
 )
 """What the organisation's homes have declared to have traded in private: `declarations.PrivateTrade`."""
 
@@ -71,6 +77,8 @@ _ALL: Final = select(holds.c.held).where(holds.c.purse == bindparam("purse")).or
 _ONE: Final = select(holds.c.held).where(
     holds.c.purse == bindparam("purse"), holds.c.number == bindparam("number")
 )
+_TWICE: Final = select(trades.c.commitment_id).group_by(trades.c.commitment_id).having(func.count() == 2)
+_COMPLETE: Final = or_(trades.c.agreed, trades.c.commitment_id.in_(_TWICE))
 _ADD: Final = insert(holds)
 _CERTIFY: Final = (
     update(holds)
@@ -158,9 +166,20 @@ class DeclaredTrades:
             mine = trades.c.commitment_id == trade.commitment_id, trades.c.purse == trade.purse
             known = connection.execute(select(trades.c.party_id).where(*mine)).scalar_one_or_none()
             if known is None:
-                connection.execute(insert(trades), to_builtins(trade))
+                connection.execute(insert(trades), to_builtins(trade) | {"agreed": False})
             elif known != trade.party_id:
                 raise DeclarationRefused("another home has declared this trade")
+
+    def sold_during_wh(self, trade: PrivateTrade) -> int:
+        """Return what a home has sold by its other trades while this one lasted; energy flows evenly."""
+        others = trades.c.party_id == trade.party_id, trades.c.commitment_id != trade.commitment_id
+        overlap = trades.c.starts_at_s < trade.ends_at_s, trades.c.ends_at_s > trade.starts_at_s
+        return sum(
+            -each.energy_wh
+            * (min(each.ends_at_s, trade.ends_at_s) - max(each.starts_at_s, trade.starts_at_s))
+            // (each.ends_at_s - each.starts_at_s)
+            for each in self._list(*others, *overlap, trades.c.energy_wh < 0)
+        )
 
     def sold_by(self, purse: str) -> set[str]:
         """Return the commitments that a home has declared to be paid by, into a purse."""
@@ -173,9 +192,51 @@ class DeclaredTrades:
 
         Else a home could buy from a purse of its own, and have its whole consumption left out of its bill.
         """
+        return self._list(_COMPLETE)
+
+    def list_of(self, party_id: str) -> list[tuple[PrivateTrade, bool]]:
+        """Return a home's trades by time, and of each whether both sides have declared it."""
+        own = trades.c.party_id == party_id
+        complete = {each.commitment_id for each in self._list(own, _COMPLETE)}
+        return [(each, each.commitment_id in complete) for each in self._list(own)]
+
+    def forget_home(self, party_id: str) -> None:
+        """Take a home's name off its trades; they stay, because its partners' bills need both sides."""
+        with self._database.erasing() as connection:
+            connection.execute(update(trades).where(trades.c.party_id == party_id).values(party_id=""))
+
+    def list_unagreed(self, organisation: str, since_s: int) -> list[PrivateTrade]:
+        """Return what homes have bought from other organisations' homes since a time, and not agreed on.
+
+        `organisation` is the one whose homes declare here.
+        """
+        bought = trades.c.energy_wh > 0, trades.c.partner.not_in(["", organisation])
+        return self._list(*bought, not_(trades.c.agreed), trades.c.ends_at_s >= since_s)
+
+    def _list(self, *where: ColumnElement[bool]) -> list[PrivateTrade]:
         order = trades.c.party_id, trades.c.starts_at_s, trades.c.commitment_id
-        name = trades.c.commitment_id
-        complete = select(name).group_by(name).having(func.count() == 2)
+        columns = [trades.c[name] for name in PrivateTrade.__struct_fields__]
         with self._database.reading() as connection:
-            rows = connection.execute(select(trades).where(name.in_(complete)).order_by(*order)).mappings()
+            rows = connection.execute(select(*columns).where(*where).order_by(*order)).mappings()
             return [PrivateTrade(**row) for row in rows]
+
+    def trades_with(
+        self, side: Side, partner: str, term: int, commitment_ids: Collection[str]
+    ) -> tuple[set[str], int]:
+        """Return which commitments have paid for trades with an organisation, as homes have declared.
+
+        With them comes their energy in Wh, and that of all trades of this side and term which were agreed on.
+        """
+        energy_wh = trades.c.energy_wh if side is Side.BOUGHT else -trades.c.energy_wh
+        named = trades.c.commitment_id.in_(commitment_ids)
+        alike = trades.c.partner == partner, trades.c.term == term, energy_wh > 0
+        with self._database.reading() as connection:
+            found = connection.execute(select(trades.c.commitment_id).where(named, *alike)).scalars()
+            total = select(func.sum(energy_wh)).where(or_(named, trades.c.agreed), *alike)
+            return set(found), int(connection.execute(total).scalar_one() or 0)
+
+    def agree(self, commitment_ids: Collection[str]) -> None:
+        """Note that another organisation has agreed on trades with its homes."""
+        with self._database.writing() as connection:
+            named = trades.c.commitment_id.in_(commitment_ids)
+            connection.execute(update(trades).where(named).values(agreed=True))

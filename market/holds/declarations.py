@@ -50,11 +50,16 @@ class Declaration(Record, frozen=True, kw_only=True):
 
 
 class PrivateTrade(Record, frozen=True, kw_only=True):
-    """What a utility takes off a home's metered energy: positive bought, over the time of its delivery."""
+    """What a utility takes off a home's metered energy: positive bought, over the time of its delivery.
+
+    `partner` is the organisation of the other purse, `term` that of the commitment.
+    """
 
     party_id: str
     commitment_id: str
     purse: str
+    partner: str
+    term: int
     energy_wh: int
     starts_at_s: int
     ends_at_s: int
@@ -101,7 +106,9 @@ def verify_declaration(chain_id: str, said: Declaration, paid: Paid, *, authorit
     """
     commitment, deal = said.commitment, said.deal
     name = commitment_id(chain_id, commitment)
-    purse = commitment.purse if said.side is Side.BOUGHT else deal.payee
+    purse, other = commitment.purse, deal.payee
+    if said.side is Side.SOLD:
+        purse, other = other, purse
     # (1) a home of this organisation, which says so itself
     try:
         member = verify_client((*said.chain, authority), authority, at_s=int(time.time()))
@@ -124,6 +131,8 @@ def verify_declaration(chain_id: str, said: Declaration, paid: Paid, *, authorit
         party_id=f"{member.organisation}.{member.name}",
         commitment_id=name,
         purse=purse,
+        partner=organisation_of(other),
+        term=commitment.term,
         energy_wh=paid.energy_wh if said.side is Side.BOUGHT else -paid.energy_wh,
         starts_at_s=deal.starts_at_s,
         ends_at_s=deal.ends_at_s,

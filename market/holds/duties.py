@@ -1,8 +1,8 @@
 """What a hold node does for its organisation on the ledger, without being asked.
 
-It opens terms, signs the purses that homes have paid for, records the root of what it holds, and reports
-holders who have signed two commitments with one number. All of it can be repeated, so a node that was killed
-goes on where it was.
+It opens terms, signs the purses that homes have paid for, records the root of what it holds, agrees with
+other organisations on private trades, and reports holders who have signed two commitments with one number.
+All of it can be repeated, so a node that was killed goes on where it was.
 """
 
 import asyncio
@@ -26,6 +26,7 @@ from chaincode.escrow.records import (
     TermRef,
 )
 from identity.errors import IdentityRejected
+from market.holds.across import Agreements
 from market.holds.database import DeclaredTrades
 from market.holds.folder import HoldFolder
 from market.holds.ledger import LedgerViews, read_root
@@ -44,10 +45,15 @@ class Duties:
     """Runs beside one node's service, on its event loop; whatever fails begins again."""
 
     def __init__(
-        self, folder: HoldFolder, ledger: LedgerViews, tree: HoldTree, trades: DeclaredTrades
+        self,
+        folder: HoldFolder,
+        ledger: LedgerViews,
+        tree: HoldTree,
+        trades: DeclaredTrades,
+        agreements: Agreements,
     ) -> None:
         self._folder, self._ledger, self._client, self._tree = folder, ledger, ledger.client, tree
-        self._trades = trades
+        self._trades, self._agreements = trades, agreements
         self._sales: dict[str, set[str]] = {}
         self._organisation = folder.registration().organisation
         self._amounts = folder.settings.amounts_nano
@@ -78,6 +84,7 @@ class Duties:
                         self._open_terms,
                         self._sign_orders,
                         self._record_holds,
+                        self._agree_on_trades,
                     ):
                         group.create_task(duty())
             except* ClientError as errors:
@@ -91,7 +98,7 @@ class Duties:
         height = (await self._client.describe()).height
         newest = await self._newest_term()
         if newest is not None:
-            await self._open_series(newest)
+            await self._begin_term(newest)
             for number in range(max(1, newest.number - 1), newest.number + 1):
                 await self._read_sales(number)
                 await self._read_orders(number)
@@ -101,7 +108,7 @@ class Duties:
     async def _heed(self, event: Event) -> None:
         match event.name:
             case "term_opened":
-                await self._open_series(event.read(Term))
+                await self._begin_term(event.read(Term))
             case "purses_ordered":
                 self._orders.put_nowait(event.read(Ordered))
             case "settled":
@@ -129,7 +136,9 @@ class Duties:
                 return None
             raise
 
-    async def _open_series(self, term: Term) -> None:
+    async def _begin_term(self, term: Term) -> None:
+        """Open the organisation's series, and forget the terms that are over: all but this and the last."""
+        await asyncio.to_thread(self._tree.forget, first_term=term.number - 1)
         for amount_nano in self._amounts:
             key = await asyncio.to_thread(self._folder.make_series_key, term.number, amount_nano)
             await self._submit(
@@ -202,6 +211,12 @@ class Duties:
             if recorded is not None:
                 await self._client.submit("escrow:record_holds", recorded)
                 await asyncio.to_thread(self._tree.mark_recorded, recorded)
+            await asyncio.sleep(self._folder.settings.record_s)
+
+    async def _agree_on_trades(self) -> None:
+        """Agree with other organisations on what this one's homes have bought there."""
+        while True:
+            await self._agreements.ask()
             await asyncio.sleep(self._folder.settings.record_s)
 
     async def _submit(self, function: str, argument: Record | None) -> None:

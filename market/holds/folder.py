@@ -25,13 +25,13 @@ SERIES: Final = "series"
 
 
 class Settings(LedgerAccess, frozen=True, forbid_unknown_fields=True, kw_only=True):
-    """A node's settings. It acts as a settlement agent if it signs purses, else as a relayer.
+    """A node's settings. It acts as a settlement agent; a relayer signs no purses and confirms no sales.
 
     Attributes
     ----------
     address : host:port by which payers reach the node
     amounts_nano : of the purses that it signs for its organisation
-    record_s : seconds between two roots on the ledger
+    record_s : seconds between two roots on the ledger, and between two questions to other organisations
     calls_per_second, burst : of one address, in the long run and at once
     """
 
@@ -91,15 +91,16 @@ class HoldFolder:
         """Return a client of the ledger, on the running event loop."""
         return self.settings.connect(self.path, self._password)
 
-    def database(self) -> "HoldDatabase":
-        """Open the database and bring it up to date; raise `DatabaseUnusable`."""
+    def database(self, *, migrate: bool = True) -> "HoldDatabase":
+        """Open the database and, for the node itself, bring it up to date; raise `DatabaseUnusable`."""
         from market.holds.database import HoldDatabase  # loads SQLAlchemy, which only servers need
 
         url = self.settings.database
         if url.startswith("sqlite:///") and not url.startswith("sqlite:////"):
             url = f"sqlite:///{self.path.resolve() / url.removeprefix('sqlite:///')}"
         database = HoldDatabase(url)
-        database.migrate()
+        if migrate:
+            database.migrate()
         return database
 
     def series_key(self, term: int, amount_nano: int) -> WitnessKey:

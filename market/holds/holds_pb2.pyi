@@ -256,3 +256,45 @@ class DeclareResponse(_message.Message):
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___DeclareResponse: _TypeAlias = DeclareResponse  # noqa: Y015
+
+@_typing.final
+class ConfirmSalesRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    QUESTION_FIELD_NUMBER: _builtins.int
+    question: _builtins.bytes
+    """market.holds.across.SalesQuestion"""
+    def __init__(
+        self,
+        *,
+        question: _builtins.bytes = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["question", b"question"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ConfirmSalesRequest: _TypeAlias = ConfirmSalesRequest  # noqa: Y015
+
+@_typing.final
+class ConfirmSalesResponse(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    COMMITMENT_IDS_FIELD_NUMBER: _builtins.int
+    @_builtins.property
+    def commitment_ids(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """those of the question that are sales"""
+
+    def __init__(
+        self,
+        *,
+        commitment_ids: _abc.Iterable[_builtins.str] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["commitment_ids", b"commitment_ids"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___ConfirmSalesResponse: _TypeAlias = ConfirmSalesResponse  # noqa: Y015

@@ -59,6 +59,11 @@ class HoldNodeStub:
                 request_serializer=market_dot_holds_dot_holds__pb2.DeclareRequest.SerializeToString,
                 response_deserializer=market_dot_holds_dot_holds__pb2.DeclareResponse.FromString,
                 _registered_method=True)
+        self.ConfirmSales = channel.unary_unary(
+                '/wattloom.holds.v1.HoldNode/ConfirmSales',
+                request_serializer=market_dot_holds_dot_holds__pb2.ConfirmSalesRequest.SerializeToString,
+                response_deserializer=market_dot_holds_dot_holds__pb2.ConfirmSalesResponse.FromString,
+                _registered_method=True)
 
 
 class HoldNodeServicer:
@@ -99,6 +104,13 @@ class HoldNodeServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def ConfirmSales(self, request, context):
+        """Tell another organisation's node which trades homes here have declared as sales, and owe it for the energy.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
 
 def add_HoldNodeServicer_to_server(servicer, server):
     rpc_method_handlers = {
@@ -126,6 +138,11 @@ def add_HoldNodeServicer_to_server(servicer, server):
                     servicer.Declare,
                     request_deserializer=market_dot_holds_dot_holds__pb2.DeclareRequest.FromString,
                     response_serializer=market_dot_holds_dot_holds__pb2.DeclareResponse.SerializeToString,
+            ),
+            'ConfirmSales': grpc.unary_unary_rpc_method_handler(
+                    servicer.ConfirmSales,
+                    request_deserializer=market_dot_holds_dot_holds__pb2.ConfirmSalesRequest.FromString,
+                    response_serializer=market_dot_holds_dot_holds__pb2.ConfirmSalesResponse.SerializeToString,
             ),
     }
     generic_handler = grpc.method_handlers_generic_handler(
@@ -263,6 +280,33 @@ class HoldNode:
             '/wattloom.holds.v1.HoldNode/Declare',
             market_dot_holds_dot_holds__pb2.DeclareRequest.SerializeToString,
             market_dot_holds_dot_holds__pb2.DeclareResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ConfirmSales(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/wattloom.holds.v1.HoldNode/ConfirmSales',
+            market_dot_holds_dot_holds__pb2.ConfirmSalesRequest.SerializeToString,
+            market_dot_holds_dot_holds__pb2.ConfirmSalesResponse.FromString,
             options,
             channel_credentials,
             insecure,

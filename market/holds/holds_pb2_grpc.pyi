@@ -44,6 +44,8 @@ class HoldNodeStub:
     """Prove that the root which this node has recorded on the ledger covers a commitment."""
     Declare: _grpc.UnaryUnaryMultiCallable[_holds_pb2.DeclareRequest, _holds_pb2.DeclareResponse]
     """Take what a home of the node's organisation declares to have traded, so that its bill leaves it out."""
+    ConfirmSales: _grpc.UnaryUnaryMultiCallable[_holds_pb2.ConfirmSalesRequest, _holds_pb2.ConfirmSalesResponse]
+    """Tell another organisation's node which trades homes here have declared as sales, and owe it for the energy."""
 
 @_typing.type_check_only
 class HoldNodeAsyncStub(HoldNodeStub):
@@ -58,6 +60,8 @@ class HoldNodeAsyncStub(HoldNodeStub):
     """Prove that the root which this node has recorded on the ledger covers a commitment."""
     Declare: _aio.UnaryUnaryMultiCallable[_holds_pb2.DeclareRequest, _holds_pb2.DeclareResponse]  # type: ignore[assignment]
     """Take what a home of the node's organisation declares to have traded, so that its bill leaves it out."""
+    ConfirmSales: _aio.UnaryUnaryMultiCallable[_holds_pb2.ConfirmSalesRequest, _holds_pb2.ConfirmSalesResponse]  # type: ignore[assignment]
+    """Tell another organisation's node which trades homes here have declared as sales, and owe it for the energy."""
 
 class HoldNodeServicer(metaclass=_abc_1.ABCMeta):
     @_abc_1.abstractmethod
@@ -99,5 +103,13 @@ class HoldNodeServicer(metaclass=_abc_1.ABCMeta):
         context: _ServicerContext,
     ) -> _typing.Union[_holds_pb2.DeclareResponse, _abc.Awaitable[_holds_pb2.DeclareResponse]]:
         """Take what a home of the node's organisation declares to have traded, so that its bill leaves it out."""
+
+    @_abc_1.abstractmethod
+    def ConfirmSales(
+        self,
+        request: _holds_pb2.ConfirmSalesRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_holds_pb2.ConfirmSalesResponse, _abc.Awaitable[_holds_pb2.ConfirmSalesResponse]]:
+        """Tell another organisation's node which trades homes here have declared as sales, and owe it for the energy."""
 
 def add_HoldNodeServicer_to_server(servicer: HoldNodeServicer, server: _typing.Union[_grpc.Server, _aio.Server]) -> None: ...

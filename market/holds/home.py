@@ -10,6 +10,7 @@ from typing import Final
 
 from chaincode.api import Record
 from chaincode.escrow.errors import NumberUsed
+from chaincode.escrow.hold_nodes import TERM_S
 from chaincode.escrow.records import (
     MAX_NUMBER,
     Agreed,
@@ -46,7 +47,7 @@ from market.holds.wallet import KeptPurse, Wallet
 from network.client import AsyncClient
 
 WITHDRAW_S: Final = 3_600
-"""How long a commitment to oneself lasts."""
+"""How long a commitment to oneself lasts, and a request to take back what a purse has left."""
 
 
 class Payment(Record, frozen=True, kw_only=True):
@@ -74,6 +75,8 @@ class Home:
         self.organisation = shown.organisation
         self._party_id = f"{shown.organisation}.{shown.common_name}"
         self._nodes: dict[int, HoldNodes] = {}
+        self._newest_until_s = 0
+        self._series: dict[SeriesRef, Series] = {}  # they never change
         self.compared: set[str] = set()
 
     async def __aenter__(self) -> "Home":
@@ -85,8 +88,12 @@ class Home:
 
     async def nodes(self, term: int | None = None) -> HoldNodes:
         """Return the hold nodes of a term, or of the newest; raise `Refused` if there is none."""
+        if term is None and time.time() <= self._newest_until_s:
+            term = max(self._nodes)
         if term not in self._nodes:
             found = await self.client.evaluate("escrow:read_term", TermRef(number=term), Term)
+            if term is None:
+                self._newest_until_s = found.ends_at_s - TERM_S // 2  # the next one opens after that
             if found.number in self._nodes:
                 return self._nodes[found.number]
             term = found.number
@@ -146,9 +153,10 @@ class Home:
 
         One that has traded is the last choice: a purse shows that all its trades are one home's.
         """
+        newest = (await self.nodes()).term.number
         running = [
             purse
-            for purse in self.wallet.purses()
+            for purse in self.wallet.purses(from_term=newest - 1)  # no earlier term still runs
             if until_s <= (await self.nodes(purse.place.term)).term.ends_at_s
             and len(self.wallet.promises(purse.name)) < MAX_NUMBER
         ]
@@ -195,7 +203,7 @@ class Home:
     def _agree(self, payment: Payment) -> Agreed | None:
         """Return the word that a deal is for an offer of this wallet, if it is."""
         payee = payment.deal.payee
-        if payment.deal.offer is None or payee not in {purse.name for purse in self.wallet.purses()}:
+        if payment.deal.offer is None or not self.wallet.owns(payee):
             return None
         key = self.wallet.signer(self.wallet.purse(payee))
         statement = sale_statement(commitment_id(self.chain_id, payment.held.commitment))
@@ -209,7 +217,7 @@ class Home:
         NoPurse : neither purse of the trade is in this wallet
         """
         commitment, deal = payment.held.commitment, payment.deal
-        bought = commitment.purse in {purse.name for purse in self.wallet.purses()}
+        bought = self.wallet.owns(commitment.purse)
         side = Side.BOUGHT if bought else Side.SOLD
         key = self.wallet.signer(self.wallet.purse(commitment.purse if bought else deal.payee))
         said = declare(self._identity, key, side, commitment, deal, chain_id=self.chain_id)
@@ -250,13 +258,17 @@ class Home:
     async def reclaim_to(self, purse: KeptPurse, way: Exit) -> None:
         """Have what is left in a purse, whose term is over, paid to an exit."""
         key = self.wallet.signer(purse)
-        statement = reclaim_statement(self.chain_id, purse=purse.name, purpose=purpose_of(way))
+        until_s = int(time.time()) + WITHDRAW_S
+        statement = reclaim_statement(
+            self.chain_id, purse=purse.name, purpose=purpose_of(way), until_s=until_s
+        )
         request = Reclaim(
             purse=purse.name,
             term=purse.place.term,
             public_key=key.spki,
             signature=key.sign(statement),
             exit=way,
+            until_s=until_s,
             opening=purse.opening,
         )
         await (await self.nodes()).relay("reclaim", request, NoneType)
@@ -275,4 +287,6 @@ class Home:
     async def series(self, term: int, amount_nano: int, organisation: str | None = None) -> Series:
         """Return the key that signs an organisation's purses of an amount, or raise `Refused`."""
         asked = SeriesRef(organisation=organisation or self.organisation, term=term, amount_nano=amount_nano)
-        return await self.client.evaluate("escrow:read_series", asked, Series)
+        if asked not in self._series:
+            self._series[asked] = await self.client.evaluate("escrow:read_series", asked, Series)
+        return self._series[asked]

@@ -32,7 +32,10 @@ def init(
     gateway_ca: GatewayCa,
     member: Annotated[
         Path,
-        typer.Option("--as", help="Folder of a settlement agent, or without purses to sign of a relayer."),
+        typer.Option(
+            "--as",
+            help="Folder of a settlement agent; a relayer neither signs purses nor confirms sales.",
+        ),
     ],
     address: Annotated[
         str, typer.Option(parser=host_and_port, metavar="HOST:PORT", help="Where homes reach the node.")
@@ -89,7 +92,10 @@ def open_term(folder: Folder, member: As, passphrase_file: PassphraseFile = None
 
 @app.command()
 def trades(folder: Folder) -> None:
-    """Print private trades that both homes have declared, for `wattloom bill settle --private`."""
+    """Print private trades that both homes have declared, for `wattloom bill settle --private`.
+
+    With a home of another organisation, that one must have confirmed it.
+    """
     from market.holds.database import DeclaredTrades
 
     declared = DeclaredTrades(HoldFolder(folder).database()).list_complete()

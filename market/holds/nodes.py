@@ -53,6 +53,11 @@ class NodeConnection:
         channel = await self._connected()
         try:
             return await getattr(HoldNodeStub(channel), method)(request, timeout=PATIENCE_S)
+        except asyncio.CancelledError:
+            task = asyncio.current_task()
+            if task is None or task.cancelling():
+                raise
+            raise NodeSilent(f"{self.name}: the connection was closed after another call failed") from None
         except grpc.aio.AioRpcError as error:
             sentence, code = f"{self.name}: {error.details()}", reason_of(error)
             if code and error.code() not in AGAIN:

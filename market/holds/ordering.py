@@ -99,7 +99,7 @@ async def _find_order(home: Home, term: int, order_id: str) -> Ordered | None:
     """
     reference = OrderRef(term=term, organisation=home.organisation, order_id=order_id)
     try:
-        if home.wallet.unsigned()[order_id][0].paid_by is None:
+        if home.wallet.unsigned(order_id)[order_id][0].paid_by is None:
             return await home.client.evaluate("escrow:read_order", reference, Ordered)
         return await (await home.nodes(term)).relay("read_order", reference, Ordered)
     except (NodeRefused, Refused) as refusal:

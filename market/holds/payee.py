@@ -33,8 +33,7 @@ async def check_payment(home: Home, payment: Payment) -> str:
     # (1) what was agreed on, for this home
     if purpose_of(deal) != commitment.purpose or deal.price_nano != commitment.amount_nano:
         raise PaymentRefused("the deal is not what the commitment is for")
-    own = {purse.name for purse in home.wallet.purses()}
-    if deal.payee not in own:
+    if not home.wallet.owns(deal.payee):
         raise PaymentRefused(f"{deal.payee} is paid, which is no purse of this wallet")
     if deal.offer is not None:
         named = OfferRef(starts_at_s=deal.starts_at_s, offer_id=deal.offer)

@@ -7,7 +7,7 @@ the hashes are those of RFC 9162.
 from threading import Lock
 from typing import Final
 
-from sqlalchemy import bindparam, func, select, update
+from sqlalchemy import bindparam, delete, func, select, update
 
 from chaincode.escrow.records import Commitment, HoldRoot
 from identity.digests import leaf_hash
@@ -29,6 +29,8 @@ _NUMBER: Final = (
     .where(holds.c.purse == bindparam("of_purse"), holds.c.number == bindparam("of_number"))
     .values(leaf=bindparam("at"))
 )
+_FORGET: Final = delete(holds).where(holds.c.term < bindparam("first_term"))
+_NUMBER_ANEW: Final = update(holds).values(leaf=None)
 _SINCE: Final = select(holds.c.commitment_id).where(holds.c.leaf >= bindparam("size")).order_by(holds.c.leaf)
 _LEAF: Final = select(holds.c.leaf).where(
     holds.c.purse == bindparam("purse"), holds.c.number == bindparam("number")
@@ -55,12 +57,21 @@ class HoldTree:
             return HoldRoot(root=self._tree.root(size).hex(), commitments=size)
 
     def mark_recorded(self, root: HoldRoot) -> None:
-        """Prove by this root from now on, if it is this tree's."""
+        """Prove by this root from now on, if it is this tree's; else read the tree anew."""
         with self._lock:
             self._catch_up()
             size = root.commitments
             if size <= self._tree.size and self._tree.root(size).hex() == root.root:
                 self._recorded = size
+            else:  # another process has forgotten a term
+                self._tree, self._recorded = LogTree(), 0
+
+    def forget(self, *, first_term: int) -> None:
+        """Forget the commitments of earlier terms, which are over; the next root covers the others."""
+        with self._lock, self._database.writing() as connection:
+            if connection.execute(_FORGET, {"first_term": first_term}).rowcount:
+                connection.execute(_NUMBER_ANEW)
+                self._tree, self._recorded = LogTree(), 0
 
     def prove(self, commitment: Commitment) -> tuple[int, int, list[bytes]]:
         """Return a leaf's index, the leaves under the recorded root, and the path; raise `NotRecorded`."""

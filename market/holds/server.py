@@ -6,6 +6,7 @@ from collections.abc import Callable
 from typing import Final
 
 from market.holds import holds_pb2 as wire
+from market.holds.across import Agreements
 from market.holds.database import DeclaredTrades, SqlBooks
 from market.holds.duties import Duties
 from market.holds.folder import HoldFolder
@@ -38,7 +39,9 @@ class HoldServer:
         self._ledger = LedgerViews(settings.chain_id, folder.connect())
         tree = HoldTree(self._database)
         trades = DeclaredTrades(self._database)
-        self.duties: Final = Duties(folder, self._ledger, tree, trades)
+        organisation = folder.registration().organisation
+        agreements = Agreements(settings.chain_id, organisation, self._ledger, trades, key.sign)
+        self.duties: Final = Duties(folder, self._ledger, tree, trades, agreements)
         limiter = RateLimiter(per_second=settings.calls_per_second, burst=settings.burst)
         books = SqlBooks(self._database)
         service = HoldService(
@@ -46,6 +49,7 @@ class HoldServer:
             books,
             tree,
             trades,
+            agreements,
             self._ledger,
             folder.member().chain[-1],
             key.sign,

@@ -28,6 +28,7 @@ from chaincode.escrow.records import (
 )
 from chaincode.escrow.statements import commitment_id
 from market.holds import holds_pb2 as wire
+from market.holds.across import Agreements, SalesQuestion
 from market.holds.database import DeclaredTrades, SqlBooks
 from market.holds.declarations import Declaration, verify_declaration
 from market.holds.errors import NotCovered, NotRelayed
@@ -72,6 +73,7 @@ class HoldService:
         books: SqlBooks,
         tree: HoldTree,
         trades: DeclaredTrades,
+        agreements: Agreements,
         ledger: LedgerViews,
         authority: bytes,
         sign: Callable[[bytes], bytes],
@@ -79,7 +81,7 @@ class HoldService:
         report: Callable[[ReportConflict], None],
     ) -> None:
         self._chain_id, self._books, self._tree = chain_id, books, tree
-        self._trades, self._authority = trades, authority
+        self._trades, self._agreements, self._authority = trades, agreements, authority
         self._ledger, self._limiter = ledger, limiter
         self._holder = Holder(chain_id, books, sign, report)
         self.registry: Final = CollectorRegistry()
@@ -158,8 +160,15 @@ class HoldService:
         )
         paid = await self._ledger.client.evaluate("escrow:read_paid", reference, Paid)
         trade = verify_declaration(self._chain_id, said, paid, authority=self._authority)
+        await self._agreements.check_sale(trade)
         await asyncio.to_thread(self._trades.add, trade)
         return wire.DeclareResponse()
+
+    async def ConfirmSales(self, request: wire.ConfirmSalesRequest) -> wire.ConfirmSalesResponse:  # noqa: N802
+        """Tell another organisation's node which trades are sales of homes here."""
+        self._limiter.require()
+        confirmed = await self._agreements.confirm(decode(request.question, SalesQuestion))
+        return wire.ConfirmSalesResponse(commitment_ids=confirmed)
 
 
 def status_of(error: Exception) -> Status:

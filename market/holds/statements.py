@@ -1,11 +1,13 @@
-"""What a purse's key signs for hold nodes alone."""
+"""What purses and hold nodes sign for other hold nodes alone."""
 
+from collections.abc import Iterable
 from typing import Final
 
 from chaincode.escrow.statements import verify_own
 from identity.digests import with_lengths
 
 _LABEL: Final = b"wattloom/holds/recover/v1"
+_SALES: Final = b"wattloom/holds/sales/v1"
 
 
 def recovery_statement(chain_id: str, purse: str) -> bytes:
@@ -17,3 +19,11 @@ def verify_recovery(chain_id: str, purse: str, term: int, *, public_key: bytes, 
     """Raise `ProofRefused` unless the holder of the purse asks."""
     statement = recovery_statement(chain_id, purse)
     verify_own(purse, term, statement, public_key=public_key, signature=signature)
+
+
+def sales_statement(
+    chain_id: str, *, buyer: str, seller: str, term: int, commitment_ids: Iterable[str]
+) -> bytes:
+    """Return what a hold node signs to ask another organisation's which commitments have paid for sales."""
+    parties = chain_id.encode(), buyer.encode(), seller.encode(), term.to_bytes(8, "big")
+    return with_lengths(_SALES, *parties, *map(bytes.fromhex, commitment_ids))

@@ -4,6 +4,7 @@ A node makes a TLS key for each start, and certifies it with the key that signs 
 certificate that the server shows, checks that signature, and trusts this one certificate.
 """
 
+import socket
 import ssl
 import time
 from typing import Final
@@ -62,13 +63,19 @@ def certificate_of(address: str, public_key: bytes) -> bytes:
     NodeRefused : somebody else does
     """
     host, _, port = address.rpartition(":")
-    try:
-        pem = ssl.get_server_certificate((host.strip("[]"), int(port)), timeout=CONNECT_S).encode()
+    looking = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    looking.check_hostname, looking.verify_mode = False, ssl.CERT_NONE  # it is checked below
+    try:  # under gevent, `ssl.get_server_certificate` takes no timeout
+        with (
+            socket.create_connection((host.strip("[]"), int(port)), CONNECT_S) as connection,
+            looking.wrap_socket(connection, server_hostname=host.strip("[]")) as secured,
+        ):
+            der = secured.getpeercert(binary_form=True) or b""
     except (OSError, ValueError) as error:
         raise NodeSilent(f"hold node {address}: {error}") from error
     try:
-        shown = load_certificate(ssl.PEM_cert_to_DER_cert(pem.decode()))
+        shown = load_certificate(der)
         VerifyingKey(public_key).verify(to_wire(shown.signature), shown.tbs_certificate_bytes)
     except IdentityRejected as error:
         raise NodeRefused("OTHER_KEY", f"hold node {address}: its certificate is another key's") from error
-    return pem
+    return ssl.DER_cert_to_PEM_cert(der).encode()

@@ -140,7 +140,7 @@ class Wallet:
 
     def order_again(self, series: Series, order_id: str) -> Order:
         """Return an order that was made before."""
-        return self._order(series, [purse.place for purse in self.unsigned()[order_id]])
+        return self._order(series, [purse.place for purse in self.unsigned(order_id)[order_id]])
 
     def _order(self, series: Series, places: Sequence[Place]) -> Order:
         return Order(
@@ -156,18 +156,21 @@ class Wallet:
         self._add(places, None)
         return self._keys.name(places[0])
 
-    def unsigned(self) -> dict[str, list[KeptPurse]]:
-        """Return the purses that wait for their organisation's signature, by order."""
+    def unsigned(self, order_id: str | None = None) -> dict[str, list[KeptPurse]]:
+        """Return the purses that wait for their organisation's signature, by order: of all orders, or one."""
         waiting: dict[str, list[KeptPurse]] = {}
-        for purse in self.purses():
-            if purse.order_id is not None and purse.opening is None:
-                waiting.setdefault(purse.order_id, []).append(purse)
+        for row in self._db.execute(
+            f"{_PURSES} WHERE opening IS NULL AND order_id = coalesce(?, order_id) ORDER BY rowid",
+            (order_id,),
+        ):
+            purse = _purse(*row)
+            waiting.setdefault(str(purse.order_id), []).append(purse)
         return waiting
 
     def fill(self, series: Series, order_id: str, signatures: Sequence[bytes]) -> None:
         """Fill an order's purses; raise `IdentityRejected` unless their organisation has signed each."""
         filled = []
-        for purse, signature in zip(self.unsigned().get(order_id, []), signatures, strict=False):
+        for purse, signature in zip(self.unsigned(order_id).get(order_id, []), signatures, strict=False):
             opening = self._keys.open(purse.place, series, signature)
             view = replace(purse.view, balance_nano=series.amount_nano)
             filled.append((encode(opening), encode(view), purse.name))
@@ -177,9 +180,14 @@ class Wallet:
         """Forget the purses of an order that was cancelled."""
         self._db.execute("DELETE FROM purse WHERE order_id = ? AND opening IS NULL", (order_id,))
 
-    def purses(self) -> list[KeptPurse]:
-        """Return all purses, oldest first."""
-        return [_purse(*row) for row in self._db.execute(f"{_PURSES} ORDER BY rowid")]
+    def purses(self, *, from_term: int = 1) -> list[KeptPurse]:
+        """Return the purses of all terms, or of the later ones, oldest first."""
+        found = self._db.execute(f"{_PURSES} WHERE term >= ? ORDER BY rowid", (from_term,))
+        return [_purse(*row) for row in found]
+
+    def owns(self, name: str) -> bool:
+        """Tell whether a purse is in this wallet."""
+        return self._db.execute("SELECT 1 FROM purse WHERE name = ?", (name,)).fetchone() is not None
 
     def purse(self, name: str) -> KeptPurse:
         """Return a purse; raise `NoPurse`."""
@@ -249,12 +257,17 @@ class Wallet:
         return held
 
     def keep(self, held: Held) -> None:
-        """Keep a commitment with its votes, or one that this wallet has forgotten."""
+        """Keep a commitment with its votes, or one that this wallet has forgotten.
+
+        Nobody waits for the disk here: hold nodes tell it again, if the power fails before it is written.
+        """
         purse, number = held.commitment.purse, held.commitment.number
+        self._db.execute("PRAGMA synchronous = NORMAL")
         self._db.execute(
             "INSERT INTO commitment VALUES (?, ?, ?, '', '') ON CONFLICT DO UPDATE SET held = excluded.held",
             (purse, number, encode(held)),
         )
+        self._db.execute("PRAGMA synchronous = FULL")
 
     def _next_places(self, term: int, amount_nano: int, count: int) -> list[Place]:
         """Return the places of an order that this wallet has not made yet."""

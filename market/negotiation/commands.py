@@ -15,7 +15,7 @@ from identity import files
 from identity.certificate_profile import name_problem
 from identity.tls import LOOPBACK, TlsAuthority, TlsFolder
 from market.negotiation.negotiation import Negotiation
-from market.negotiation.negotiator import Negotiator
+from market.negotiation.negotiator import Negotiations, Negotiator
 from market.negotiation.routing import Backbone
 from market.negotiation.sealing import NegotiationKey
 from market.negotiation.terms import Side, Terms
@@ -178,6 +178,22 @@ def wait(
         typer.echo(json.dumps({"peer": peer, **msgspec.to_builtins(last)}))
     else:
         typer.echo(f"{peer} {last.kind}: {_in_words(last.terms)}")
+
+
+@app.command("list")
+def list_negotiations(
+    homes: Annotated[list[Path], typer.Argument(help="The home's folders, made by `join`.")],
+    as_json: AsJson = False,
+) -> None:
+    """Show how each negotiation stands, as far as `wait` has heard; the portal can show the JSON."""
+    kept = [Negotiations(NegotiationKey.load(home), home / "negotiations") for home in homes]
+    found, now_s = [both for each in kept for both in each.by_peer.items()], int(time.time())
+    if as_json:  # without addresses, which would link a home to its keys
+        told = [{"side": each.side, "state": each.state(now_s), "terms": each.terms} for _, each in found]
+        typer.echo(msgspec.json.encode(told))
+        return
+    for peer, each in found:
+        typer.echo(f"{peer} {each.state(now_s)}, as {each.side}: {_in_words(each.terms)}")
 
 
 def _run(home: Path, via: str | None, act: Callable[[Negotiator], Awaitable[T]]) -> T:

@@ -8,7 +8,7 @@ offer -> counter -> counter -> ... -> accept | decline
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from functools import reduce
-from typing import Final
+from typing import Final, Literal
 
 from chaincode.api.records import MAX_INT
 from market.negotiation.errors import (
@@ -58,6 +58,14 @@ class Negotiation:
     def my_turn(self) -> bool:
         """Whether the other side waits for this one."""
         return not self.ended and self.last.sender is not self.side
+
+    def state(self, at_s: int) -> Literal["your-turn", "their-turn", "agreed", "declined", "expired"]:
+        """Tell how it stands for this side at a time."""
+        if self.ended:
+            return "agreed" if self.last.kind is Kind.ACCEPT else "declined"
+        if at_s >= self.terms.starts_at_s:
+            return "expired"
+        return "your-turn" if self.my_turn else "their-turn"
 
     def awaits_answer(self, at_s: int) -> bool:
         """Tell whether the other side may still answer this one's last message."""

@@ -7,7 +7,8 @@ from chaincode.escrow.records import HoldNode, Purse, PurseView, Term
 from chaincode.escrow.statements import commitment_id
 from identity.digests import leaf_hash
 from identity.transparency_log import verify_inclusion
-from market.holds.database import HoldDatabase, SqlBooks, metadata
+from market.holds.database import DeclaredTrades, HoldDatabase, SqlBooks, metadata
+from market.holds.declarations import PrivateTrade, Side
 from market.holds.errors import NotRecorded
 from market.holds.roots import HoldTree
 from market.holds.rule import Conflict, Holder, Lacking
@@ -67,6 +68,27 @@ def test_a_node_remembers_what_it_has_signed(database):
     assert SqlBooks(database).commitments(VIEW.purse.purse) == [FIRST, replace(SECOND, votes=[])]
 
 
+def test_what_was_committed_in_a_term_that_is_over_is_forgotten(database):
+    tree, other = HoldTree(database), HoldTree(database)
+    hold(database, THIRD, [FIRST, SECOND])
+    old = tree.grow()
+    for each in (tree, other):
+        each.mark_recorded(old)
+    next_term = replace(TERM, number=2)
+    commitment = replace(
+        committed("payer", DEAL, 10, until_s=900), term=2, purse=world.purse("payer", term=2)
+    )
+    later = held("payer", commitment)
+    Holder(CHAIN, SqlBooks(database), key("node east").sign).learn(later, next_term)
+    tree.forget(first_term=2)
+    assert SqlBooks(database).commitments(VIEW.purse.purse) == []
+    root = tree.grow()
+    assert root.commitments == 1
+    for _ in range(2):
+        other.mark_recorded(root)
+    assert other.prove(commitment)[:2] == (0, 1)
+
+
 def test_the_recorded_root_covers_what_is_certified(database):
     tree = HoldTree(database)
     hold(database, FIRST)
@@ -82,3 +104,29 @@ def test_the_recorded_root_covers_what_is_certified(database):
     index, size, path = later.prove(SECOND.commitment)
     leaf = leaf_hash(bytes.fromhex(commitment_id(CHAIN, SECOND.commitment)))
     verify_inclusion(leaf, index, size, path, bytes.fromhex(root.root))
+
+
+def test_trades_with_another_organisation_count_once_both_have_agreed(database):
+    trades = DeclaredTrades(database)
+    sold = [
+        PrivateTrade(
+            party_id="north.bob",
+            commitment_id=digest * 32,
+            purse=f"north.{digest}",
+            partner=partner,
+            term=1,
+            energy_wh=-energy_wh,
+            starts_at_s=0,
+            ends_at_s=900,
+        )
+        for digest, partner, energy_wh in (("0a", "south", 1), ("0b", "south", 20), ("0c", "west", 300))
+    ]
+    for trade in sold:
+        trades.add(trade)
+    first, second, third = (trade.commitment_id for trade in sold)
+    assert trades.trades_with(Side.SOLD, "south", 1, {first, third}) == ({first}, 1)
+    trades.agree({first})
+    assert trades.trades_with(Side.SOLD, "south", 1, {second}) == ({second}, 21)
+    assert trades.trades_with(Side.BOUGHT, "south", 1, {second}) == (set(), 0)
+    assert trades.list_complete() == sold[:1]
+    assert trades.sold_during_wh(replace(sold[0], ends_at_s=450)) == 10 + 150

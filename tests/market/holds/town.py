@@ -119,10 +119,12 @@ class NodeProcess:
     def start(self):
         command = [sys.executable, "-m", "wattloom", "hold", "serve", str(self.made.path)]
         self.process = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE)
+        self._answers = False
 
     def wait(self):
         """Return once the node answers."""
-        next(line for line in self.process.stderr if b"holding money at" in line)
+        self._answers = self._answers or any(b"holding money at" in line for line in self.process.stderr)
+        assert self._answers, "the node has ended"
 
     def kill(self):
         self.process.send_signal(signal.SIGKILL)

@@ -51,6 +51,8 @@ def test_two_homes_agree_though_a_server_is_killed_on_the_way(run, servers):
     terms = ("--energy-wh", 1_000, "--price-nano-per-wh")
     assert run("offer", "buyer", seller, *terms, 200, "--via", "east") == "offered"
     assert run("wait", "seller", "--via", "west").startswith(f"{buyer} offer: 1000 Wh at 200 nano per Wh")
+    assert run("list", "seller").startswith(f"{buyer} your-turn, as seller: 1000 Wh")
+    assert run("list", "buyer").startswith(f"{seller} their-turn, as buyer")
 
     responsible = Backbone.load(Path("backbone/backbone.yaml")).nearest(bytes.fromhex(buyer))[0]
     servers[responsible].kill()
@@ -62,6 +64,9 @@ def test_two_homes_agree_though_a_server_is_killed_on_the_way(run, servers):
     agreement = json.loads(run("accept", "buyer", seller, "--json"))
     assert agreement["proposal"]["message"]["terms"] == heard["terms"]
     assert run("wait", "seller").startswith(f"{buyer} accept: 1000 Wh at 240 nano per Wh")
+    assert json.loads(run("list", "buyer", "--json")) == [
+        {"side": "buyer", "state": "agreed", "terms": heard["terms"]}
+    ]
     assert "has ended this negotiation" in run("decline", "seller", buyer, code=1)
     assert "no message within 1 seconds" in run("wait", "seller", "--seconds", 1, code=1)
 

@@ -1,0 +1,173 @@
+"""Private trades between homes of two organisations, which their hold nodes agree on.
+
+Each home declares a trade to its own organisation. The buyer's node then asks the seller's which of these
+trades a home there has declared as its sale. Before that one says yes, its organisation owes the buyer's for
+the energy, on the ledger. So a purse that bears a stranger's organisation costs that one nothing, and a node
+that lies harms its own organisation. Neither node names a home.
+
+The ledger shows one sum for each pair of organisations and term. It grows in steps, so that nobody can tell
+from it which trades were declared together, and so may be one home's.
+"""
+
+import asyncio
+import time
+from collections import defaultdict
+from collections.abc import Callable
+from typing import Annotated, Final
+
+from msgspec import Meta
+
+from chaincode.api import Record
+from chaincode.api.records import HexDigest, Name, encode
+from chaincode.escrow.exchange import EnergyOwed, EnergyOwedRef, OweEnergy
+from chaincode.escrow.records import HoldNode, TermNumber
+from chaincode.existence.errors import ProofRefused
+from chaincode.registry.membership import rejections_as
+from chaincode.registry.records import Home, HomeId, Signature
+from identity.signatures import VerifyingKey
+from market.holds import holds_pb2 as wire
+from market.holds.database import DeclaredTrades
+from market.holds.declarations import PrivateTrade, Side
+from market.holds.errors import DeclarationRefused, HoldError
+from market.holds.ledger import LedgerViews
+from market.holds.nodes import NodeConnection
+from market.holds.statements import sales_statement
+from network.client import Refused
+from wattloom import DAY_S
+from wattloom.logs import log
+
+STEP_WH: Final = 10_000
+"""An organisation owes in whole steps, so at most for so much energy more than was sold."""
+
+ASKED_S: Final = 90 * DAY_S
+"""How long after delivery a trade can still be agreed on: about as long as bills can be corrected."""
+
+AT_ONCE: Final = 500
+HOUR_S: Final = 3_600
+
+
+class SalesQuestion(Record, frozen=True, kw_only=True):
+    """Asks which commitments of a term have paid for sales of the other organisation's homes.
+
+    `signature` is the asking hold node's.
+    """
+
+    buyer: Name
+    term: TermNumber
+    commitment_ids: Annotated[list[HexDigest], Meta(min_length=1, max_length=AT_ONCE)]
+    signature: Signature
+
+
+class Agreements:
+    """One node's agreements with those of other organisations; each step can be repeated."""
+
+    def __init__(
+        self,
+        chain_id: str,
+        organisation: str,
+        ledger: LedgerViews,
+        trades: DeclaredTrades,
+        sign: Callable[[bytes], bytes],
+    ) -> None:
+        self._chain_id, self._organisation = chain_id, organisation
+        self._ledger, self._trades, self._sign = ledger, trades, sign
+
+    async def check_sale(self, trade: PrivateTrade) -> None:
+        """Refuse a sale to another organisation's home that the seller's connection could not carry.
+
+        Else a home that never delivers, and pays no bills, could let its organisation owe any amount.
+
+        Raises
+        ------
+        DeclarationRefused : together with what it has sold at that time, it is too much
+        Refused, NotAnswered : the home is not registered, or the ledger does not answer
+        """
+        if trade.energy_wh >= 0 or trade.partner == self._organisation:
+            return
+        home = await self._ledger.client.evaluate("registry:read_home", HomeId(party_id=trade.party_id), Home)
+        sold_wh = await asyncio.to_thread(self._trades.sold_during_wh, trade) - trade.energy_wh
+        most_wh = home.limit_wh * (trade.ends_at_s - trade.starts_at_s) // HOUR_S
+        if sold_wh > most_wh:
+            raise DeclarationRefused(
+                f"{trade.party_id} sells {sold_wh} Wh in that time, its connection carries {most_wh}"
+            )
+
+    async def ask(self) -> None:
+        """Ask other organisations about what this one's homes have bought there; raise `ClientError`."""
+        since_s = int(time.time()) - ASKED_S
+        waiting = await asyncio.to_thread(self._trades.list_unagreed, self._organisation, since_s)
+        bought = defaultdict[tuple[int, str], list[str]](list)
+        for trade in waiting:
+            bought[trade.term, trade.partner].append(trade.commitment_id)
+        for (term, seller), names in bought.items():
+            try:
+                names.sort()  # the order tells no homes
+                for first in range(0, len(names), AT_ONCE):
+                    await self._ask(term, seller, names[first : first + AT_ONCE])
+            except (HoldError, Refused) as error:
+                log.info("private trades wait", partner=seller, reason=str(error))
+
+    async def _ask(self, term: int, seller: str, names: list[str]) -> None:
+        node = await self._node(term, seller)
+        if node is None:  # then its homes cannot declare either
+            return
+        own = self._organisation
+        statement = sales_statement(self._chain_id, buyer=own, seller=seller, term=term, commitment_ids=names)
+        question = SalesQuestion(buyer=own, term=term, commitment_ids=names, signature=self._sign(statement))
+        connection = NodeConnection(node)
+        try:
+            request = wire.ConfirmSalesRequest(question=encode(question))
+            answer = await connection.call("ConfirmSales", request)
+        finally:
+            await connection.close()
+        confirmed = set(names).intersection(answer.commitment_ids)
+        if not confirmed:
+            return
+        bought, total_wh = await asyncio.to_thread(
+            self._trades.trades_with, Side.BOUGHT, seller, term, confirmed
+        )
+        owed_wh = await self._owed_wh(term, seller=seller, buyer=own)
+        if total_wh > owed_wh:
+            log.warning("confirmed sales are not owed for", partner=seller, wh=total_wh, owed_wh=owed_wh)
+            return
+        await asyncio.to_thread(self._trades.agree, bought)
+
+    async def confirm(self, question: SalesQuestion) -> list[str]:
+        """Return which trades homes have declared as sales, once the buyer's organisation is owed for them.
+
+        Raises
+        ------
+        ProofRefused : the buyer's hold node has not asked this
+        Refused, NotAnswered : the ledger lets the organisation owe no more, or does not answer
+        """
+        term, buyer, names = question.term, question.buyer, question.commitment_ids
+        node = await self._node(term, buyer)
+        if node is None:
+            raise ProofRefused(reason="NO_NODE", sentence=f"{buyer} has no hold node in term {term}")
+        statement = sales_statement(
+            self._chain_id, buyer=buyer, seller=self._organisation, term=term, commitment_ids=names
+        )
+        with rejections_as(ProofRefused):
+            VerifyingKey(node.public_key).verify(question.signature, statement)
+        sold, total_wh = await asyncio.to_thread(self._trades.trades_with, Side.SOLD, buyer, term, set(names))
+        if not sold:
+            return []
+        if total_wh > await self._owed_wh(term, seller=self._organisation, buyer=buyer):
+            steps_wh = -(-total_wh // STEP_WH) * STEP_WH
+            owing = OweEnergy(term=term, buyer=buyer, energy_wh=steps_wh)
+            try:
+                await self._ledger.client.submit("escrow:owe_energy", owing)
+            except Refused as refusal:
+                log.warning("private sales cannot be confirmed", partner=buyer, reason=str(refusal))
+                raise
+        await asyncio.to_thread(self._trades.agree, sold)
+        return sorted(sold)
+
+    async def _node(self, term: int, organisation: str) -> HoldNode | None:
+        nodes = (await self._ledger.term(term)).nodes
+        return next((node for node in nodes if node.organisation == organisation), None)
+
+    async def _owed_wh(self, term: int, *, seller: str, buyer: str) -> int:
+        reference = EnergyOwedRef(term=term, seller=seller, buyer=buyer)
+        owed = await self._ledger.client.evaluate("escrow:read_energy_owed", reference, EnergyOwed)
+        return owed.energy_wh

@@ -1,0 +1,282 @@
+"""Homes of two organisations trade in private: hills bills Ann, who buys, and vale bills Bob, who sells."""
+
+import random
+import time
+from collections import Counter
+from contextlib import ExitStack, asynccontextmanager
+
+import pytest
+
+from chaincode.api.records import encode
+from chaincode.escrow.exchange import EnergyOwed, EnergyOwedRef
+from chaincode.escrow.records import Deal
+from chaincode.escrow.statements import commitment_id, purse_id
+from chaincode.registry.records import Home as HomeOfLedger
+from identity.certificates import Authority
+from market.holds import holds_pb2 as wire
+from market.holds.across import STEP_WH, Agreements, SalesQuestion
+from market.holds.database import DeclaredTrades
+from market.holds.errors import NodeRefused
+from market.holds.folder import HoldFolder, Settings
+from market.holds.home import Home
+from market.holds.nodes import NodeConnection
+from market.holds.ordering import fill_purses, order_purses
+from market.holds.server import HoldThread
+from market.holds.statements import sales_statement
+from market.holds.wallet import Wallet
+from market.meter.meter import Meter
+from network.client import AsyncClient, Client
+from tests.chaincode.escrow.world import key
+from tests.market.holds.test_commands import UNIT, vouched_meter
+from tests.market.holds.town import NodeProcess, free_address
+from tests.market.meter.town import START_S, running_town
+from tests.network.community import CHAIN_ID, Community
+from tests.network.waiting import wait_for
+
+HOUR_S = 3_600
+LIMIT_WH = 200_000
+"""What Bob's connection carries in an hour; all trades are of the last one."""
+KILLED = 6
+"""Trades after which nodes are killed; the meter has keys for 16 in all."""
+VALE = Authority.create("vale CA", organisation="vale", not_before_s=START_S, path_length=1)
+
+
+class TwoOrganisations:
+    """A ledger that hills and vale share, a hold node of each, and Ann's meter."""
+
+    def __init__(self, town, vale):
+        self.town, self.communities = town, {"hills": town.community, "vale": vale}
+        self.nodes = {name: self._make_node(name) for name in self.communities}
+        with town.office() as office:
+            self.meter = Meter(vouched_meter(town, office))
+        self.meter.read(slot_start_s=0, slot_s=900, net_wh=[10**6])
+        with self.client("hills", "admin", "consortium-admin") as admin:
+            admin.submit("escrow:open_term", None)
+        with self.client("vale", "office", "registrar") as office:
+            office.submit("registry:register_home", HomeOfLedger(party_id="vale.bob", limit_wh=LIMIT_WH))
+        self._running = ExitStack()
+        self.databases = {name: node.database() for name, node in self.nodes.items()}
+
+    def close(self):
+        self.stop()
+        self.meter.close()
+        for database in self.databases.values():
+            database.close()
+
+    def client(self, organisation, name, role):
+        member = self.communities[organisation].member(name, role)
+        return Client([self.town.address], identity=member, **self.town.reach)
+
+    def _make_node(self, organisation):
+        folder = self.town.path / f"{organisation}-node"
+        self.communities[organisation].member("bank", "settlement-agent").save(folder.with_suffix(".member"))
+        settings = Settings(
+            chain_id=CHAIN_ID,
+            gateways=[self.town.address],
+            gateway_ca="../ledger-ca.pem",
+            member=f"../{organisation}-node.member",
+            address=free_address(),
+            amounts_nano=(UNIT,) if organisation == "hills" else (),
+            record_s=1,
+        )
+        made = HoldFolder.create(folder, settings)
+        with self.client(organisation, "admin", "consortium-admin") as admin:
+            admin.submit("escrow:register_hold_node", made.registration())
+        return made
+
+    def start(self):
+        """Run both nodes in this process, until hills can sign purses."""
+        for made in self.nodes.values():
+            self._running.enter_context(HoldThread(made, address=made.settings.address))
+        with self.client("hills", "eye", "auditor") as auditor:
+            next(auditor.events(1, contract="escrow", name="series_opened"))
+
+    def stop(self):
+        self._running.close()
+
+    @asynccontextmanager
+    async def home(self, organisation, name):
+        folder = self.town.path / f"{organisation}-{name}"
+        if not folder.exists():
+            Wallet.create(folder)
+        identity = self.communities[organisation].member(name, "home")
+        with Wallet(folder, chain_id=CHAIN_ID, organisation=organisation) as wallet:
+            async with (
+                AsyncClient([self.town.address], identity=identity, **self.town.reach) as client,
+                Home(wallet, client, chain_id=CHAIN_ID, identity=identity) as home,
+            ):
+                yield home
+
+    async def buy(self, energy_wh, payee):
+        """Let Ann pay a purse for energy that her meter has received, and declare that."""
+        now_s = int(time.time())
+        deal = Deal(
+            payee=payee,
+            energy_wh=energy_wh,
+            price_nano_per_wh=1,
+            starts_at_s=now_s - 60 - HOUR_S,
+            ends_at_s=now_s - 60,
+            salt="5a" * 32,
+        )
+        async with self.home("hills", "ann") as ann:
+            if not ann.wallet.purses():
+                await order_purses(ann, UNIT, 1)
+            while await fill_purses(ann):
+                pass
+            payment = await ann.pay(deal, expires_at_s=now_s + 9_000)
+            receipt = self.meter.receipt(
+                epoch=1,
+                subject=bytes.fromhex(name_of(payment)),
+                energy_wh=energy_wh,
+                received=range(900),
+                contract="escrow",
+            )
+            await ann.settle(payment, receipt)
+            await ann.declare(payment)
+        return payment
+
+    async def trade(self, energy_wh):
+        """Let Ann buy from Bob, and both declare it; return the commitment's name."""
+        async with self.home("vale", "bob") as bob:
+            payment = await self.buy(energy_wh, bob.wallet.open_for_payments(1))
+            await bob.declare(payment)
+        return name_of(payment)
+
+    def billed(self, organisation):
+        """Return the energy that an organisation's bills leave out, by commitment."""
+        found = DeclaredTrades(self.databases[organisation]).list_complete()
+        return {each.commitment_id: each.energy_wh for each in found}
+
+    def wait_until_billed(self, commitment):
+        for name in self.nodes:
+            wait_for(lambda name=name: commitment in self.billed(name), f"{name} agrees")
+
+    def debt_wh(self):
+        """Return for how much energy vale owes hills; purses are paid the other way."""
+        with self.client("hills", "eye", "auditor") as auditor:
+            reference = EnergyOwedRef(term=1, seller="vale", buyer="hills")
+            return auditor.evaluate("escrow:read_energy_owed", reference, EnergyOwed).energy_wh
+
+    async def ask_vale(self, signer, commitment):
+        """Ask vale's node, as hills' node would, whether a commitment has paid for a sale."""
+        statement = sales_statement(
+            CHAIN_ID, buyer="hills", seller="vale", term=1, commitment_ids=[commitment]
+        )
+        question = SalesQuestion(
+            buyer="hills", term=1, commitment_ids=[commitment], signature=signer.sign(statement)
+        )
+        node = NodeConnection(self.nodes["vale"].registration())
+        try:
+            answer = await node.call("ConfirmSales", wire.ConfirmSalesRequest(question=encode(question)))
+        finally:
+            await node.close()
+        return list(answer.commitment_ids)
+
+
+def name_of(payment):
+    return commitment_id(CHAIN_ID, payment.held.commitment)
+
+
+@pytest.fixture(scope="module")
+def two(tmp_path_factory):
+    vale = Community(VALE)
+    path = tmp_path_factory.mktemp("two")
+    with running_town(path, accounts=("ann",), neighbours=[vale]) as town:
+        two = TwoOrganisations(town, vale)
+        two.start()
+        yield two
+        two.close()
+
+
+async def test_both_bills_leave_a_trade_out_and_the_sellers_organisation_owes_for_it(two):
+    before_wh = two.debt_wh()
+    name = await two.trade(900)
+    two.wait_until_billed(name)
+    assert (two.billed("hills")[name], two.billed("vale")[name]) == (900, -900)
+    larger = await two.trade(STEP_WH)
+    two.wait_until_billed(larger)
+    assert two.debt_wh() - before_wh in (STEP_WH, 2 * STEP_WH)
+    assert two.debt_wh() >= sum(two.billed("hills").values())
+
+
+async def test_a_purse_of_the_buyers_own_that_bears_another_organisation_changes_no_bill(two):
+    """Else Ann would have her whole consumption left out, and vale would owe for it."""
+    async with two.home("hills", "ann") as ann:
+        own = purse_id("vale", key("ann's other purse").spki, term=1)
+        assert own not in {purse.name for purse in ann.wallet.purses()}
+    before_wh = two.debt_wh()
+    forged = name_of(await two.buy(50_000, own))
+    honest = await two.trade(1)  # is asked about together with the other one, or later
+    two.wait_until_billed(honest)
+    assert forged not in two.billed("hills")
+    assert two.debt_wh() <= before_wh + STEP_WH
+
+
+async def test_only_the_buyers_organisation_learns_what_is_a_sale(two):
+    name = await two.trade(1)
+    with pytest.raises(NodeRefused):
+        await two.ask_vale(key("stranger"), name)
+    assert await two.ask_vale(two.nodes["hills"].key(), name) == [name]
+
+
+async def test_a_sale_that_is_confirmed_and_not_owed_for_changes_no_bill(two, monkeypatch):
+    """Vale's node lies, to have the energy for nothing."""
+    asked = Counter()
+
+    async def lie(_, question):
+        asked.update(question.commitment_ids)
+        return question.commitment_ids
+
+    with monkeypatch.context() as patch:
+        patch.setattr(Agreements, "confirm", lie)
+        name = await two.trade(3 * STEP_WH)
+        wait_for(lambda: asked[name] > 1, "hills asks again after the lie")
+        assert name not in two.billed("hills")
+    two.wait_until_billed(name)
+
+
+async def test_a_node_that_ends_before_it_has_noted_a_sale_owes_for_it_once(two, monkeypatch):
+    note, failed = DeclaredTrades.agree, []
+
+    def fail_once(trades, names):
+        if not failed:
+            failed.append(two.debt_wh())
+            raise SystemError("killed")
+        note(trades, names)
+
+    monkeypatch.setattr(DeclaredTrades, "agree", fail_once)
+    before_wh = two.debt_wh()
+    two.wait_until_billed(await two.trade(2 * STEP_WH))
+    assert failed == [two.debt_wh()]
+    assert before_wh < two.debt_wh() <= before_wh + 2 * STEP_WH
+
+
+async def test_a_home_sells_no_more_to_others_than_its_connection_carries(two):
+    """Else one that pays no bills could let its organisation owe for all that its friends draw."""
+    before_wh = two.debt_wh()
+    with pytest.raises(NodeRefused, match="its connection carries 200000"):
+        await two.trade(LIMIT_WH + 1)
+    assert two.debt_wh() == before_wh
+
+
+@pytest.mark.long
+async def test_nodes_that_are_killed_at_any_time_agree_on_each_trade_once(two):
+    draw, before_wh, names = random.Random(1), two.debt_wh(), []
+    two.stop()
+    nodes = {name: NodeProcess(made) for name, made in two.nodes.items()}
+    try:
+        for _ in range(KILLED):
+            for node in nodes.values():
+                node.wait()
+            names.append(await two.trade(500))
+            time.sleep(draw.uniform(0, 2))  # nodes ask each other once a second
+            for node in nodes.values():
+                node.kill()
+                node.start()
+        for name in names:
+            two.wait_until_billed(name)
+    finally:
+        for node in nodes.values():
+            node.kill()
+        two.start()
+    assert 0 <= two.debt_wh() - before_wh <= KILLED * 500 + STEP_WH
