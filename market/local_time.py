@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 from datetime import UTC, date, datetime, time, timedelta, timezone, tzinfo
+from functools import lru_cache
 from zoneinfo import ZoneInfo
 
 import numpy as np
@@ -16,6 +17,7 @@ class UnknownTimeZone(WattloomError):
     """No time zone has this name."""
 
 
+@lru_cache(64)
 def time_zone(name: str) -> tzinfo:
     """Return the zone of a name such as Europe/Berlin, or of an offset such as +05:30.
 

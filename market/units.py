@@ -51,6 +51,11 @@ def from_pico(values: Iterable[int]) -> Array:
     return np.fromiter(values, dtype=np.float64) / PICO
 
 
+def to_wh(energy_kwh: Array) -> NDArray[np.int64]:
+    """Return energy in whole watt-hours, rounded to the nearest."""
+    return np.asarray(np.rint(energy_kwh * WH_PER_KWH), dtype=np.int64)
+
+
 def from_wh(values: Iterable[int]) -> Array:
     """Return whole watt-hours as kWh."""
     return np.fromiter(values, dtype=np.float64) / WH_PER_KWH

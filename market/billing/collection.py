@@ -3,10 +3,12 @@
 import secrets
 from collections.abc import Iterable
 
+from chaincode.accounts.errors import InsufficientFunds
 from chaincode.accounts.records import Account, Amount, Party, Reference
 from chaincode.api import AlreadyExists, Record
 from chaincode.api.records import PartyId, PositiveAmountNano
 from market.auction.market_feed import LedgerClient
+from market.billing.invoices import IssuedInvoice
 from network.client import Refused
 
 
@@ -19,8 +21,8 @@ class Collection(Record, frozen=True, kw_only=True):
 
 async def make_collection(client: LedgerClient, homes: Iterable[str]) -> Collection:
     """Return what those of the homes owe whose balance is negative; as a settlement agent."""
-    balances = {home: (await _account(client, home)).balance_nano for home in homes}
-    owed_nano = {home: -balance for home, balance in balances.items() if balance < 0}
+    accounts = await read_accounts(client, homes)
+    owed_nano = {home: -each.balance_nano for home, each in accounts.items() if each.balance_nano < 0}
     return Collection(reference=secrets.token_hex(16), owed_nano=owed_nano)
 
 
@@ -29,18 +31,48 @@ async def record_received(client: LedgerClient, collected: Collection) -> list[s
 
     What a home has come to owe since is not touched. Running this again counts nothing twice.
     """
-    new = []
-    for home, amount_nano in collected.owed_nano.items():
-        payment = Amount(party_id=home, amount_nano=amount_nano, reference=collected.reference)
+    return [
+        home
+        for home, amount_nano in collected.owed_nano.items()
+        if await _count_once(client, "accounts:mint", home, amount_nano, collected.reference)
+    ]
+
+
+async def take_out(client: LedgerClient, invoices: Iterable[IssuedInvoice]) -> list[IssuedInvoice]:
+    """Take what invoices pay out from the homes' accounts, once; return those whose home had the money.
+
+    Do this before the bank pays, so that no home spends the money meanwhile.
+    """
+    paid = []
+    for each in invoices:
+        amount_nano = -each.payment.ledger_nano
         try:
-            await client.submit("accounts:mint", payment, Account)
+            if amount_nano > 0:
+                await _count_once(client, "accounts:burn", each.party_id, amount_nano, each.reference)
         except Refused as refusal:
-            if refusal.code != AlreadyExists.code:
+            if refusal.code != InsufficientFunds.code:
                 raise
         else:
-            new.append(home)
-    return new
+            paid.append(each)
+    return paid
 
 
-async def _account(client: LedgerClient, home: str) -> Account:
-    return await client.evaluate("accounts:statement", Party(party_id=home), Account)
+async def read_accounts(client: LedgerClient, homes: Iterable[str]) -> dict[str, Account]:
+    """Return homes' accounts; as their organisation's settlement agent, or as an auditor."""
+    return {
+        home: await client.evaluate("accounts:statement", Party(party_id=home), Account) for home in homes
+    }
+
+
+async def _count_once(
+    client: LedgerClient, function: str, home: str, amount_nano: int, reference: str
+) -> bool:
+    """Count a payment; return False if it has been counted before."""
+    payment = Amount(party_id=home, amount_nano=amount_nano, reference=reference)
+    try:
+        await client.submit(function, payment, Account)
+    except Refused as refusal:
+        if refusal.code != AlreadyExists.code:
+            raise
+        return False
+    return True

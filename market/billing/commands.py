@@ -10,6 +10,7 @@ import numpy as np
 import typer
 
 from market.billing.community import share
+from market.billing.invoice_commands import invoices
 from market.billing.key import BillingError, SharingKey, make_period, read_key
 from market.billing.ledger_commands import LEDGER_COMMANDS, KeyFile, PeriodName, Readings, TariffName
 from market.data.measurements import read_homes
@@ -17,6 +18,7 @@ from market.tariffs.commands import LINE_COLUMNS, alone, as_facts, days_of, line
 from market.tariffs.invoice import Delivered, Invoice, make_invoice
 from market.tariffs.tariff import read_tariff
 from market.units import WH_PER_KWH
+from network.ledger_options import with_ledger
 from wattloom.terminal import AsJson, Commands, fail, show_table
 
 ORGANISATION = "homes"
@@ -108,4 +110,5 @@ def _key(file: Path | None, homes: Sequence[str]) -> SharingKey:
 
 
 for name, command in LEDGER_COMMANDS.items():
-    app.command(name)(command)
+    app.command(name)(with_ledger(command))
+app.command()(with_ledger(invoices))

@@ -46,8 +46,7 @@ def share(terms: OpenPeriod, homes: Sequence[str], metered_wh: Ints) -> list[Del
 
 
 def _delivered(terms: OpenPeriod, metered_wh: Ints, shared: Sequence[int], inside: Ints) -> Delivered:
-    bought, sold = [max(each, 0) for each in shared], [max(-each, 0) for each in shared]
-    neighbours_wh = _whole_wh(bought) - _whole_wh(sold)
+    neighbours_wh = whole_wh(shared)
     return Delivered(
         slot_start_s=terms.slot_start_s,
         slot_s=terms.slot_s,
@@ -57,8 +56,13 @@ def _delivered(terms: OpenPeriod, metered_wh: Ints, shared: Sequence[int], insid
     )
 
 
-def _whole_wh(nano_kwh: Sequence[int]) -> Ints:
-    """Return whole Wh in each slot that add up to the whole period's energy."""
+def whole_wh(shared_nano_kwh: Sequence[int]) -> Ints:
+    """Return whole Wh in each slot; what was bought, and what was sold, add up to the period's energy."""
+    bought, sold = ([max(sign * each, 0) for each in shared_nano_kwh] for sign in (1, -1))
+    return _counted(bought) - _counted(sold)
+
+
+def _counted(nano_kwh: Sequence[int]) -> Ints:
     half = NANO_KWH_PER_WH // 2
     counted = np.array([(total + half) // NANO_KWH_PER_WH for total in accumulate(nano_kwh)])
     return np.diff(counted, prepend=0)

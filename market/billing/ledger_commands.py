@@ -1,7 +1,6 @@
 """The commands of `wattloom bill` that settle a period on a ledger, collect money, and check bills there."""
 
-import asyncio
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Annotated, Final, TypeVar
 
@@ -12,7 +11,6 @@ from chaincode.api.records import MalformedRecord, decode, encode
 from chaincode.metering.records import Period, PeriodRef
 from chaincode.registry.membership import claimed_organisation
 from identity import files
-from identity.credentials import ClientIdentity, load_roots
 from market.billing.collection import Collection, make_collection, record_received
 from market.billing.inputs import per_slot, read_split, read_trades
 from market.billing.key import SharingKey, make_period, read_key
@@ -23,8 +21,9 @@ from market.data.measurements import read_homes
 from market.tariffs.commands import alone, days_of
 from market.tariffs.tariff import read_tariff
 from market.units import NANO
-from network.client import AsyncClient, connect_async
-from wattloom.terminal import AsJson, fail, host_and_port, require_folder, show_table
+from network.client import AsyncClient
+from network.ledger_options import LedgerOptions
+from wattloom.terminal import AsJson, fail, require_folder, show_table
 
 T = TypeVar("T")
 
@@ -36,11 +35,6 @@ KeyFile = Annotated[
 PeriodName = Annotated[
     str, typer.Option("--period", help="A month such as 2025-06, or a day such as 2025-06-01.")
 ]
-Ledger = Annotated[
-    str, typer.Option("--ledger", parser=host_and_port, metavar="HOST:PORT", help="A gateway of the ledger.")
-]
-LedgerCa = Annotated[Path, typer.Option("--ledger-ca", help="PEM of the gateway's TLS root.")]
-Identity = Annotated[Path, typer.Option("--identity", help="Folder with your client.key and client.pem.")]
 Statements = Annotated[Path, typer.Argument(help="Folder with the statements of all homes of a period.")]
 Signed = Annotated[
     Path, typer.Argument(help="Folder with what `wattloom meter reading` has printed, as HOME.json.")
@@ -50,29 +44,26 @@ Signed = Annotated[
 def open_period(
     tariff: TariffName,
     period: PeriodName,
-    ledger: Ledger,
-    ledger_ca: LedgerCa,
-    identity: Identity,
+    ledger: LedgerOptions,
     key: KeyFile = None,
     slot_minutes: Annotated[int, typer.Option(help="1, 5, 15, 30 or 60.")] = 15,
 ) -> None:
     """Put a period's prices and sharing key on the ledger, before it begins; as the utility."""
     terms = read_tariff(tariff)
     first, days = days_of(period)
-    member = ClientIdentity.load(identity)
     request = make_period(
         terms,
         SharingKey() if key is None else read_key(key),
         first=first,
         days=days,
         slot_s=slot_minutes * 60,
-        organisation=claimed_organisation(member.certificate),
+        organisation=claimed_organisation(ledger.identity().certificate),
     )
 
     async def submit(client: AsyncClient) -> Period:
         return (await client.submit("metering:open_period", request, Period)).result
 
-    opened = _run(ledger, ledger_ca, member, submit)
+    opened = ledger.run(submit)
     typer.echo(f"{period} is open for the homes of {opened.organisation}: {opened.slots} slots")
 
 
@@ -81,9 +72,7 @@ def settle_period(
     period: PeriodName,
     tariff: TariffName,
     to: Annotated[Path, typer.Option(help="New folder for the homes' statements.")],
-    ledger: Ledger,
-    ledger_ca: LedgerCa,
-    identity: Identity,
+    ledger: LedgerOptions,
     private: Annotated[
         Path | None,
         typer.Option(help="What homes have traded in private: the JSON of `wattloom hold trades`."),
@@ -110,8 +99,7 @@ def settle_period(
     measured = read_homes(readings, day=first, days=days, zone=zone, leave_out_gaps=True)
     if not measured.homes:
         fail(f"{readings}: no home is complete in {period}")
-    member = ClientIdentity.load(identity)
-    organisation = claimed_organisation(member.certificate)
+    organisation = claimed_organisation(ledger.identity().certificate)
     homes = [f"{organisation}.{each.home_id}" for each in measured.homes]
     metered_wh = np.array([alone(measured, each).metered_wh for each in measured.homes])
     statements = make_statements(
@@ -124,19 +112,15 @@ def settle_period(
     )
     for each in statements:
         files.write_new(to / f"{each.party_id.partition('.')[2]}.json", encode(each), mode=0o600)
-    amounts = _run(ledger, ledger_ca, member, lambda client: settle(client, statements))
+    amounts = ledger.run(lambda client: settle(client, statements))
     typer.echo(f"{readings}: {measured.understood}")
     show_table(("home", "pays"), [(home, _amount(nano)) for home, nano in amounts.items()])
 
 
-def collect(
-    folder: Statements, ledger: Ledger, ledger_ca: LedgerCa, identity: Identity, as_json: AsJson = False
-) -> None:
+def collect(folder: Statements, ledger: LedgerOptions, as_json: AsJson = False) -> None:
     """Show what to collect from homes; as the settlement agent. `bill received` takes the JSON."""
     homes = sorted({each.party_id for each in _read_statements(folder)})
-    found = _run(
-        ledger, ledger_ca, ClientIdentity.load(identity), lambda client: make_collection(client, homes)
-    )
+    found = ledger.run(lambda client: make_collection(client, homes))
     if as_json:
         typer.echo(encode(found))
     else:
@@ -145,68 +129,50 @@ def collect(
 
 def received(
     file: Annotated[Path, typer.Argument(help="The JSON of `wattloom bill collect`, without failed debits.")],
-    ledger: Ledger,
-    ledger_ca: LedgerCa,
-    identity: Identity,
+    ledger: LedgerOptions,
 ) -> None:
     """Count what banks have collected towards the homes' balances, once; as the settlement agent."""
-    collected = _read(file, Collection)
-    new = _run(
-        ledger, ledger_ca, ClientIdentity.load(identity), lambda client: record_received(client, collected)
-    )
+    collected = read_record(file, Collection)
+    new = ledger.run(lambda client: record_received(client, collected))
     typer.echo(f"{len(new)} of {len(collected.owed_nano)} payments are new and counted")
 
 
-def vouch_readings(folder: Signed, ledger: Ledger, ledger_ca: LedgerCa, identity: Identity) -> None:
+def vouch_readings(folder: Signed, ledger: LedgerOptions) -> None:
     """Put the hashes of readings that meters have signed on the ledger; as a metering agent."""
-    member = ClientIdentity.load(identity)
-    readings = read_signed(folder, claimed_organisation(member.certificate))
-    _run(ledger, ledger_ca, member, lambda client: vouch(client, readings))
+    organisation = claimed_organisation(ledger.identity().certificate)
+    readings = read_signed(folder, organisation)
+    ledger.run(lambda client: vouch(client, readings))
     typer.echo(f"{len(readings)} signed readings are on the ledger, as hashes")
 
 
 def check(
     statement: Annotated[Path, typer.Argument(help="The home's statement, from its utility.")],
-    ledger: Ledger,
-    ledger_ca: LedgerCa,
-    identity: Identity,
+    ledger: LedgerOptions,
 ) -> None:
     """Recompute a home's bill from its readings and the ledger; exit 1 if it is wrong."""
-    told = _read(statement, Statement)
-    found = _run(ledger, ledger_ca, ClientIdentity.load(identity), lambda client: check_bill(client, told))
+    told = read_record(statement, Statement)
+    found = ledger.run(lambda client: check_bill(client, told))
     _show([found])
 
 
 def audit_period(
     folder: Statements,
-    ledger: Ledger,
-    ledger_ca: LedgerCa,
-    identity: Identity,
+    ledger: LedgerOptions,
 ) -> None:
     """Recompute a period's sums and all its bills; as an auditor; exit 1 if anything is wrong."""
     told = _read_statements(folder)
-    _show(_run(ledger, ledger_ca, ClientIdentity.load(identity), lambda client: audit(client, told)))
-
-
-def _run(address: str, ca: Path, identity: ClientIdentity, act: Callable[[AsyncClient], Awaitable[T]]) -> T:
-    async def run() -> T:
-        client = await connect_async([address], ca_certificate=load_roots(ca), identity=identity)
-        try:
-            return await act(client)
-        finally:
-            await client.close()
-
-    return asyncio.run(run())
+    _show(ledger.run(lambda client: audit(client, told)))
 
 
 def _read_statements(folder: Path) -> list[Statement]:
-    told = [_read(file, Statement) for file in sorted(folder.glob("*.json"))]
+    told = [read_record(file, Statement) for file in sorted(folder.glob("*.json"))]
     if not told or len({each.period for each in told}) > 1:
         fail(f"{folder}: must hold the statements of one period, each a .json file")
     return told
 
 
-def _read(file: Path, kind: type[T]) -> T:
+def read_record(file: Path, kind: type[T]) -> T:
+    """Return a file's record; end the command if it has none."""
     try:
         return decode(file.read_bytes(), kind)
     except OSError as error:

@@ -78,6 +78,7 @@ async def settle(client: LedgerClient, statements: Sequence[Statement]) -> dict[
             party_id=each.party_id,
             digest=each.digest,
             official_digest=each.official_digest,
+            private_digest=each.private_digest,
             amount_nano=sum(costs_of(period, sums, home)),
         )
         for each, home in zip(statements, energy, strict=True)

@@ -57,8 +57,18 @@ async def vouch(client: LedgerClient, readings: Mapping[str, SignedReading]) -> 
         Vouched(party_id=home, digest=each.digest, signature=bytes.fromhex(each.signature))
         for home, each in readings.items()
     ]
+    await commit(client, min(starts_s), vouched)
+
+
+async def commit(client: LedgerClient, slot_start_s: int, vouched: Sequence[Vouched]) -> None:
+    """Put hashes of one period's readings on the ledger; as a metering agent.
+
+    Raises
+    ------
+    Refused : see `metering:commit_readings`
+    """
     for first in range(0, len(vouched), BATCH):
-        request = CommitReadings(slot_start_s=min(starts_s), readings=vouched[first : first + BATCH])
+        request = CommitReadings(slot_start_s=slot_start_s, readings=list(vouched[first : first + BATCH]))
         await client.submit("metering:commit_readings", request, Record)
 
 

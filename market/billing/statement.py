@@ -12,7 +12,7 @@ from typing import Annotated
 from msgspec import Meta
 
 from chaincode.api import Int64Array, Record
-from chaincode.api.records import PartyId, TimeS, organisation_of
+from chaincode.api.records import PartyId, TimeS, organisation_of, split_party
 from chaincode.metering.billing import HomeEnergy, costs_of, leave_out, sums_of
 from chaincode.metering.firm_trades import Trade
 from chaincode.metering.records import (
@@ -61,6 +61,11 @@ class Statement(Record, frozen=True, kw_only=True):
         return HomePeriod(party_id=self.party_id, slot_start_s=self.slot_start_s)
 
     @property
+    def home(self) -> str:
+        """The home's name in readings."""
+        return split_party(self.party_id)[1]
+
+    @property
     def digest(self) -> str:
         """The hash of the readings."""
         return reading_digest(self.metered_wh, self.salt)
@@ -70,6 +75,12 @@ class Statement(Record, frozen=True, kw_only=True):
         """The hash of the grid operator's shares."""
         shares = self.official_nano_kwh
         return None if shares is None else reading_digest(shares, self.salt)
+
+    @property
+    def private_digest(self) -> str:
+        """The hash of readings and private trades together, which does not tell whether there are any."""
+        private_wh = self.private_wh.values or [0] * len(self.metered_wh)
+        return reading_digest([*self.metered_wh, *private_wh], self.salt)
 
     def fits(self, period: Period) -> bool:
         """Tell whether it has one number for each slot of its period."""
@@ -142,6 +153,8 @@ async def check_bill(client: LedgerClient, statement: Statement) -> Check:
     wrong = []
     if (bill.digest, bill.official_digest) != (statement.digest, statement.official_digest):
         wrong.append("the bill is for other readings than the statement's")
+    elif bill.private_digest != statement.private_digest:
+        wrong.append("the bill is for other private trades than the statement's")
     if vouched.signed is not None and vouched.signed != bill.digest:
         wrong.append("the home's meter has signed another reading than the one that is billed")
     if bill.amount_nano != sum(costs):

@@ -130,11 +130,13 @@ def split_repeated_hour(written: Written, zone: tzinfo) -> Written:
     }
     if not repeated or None not in written.offset_s:
         return written
-    rows = zip(written.clock_s, written.offset_s, written.values, written.lines, strict=True)
+    rows = zip(
+        written.clock_s, written.offset_s, written.values, written.lines, written.qualities, strict=True
+    )
     halves = [
-        (clock_s, offset_s, value / 2 if clock_s in repeated else value, line)
-        for clock_s, offset_s, value, line in rows
+        (clock_s, offset_s, value / 2 if clock_s in repeated else value, line, quality)
+        for clock_s, offset_s, value, line, quality in rows
         for _ in range(1 + (clock_s in repeated))
     ]
-    clocks, offsets, values, lines = map(list, zip(*halves, strict=True))
-    return replace(written, clock_s=clocks, offset_s=offsets, values=values, lines=lines)
+    clocks, offsets, values, lines, qualities = map(list, zip(*halves, strict=True))
+    return replace(written, clock_s=clocks, offset_s=offsets, values=values, lines=lines, qualities=qualities)

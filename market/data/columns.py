@@ -71,7 +71,9 @@ class Columns:
     ----------
     time : one column of moments, or one of dates and one of times
     label : the end of the interval that they name; None where the names do not say
-    home, unit, kind : columns with the home, the unit, and what is measured; None where there is none
+    home, unit, kind, quality : columns with the home, the unit, what is measured, and how well; None where
+        there is none
+    substitute : the column with a value for each that was not measured
     """
 
     time: tuple[int, ...]
@@ -80,6 +82,8 @@ class Columns:
     home: int | None = None
     unit: int | None = None
     kind: int | None = None
+    quality: int | None = None
+    substitute: int | None = None
 
 
 def plain(name: str) -> str:
@@ -101,6 +105,8 @@ HOMES = (
 """Names of the column that tells homes apart, the surest first."""
 UNITS = re.compile(r"^(unit|units|einheit|eenheid|unite|unidad|unita)$")
 KINDS = re.compile(r"^(type|read type|register|obis( ?code)?|direction|richtung|channel|energy direction)$")
+QUALITY = re.compile(r"quality|qualitat|status")
+SUBSTITUTE = re.compile(r"^ersatzwert")
 NO_ENERGY = re.compile(
     r"cost|price|charge|kosten|preis|tarif\b|betrag|quality|status|tax|\bper\b|\bok\b|\bkind\b|postcode"
 )
@@ -152,13 +158,19 @@ def understand(header: Sequence[str], rows: Sequence[Sequence[str]]) -> Columns 
     home = next((at for words in HOMES for at in rest if re.search(words, names[at])), None)
     unit = next((at for at in rest if UNITS.search(names[at])), None)
     kind = next((at for at in rest if KINDS.search(names[at])), None)
-    numeric = [at for at in rest if at not in (home, unit, kind) and any(_is_value(row[at]) for row in rows)]
+    quality = next((at for at in rest if QUALITY.search(names[at])), None)
+    substitute = next((at for at in rest if SUBSTITUTE.search(names[at])), None)
+    numeric = [
+        at
+        for at in rest
+        if at not in (home, unit, kind, substitute) and any(_is_value(row[at]) for row in rows)
+    ]
     values = _named_values(header, names, numeric, kind)
     if not values and has_time(samples[time[-1]]):
         values = tuple(
             Value(at, header[at], home=header[at]) for at in numeric if not NO_ENERGY.search(names[at])
         )
-    return Columns(time, label, values, home, unit, kind) if values else None
+    return Columns(time, label, values, home, unit, kind, quality, substitute) if values else None
 
 
 def _sample(cells: Sequence[str]) -> str:

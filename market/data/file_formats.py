@@ -8,7 +8,7 @@ Home Assistant's energy download: one row per sensor, one column per hour
 Austrian communities' sheet: lines with meter, name and direction above the columns, then a row for each time
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from datetime import date
 from itertools import chain, islice
 from pathlib import Path
@@ -19,12 +19,20 @@ from market.data.meter_tables import record_table
 from market.data.moments import DateOrder, Moment, is_moment
 from market.data.numbers import Notation
 from market.data.publishers import Publisher
+from market.data.quality import nem12_quality
 from market.data.recording import Answers, Recording
 from market.data.table import HEADER_WITHIN_LINES, Line, read_lines, read_text, require_width
 from wattloom import DAY_S
 
 
-def record_file(file: Path, answers: Answers, *, day: date | None = None, days: int = 1) -> Recording:
+def record_file(
+    file: Path,
+    answers: Answers,
+    *,
+    day: date | None = None,
+    days: int = 1,
+    leave_out_faults: bool = False,
+) -> Recording:
     """Return what a file says; with `day`, only what may belong to the days from it on.
 
     Raises
@@ -32,7 +40,7 @@ def record_file(file: Path, answers: Answers, *, day: date | None = None, days: 
     DataError : no such file, unreadable, or not clear
     """
     around = None if day is None else range(_number(day) - 1, _number(day) + days + 2)
-    recording = Recording(file, answers, days=around)
+    recording = Recording(file, answers, days=around, leave_out_faults=leave_out_faults)
     text = read_text(file)
     if text.lstrip().startswith("<"):
         record_green_button(recording, text)
@@ -84,8 +92,9 @@ def _ausgrid(recording: Recording, lines: Iterator[Line]) -> None:
 
 
 NEM12 = {"200"}
-NEM12_DAY = 2
-"""Where a record 300 has its first value."""
+NEM12_METER, NEM12_DAY = 9, 2
+"""Cells of a record 200 that are read, and of a record 300 before its first value."""
+NEM12_MINUTES = (5, 15, 30)
 
 
 def _nem12(recording: Recording, lines: Iterator[Line]) -> None:
@@ -94,18 +103,31 @@ def _nem12(recording: Recording, lines: Iterator[Line]) -> None:
     home, register, value, step_s = "", "", None, 0
     for line, cells in lines:
         if cells[0] == "200":
+            _require(recording, line, cells, NEM12_METER)
             home, register, unit = cells[1], cells[4], unit_in(cells[7])
             channel = Channel.PV if register[:1] == "B" else Channel.LOAD  # B is sent to the grid, E taken
-            step_s = int(recording.number(line, "interval length", cells[8])) * 60
+            minutes = recording.number(line, "interval length", cells[8])
+            if minutes not in NEM12_MINUTES:
+                problem, remedy = f"intervals of {minutes:g} minutes", "ask for 5, 15 or 30"
+                raise recording.fail(line, "interval length", problem, remedy)
+            step_s = int(minutes) * 60
             value = Value(0, f"{home} {register}", channel, unit=unit) if unit else None  # kvarh and others
         elif cells[0] == "300" and value is not None:
+            count = DAY_S // step_s
+            _require(recording, line, cells, NEM12_DAY + count)
             midnight = recording.moment(line, "date", cells[1])
             if recording.wants(midnight):
-                for number in range(DAY_S // step_s):
+                quality = nem12_quality("".join(cells[NEM12_DAY + count :][:1]))
+                for number, cell in enumerate(cells[NEM12_DAY : NEM12_DAY + count]):
                     begins = Moment(midnight.clock_s + number * step_s, None)
-                    recording.add(
-                        line, value, begins, cells[NEM12_DAY + number], home=home, register=register
-                    )
+                    recording.add(line, value, begins, cell, home=home, register=register, quality=quality)
+
+
+def _require(recording: Recording, line: int, cells: Sequence[str], count: int) -> None:
+    """Raise `DataError` unless a line has so many cells."""
+    if len(cells) < count:
+        problem = f"has {len(cells)} cells where {count} belong"
+        raise recording.fail(line, None, problem, "check that it is a whole file")
 
 
 HOME_ASSISTANT = {"entity_id", "type", "unit"}
@@ -130,7 +152,8 @@ def _home_assistant(recording: Recording, lines: Iterator[Line]) -> None:
                 recording.add(line, value, moment, cell, register=entity)
 
 
-COMMUNITY = {"MeteringpointID"}
+COMMUNITY_METERS = "MeteringpointID"
+COMMUNITY = {COMMUNITY_METERS}
 """The first of the lines above the columns, each of which begins with its name."""
 
 
@@ -142,7 +165,11 @@ def _community(recording: Recording, lines: Iterator[Line]) -> None:
         if not is_moment(cells[0]):
             heads[cells[0]] = cells
             continue
-        values = values or _measured(heads)
+        if not values:
+            if COMMUNITY_METERS not in heads:
+                raise recording.fail(line, None, f"no line before begins with {COMMUNITY_METERS}", "add it")
+            values = _measured(heads)
+        _require(recording, line, cells, 1 + max((value.column for value in values), default=0))
         begins = recording.moment(line, "time", cells[0])
         for value in values if recording.wants(begins) else ():
             recording.add(line, value, begins, cells[value.column])
@@ -150,7 +177,7 @@ def _community(recording: Recording, lines: Iterator[Line]) -> None:
 
 def _measured(heads: dict[str, list[str]]) -> list[Value]:
     """Return the first column of each meter, with all that it counted; others are the community's part."""
-    meters, directions = heads["MeteringpointID"], heads.get("Energy direction", [])
+    meters, directions = heads[COMMUNITY_METERS], heads.get("Energy direction", [])
     return [
         Value(at, meter, channel_in(directions[at]) if at < len(directions) else None, meter, Unit.KWH)
         for at, meter in enumerate(meters)

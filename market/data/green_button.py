@@ -9,6 +9,7 @@ from xml.parsers import expat
 from market.data.columns import Channel, Label, Unit, Value
 from market.data.moments import Moment
 from market.data.numbers import Notation
+from market.data.quality import GREEN_BUTTON, Quality
 from market.data.recording import Recording
 
 UNITS = {"72": Unit.WH, "38": Unit.W}
@@ -72,6 +73,7 @@ class _Feed:
             problem = f"readings have the unit {said.get('uom', 'of none')}"
             raise recording.fail(line, "uom", problem, "ask for electricity in Wh (72)")
         flow = said.get("flowDirection", "")
+        quality = GREEN_BUTTON.get(said.pop("quality", said.get("defaultQuality", "")), Quality.PROVISIONAL)
         value = Value(0, "value", Channel.PV if flow == REVERSE else Channel.LOAD, unit=unit)
         begins = Moment(int(recording.number(line, "start", said.get("start", ""))), 0)
         if recording.wants(begins):
@@ -79,4 +81,4 @@ class _Feed:
             scale = 10.0 ** recording.number(
                 line, "powerOfTenMultiplier", said.get("powerOfTenMultiplier") or "0"
             )
-            recording.add(line, value, begins, f"{energy * scale:.9f}", register=flow)
+            recording.add(line, value, begins, f"{energy * scale:.9f}", register=flow, quality=quality)

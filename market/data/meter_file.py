@@ -1,8 +1,8 @@
 """What a file says of homes: their use and generation over time, and in one line how it was understood."""
 
 import math
-from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from datetime import date, tzinfo
 from pathlib import Path
 
@@ -11,6 +11,7 @@ import numpy as np
 from market.data.clocks import zone_of
 from market.data.columns import Channel, Label
 from market.data.file_formats import record_file
+from market.data.quality import Quality
 from market.data.recording import Answers, Recording, Written
 from market.data.series import Series, place_in_time
 from market.data.table import DataError, NotMeasured
@@ -47,12 +48,16 @@ class MeteredHome:
 
 @dataclass(frozen=True, slots=True, eq=False)
 class MeterFile:
-    """All homes of a file, ordered by id, the zone whose clock they live by, and in words how it was read."""
+    """All homes of a file, ordered by id, the zone whose clock they live by, and in words how it was read.
+
+    `faults` has what is wrong with homes that were left out.
+    """
 
     file: Path
     zone: tzinfo
     homes: tuple[MeteredHome, ...]
     understood: str
+    faults: Mapping[str, DataError] = field(default_factory=dict)
 
     @property
     def start_s(self) -> int:
@@ -71,38 +76,72 @@ class MeterFile:
 
 
 def read_meter_file(
-    file: Path, answers: Answers = NO_ANSWERS, *, day: date | None = None, days: int = 1
+    file: Path,
+    answers: Answers = NO_ANSWERS,
+    *,
+    day: date | None = None,
+    days: int = 1,
+    leave_out_faults: bool = False,
 ) -> MeterFile:
     """Read a file of one home or many; with `day`, only what may belong to the days from it on.
+
+    With `leave_out_faults` a home whose values cannot be used is left out, unless it is the only one.
 
     Raises
     ------
     NotMeasured : the file has nothing of these days
     DataError : something in the file is not clear, or not possible
     """
-    recording = record_file(file, answers, day=day, days=days)
+    recording = record_file(file, answers, day=day, days=days, leave_out_faults=leave_out_faults)
+    if not recording.series and recording.faults:
+        raise next(iter(recording.faults.values()))
     if not recording.series:
         problem = "has no rows" if day is None else f"has no rows of {day}"
         raise NotMeasured(file=file, problem=problem, remedy="choose days that it covers")
     zone = zone_of(recording)
-    found: dict[str, dict[Channel, list[Series]]] = {}
-    for written in recording.series.values():
-        if written.channel in (Channel.LOAD, Channel.PV) and not np.isnan(written.values).all():
-            channels = found.setdefault(written.home, {Channel.LOAD: [], Channel.PV: []})
-            series = place_in_time(recording, written, zone)
-            _check_meaning(recording, series, zone)
-            channels[written.channel].append(series)
-    if not found:
+    written = _energy_of(recording)
+    homes, every = list[MeteredHome](), list[Series]()
+    for home_id, channels in sorted(written.items()):
+        try:
+            home, series = _home(recording, home_id, channels, zone)
+        except DataError as fault:
+            recording.leave_out(home_id, fault)
+        else:
+            homes.append(home)
+            every.extend(series)
+    if not homes and recording.faults:
+        raise next(iter(recording.faults.values()))
+    if not homes:
         raise DataError(file=file, problem="holds no energy", remedy="name a column such as load_kwh")
-    homes = []
-    for home_id, channels in sorted(found.items()):
-        pv_kw = _rating(recording, home_id)
-        load, pv = (_added(recording, channels[channel]) for channel in (Channel.LOAD, Channel.PV))
-        _check_power(recording, load, HOME_KW)
-        _check_power(recording, pv, HOME_KW if pv_kw is None else pv_kw * PV_OVER_RATING)
-        homes.append(MeteredHome(home_id, load, pv, pv_kw))
-    every = [series for channels in found.values() for each in channels.values() for series in each]
-    return MeterFile(file, zone, tuple(homes), _understood(recording, zone, homes, every))
+    understood = _understood(recording, zone, homes, every)
+    return MeterFile(file, zone, tuple(homes), understood, recording.faults or {})
+
+
+def _energy_of(recording: Recording) -> dict[str, list[Written]]:
+    """Return the series of energy of each home that has no fault."""
+    found: dict[str, list[Written]] = {}
+    for written in recording.series.values():
+        is_energy = written.channel in (Channel.LOAD, Channel.PV) and not np.isnan(written.values).all()
+        if is_energy and written.home not in (recording.faults or {}):
+            found.setdefault(written.home, []).append(written)
+    return found
+
+
+def _home(
+    recording: Recording, home_id: str, written: Sequence[Written], zone: tzinfo
+) -> tuple[MeteredHome, list[Series]]:
+    """Return a home, and the registers that it is made of; raise `DataError`."""
+    every = [place_in_time(recording, each, zone) for each in written]
+    for series in every:
+        _check_meaning(recording, series, zone)
+    pv_kw = _rating(recording, home_id)
+    load, pv = (
+        _added(recording, [each for each in every if each.written.channel is channel])
+        for channel in (Channel.LOAD, Channel.PV)
+    )
+    _check_power(recording, load, HOME_KW)
+    _check_power(recording, pv, HOME_KW if pv_kw is None else pv_kw * PV_OVER_RATING)
+    return MeteredHome(home_id, load, pv, pv_kw), every
 
 
 def _rating(recording: Recording, home_id: str) -> float | None:
@@ -135,7 +174,14 @@ def _added(recording: Recording, registers: Sequence[Series]) -> Series | None:
     total = (
         values.sum(axis=0) if together else np.where(counted.any(axis=0), np.nansum(values, axis=0), np.nan)
     )
-    return replace(parts[0], values=total, lines=np.max([each.lines for each in parts], axis=0))
+    marks = np.array([each.qualities for each in parts])
+    worst = np.where(counted, marks, Quality.MEASURED).min(axis=0)
+    return replace(
+        parts[0],
+        values=total,
+        lines=np.max([each.lines for each in parts], axis=0),
+        qualities=np.where(np.isnan(total), Quality.MISSING, worst),
+    )
 
 
 def _check_power(recording: Recording, series: Series | None, limit_kw: float) -> None:

@@ -21,6 +21,7 @@ from market.data.columns import (
 from market.data.moments import Moment, has_time, is_moment, is_unix_time, shown_order
 from market.data.numbers import Notation, shown_mark
 from market.data.publishers import Publisher, publisher_of
+from market.data.quality import Quality, quality_in
 from market.data.recording import Recording
 from market.data.table import HEADER_WITHIN_LINES, Line, require_width
 
@@ -141,8 +142,13 @@ class _Rows:
             values = self._meant(line, register, "" if columns.unit is None else cells[columns.unit])
             if self._flag is not None and cells[self._flag[0]] == self._flag[1]:
                 values = [value for value in values if value.channel is Channel.LOAD]
+            quality = quality_in("" if columns.quality is None else cells[columns.quality])
+            substitute = "" if columns.substitute is None else cells[columns.substitute]
+            if substitute:
+                quality = min(quality, Quality.PROVISIONAL)
             for value in values:
-                recording.add(line, value, moment, cells[value.column], home=home, register=register)
+                cell = cells[value.column] or substitute
+                recording.add(line, value, moment, cell, home=home, register=register, quality=quality)
 
     def _meant(self, line: int, register: str, unit: str) -> Sequence[Value]:
         """Return the row's values with all that it says of them, without other things than electricity."""

@@ -50,6 +50,7 @@ PUBLISHERS = (
     Publisher("n3rgy", _has("timestamp (UTC)", "energyConsumption (kWh)"), "Europe/London"),
     Publisher("Enedis", _has("Horodate", "Valeur"), "Europe/Paris"),
     Publisher("Wiener Netze", _has("Datum", "Zeit von", "Zeit bis"), "Europe/Vienna"),
+    Publisher("Linz Netz", _has("Datum von", "Datum bis", "Energiemenge in kWh"), "Europe/Vienna"),
     Publisher("Netz Niederoesterreich", _has("Messzeitpunkt"), "Europe/Vienna", END),
     Publisher("Netze BW", _has("Datum", "Uhrzeit", "Zaehlerstand Verbrauch (kWh)"), "Europe/Berlin", END),
     Publisher("Smart-Grid Smart-City", _has("interval_end_aest"), "+10:00", END, Unit.KWH, prefix="SGSC"),

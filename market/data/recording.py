@@ -13,7 +13,8 @@ from market.data.columns import Channel, Label, Unit, Value
 from market.data.moments import DateOrder, Moment, NotAMoment, UnknownOrder, read_moment
 from market.data.numbers import GAPS, NotANumber, Notation
 from market.data.publishers import Publisher
-from market.data.table import DataError
+from market.data.quality import Quality
+from market.data.table import DataError, Unclear
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -48,7 +49,7 @@ class Written:
 
     Attributes
     ----------
-    clock_s, offset_s, values, lines : of each cell; a gap is not a number
+    clock_s, offset_s, values, lines, qualities : of each cell; a gap is not a number
     """
 
     home: str
@@ -61,6 +62,7 @@ class Written:
     offset_s: list[int | None] = field(default_factory=list)
     values: MutableSequence[float] = field(default_factory=lambda: array("d"))
     lines: MutableSequence[int] = field(default_factory=lambda: array("q"))
+    qualities: MutableSequence[int] = field(default_factory=lambda: array("b"))
 
 
 class Recording:
@@ -71,10 +73,14 @@ class Recording:
     zone : the time zone of times without an offset, None if nothing says it
     label : the end of an interval that a time names, None if nothing says it
     sums_repeated_hour : whether the hour that a clock repeats stands there once, with the energy of both
+    faults : the first of each home whose values cannot be used; None: the first fault ends the reading
     """
 
-    def __init__(self, file: Path, answers: Answers, *, days: range | None = None) -> None:
+    def __init__(
+        self, file: Path, answers: Answers, *, days: range | None = None, leave_out_faults: bool = False
+    ) -> None:
         self.file, self.answers = file, answers
+        self.faults: dict[str, DataError] | None = {} if leave_out_faults else None
         self.zone, self.label, self.sums_repeated_hour = answers.time_zone, answers.label, False
         self.notation = Notation(None)
         self.series: dict[tuple[str, Channel, str], Written] = {}
@@ -98,10 +104,11 @@ class Recording:
         """Return the error that a cell deserves."""
         return DataError(file=self.file, line=line, column=column, problem=problem, remedy=remedy)
 
-    def ask(self, line: int | None, column: str | None, problem: str, option: str) -> DataError:
+    def ask(self, line: int | None, column: str | None, problem: str, option: str) -> Unclear:
         """Return the error for what only a person can say, with the option that says it."""
         said = shlex.join([str(self.file), *self.answers.options()])
-        return self.fail(line, column, problem, f"say it: wattloom readings convert {said} {option}")
+        remedy = f"say it: wattloom readings convert {said} {option}"
+        return Unclear(file=self.file, line=line, column=column, problem=problem, remedy=remedy)
 
     def moment(self, line: int, column: str, text: str) -> Moment:
         """Return the moment that a cell names; raise `DataError`."""
@@ -122,11 +129,34 @@ class Recording:
                 return float("nan")
             raise self.fail(line, column, str(failure), "write a plain decimal such as 0.25") from None
 
+    def leave_out(self, home: str, fault: DataError) -> None:
+        """Go on without a home; raise its fault if it ends the reading."""
+        if self.faults is None:
+            raise fault
+        self.faults.setdefault(home, fault)
+
     def add(
-        self, line: int, value: Value, moment: Moment, cell: str, *, home: str = "", register: str = ""
+        self,
+        line: int,
+        value: Value,
+        moment: Moment,
+        cell: str,
+        *,
+        home: str = "",
+        register: str = "",
+        quality: Quality = Quality.MEASURED,
     ) -> None:
         """Add one cell to its series."""
-        channel, home = value.channel or Channel.LOAD, home or value.home or self.file.name.split(".")[0]
+        home = home or value.home or self.file.name.split(".")[0]
+        try:
+            self._add(line, value, moment, cell, home, register, quality)
+        except DataError as fault:
+            self.leave_out(home, fault)
+
+    def _add(
+        self, line: int, value: Value, moment: Moment, cell: str, home: str, register: str, quality: Quality
+    ) -> None:
+        channel, energy = value.channel or Channel.LOAD, self.number(line, value.name, cell)
         series = self.series.get((home, channel, register))
         unit = value.unit or self.answers.unit
         if series is None:
@@ -138,5 +168,6 @@ class Recording:
             raise self.fail(line, value.name, problem, "give each home's values in one unit")
         series.clock_s.append(moment.clock_s)
         series.offset_s.append(moment.offset_s)
-        series.values.append(self.number(line, value.name, cell))
+        series.values.append(energy)
         series.lines.append(line)
+        series.qualities.append(quality)

@@ -8,6 +8,7 @@ import numpy as np
 
 from market.data.clocks import Bools, instants, split_repeated_hour
 from market.data.columns import Channel, Label
+from market.data.quality import Quality
 from market.data.recording import Recording, Written
 from market.homes.checks import FloatArray
 from market.local_time import Ints, local_time
@@ -31,6 +32,7 @@ class Series:
     start_s, step_s : when the first interval begins, and each one's seconds
     values : kWh, or what the channel measures; not a number for gaps
     lines : where each value stands in the file, 0 for gaps
+    qualities : `Quality` of each value
     repeats : how many values stand there twice
     """
 
@@ -39,6 +41,7 @@ class Series:
     step_s: int
     values: FloatArray
     lines: Ints
+    qualities: Ints
     repeats: int = 0
 
     @property
@@ -56,6 +59,7 @@ class Series:
             start_s=start_s,
             values=np.pad(self.values[cut], (before, after), constant_values=np.nan)[: last - first],
             lines=np.pad(self.lines[cut], (before, after))[: last - first],
+            qualities=np.pad(self.qualities[cut], (before, after))[: last - first],
         )
 
 
@@ -88,6 +92,7 @@ def place_in_time(recording: Recording, written: Written, zone: tzinfo) -> Serie
     rows = _Rows(times.at_s[order], times.skipped[order], values[order], np.array(written.lines)[order])
     once = _once(recording, written, rows, zone)
     at_s, values, lines = rows.at_s[once], rows.values[once], rows.lines[once]
+    qualities = np.where(np.isnan(values), Quality.MISSING, np.array(written.qualities)[order][once])
     step_s = _step_s(recording, written, at_s, lines)
     if not written.counter and _label(recording, at_s, step_s, zone) is Label.END:
         at_s = at_s - step_s
@@ -96,10 +101,10 @@ def place_in_time(recording: Recording, written: Written, zone: tzinfo) -> Serie
         line = int(lines[np.flatnonzero(off_s)[0]])
         problem = f"is not a multiple of {step_s // 60} minutes after the rows before"
         raise recording.fail(line, None, problem, "give times of equal distance")
-    grid, sources = np.full(places[-1] + 1, np.nan), np.zeros(places[-1] + 1, dtype=np.int64)
-    grid[places], sources[places] = values, lines
+    grid, (sources, marks) = np.full(places[-1] + 1, np.nan), np.zeros((2, places[-1] + 1), dtype=np.int64)
+    grid[places], sources[places], marks[places] = values, lines, qualities
     repeats = int((~np.delete(rows.skipped, once)).sum())
-    series = Series(written, int(at_s[0]), step_s, grid, sources, repeats)
+    series = Series(written, int(at_s[0]), step_s, grid, sources, marks, repeats)
     return _as_energy(recording, series) if written.channel in (Channel.LOAD, Channel.PV) else series
 
 
@@ -190,4 +195,5 @@ def _of_counter(recording: Recording, series: Series) -> Series:
         problem = f"the counter of {series.written.home} runs backwards"
         remedy = "split the file where the meter was changed, and read each part"
         raise recording.fail(line or None, series.written.column, problem, remedy)
-    return replace(series, values=grown, lines=series.lines[:-1])
+    qualities = np.minimum(series.qualities[:-1], series.qualities[1:])
+    return replace(series, values=grown, lines=series.lines[:-1], qualities=qualities)

@@ -3,7 +3,8 @@
 Plain or gzipped; UTF-8, UTF-16 or Windows-1252; cells separated by commas, semicolons, tabs or bars.
 
 DataError
-└── NotMeasured  the file may be correct, but lacks the requested days, homes or slots
+├── NotMeasured  the file may be correct, but lacks the requested days, homes or slots
+└── Unclear      the file may be correct, but only a person can say what it means
 """
 
 import csv
@@ -43,6 +44,10 @@ class DataError(WattloomError):
 
 class NotMeasured(DataError):
     """The file may be correct, but lacks the requested days, homes or slots."""
+
+
+class Unclear(DataError):
+    """The file may be correct, but only a person can say what it means."""
 
 
 MAX_BYTES = 256 * 1024 * 1024

@@ -32,6 +32,7 @@ class Delivered:
     metered_wh : import less export, as the meter at the connection counts
     neighbours_wh : bought from neighbours (positive) or sold to them, by trades and sharing together
     neighbours_nano : what the home pays neighbours for that; negative: is paid
+    unkept_wh, unkept_nano : energy that it traded, and then did not use or deliver, and what it loses by that
     """
 
     slot_start_s: int
@@ -39,6 +40,8 @@ class Delivered:
     metered_wh: Ints
     neighbours_wh: Ints
     neighbours_nano: Ints
+    unkept_wh: int = 0
+    unkept_nano: int = 0
 
     @classmethod
     def alone(cls, slot_start_s: int, slot_s: int, metered_wh: Ints) -> "Delivered":
@@ -151,7 +154,10 @@ def _energy_lines(tariff: Tariff, delivered: Delivered, calendar: Calendar) -> I
     paid_nano = int(delivered.neighbours_nano[bought].sum())
     energy_wh = {Source.UTILITY: delivered.from_utility_wh, Source.NEIGHBOURS: bought_wh}
     energy_wh[Source.ANY] = energy_wh[Source.UTILITY] + bought_wh
-    lines = [_of_energy(Part.ENERGY, "Energy from neighbours", int(bought_wh.sum()), None, paid_nano)]
+    lines = [
+        _of_energy(Part.ENERGY, "Energy from neighbours", int(bought_wh.sum()), None, paid_nano),
+        _of_energy(Part.ENERGY, "Trades not kept", delivered.unkept_wh, None, delivered.unkept_nano),
+    ]
     for rates in by_name(tariff.charges):
         for rate, due in zip(rates, times_of(rates, calendar), strict=True):
             wh = int(energy_wh[rate.energy_from][due].sum())

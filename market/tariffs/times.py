@@ -4,7 +4,7 @@ import re
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import date, tzinfo
-from functools import cache
+from functools import cache, lru_cache
 from typing import Literal
 
 import msgspec
@@ -39,9 +39,14 @@ class Calendar:
     @classmethod
     def of(cls, starts_s: Sequence[int] | Ints, zone: tzinfo) -> "Calendar":
         """Return the local time of slots that begin at these Unix seconds."""
-        local = [local_time(int(start), zone) for start in starts_s]
-        fields = [(at.toordinal(), at.month - 1, at.weekday(), at.hour * 4 + at.minute // 15) for at in local]
-        return cls(*np.array(fields, dtype=np.int64).reshape(-1, 4).T)
+        return _calendar(tuple(np.asarray(starts_s).tolist()), zone)
+
+
+@lru_cache(maxsize=8)  # all homes of a community have the same slots
+def _calendar(starts_s: tuple[int, ...], zone: tzinfo) -> Calendar:
+    local = [local_time(start, zone) for start in starts_s]
+    fields = [(at.toordinal(), at.month - 1, at.weekday(), at.hour * 4 + at.minute // 15) for at in local]
+    return Calendar(*np.array(fields, dtype=np.int64).reshape(-1, 4).T)
 
 
 class Span(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):

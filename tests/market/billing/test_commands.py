@@ -105,12 +105,19 @@ def town(tmp_path):
         yield tmp_path, endpoint.addresses[0], yesterday
 
 
-def test_a_day_is_settled_checked_and_audited_on_a_ledger(town):
-    folder, address, yesterday = town
+def command_on(folder, address):
+    """Return what runs a command as one of the town's members."""
 
     def command(*arguments, by, exit_code=0):
         place = ("--ledger", address, "--ledger-ca", folder / "ca.pem", "--identity", folder / by)
         return run(*arguments, *place, exit_code=exit_code)
+
+    return command
+
+
+def test_a_day_is_settled_checked_and_audited_on_a_ledger(town):
+    folder, address, yesterday = town
+    command = command_on(folder, address)
 
     readings = write_readings(folder, yesterday, {"ann": (1, 0), "bob": (3, 0), "sun": (0, 2)})
     told, tariff = folder / "told", ("--tariff", folder / "tariff.yaml")
@@ -133,13 +140,55 @@ def test_a_day_is_settled_checked_and_audited_on_a_ledger(town):
     def collect():
         return command("collect", told, "--json", by="bank")
 
+    due_nano = {"community.ann": 4_800_000_000, "community.bob": 19_200_000_000}
     owed = wait_for(
-        lambda: json.loads(found := collect())["owed_nano"] and found, "the bills are paid by credit"
+        lambda: json.loads(found := collect())["owed_nano"] == due_nano and found,
+        "the corrected bills are paid by credit",
     )
     (folder / "owed.json").write_text(owed)
-    assert set(json.loads(owed)["owed_nano"]) == {"community.ann", "community.bob"}
     assert "2 of 2" in command("received", folder / "owed.json", by="bank")
     assert "0 of 2" in command("received", folder / "owed.json", by="bank")
     assert json.loads(collect())["owed_nano"] == {}
     later = yesterday + timedelta(days=3)
     assert "96 slots" in command("open", *tariff, "--period", later, by="grid")
+
+
+CUSTOMERS = """
+utility: {{name: Grid, address: [Main Street 1], iban: AT483200000012345864, creditor_id: AT61ZZZ01234567890}}
+homes:
+  ann:
+    {{name: Ann, iban: AT611904300234573201, mandate: {{reference: M1, signed_on: 2026-01-05}}, {days}}}
+  bob: {{name: Bob, {days}}}
+  sun: {{name: Sun, iban: DE89370400440532013000, {days}}}
+"""
+
+
+def test_a_month_is_invoiced_and_corrected_by_one_command(town):
+    """The homes were with the utility for yesterday alone."""
+    folder, address, yesterday = town
+    command = command_on(folder, address)
+    (folder / "customers.yaml").write_text(CUSTOMERS.format(days=f"since: {yesterday}, until: {yesterday}"))
+    tariff, bills = ("--tariff", folder / "tariff.yaml"), folder / "bills"
+
+    def settle(name, **loads):
+        rows = {home: (load, 0) for home, load in loads.items()} | {"sun": (0, 2)}
+        readings = write_readings(folder, yesterday, rows)
+        command("settle", readings, *tariff, "--period", yesterday, "--to", folder / "told" / name, by="grid")
+
+    def invoice(exit_code=0):
+        options = ("--month", f"{yesterday:%Y-%m}", "--customers", folder / "customers.yaml", "--to", bills)
+        bank = ("--bank", folder / "bank")
+        return command("invoices", folder / "told", *tariff, *options, *bank, by="grid", exit_code=exit_code)
+
+    settle("first", ann=1)
+    told = invoice(exit_code=1)
+    assert f"bob: {yesterday}: the ledger has no bill" in told
+    settle("second", ann=1, bob=3)
+    rows = [line.split()[:4] for line in invoice().splitlines()]
+    assert [row for row in rows if row and row[0].isdigit()] == [
+        ["3", "ann", "1", "7.20"],
+        ["4", "bob", "21.60", "21.60"],
+        ["5", "sun", "2", "-8.64"],
+    ]
+    assert (bills / f"{yesterday:%Y-%m}" / "bob-4.pdf").exists()
+    assert "for the bank" not in invoice()

@@ -9,6 +9,8 @@ def trade(party_id, energy_wh, starts_at_s, ends_at_s):
         party_id=party_id,
         commitment_id="00" * 32,
         purse="north." + "00" * 32,
+        partner="north",
+        term=1,
         energy_wh=energy_wh,
         starts_at_s=starts_at_s,
         ends_at_s=ends_at_s,

@@ -82,7 +82,12 @@ class Village:
     async def rebill(self, number, **changes):
         """Let the utility state something else of one home."""
         before = (await check_bill(self.auditor, self.statements[number])).bill
-        stated = HomeAmount(party_id=before.party_id, digest=before.digest, amount_nano=before.amount_nano)
+        stated = HomeAmount(
+            party_id=before.party_id,
+            digest=before.digest,
+            private_digest=before.private_digest,
+            amount_nano=before.amount_nano,
+        )
         sums = changes.pop("sums", before.sums)
         request = BillHomes(slot_start_s=START_S, sums=sums, bills=[replace(stated, **changes)])
         await self.grid.submit("metering:bill_homes", request, BilledTogether)
@@ -125,6 +130,13 @@ async def test_a_utility_cannot_bill_by_other_readings_than_it_tells(village):
     assert check.wrong == ["the bill is for other readings than the statement's"]
 
 
+async def test_a_utility_cannot_bill_by_other_private_trades_than_it_tells(village):
+    """These sum to nothing, and so the amount stays the same."""
+    traded = Int64Array([100, -100] + [0] * 94)
+    check = await check_bill(village.home(10), replace(village.statements[10], private_wh=traded))
+    assert check.wrong == ["the bill is for other private trades than the statement's"]
+
+
 async def test_an_auditor_proves_wrong_sums_which_a_home_cannot_see(village):
     """The utility hides the surplus: nobody shares, and it sells the energy again."""
     nothing = Int64Array([0] * 96)
@@ -133,7 +145,12 @@ async def test_an_auditor_proves_wrong_sums_which_a_home_cannot_see(village):
     stated = (await village.grid.submit("metering:state_sums", lie, Summed)).result
     statement = village.statements[10]
     amount_nano = int(village.metered_wh[10].sum()) * 300_000
-    bill = HomeAmount(party_id=HOMES[10], digest=statement.digest, amount_nano=amount_nano)
+    bill = HomeAmount(
+        party_id=HOMES[10],
+        digest=statement.digest,
+        private_digest=statement.private_digest,
+        amount_nano=amount_nano,
+    )
     request = BillHomes(slot_start_s=START_S, sums=stated.version, bills=[bill])
     await village.grid.submit("metering:bill_homes", request, BilledTogether)
     assert (await check_bill(village.home(10), statement)).wrong == []

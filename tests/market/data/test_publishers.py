@@ -92,6 +92,13 @@ def wiener_netze(day=DAY):
         yield f"{start:%d.%m.%Y;%H:%M:%S};{end:%H:%M:%S};{comma(energy)};"
 
 
+def linz_netz(day=DAY):
+    yield "Datum von;Datum bis;Energiemenge in kWh;Ersatzwert in kWh"
+    for start, end, energy in intervals(QUARTER, "Europe/Vienna", day):
+        cells = f";{comma(energy)}" if start.hour == 5 else f"{comma(energy)};"
+        yield f"{start:%d.%m.%Y %H:%M};{end:%d.%m.%Y %H:%M};{cells}"
+
+
 def netz_noe(day=DAY):
     yield "Messzeitpunkt;Gemessener Verbrauch (kWh);Ersatzwert;"
     for _, end, energy in intervals(QUARTER, "Europe/Vienna", day):
@@ -157,6 +164,7 @@ FILES = [
     (octopus, "Europe/London", 48, "kWh per interval"),
     (n3rgy, "Europe/London", 48, "kWh per interval, times name ends"),
     (wiener_netze, "Europe/Vienna", 96, "kWh per interval"),
+    (linz_netz, "Europe/Vienna", 96, "kWh per interval"),
     (netz_noe, "Europe/Vienna", 96, "kWh per interval, times name ends"),
     (netze_bw, "Europe/Berlin", 96, "kWh per interval, times name ends"),
     (nem12, "UTC+10:00", 48, "kWh per interval"),
@@ -180,12 +188,35 @@ def test_each_file_is_read_to_the_interval(tmp_path, lines, zone, slots, underst
 
 
 @pytest.mark.parametrize(("day", "hours"), [(date(2026, 3, 29), 23), (date(2026, 10, 25), 25)])
-@pytest.mark.parametrize("lines", [fluvius, esb, wiener_netze, netz_noe, netze_bw], ids=name_of)
+@pytest.mark.parametrize("lines", [fluvius, esb, wiener_netze, linz_netz, netz_noe, netze_bw], ids=name_of)
 def test_days_on_which_the_clock_changes_are_read_to_the_interval(tmp_path, lines, day, hours):
     measured = read_homes(write(tmp_path / "ann.csv", list(lines(day))))
     assert (measured.day, measured.slots * measured.slot_s) == (day, hours * 3600)
     assert measured.homes[0].load_kwh == pytest.approx(energies(measured.slots), abs=2e-4)
     assert "missing" not in measured.understood
+
+
+@pytest.mark.parametrize(
+    ("lines", "was", "becomes", "says"),
+    [
+        (nem12, ",E1,,METER1,kWh,30,", "", "line 2: has 4 cells where 9 belong"),
+        (nem12, ",kWh,30,", ",kWh,7,", "intervals of 7 minutes; ask for 5, 15 or 30"),
+        (nem12, "300,20260105,", "300,20260105\n", "line 3: has 2 cells where 50 belong"),
+        (
+            community_sheet,
+            "MeteringpointID;",
+            "ID;MeteringpointID;",
+            "no line before begins with MeteringpointID",
+        ),
+        (community_sheet, ";0,08;0,06;0,5;0,1", "", "line 7: has 2 cells where 5 belong"),
+    ],
+    ids=name_of,
+)
+def test_a_broken_file_is_refused_with_its_line(tmp_path, lines, was, becomes, says):
+    text = "\n".join(lines())
+    assert was in text
+    with pytest.raises(DataError, match=says):
+        read_homes(write(tmp_path / "ann.csv", [text.replace(was, becomes, 1)]))
 
 
 def test_a_document_type_in_a_feed_is_refused(tmp_path):

@@ -1,13 +1,12 @@
 """A solo ledger and an identity service, with meters, witnesses and a relay, run by their commands."""
 
 import time
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 
 from typer.testing import CliRunner
 
-from chaincode.governance.messages import CastVote, Proposal, Propose, SetParameters, Status
+from chaincode.governance.messages import AddManufacturer, CastVote, Proposal, Propose, SetParameters, Status
 from chaincode.governance.records import ExistenceRules
-from chaincode.registry.records import Manufacturer
 from identity.certificates import Authority
 from identity.service.folder import ServiceFolder, Settings
 from identity.service.server import IdentityThread
@@ -70,35 +69,48 @@ def run(*words, code=0):
 
 
 @contextmanager
-def running_town(path, rules=RULES, accounts=()):
-    community = Community(HILLS)
-    folder = community.create_ledger(path / "ledger", accounts=accounts)
+def in_this_process(folder):
+    """Run a ledger, and yield its address."""
     tls = TlsIdentity.load(folder.tls_path)
+    with running(folder) as engine, GatewayThread(engine, tls=tls) as gateway:
+        yield gateway.address
+
+
+@contextmanager
+def running_town(path, rules=RULES, accounts=(), neighbours=(), run_ledger=in_this_process):
+    """Run a town of the hills; neighbouring communities share its ledger."""
+    community = Community(HILLS)
+    folder = community.create_ledger(path / "ledger", accounts=accounts, neighbours=neighbours)
     community.member("relay", "relayer").save(path / "relay")
     registrar = community.member("office", "registrar")
     identity = ServiceFolder.create(
         path / "identity", HILLS, [MAKER.certificate], settings=Settings(chain_id=CHAIN_ID, burst=1_000)
     )
-    with running(folder) as engine, GatewayThread(engine, tls=tls) as gateway:
-        reach = {"ca_certificate": tls.ca_pem, "chain_id": CHAIN_ID}
+    with run_ledger(folder) as address:
+        reach = {"ca_certificate": TlsIdentity.load(folder.tls_path).ca_pem, "chain_id": CHAIN_ID}
 
         def connect():
-            return LedgerPublisher(AsyncClient([gateway.address], identity=registrar, **reach))
+            return LedgerPublisher(AsyncClient([address], identity=registrar, **reach))
 
-        with Client(
-            [gateway.address], identity=community.member("admin", "consortium-admin"), **reach
-        ) as admin:
-            maker = Manufacturer(manufacturer="acme", root_certificate=MAKER.certificate)
-            admin.submit("governance:add_manufacturer", maker)
-            decide(admin, SetParameters(existence=rules))
+        with ExitStack() as stack:
+            admins = [
+                stack.enter_context(
+                    Client([address], identity=each.member("admin", "consortium-admin"), **reach)
+                )
+                for each in (community, *neighbours)
+            ]
+            decide(admins, AddManufacturer(manufacturer="acme", root_certificate=MAKER.certificate))
+            decide(admins, SetParameters(existence=rules))
         with IdentityThread(identity, connect) as service:
-            yield Town(path, community, gateway.address, reach, identity, service)
+            yield Town(path, community, address, reach, identity, service)
 
 
-def decide(admin, action):
-    proposed = admin.submit("governance:propose", Propose(action=action), Proposal).result
-    if proposed.status is Status.OPEN:
-        admin.submit("governance:vote", CastVote(number=proposed.number, approve=True), Proposal)
+def decide(admins, action):
+    proposal = admins[0].submit("governance:propose", Propose(action=action), Proposal).result
+    for admin in admins:
+        if proposal.status is Status.OPEN:
+            vote = CastVote(number=proposal.number, approve=True)
+            proposal = admin.submit("governance:vote", vote, Proposal).result
 
 
 def wait_for(client, name, from_height):

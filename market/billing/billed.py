@@ -1,0 +1,105 @@
+"""What the ledger has billed, beside the statements behind it: what invoices are made from."""
+
+from collections import defaultdict
+from collections.abc import AsyncIterator, Iterable, Sequence
+from dataclasses import dataclass
+from typing import TypeVar
+
+from msgspec.structs import replace
+
+from chaincode.api import Page, Record
+from chaincode.metering.billing import leave_out
+from chaincode.metering.records import (
+    HomeBill,
+    HomeTrades,
+    PageOfPeriod,
+    Period,
+    PeriodRef,
+    Sums,
+    SumsRef,
+    Trades,
+)
+from market.auction.market_feed import LedgerClient
+from market.billing.statement import Statement
+from network.client import Refused
+
+T = TypeVar("T", bound=Record)
+
+PAGE_HOMES, PAGE_SLOTS = 1_000, 50_000
+"""The most homes in one answer of the ledger, and slots of their trades."""
+
+
+@dataclass(frozen=True, slots=True)
+class BilledPeriod:
+    """A home's statement of a period, and what the ledger has of both."""
+
+    statement: Statement
+    period: Period
+    sums: Sums
+    trades: Trades
+    bill: HomeBill
+
+    def mismatch(self) -> str:
+        """Say why no costs follow from the statement; empty if they do."""
+        bill, statement = self.bill, self.statement
+        if (bill.digest, bill.official_digest) != (statement.digest, statement.official_digest):
+            return "the ledger's bill is for other readings than the statement's; settle the day again"
+        if not statement.fits(self.period):
+            return f"the statement has not one number for each of the {self.period.slots} slots"
+        if leave_out(self.sums, statement.energy(self.trades)):
+            return "the ledger's sums leave out what the home had to spare; settle the day again"
+        return ""
+
+
+async def read_billed(client: LedgerClient, statements: Iterable[Statement]) -> list[BilledPeriod]:
+    """Return what the ledger has of statements; those that it has not billed are left out.
+
+    Of several statements of a home's period, the one that was billed counts. The caller is the homes'
+    utility, or an auditor.
+    """
+    by_period: dict[PeriodRef, list[Statement]] = defaultdict(list)
+    for each in statements:
+        by_period[each.period].append(each)
+    return [billed for ref, told in by_period.items() for billed in await _read_period(client, ref, told)]
+
+
+async def _read_period(client: LedgerClient, ref: PeriodRef, told: Sequence[Statement]) -> list[BilledPeriod]:
+    try:
+        period = await client.evaluate("metering:read_period", ref, Period)
+    except Refused as refusal:
+        if refusal.code != "NOT_FOUND":
+            raise
+        return []
+    page = PageOfPeriod(organisation=ref.organisation, slot_start_s=ref.slot_start_s, limit=PAGE_HOMES)
+    bills = {each.party_id: each async for each in _pages(client, "metering:list_bills", page, HomeBill)}
+    page = replace(page, limit=min(PAGE_SLOTS // period.slots, PAGE_HOMES))
+    traded = _pages(client, "metering:list_trades", page, HomeTrades)
+    trades = {each.party_id: each.trades async for each in traded}
+    for each in told:
+        if each.party_id in bills and each.party_id not in trades:  # it has moved out
+            trades[each.party_id] = await client.evaluate("metering:read_trades", each.home_period, Trades)
+    sums = {
+        version: await client.evaluate(
+            "metering:read_sums",
+            SumsRef(organisation=ref.organisation, slot_start_s=ref.slot_start_s, version=version),
+            Sums,
+        )
+        for version in {each.sums for each in bills.values()}
+    }
+    found: dict[str, BilledPeriod] = {}
+    for each in told:
+        bill, known = bills.get(each.party_id), found.get(each.party_id)
+        if bill is not None and (known is None or known.statement.digest != bill.digest):
+            found[each.party_id] = BilledPeriod(each, period, sums[bill.sums], trades[each.party_id], bill)
+    return list(found.values())
+
+
+async def _pages(client: LedgerClient, function: str, page: PageOfPeriod, kind: type[T]) -> AsyncIterator[T]:
+    """Yield the records of all pages."""
+    while True:
+        answer = await client.evaluate(function, page, Page[kind])  # type: ignore[valid-type]
+        for each in answer.items:
+            yield each
+        if not answer.bookmark:
+            return
+        page = replace(page, bookmark=answer.bookmark)

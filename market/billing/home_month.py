@@ -1,0 +1,226 @@
+"""One home's month, from the periods that the ledger has billed: its energy, costs and invoice.
+
+The ledger's amounts lack VAT, fixed charges, and the charges on energy that neighbours have traded.
+`Reconciliation` leads from them to the invoice's total.
+"""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from datetime import date
+from fractions import Fraction
+
+import numpy as np
+
+from chaincode.api import Record
+from chaincode.metering.billing import HomeEnergy, costs, deviations, prices_of, shares_of
+from chaincode.metering.records import Period, Sums
+from market.billing.billed import BilledPeriod
+from market.billing.community import whole_wh
+from market.local_time import Ints, local_time
+from market.tariffs.invoice import NANO_PER_CENT, Delivered, Invoice, make_invoice
+from market.tariffs.tariff import Tariff
+
+MOST_ROUNDING_NANO = 2 * NANO_PER_CENT
+"""Charges, VAT and income are each rounded by at most half a cent; energy by far less."""
+
+
+class Reconciliation(Record, frozen=True, kw_only=True):
+    """How the ledger's amounts make the invoice's total, in nano of the currency; positive: the home pays.
+
+    Fields
+    ------
+    trades_nano, bills_nano : what the ledger has billed: firm trades, and energy beyond them
+    on_trades_nano : charges on traded energy from neighbours, such as for the grid; the ledger takes none
+    fixed_nano : fixed and peak charges
+    vat_nano : on all charges
+    rounding_nano : the rest, to whole cents
+    """
+
+    trades_nano: int
+    bills_nano: int
+    on_trades_nano: int
+    fixed_nano: int
+    vat_nano: int
+    rounding_nano: int
+
+    @property
+    def ledger_nano(self) -> int:
+        """All that the ledger has billed."""
+        return self.trades_nano + self.bills_nano
+
+
+class DayFigures(Record, frozen=True, kw_only=True):
+    """A home's energy on one local day, and what it paid for that on the ledger."""
+
+    day: date
+    metered_wh: int
+    from_neighbours_wh: int
+    to_neighbours_wh: int
+    from_utility_wh: int
+    to_utility_wh: int
+    ledger_nano: int
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class HomeMonth:
+    """A home's month; `ledger_nano` is (T,), what each slot cost on the ledger, and `wrong` has sentences."""
+
+    party_id: str
+    delivered: Delivered
+    ledger_nano: Ints
+    invoice: Invoice
+    reconciliation: Reconciliation
+    days: tuple[DayFigures, ...]
+    open_nano: int
+    wrong: tuple[str, ...]
+
+
+def bill_month(tariff: Tariff, billed: Sequence[BilledPeriod]) -> HomeMonth:
+    """Return a home's month from its periods.
+
+    They follow each other, have slots of one length, and fit their statements; see `BilledPeriod.mismatch`.
+
+    Raises
+    ------
+    NoPrice : the tariff does not cover the month
+    """
+    figures = [slot_figures(each.period, each.sums, each.statement.energy(each.trades)) for each in billed]
+    metered, agreed, paid, shared_wh, cost, _, _, inside, _ = np.concatenate(figures, axis=1)
+    first = billed[0].period
+    starts = first.slot_start_s + first.slot_s * np.arange(metered.size)
+    prices = tariff.prices(starts)
+    neighbours_wh = agreed + shared_wh
+    plain = Delivered(
+        slot_start_s=first.slot_start_s,
+        slot_s=first.slot_s,
+        metered_wh=metered,
+        neighbours_wh=neighbours_wh,
+        neighbours_nano=np.where(neighbours_wh == 0, 0, paid + shared_wh * inside),
+    )
+    bought_wh = np.maximum(neighbours_wh, 0)
+    on_trades = prices.neighbours * (bought_wh - np.maximum(shared_wh, 0))
+    by_tariff = (
+        plain.from_utility_wh * prices.utility
+        - plain.fed_in_wh * prices.feed_in
+        + bought_wh * prices.neighbours
+    )
+    missing = paid + cost + on_trades - by_tariff - plain.neighbours_nano
+    unkept = (agreed * (metered - agreed) < 0) & (missing > prices.utility)  # less is a part of a Wh
+    unkept_wh = np.where(unkept, np.minimum(np.abs(agreed), np.abs(metered - agreed)), 0)
+    delivered = _with_losses(plain, missing, unkept_wh)
+    invoice = make_invoice(tariff, delivered)
+    reconciliation = _reconcile(
+        invoice,
+        trades_nano=int(paid.sum()),
+        bills_nano=sum(each.bill.amount_nano for each in billed),
+        on_trades_nano=int(on_trades.sum()),
+    )
+    ends = np.cumsum([each.period.slots for each in billed])
+    expected = np.split(np.array([prices.utility, prices.feed_in, prices.neighbours]), ends[:-1], axis=1)
+    wrong = [
+        sentence
+        for each, rows, due in zip(billed, figures, expected, strict=True)
+        for sentence in _faults(tariff, each, rows, due)
+    ]
+    if not wrong and abs(reconciliation.rounding_nano) > MOST_ROUNDING_NANO:
+        cents = reconciliation.rounding_nano / NANO_PER_CENT
+        wrong.append(f"the invoice has {cents:.1f} cents that neither the ledger nor the tariff explains")
+    return HomeMonth(
+        party_id=billed[0].bill.party_id,
+        delivered=delivered,
+        ledger_nano=paid + cost,
+        invoice=invoice,
+        reconciliation=reconciliation,
+        days=tuple(_days_of(tariff, delivered, paid + cost)),
+        open_nano=sum(each.bill.due_nano for each in billed),
+        wrong=tuple(wrong),
+    )
+
+
+def slot_figures(period: Period, sums: Sums, home: HomeEnergy) -> Ints:
+    """Return (9, T): metered and traded Wh, paid for trades, shared Wh, the bill's cost, and `Prices`."""
+    private_wh = home.private_wh or [0] * period.slots
+    beyond_wh = deviations(home.metered_wh, home.trades, private_wh)
+    shared = shares_of(period, sums, home)
+    prices = prices_of(period)
+    agreed_wh = [trade.energy_wh + private for trade, private in zip(home.trades, private_wh, strict=True)]
+    return np.array(
+        [
+            home.metered_wh,
+            agreed_wh,
+            [trade.paid_nano for trade in home.trades],
+            whole_wh(shared),
+            costs(beyond_wh, home.trades, shared, prices),
+            *zip(*prices, strict=True),
+        ],
+        dtype=np.int64,
+    )
+
+
+def _with_losses(plain: Delivered, missing_nano: Ints, unkept_wh: Ints) -> Delivered:
+    """Add what prices and whole Wh do not explain to trades that were not kept, or to neighbours' energy.
+
+    A trade that is not kept earns nothing on the ledger, so it may cost more than its energy. The rest comes
+    from parts of a Wh.
+    """
+    lost_nano = int(missing_nano[unkept_wh > 0].sum())
+    is_told = lost_nano >= NANO_PER_CENT
+    rest_nano = int(missing_nano.sum()) - (lost_nano if is_told else 0)
+    paid_nano = plain.neighbours_nano.copy()
+    if plain.neighbours_wh.any():
+        paid_nano[np.abs(plain.neighbours_wh).argmax()] += rest_nano
+    return Delivered(
+        slot_start_s=plain.slot_start_s,
+        slot_s=plain.slot_s,
+        metered_wh=plain.metered_wh,
+        neighbours_wh=plain.neighbours_wh,
+        neighbours_nano=paid_nano,
+        unkept_wh=int(unkept_wh.sum()) if is_told else 0,
+        unkept_nano=lost_nano if is_told else 0,
+    )
+
+
+def _reconcile(invoice: Invoice, *, trades_nano: int, bills_nano: int, on_trades_nano: int) -> Reconciliation:
+    net_nano = sum(line.amount_nano for line in invoice.charges)
+    fixed_nano = sum(line.amount_nano for line in invoice.charges if line.part in ("peak", "fixed"))
+    vat_nano = round(Fraction(invoice.vat_percent) * net_nano / 100)
+    known_nano = trades_nano + bills_nano + on_trades_nano + fixed_nano + vat_nano
+    return Reconciliation(
+        trades_nano=trades_nano,
+        bills_nano=bills_nano,
+        on_trades_nano=on_trades_nano,
+        fixed_nano=fixed_nano,
+        vat_nano=vat_nano,
+        rounding_nano=invoice.total_cents * NANO_PER_CENT - known_nano,
+    )
+
+
+def _faults(tariff: Tariff, billed: BilledPeriod, figures: Ints, expected: Ints) -> Iterator[str]:
+    """Yield what does not fit between a period's bill, its statement and the tariff's prices."""
+    day = f"{local_time(billed.period.slot_start_s, tariff.zone):%Y-%m-%d}"
+    cost_nano = int(figures[4].sum())
+    if billed.bill.amount_nano != cost_nano:
+        yield f"{day}: the ledger's bill is {billed.bill.amount_nano} nano, the readings make {cost_nano}"
+    agreed = figures[[5, 6, 8]]
+    named = (
+        slice(None) if billed.period.sharing is not None else slice(2)
+    )  # nobody pays the fee unless they share
+    if (agreed[named] != expected[named]).any():
+        yield f"{day}: the ledger has other prices than the tariff {tariff.name}; name the tariff of that day"
+
+
+def _days_of(tariff: Tariff, delivered: Delivered, ledger_nano: Ints) -> Iterator[DayFigures]:
+    days = tariff.calendar(delivered.starts_s).day
+    firsts = np.flatnonzero(np.diff(days, prepend=-1))
+    rows = (
+        delivered.metered_wh,
+        np.maximum(delivered.neighbours_wh, 0),
+        np.maximum(-delivered.neighbours_wh, 0),
+        delivered.from_utility_wh,
+        delivered.fed_in_wh,
+        ledger_nano,
+    )
+    sums = np.add.reduceat(np.array(rows), firsts, axis=1).T.tolist()
+    for first, row in zip(firsts, sums, strict=True):
+        day = date.fromordinal(int(days[first]))
+        yield DayFigures(day=day, **dict(zip(DayFigures.__struct_fields__[1:], row, strict=True)))

@@ -1,0 +1,88 @@
+"""`wattloom bill invoices`: a month's invoices and bank files, from statements and the ledger's bills."""
+
+from dataclasses import replace
+from datetime import datetime
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from market.billing.billed import read_billed
+from market.billing.collection import read_accounts
+from market.billing.customers import read_customers
+from market.billing.invoices import IssuedInvoice, make_month
+from market.billing.ledger_commands import TariffName, read_record
+from market.billing.statement import Statement
+from market.tariffs.commands import money
+from market.tariffs.tariff import read_tariff
+from market.units import WH_PER_KWH
+from network.ledger_options import LedgerOptions
+from wattloom.terminal import fail, show_table
+
+COLUMNS = ("invoice", "home", "corrects", "total", "to pay")
+
+
+def invoices(
+    statements: Annotated[Path, typer.Argument(help="Folder with the statements of the month's days.")],
+    month: Annotated[datetime, typer.Option(formats=["%Y-%m"], metavar="YYYY-MM", help="Such as 2026-03.")],
+    tariff: TariffName,
+    customers: Annotated[Path, typer.Option(help="Names, addresses and banks; see the documentation.")],
+    to: Annotated[Path, typer.Option(help="Folder of all invoices, old and new.")],
+    ledger: LedgerOptions,
+    bank: Annotated[
+        str, typer.Option(metavar="NAME", help="The settlement agent, named like the utility in `--as`.")
+    ],
+) -> None:
+    """Write a month's invoices, corrections of earlier ones, and the bank's files; as the utility.
+
+    Run it again after a correction, or when a missing day has been settled: only what is new is written.
+    Exit code 1 if a home has got no invoice.
+    """
+    # Drawing takes a second to load, which no other command of this group should wait for.
+    from market.billing.documents import read_issued, write_bank_files, write_invoice
+
+    terms, known, issued = read_tariff(tariff), read_customers(customers), read_issued(to)
+    told = [read_record(file, Statement) for file in sorted(statements.rglob("*.json"))]
+    if not told:
+        fail(f"{statements}: has no statements; name the folder of `wattloom bill settle --to`")
+    agent = replace(ledger, member=bank)
+    billed = ledger.run(lambda client: read_billed(client, told))
+    homes = sorted({each.party_id for each in told})
+    accounts = agent.run(lambda client: read_accounts(client, homes))
+    made = make_month(
+        month.date(),
+        tariff=terms,
+        customers=known,
+        billed=billed,
+        accounts=accounts,
+        issued=issued,
+        today=datetime.now(terms.zone).date(),
+    )
+    for each in made.new:
+        write_invoice(to, each, terms)
+    files = agent.run(lambda client: write_bank_files(to, client))
+    show_table(COLUMNS, [_row(each.issued) for each in made.new])
+    balance = made.balance
+    energy_wh = (balance.bought_wh, balance.from_utility_wh, balance.to_utility_wh)
+    shared, drawn, fed_in = (f"{each / WH_PER_KWH:.1f}" for each in energy_wh)
+    typer.echo(f"all homes: {shared} kWh from neighbours, {drawn} from the utility, {fed_in} to it")
+    for file in files.written:
+        typer.echo(f"for the bank: {file}")
+    wrong = [
+        *(f"{day}: {sentence}" for day, told in made.imbalances.items() for sentence in told),
+        *(f"{home}: {sentence}" for home, told in made.wrong.items() for sentence in told),
+        *(
+            f"{each.home}: has spent what invoice {each.number} pays out; settle it by hand"
+            for each in files.refused
+        ),
+    ]
+    for sentence in wrong:
+        typer.echo(sentence, err=True)
+    if wrong:
+        raise typer.Exit(1)
+
+
+def _row(issued: IssuedInvoice) -> tuple[str, ...]:
+    corrects = "" if issued.corrects is None else str(issued.corrects)
+    amounts = (issued.invoice.total_cents, issued.payment.due_cents)
+    return str(issued.number), issued.home, corrects, *map(money, amounts)

@@ -1,0 +1,307 @@
+"""Invoices of a month: numbered documents, their corrections, and what the bank still has to move.
+
+A number is used once, and none is left out. A correction is a new document with the whole month's figures: it
+asks for the difference to the version before.
+"""
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import date, timedelta
+
+from chaincode.accounts.records import Account
+from chaincode.api import Record
+from chaincode.api.records import PartyId, split_party
+from market.billing.balance import Balance, find_imbalances, sum_up
+from market.billing.billed import BilledPeriod
+from market.billing.customers import Customer, Customers, Utility
+from market.billing.home_month import DayFigures, HomeMonth, Reconciliation, bill_month
+from market.local_time import day_start_s, local_time
+from market.tariffs.invoice import Delivered, Invoice, make_invoice, to_cents
+from market.tariffs.tariff import Tariff
+
+
+class Payment(Record, frozen=True, kw_only=True):
+    """What an invoice moves; positive: the home pays.
+
+    Fields
+    ------
+    due_cents : what the bank moves
+    ledger_nano : what the ledger counts of that: money that comes to the home's account, or leaves it
+    carried_cents : paid with earnings of earlier invoices; negative: earned, and left in the home's account
+    left_nano : all earnings that are left there now, for a later invoice
+    """
+
+    due_cents: int
+    ledger_nano: int
+    carried_cents: int
+    left_nano: int
+
+
+class IssuedInvoice(Record, frozen=True, kw_only=True):
+    """A home's invoice of a month as it was sent.
+
+    Fields
+    ------
+    number : from 1, without gaps over all homes
+    first, last : the days that it is for
+    version : from 1; a later one corrects the invoice with the number `corrects`, whose figures are `before`
+    alone_cents : what the home would pay without neighbours
+    """
+
+    number: int
+    party_id: PartyId
+    first: date
+    last: date
+    version: int = 1
+    corrects: int | None = None
+    before_cents: int = 0
+    before_days: tuple[DayFigures, ...] = ()
+    issued_on: date
+    due_on: date
+    utility: Utility
+    customer: Customer
+    tariff: str
+    invoice: Invoice
+    alone_cents: int
+    reconciliation: Reconciliation
+    days: tuple[DayFigures, ...]
+    payment: Payment
+
+    @property
+    def month(self) -> str:
+        """Such as 2026-03."""
+        return f"{self.first:%Y-%m}"
+
+    @property
+    def home(self) -> str:
+        """The home's name in readings."""
+        return split_party(self.party_id)[1]
+
+    @property
+    def reference(self) -> str:
+        """Names the invoice's payment at the bank and on the ledger."""
+        return f"invoice-{self.number}"
+
+    def differs_from(self, month: HomeMonth) -> bool:
+        """Tell whether the total, or what the home's meter has counted on a day, is another now.
+
+        What neighbours' corrections move below a cent waits for the next one.
+        """
+        metered = [(each.day, each.metered_wh) for each in self.days]
+        return self.invoice.total_cents != month.invoice.total_cents or metered != [
+            (each.day, each.metered_wh) for each in month.days
+        ]
+
+    def changed_days(self) -> Iterator[tuple[DayFigures, DayFigures]]:
+        """Yield the days that a correction changes, before and after."""
+        before = {each.day: each for each in self.before_days}
+        for after in self.days:
+            if self.before_days and before.get(after.day, after) != after:
+                yield before[after.day], after
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class NewInvoice:
+    """An invoice to be stored, with the figures of each slot."""
+
+    issued: IssuedInvoice
+    figures: HomeMonth
+
+
+@dataclass(frozen=True, slots=True)
+class MonthOfInvoices:
+    """A month's new invoices, and what is still to be done about it.
+
+    Attributes
+    ----------
+    wrong : by home, why it gets no invoice yet: what is missing, or what does not fit
+    imbalances : by day, what does not add up between homes
+    balance : the sums over all homes whose month is complete
+    """
+
+    new: list[NewInvoice]
+    wrong: dict[str, list[str]]
+    imbalances: dict[date, list[str]]
+    balance: Balance
+
+
+def make_month(
+    first: date,
+    *,
+    tariff: Tariff,
+    customers: Customers,
+    billed: Sequence[BilledPeriod],
+    accounts: Mapping[str, Account],
+    issued: Sequence[IssuedInvoice],
+    today: date,
+) -> MonthOfInvoices:
+    """Return the invoices of a month that are new, or correct what was sent; nothing if all is as it was.
+
+    A home with a missing or wrong day gets no invoice yet, and holds up no other.
+
+    Parameters
+    ----------
+    first : the month's first day
+    billed : the periods of the month, of all homes; see `read_billed`
+    accounts : by party id, as they stand now; what homes have locked or spent is not paid out
+    issued : every invoice that was sent for this month, and the latest one of each home
+
+    Raises
+    ------
+    NoPrice : the tariff does not cover the month
+    """
+    by_home: dict[str, list[BilledPeriod]] = {name: [] for name in customers.homes}
+    for each in sorted(billed, key=lambda each: each.bill.slot_start_s):
+        by_home.setdefault(each.statement.home, []).append(each)
+    months: dict[str, HomeMonth] = {}
+    wrong: dict[str, list[str]] = {}
+    for name, periods in sorted(by_home.items()):
+        found = _bill_home(first, tariff, customers.homes.get(name), periods)
+        if isinstance(found, HomeMonth):
+            months[name] = found
+        elif found:
+            wrong[name] = found
+    new: list[NewInvoice] = []
+    number = max((each.number for each in issued), default=0)
+    for name, month in months.items():
+        sent = sorted((each for each in issued if each.home == name), key=lambda each: each.number)
+        before = next((each for each in reversed(sent) if each.month == f"{first:%Y-%m}"), None)
+        if before is not None and not before.differs_from(month):
+            continue
+        number += 1
+        document = IssuedInvoice(
+            number=number,
+            party_id=month.party_id,
+            first=month.days[0].day,
+            last=month.days[-1].day,
+            version=1 if before is None else before.version + 1,
+            corrects=None if before is None else before.number,
+            before_cents=0 if before is None else before.invoice.total_cents,
+            before_days=() if before is None else before.days,
+            issued_on=today,
+            due_on=today + timedelta(days=customers.utility.pay_within_days),
+            utility=customers.utility,
+            customer=customers.homes[name],
+            tariff=tariff.name,
+            invoice=month.invoice,
+            alone_cents=make_invoice(tariff, _alone(month.delivered)).total_cents,
+            reconciliation=month.reconciliation,
+            days=month.days,
+            payment=_payment_of(month, before, sent, accounts, has_bank=bool(customers.homes[name].iban)),
+        )
+        new.append(NewInvoice(document, month))
+    balance = sum_up(month.days for month in months.values())
+    return MonthOfInvoices(new, wrong, find_imbalances(tariff, billed, customers.homes), balance)
+
+
+def _bill_home(
+    first: date, tariff: Tariff, customer: Customer | None, periods: Sequence[BilledPeriod]
+) -> HomeMonth | list[str]:
+    """Return a home's month, or why there is none; nothing if the home was not there."""
+    if customer is None:
+        return ["is billed on the ledger, but is not in the file of customers; add it"]
+    if not (days := _days_of(first, customer)):
+        return []
+    start_s, end_s = (day_start_s(day, tariff.zone) for day in (days[0], days[-1] + timedelta(days=1)))
+    periods = [each for each in periods if start_s <= each.period.slot_start_s < end_s]
+    if obstacles := list(_obstacles(tariff, start_s, end_s, periods)):
+        return obstacles
+    month = bill_month(tariff, periods)
+    return list(month.wrong) or month
+
+
+def _payment_of(
+    month: HomeMonth,
+    before: IssuedInvoice | None,
+    sent: Sequence[IssuedInvoice],
+    accounts: Mapping[str, Account],
+    *,
+    has_bank: bool,
+) -> Payment:
+    """Return what is to be moved beyond the version before."""
+    total_cents, billed_nano = month.invoice.total_cents, month.reconciliation.ledger_nano
+    if before is not None:
+        total_cents -= before.invoice.total_cents
+        billed_nano -= before.reconciliation.ledger_nano
+    left_nano = sent[-1].payment.left_nano if sent else 0
+    return split_payment(
+        total_cents,
+        billed_nano,
+        accounts.get(month.party_id),
+        open_nano=month.open_nano,
+        left_nano=left_nano,
+        has_bank=has_bank,
+    )
+
+
+def split_payment(
+    total_cents: int,
+    billed_nano: int,
+    account: Account | None,
+    *,
+    open_nano: int = 0,
+    left_nano: int = 0,
+    has_bank: bool = True,
+) -> Payment:
+    """Return what the bank moves for an invoice, and what the ledger counts of that.
+
+    It is the invoice's total, and the ledger's part of it. Only earnings may differ: what a home has locked
+    or spent stays out, and later invoices make up for it as far as the money is there. So over all invoices
+    the home's own deposits stay as they are, whatever else has moved meanwhile.
+
+    Parameters
+    ----------
+    total_cents, billed_nano : what the invoice asks for, and how much of that the ledger has billed
+    account : None if it is not known; then nothing is locked or spent
+    open_nano : what the ledger has billed and not yet moved
+    left_nano : earnings of earlier invoices that are still in the account
+    has_bank : whether earnings can be paid out; if not, they stay and pay for later invoices
+    """
+    ledger_nano = billed_nano - left_nano
+    if account is not None:
+        lacking_nano = open_nano - account.balance_nano
+        ledger_nano = max(min(max(lacking_nano, ledger_nano), billed_nano), -account.own_nano)
+    if not has_bank:
+        ledger_nano = max(ledger_nano, 0)
+    carried_cents = to_cents(billed_nano - ledger_nano)
+    return Payment(
+        due_cents=total_cents - carried_cents,
+        ledger_nano=ledger_nano,
+        carried_cents=carried_cents,
+        left_nano=left_nano - billed_nano + ledger_nano,
+    )
+
+
+def _days_of(first: date, customer: Customer) -> list[date]:
+    """Return the month's days on which a home is with the utility."""
+    end = date(first.year + first.month // 12, first.month % 12 + 1, 1)
+    days = (first + timedelta(days=number) for number in range((end - first).days))
+    return [day for day in days if customer.is_there(day)]
+
+
+def _obstacles(tariff: Tariff, at_s: int, end_s: int, periods: Sequence[BilledPeriod]) -> Iterator[str]:
+    """Yield each stretch of days that the ledger has not billed, and what makes a period unusable."""
+    for each in periods:
+        if each.period.slot_start_s > at_s:
+            yield _gap(tariff, at_s, each.period.slot_start_s)
+        at_s = each.period.end_s
+        if each.period.slot_s != periods[0].period.slot_s:
+            yield f"{_day(tariff, each.period.slot_start_s)}: has slots of another length than earlier days"
+        if mismatch := each.mismatch():
+            yield f"{_day(tariff, each.period.slot_start_s)}: {mismatch}"
+    if at_s < end_s:
+        yield _gap(tariff, at_s, end_s)
+
+
+def _gap(tariff: Tariff, start_s: int, end_s: int) -> str:
+    first, last = _day(tariff, start_s), _day(tariff, end_s - 1)
+    days = first if first == last else f"{first} to {last}"
+    return f"{days}: the ledger has no bill; settle these readings first"
+
+
+def _day(tariff: Tariff, at_s: int) -> date:
+    return local_time(at_s, tariff.zone).date()
+
+
+def _alone(delivered: Delivered) -> Delivered:
+    return Delivered.alone(delivered.slot_start_s, delivered.slot_s, delivered.metered_wh)

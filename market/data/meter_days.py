@@ -1,0 +1,74 @@
+"""What a file says of homes, day by day: whole Wh and quality of each slot, also where it has half a day."""
+
+from collections.abc import Iterator
+from dataclasses import replace
+from datetime import timedelta, tzinfo
+from itertools import pairwise
+from pathlib import Path
+from typing import NamedTuple
+
+import numpy as np
+
+from market.data.meter_file import MeteredHome
+from market.data.quality import Quality
+from market.data.series import MOST_BRIDGED_S, Series, bridged
+from market.data.table import DataError
+from market.homes.checks import FloatArray
+from market.local_time import Ints, day_start_s, local_time
+from market.units import WH_PER_KWH
+
+
+class MeterDay(NamedTuple):
+    """A home's local day in T slots.
+
+    Attributes
+    ----------
+    net_wh : (T,), import less export; 0 where it is missing
+    quality : (T,), `Quality` of each; a short gap that was filled is estimated
+    """
+
+    day_start_s: int
+    net_wh: Ints
+    quality: Ints
+
+
+def days_of(file: Path, home: MeteredHome, zone: tzinfo, *, slot_s: int) -> Iterator[MeterDay]:
+    """Yield each day, by the clock of `zone`, of which a home has anything.
+
+    Raises
+    ------
+    DataError : its intervals do not fit into slots
+    """
+    first, last = (
+        local_time(at_s, zone).date()
+        for at_s in (min(each.start_s for each in home.series), max(each.end_s for each in home.series) - 1)
+    )
+    midnights = [
+        day_start_s(first + timedelta(days=number), zone) for number in range((last - first).days + 2)
+    ]
+    slots = (midnights[-1] - midnights[0]) // slot_s
+    net_kwh, quality = np.zeros(slots), np.full(slots, Quality.MEASURED, dtype=np.int64)
+    for sign, series in ((1, home.load), (-1, home.pv)):
+        if series is not None:
+            energy_kwh, marks = _in_slots(file, series, midnights[0], midnights[-1], slot_s)
+            net_kwh, quality = net_kwh + sign * energy_kwh, np.minimum(quality, marks)
+    net_wh = np.rint(np.where(quality == Quality.MISSING, 0.0, net_kwh) * WH_PER_KWH).astype(np.int64)
+    for start_s, end_s in pairwise(midnights):
+        places = slice((start_s - midnights[0]) // slot_s, (end_s - midnights[0]) // slot_s)
+        if quality[places].any():
+            yield MeterDay(start_s, net_wh[places], quality[places])
+
+
+def _in_slots(file: Path, series: Series, start_s: int, end_s: int, slot_s: int) -> tuple[FloatArray, Ints]:
+    """Return energy and quality of each slot, missing if any of its intervals is."""
+    if slot_s % series.step_s or (start_s - series.start_s) % series.step_s:
+        problem = f"home {series.written.home} has intervals of {series.step_s // 60} minutes"
+        remedy = (
+            f"ask for quarter hours: the market counts in slots of {slot_s // 60} minutes from midnight on"
+        )
+        raise DataError(file=file, column=series.written.column, problem=problem, remedy=remedy)
+    filled = bridged(series.values, most=MOST_BRIDGED_S // series.step_s)
+    known = np.where(np.isnan(filled), Quality.MISSING, np.maximum(series.qualities, Quality.ESTIMATED))
+    whole = replace(series, values=filled, qualities=known).between(start_s, end_s)
+    shape = -1, slot_s // series.step_s
+    return np.asarray(whole.values.reshape(shape).sum(axis=1)), whole.qualities.reshape(shape).min(axis=1)

@@ -1,0 +1,56 @@
+"""Quality codes: whether a meter has counted a value, or somebody has put another in its place.
+
+Sources: AEMO, "Meter Data File Format Specification NEM12 & NEM13", appendix C; NAESB ESPI 4.0, espi.xsd,
+`QualityOfReading`; Austria's codes L1 (measured), L2 (reliable substitute) and L3 (unreliable substitute).
+"""
+
+from enum import IntEnum
+from functools import lru_cache
+from typing import Final
+
+from market.data.columns import plain
+
+
+class Quality(IntEnum):
+    """How far a value can be relied on, from worst to best; a worse one never replaces a better one."""
+
+    MISSING = 0
+    ESTIMATED = 1
+    """A guess, until something better comes."""
+    PROVISIONAL = 2
+    """A substitute that may stay, or a value that nobody has checked yet."""
+    MEASURED = 3
+
+
+MEASURED_WORDS: Final = {
+    *("a", "actual", "measured", "ok", "read", "valid", "validated", "verified"),
+    *("g", "gemessen", "l1", "messwert", "w", "220"),  # 220 and the like are codes of MSCONS
+    *("gevalideerd", "uitgelezen"),
+}
+ESTIMATED_WORDS: Final = {
+    *("e", "est", "estimate", "estimated", "forecast"),
+    *("f", "geschatzt", "l3", "prognose", "187", "201"),
+    *("estime", "estimee", "geschat", "stimata"),
+}
+NEGATIONS: Final = {"no", "not", "nicht", "niet", "non"}
+
+GREEN_BUTTON: Final = dict.fromkeys(("", "0", "17", "18", "19"), Quality.MEASURED) | dict.fromkeys(
+    ("8", "9", "12"), Quality.ESTIMATED
+)
+NEM12: Final = {"": Quality.MEASURED, "A": Quality.MEASURED, "E": Quality.ESTIMATED, "N": Quality.ESTIMATED}
+"""By the first letter: the number after it says how a value was substituted. S, F and V are substitutes."""
+
+
+def nem12_quality(flag: str) -> Quality:
+    """Return what a flag such as `A` or `S14` says."""
+    return NEM12.get(flag[:1], Quality.PROVISIONAL)
+
+
+@lru_cache(maxsize=1_000)
+def quality_in(text: str) -> Quality:
+    """Return what a cell such as `L2` or `Uitgelezen` says; one that is unknown is provisional."""
+    words = set(plain(text).split())
+    if words & ESTIMATED_WORDS:
+        return Quality.ESTIMATED
+    is_measured = words & MEASURED_WORDS and not words & NEGATIONS
+    return Quality.MEASURED if not words or is_measured else Quality.PROVISIONAL

@@ -1,0 +1,127 @@
+"""Invoices as files: what homes read, what the bank gets, and what a crash leaves."""
+
+import csv
+import xml.etree.ElementTree as ET
+
+import pytest
+from msgspec.structs import replace
+
+from chaincode.accounts.records import Transfer
+from chaincode.api import Record
+from chaincode.api.records import decode
+from chaincode.testing import caller
+from identity.errors import KeyFileError
+from market.billing.collection import Collection, record_received
+from market.billing.customers import Language, read_customers
+from market.billing.documents import read_issued, write_bank_files, write_invoice
+from market.billing.invoice_pdf import draw_invoice
+from market.billing.key import BillingError
+from market.billing.wording import CATALOGUE, Wording
+from tests.market.billing.hamlet import CUSTOMERS, DAYS, HOMES, Hamlet
+from wattloom.yaml_form import read_yaml
+
+
+@pytest.fixture
+async def hamlet(tmp_path):
+    """Sun feeds in at all hours, so that it is paid."""
+    it = Hamlet(tmp_path)
+    it.metered_wh[2] = -300
+    await it.settle()
+    return it
+
+
+async def write_month(hamlet, folder):
+    made = await hamlet.month(read_issued(folder))
+    for each in made.new:
+        write_invoice(folder, each, hamlet.tariff)
+    return made
+
+
+def amounts(file):
+    """Return the payments of a bank's file by end-to-end reference."""
+    root = ET.parse(file).getroot()
+    names = (root.iterfind(f".//{{*}}{tag}") for tag in ("EndToEndId", "InstdAmt"))
+    return {reference.text: amount.text for reference, amount in zip(*names, strict=True)}
+
+
+async def test_after_collection_and_payout_no_home_owes_or_has_anything(hamlet, tmp_path):
+    bills = tmp_path / "bills"
+    ann, bob, sun = (each.issued for each in (await write_month(hamlet, bills)).new)
+    files = await write_bank_files(bills, hamlet.bank)
+    debits, payouts, owed = files.written
+    assert amounts(debits) == {each.reference: f"{each.invoice.total_cents / 100:.2f}" for each in (ann, bob)}
+    assert amounts(payouts) == {"invoice-3": f"{-sun.invoice.total_cents / 100:.2f}"}
+    collected = decode(owed.read_bytes(), Collection)
+    for new in (HOMES[:2], []):
+        assert await record_received(hamlet.bank, collected) == new
+    assert {each.balance_nano for each in (await hamlet.accounts()).values()} == {0}
+    assert await write_bank_files(bills, hamlet.bank) == ([], [])
+    assert (await write_month(hamlet, bills)).new == []
+
+
+async def test_a_home_that_has_spent_its_earnings_is_not_paid_again(hamlet, tmp_path):
+    bills = tmp_path / "bills"
+    sun = (await write_month(hamlet, bills)).new[2].issued
+    gift = Transfer(payee=HOMES[1], amount_nano=-sun.payment.ledger_nano // 2)
+    await hamlet.market.client(caller(HOMES[2], "home")).submit("accounts:transfer", gift, Record | None)
+    files = await write_bank_files(bills, hamlet.bank)
+    assert [each.home for each in files.refused] == ["sun"]
+    assert not list((bills / "bank").glob("payouts*"))
+
+
+async def test_after_a_crash_the_missing_invoices_follow_under_the_same_numbers(hamlet, tmp_path):
+    bills = tmp_path / "bills"
+    made = await hamlet.month()
+    write_invoice(bills, made.new[0], hamlet.tariff)
+    assert [each.issued for each in (await write_month(hamlet, bills)).new] == [
+        each.issued for each in made.new[1:]
+    ]
+    assert read_issued(bills) == [each.issued for each in made.new]
+    with pytest.raises(KeyFileError, match="exists already"):
+        write_invoice(bills, made.new[0], hamlet.tariff)
+
+
+async def test_a_home_reads_two_pages_in_its_language_and_a_row_for_each_slot(hamlet, tmp_path):
+    home = replace(CUSTOMERS.homes["ann"], language=Language.GERMAN)
+    made = await hamlet.month(customers=replace(CUSTOMERS, homes=CUSTOMERS.homes | {"ann": home}))
+    file = write_invoice(tmp_path, made.new[0], hamlet.tariff)
+    assert file.read_bytes() == draw_invoice(made.new[0].issued, "ann-1.csv")
+    assert file.read_bytes().count(b"/Type /Page\n") == 2
+    rows = list(csv.DictReader(file.with_suffix(".csv").read_text().splitlines()))
+    assert (len(rows), rows[0]["slot_start"]) == (24 * DAYS, "2026-02-01T00:00+01:00")
+    bought = next(row for row in rows if float(row["from_neighbours_kwh"]))
+    assert float(bought["neighbours_price"]) == pytest.approx(0.18, abs=0.001)
+    assert sum(float(row["metered_kwh"]) for row in rows) == pytest.approx(hamlet.metered_wh[0].sum() / 1000)
+
+
+def test_every_text_is_there_in_every_language():
+    texts = read_yaml(CATALOGUE)
+    names = texts.pop("names")
+    assert {frozenset(text) for text in texts.values()} == {frozenset(Language)}
+    assert all("de" in text for text in names.values())
+    words = Wording(Language.GERMAN, "EUR")
+    assert (words.money(-123_456), words.name("Energy fed in, weekend")) == (
+        "-1.234,56 EUR",
+        "Eingespeiste Energie, weekend",
+    )
+
+
+@pytest.mark.parametrize(
+    ("home", "problem"),
+    [
+        ("{name: Ann, iban: AT611904300234573202}", "homes.ann.*iban AT611904300234573202 is wrong"),
+        ("{name: Ann, mandate: {reference: M1, signed_on: 2026-01-05}}", "a mandate needs the iban"),
+        ("{name: Ann, language: fr}", "'fr' is unknown; write one of de, en"),
+        ("{name: Ann, bank: x}", "homes.ann.bank: is unknown; write one of name, address"),
+        (
+            "{name: Ann, iban: AT611904300234573201, mandate: {reference: M 1, signed_on: 2026-01-05}}",
+            "homes.ann.mandate.reference: expected at most 35 letters",
+        ),
+    ],
+)
+def test_a_slip_in_the_file_of_customers_is_told_with_its_place(tmp_path, home, problem):
+    file = tmp_path / "customers.yaml"
+    utility = "{name: Grid, address: [Main Street 1], iban: AT483200000012345864}"
+    file.write_text(f"utility: {utility}\nhomes:\n  ann: {home}\n")
+    with pytest.raises(BillingError, match=problem):
+        read_customers(file)
