@@ -3,13 +3,14 @@
 The optimum of that one problem is what every coordination is measured against.
 """
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from functools import cached_property, partial
 
 import cvxpy as cp
 import numpy as np
 
-from market.homes.batch.batches import ExchangeBatch, KktBatch
+from market.homes.batch.batches import ExchangeBatch, KktBatch, optima
 from market.homes.checks import FloatArray, SolveFailed
 from market.homes.devices.loads_and_renewables import MustRun
 from market.homes.home import Home, Schedule, SlotTariff
@@ -26,7 +27,10 @@ class CommunitySolver:
     def __init__(self, solvers: Sequence[HomeSolver]) -> None:
         self.homes = tuple(solver.home for solver in solvers)
         self._solvers = tuple(solvers)
-        self._batch = ExchangeBatch([solver.standard for solver in solvers], warm=True)
+
+    @cached_property
+    def _batch(self) -> ExchangeBatch:
+        return ExchangeBatch([solver.standard for solver in self._solvers], warm=True)
 
     @classmethod
     def of(cls, homes: Sequence[Home]) -> "CommunitySolver":
@@ -62,19 +66,31 @@ class CommunitySolver:
         return self._batch.sensitivity()
 
     def stand_alone(self) -> list[Schedule]:
-        """Return each home's plan without trade."""
-        return [solver.stand_alone() for solver in self._solvers]
+        """Return each home's plan without trade.
+
+        Raises
+        ------
+        SolveFailed : a home has none; names home, device and slot
+        """
+        return [plan() for plan in self._plans(np.zeros(self.shape))]
 
     def keep(self, trade_kwh: FloatArray) -> list[Schedule | None]:
         """Return each home's cheapest plan that keeps its trade, (N, T); None for a home that cannot."""
+        return [_if_any(plan) for plan in self._plans(trade_kwh)]
+
+    def _plans(self, trade_kwh: FloatArray) -> list[Callable[[], Schedule]]:
+        """Return what gives each home's plan that keeps its trade, or raises `SolveFailed`."""
+        asked = list(zip(self._solvers, trade_kwh, strict=True))
+        plans, proven = optima([solver.keeping(trade) for solver, trade in asked])
         return [
-            _plan_that_keeps(solver, trade) for solver, trade in zip(self._solvers, trade_kwh, strict=True)
+            partial(solver.schedule, plan) if is_proven else partial(solver.solve_fixed_otherwise, trade)
+            for (solver, trade), plan, is_proven in zip(asked, plans, proven, strict=True)
         ]
 
 
-def _plan_that_keeps(solver: HomeSolver, trade_kwh: FloatArray) -> Schedule | None:
+def _if_any(plan: Callable[[], Schedule]) -> Schedule | None:
     try:
-        return solver.solve_fixed(trade_kwh)
+        return plan()
     except SolveFailed:
         return None
 

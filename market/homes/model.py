@@ -1,18 +1,17 @@
-"""One home's problem: stated in cvxpy, readable and checkable, and extracted from there as plain matrices.
+"""One home's problem, stated in cvxpy: readable and checkable, and the yardstick of the direct solvers.
 
-The matrices are for the direct solvers; what cvxpy finds is the yardstick that tests hold them to.
+`program` compiles it into plain matrices for them.
 """
 
 import warnings
-from dataclasses import dataclass
+from collections.abc import Sequence
 
 import cvxpy as cp
 import numpy as np
-import scipy.sparse as sp
 
 from market.homes.checks import FloatArray, SolveFailed
-from market.homes.devices.device import spread
-from market.homes.home import DemandResponse, Home, Schedule, SlotTariff
+from market.homes.devices.device import Data, spread
+from market.homes.home import Home, Schedule
 
 CLARABEL_TIGHT = {"tol_gap_abs": 1e-11, "tol_gap_rel": 1e-11, "tol_feas": 1e-11}
 """Clarabel's default of 1e-8 is too coarse to check another solver to 1e-6."""
@@ -37,33 +36,41 @@ class HomeModel:
     ----------
     objective : F; `constraints` are all of them, `own_constraints` all but the trade limit
     balance : g + x - net demand, (T,); `balanced` is the constraint that makes it zero
+
+    Parameters
+    ----------
+    data : what to state the home and its devices with, in place of `data_of(home)`
     """
 
-    def __init__(self, home: Home) -> None:
+    def __init__(self, home: Home, data: Sequence[Data] | None = None) -> None:
         self.home = home
+        own, *of_devices = map(_as_constants, data_of(home)) if data is None else data
         setting, tariff = home.setting, home.tariff
         nothing = cp.Constant(np.zeros(setting.slots))
-        self.parts = {device.name: device.state(setting) for device in home.devices}
+        self.parts = {
+            device.name: device.state(setting, known)
+            for device, known in zip(home.devices, of_devices, strict=True)
+        }
         parts = self.parts.values()
         exports = (part.fed_in_kwh for part in parts if part.fed_in_kwh is not None)
         self.trade_kwh = cp.Variable(setting.slots, name="trade_kwh")
         self.grid_kwh = cp.Variable(setting.slots, name="grid_kwh")
         self.fed_in_kwh = sum(exports, start=nothing)
         self.device_costs = sum((part.cost for part in parts), start=nothing)
-        self.reduced_kwh, taking_part = _reduced_draw(home.demand_response, self.grid_kwh)
+        self.reduced_kwh, taking_part = _reduced_draw(own, self.grid_kwh)
         self.service_incomes = {
             name: part.income for name, part in self.parts.items() if part.income.variables()
         }
-        if home.demand_response is not None:
-            reward = cp.multiply(home.demand_response.reward_per_kwh, self.reduced_kwh)
-            self.service_incomes["demand_response"] = reward
+        if "reward_per_kwh" in own:
+            self.service_incomes["demand_response"] = cp.multiply(own["reward_per_kwh"], self.reduced_kwh)
         peak_kw = cp.Variable(name="peak_kw")
-        charges, buying = _charges_on_trades(tariff, self.trade_kwh)
+        charges, buying = _charges_on_trades(own, self.trade_kwh)
         self.objective = (
-            tariff.energy_prices(setting.slots) @ self.grid_kwh
+            own["energy_price_per_kwh"] @ self.grid_kwh
             + charges
-            + tariff.peak_price_per_kw * (peak_kw - tariff.peak_so_far_kw)
-            - tariff.feed_in_prices(setting.slots) @ self.fed_in_kwh
+            + own["peak_price_per_kw"] * peak_kw
+            - own["peak_cost_so_far"]
+            - own["feed_in_price_per_kwh"] @ self.fed_in_kwh
             + cp.sum(self.device_costs)
             - sum((cp.sum(income) for income in self.service_incomes.values()), start=cp.Constant(0.0))
         )
@@ -75,11 +82,11 @@ class HomeModel:
             *buying,
             self.grid_kwh >= 0,
             tariff.peak_draw(self.grid_kwh, self.trade_kwh) <= peak_kw * setting.slot_h,
-            peak_kw >= tariff.peak_so_far_kw,
-            peak_kw <= tariff.grid_limit_kw,
+            peak_kw >= own["peak_so_far_kw"],
+            peak_kw <= own["grid_limit_kw"],
             *(constraint for part in parts for constraint in part.constraints),
         ]
-        limit_kwh = home.trade_limit_kwh
+        limit_kwh = own["trade_limit_kwh"]
         self.balanced = self.balance == 0
         self.own_constraints: list[cp.Constraint] = [self.balanced, *limits]
         self.constraints = [*self.own_constraints, self.trade_kwh <= limit_kwh, self.trade_kwh >= -limit_kwh]
@@ -117,12 +124,13 @@ class HomeModel:
         clearing = self.trade_kwh == cp.sum(pair_kwh, axis=0)
         return cp.Problem(cp.Minimize(self.objective + trading), [*self.constraints, clearing]), q, pair_kwh
 
-    def schedule(self) -> Schedule:
-        """Return the plan that the variables hold after a solve."""
-        tariff, slots = self.home.tariff, self.home.slots
+    def schedule(self, home: Home | None = None) -> Schedule:
+        """Return the plan that the variables hold after a solve, of `home` if it is not the one stated."""
+        home = home or self.home
+        tariff, slots = home.tariff, home.slots
         grid_kwh, fed_in_kwh = value_of(self.grid_kwh), value_of(self.fed_in_kwh)
         trade_kwh, device_costs = value_of(self.trade_kwh), value_of(self.device_costs)
-        peak_kw = max(0.0, float(tariff.peak_draw(grid_kwh, trade_kwh).max())) / self.home.setting.slot_h
+        peak_kw = max(0.0, float(tariff.peak_draw(grid_kwh, trade_kwh).max())) / home.setting.slot_h
         peak_cost = tariff.peak_price_per_kw * max(0.0, peak_kw - tariff.peak_so_far_kw)
         energy_costs, incomes = (
             tariff.energy_prices(slots) * grid_kwh
@@ -133,7 +141,7 @@ class HomeModel:
         service_costs = -sum(service_incomes.values(), start=np.zeros(slots))
         slot_costs = energy_costs - incomes + device_costs + service_costs
         return Schedule(
-            home_id=self.home.home_id,
+            home_id=home.home_id,
             trade_kwh=trade_kwh,
             grid_kwh=grid_kwh,
             fed_in_kwh=fed_in_kwh,
@@ -156,27 +164,57 @@ class HomeModel:
         )
 
 
-def _charges_on_trades(
-    tariff: SlotTariff, trade_kwh: cp.Variable
-) -> tuple[cp.Expression, list[cp.Constraint]]:
-    """Return what is charged on energy bought from neighbours, $, and the constraints of that energy."""
-    charges = tariff.neighbour_charges(trade_kwh.size)
+def data_of(home: Home) -> list[Data]:
+    """Return what the home's problem is stated with: the home's own data, then each device's."""
+    tariff, response, slots = home.tariff, home.demand_response, home.slots
+    charges = tariff.neighbour_charges(slots)
     charged = np.flatnonzero(charges)
-    if not charged.size:
+    own = {
+        "energy_price_per_kwh": tariff.energy_prices(slots),
+        "feed_in_price_per_kwh": tariff.feed_in_prices(slots),
+        "peak_price_per_kw": tariff.peak_price_per_kw,
+        "peak_cost_so_far": tariff.peak_price_per_kw * tariff.peak_so_far_kw,
+        "peak_so_far_kw": tariff.peak_so_far_kw,
+        "grid_limit_kw": tariff.grid_limit_kw,
+        "trade_limit_kwh": home.trade_limit_kwh,
+        "charged_slots": tuple(charged.tolist()),
+        "charge_per_kwh": charges[charged],
+    }
+    if response is not None:
+        own |= {
+            "reward_per_kwh": response.reward_per_kwh,
+            "event_slots": tuple(response.event.tolist()),
+            "baseline_kwh": response.baseline_kwh[response.event],
+        }
+    setting = home.setting
+    return [own, *(device.data(setting) for device in home.devices)]
+
+
+def is_number(value: object) -> bool:
+    """Tell whether homes may share a compiled problem that differ in this value of their data."""
+    return isinstance(value, int | float | np.ndarray) and not isinstance(value, bool)
+
+
+def _as_constants(data: Data) -> Data:
+    return {name: cp.Constant(value) if is_number(value) else value for name, value in data.items()}
+
+
+def _charges_on_trades(own: Data, trade_kwh: cp.Variable) -> tuple[cp.Expression, list[cp.Constraint]]:
+    """Return what is charged on energy bought from neighbours, $, and the constraints of that energy."""
+    charged = list(own["charged_slots"])
+    if not charged:
         return cp.Constant(0.0), []
-    bought_kwh = cp.Variable(charged.size, name="bought_kwh")
-    return charges[charged] @ bought_kwh, [bought_kwh >= 0, bought_kwh >= trade_kwh[charged]]
+    bought_kwh = cp.Variable(len(charged), name="bought_kwh")
+    return own["charge_per_kwh"] @ bought_kwh, [bought_kwh >= 0, bought_kwh >= trade_kwh[charged]]
 
 
-def _reduced_draw(
-    response: DemandResponse | None, grid_kwh: cp.Variable
-) -> tuple[cp.Expression, list[cp.Constraint]]:
+def _reduced_draw(own: Data, grid_kwh: cp.Variable) -> tuple[cp.Expression, list[cp.Constraint]]:
     """Return the paid reduction in an event's slots, (T,), and its constraints."""
-    if response is None or not response.event.size:
+    event = np.array(own.get("event_slots", ()), dtype=np.intp)
+    if not event.size:
         return cp.Constant(np.zeros(grid_kwh.size)), []
-    event = response.event
     reduced = cp.Variable(event.size, name="reduced_kwh")
-    bounds = [reduced >= 0, reduced + grid_kwh[event] <= response.baseline_kwh[event]]
+    bounds = [reduced >= 0, reduced + grid_kwh[event] <= own["baseline_kwh"]]
     return spread(reduced, event, grid_kwh.size), bounds
 
 
@@ -196,70 +234,3 @@ def solve_with_clarabel(problem: cp.Problem, *, subject: str) -> float:
     if problem.status != cp.OPTIMAL:
         raise SolveFailed(engine="clarabel", status=problem.status, subject=subject)
     return float(problem.value)
-
-
-@dataclass(frozen=True, slots=True, eq=False)
-class QuadraticProgram:
-    """minimise z'Pz / 2 + c.z  subject to  A z = b,  G z <= h,  lower <= z <= upper.
-
-    For n variables, p equalities and k inequalities: P (n, n), A (p, n), G (k, n), sparse by column.
-    `columns` says where each cvxpy variable, by its id, stands in z.
-    """
-
-    P: sp.csc_matrix
-    c: FloatArray
-    A: sp.csc_matrix
-    b: FloatArray
-    G: sp.csc_matrix
-    h: FloatArray
-    lower: FloatArray
-    upper: FloatArray
-    columns: dict[int, slice]
-
-
-def extract_program(stated: HomeModel) -> QuadraticProgram:
-    """Return the matrices of the home's problem, trade free and unpriced, as cvxpy compiles them."""
-    problem = stated.problem()
-    data, _, _ = problem.get_problem_data(cp.PIQP)
-    starts = data["param_prob"].var_id_to_col
-    columns = {v.id: slice(starts[v.id], starts[v.id] + v.size) for v in problem.variables()}
-    rows, h = sp.csr_matrix(data["F"]), np.asarray(data["G"])
-    single = np.diff(rows.indptr) == 1  # a row with one entry bounds one variable
-    lower, upper = _bounds(rows[single], h[single], rows.shape[1])
-    return QuadraticProgram(
-        P=sp.csc_matrix(data["P"]),
-        c=np.asarray(data["q"]),
-        A=sp.csc_matrix(data["A"]),
-        b=np.asarray(data["b"]),
-        G=sp.csc_matrix(rows[~single]),
-        h=h[~single],
-        lower=lower,
-        upper=upper,
-        columns=columns,
-    )
-
-
-def with_fixed(program: QuadraticProgram, block: slice, values: FloatArray) -> QuadraticProgram:
-    """Return the programme with the variables in `block`, which P must not weigh, replaced by `values`."""
-    keep = np.r_[: block.start, block.stop : program.c.size]
-    return QuadraticProgram(
-        P=sp.csc_matrix(program.P[keep][:, keep]),
-        c=program.c[keep],
-        A=sp.csc_matrix(program.A[:, keep]),
-        b=program.b - program.A[:, block] @ values,
-        G=sp.csc_matrix(program.G[:, keep]),
-        h=program.h - program.G[:, block] @ values,
-        lower=program.lower[keep],
-        upper=program.upper[keep],
-        columns={},
-    )
-
-
-def _bounds(rows: sp.csr_matrix, h: FloatArray, size: int) -> tuple[FloatArray, FloatArray]:
-    """Return the bounds that rows of one entry each, k z[j] <= h, put on z: (size,) below and above."""
-    column, limit = rows.indices, h / rows.data
-    lower, upper = np.full(size, -np.inf), np.full(size, np.inf)
-    above = rows.data > 0
-    np.minimum.at(upper, column[above], limit[above])
-    np.maximum.at(lower, column[~above], limit[~above])
-    return lower, upper

@@ -1,4 +1,4 @@
-"""One home's fast solver: matrices are extracted once, then only the linear term changes between solves.
+"""One home's fast solver: between solves only the linear term of its programme changes.
 
 Where a problem has no solution, the diagnosis names the home, the device and the first slot whose need
 cannot be met. The baseline of demand response is the home's draw without the event.
@@ -13,19 +13,13 @@ import numpy as np
 import piqp
 import scipy.sparse as sp
 
-from market.homes.batch.batches import ExchangeBatch
-from market.homes.batch.standard_form import standardise
+from market.homes.batch.batches import ExchangeBatch, optima
+from market.homes.batch.standard_form import StandardForm, standardise
 from market.homes.checks import FloatArray, SolveFailed
 from market.homes.devices.device import DeviceModel
 from market.homes.home import Home, Schedule
-from market.homes.model import (
-    HomeModel,
-    QuadraticProgram,
-    extract_program,
-    solve_with_clarabel,
-    value_of,
-    with_fixed,
-)
+from market.homes.model import HomeModel, data_of, solve_with_clarabel, value_of
+from market.homes.program import QuadraticProgram, compiled_model, with_fixed
 
 MISSING_KWH = 1e-6
 """Missing energy below this is a solver's tolerance."""
@@ -158,21 +152,23 @@ class HomeSolver:
 
     def __init__(self, home: Home) -> None:
         self.home = home
-        self._stated = HomeModel(home)
-        self._variables = self._stated.problem().variables()
-        self.program = extract_program(self._stated)
-        self.trade = self.program.columns[self._stated.trade_kwh.id]
-        self.standard = standardise(self.program, self.trade)
+        self._data = data_of(home)
+        self._compiled = compiled_model(home, self._data)
+        self.program, self.trade = self._compiled.program(self._data), self._compiled.trade
+
+    @cached_property
+    def standard(self) -> StandardForm:
+        """The home's programme for batches."""
+        return standardise(self.program, self.trade)
+
+    @cached_property
+    def _stated(self) -> HomeModel:
+        """The home's problem for Clarabel."""
+        return HomeModel(self.home)
 
     @cached_property
     def _batch(self) -> ExchangeBatch:
         return ExchangeBatch([self.standard], warm=False)
-
-    @cached_property
-    def _keeping(self) -> tuple[piqp.SparseSolver, sp.csc_matrix, sp.csc_matrix]:
-        """The problem without the trade, and what a trade takes from b and from h: (p, T) and (k, T)."""
-        solver = set_up_piqp(with_fixed(self.program, self.trade, np.zeros(self.home.slots)))
-        return solver, self.program.A[:, self.trade], self.program.G[:, self.trade]
 
     def stand_alone(self) -> Schedule:
         """Return the plan without trade: its cost is C-bar of paper 000, what the home pays alone."""
@@ -240,21 +236,33 @@ class HomeSolver:
         ------
         SolveFailed : no plan keeps this trade, or no solver proved optimality
         """
-        solver, equal, at_most = self._keeping
-        solver.update(b=self.program.b - equal @ trade_kwh, h_u=self.program.h - at_most @ trade_kwh)
+        (plan,), (proven,) = optima([self.keeping(trade_kwh)])
+        return self.schedule(plan) if proven else self.solve_fixed_otherwise(trade_kwh)
+
+    def solve_fixed_otherwise(self, trade_kwh: FloatArray) -> Schedule:
+        """Return or raise as `solve_fixed`, by PIQP or Clarabel.
+
+        A trade that leaves a home no choice, such as the sale of all its sun, is one for PIQP.
+        """
+        solver = set_up_piqp(with_fixed(self.program, self.trade, trade_kwh))
         if solver.solve() == piqp.PIQP_SOLVED:
-            self._hold(np.insert(solver.result.x, self.trade.start, trade_kwh))
-        else:
-            self._ask_clarabel(self._stated.fixed_problem(trade_kwh))
+            return self.schedule(np.insert(solver.result.x, self.trade.start, trade_kwh))
+        self._ask_clarabel(self._stated.fixed_problem(trade_kwh))
         return self._stated.schedule()
+
+    def keeping(self, trade_kwh: FloatArray) -> StandardForm:
+        """Return the programme for batches in which the trade (T,) is agreed."""
+        lower, upper = self.program.lower.copy(), self.program.upper.copy()
+        lower[self.trade] = upper[self.trade] = trade_kwh
+        return standardise(replace(self.program, lower=lower, upper=upper), self.trade)
+
+    def schedule(self, plan: FloatArray) -> Schedule:
+        """Return the schedule of a plan (n,), which is a solution of the home's programme."""
+        return self._compiled.schedule(self.home, self._data, plan)
 
     def _ask_clarabel(self, problem: cp.Problem) -> None:
         """Solve with Clarabel, which detects infeasibility where PIQP does not."""
         solve_or_explain(problem, [self._stated], subject=f"home {self.home.home_id}")
-
-    def _hold(self, solution: FloatArray) -> None:
-        for variable in self._variables:
-            variable.value = solution[self.program.columns[variable.id]].reshape(variable.shape)
 
 
 def set_up_piqp(
@@ -269,7 +277,7 @@ def set_up_piqp(
         setattr(solver.settings, name, PIQP_TOLERANCE)
     n = program.c.size
     quadratic = sp.csc_matrix(program.P + sp.diags(np.broadcast_to(extra_weights, n)))
-    linear = (quadratic, program.c + extra_linear, program.A, program.b, program.G)
+    linear = (quadratic, program.c + extra_linear, program.A.tocsc(), program.b, program.G.tocsc())
     solver.setup(*linear, h_l=None, h_u=program.h, x_l=program.lower, x_u=program.upper)
     return solver
 

@@ -13,7 +13,9 @@ import scipy.sparse as sp
 from market.homes.checks import SolveFailed
 from market.homes.community_solver import CommunitySolver
 from market.homes.home import Community, Home
-from market.homes.model import CLARABEL_TIGHT, HomeModel, QuadraticProgram, extract_program
+from market.homes.model import CLARABEL_TIGHT
+from market.homes.program import QuadraticProgram
+from market.homes.solver import HomeSolver
 from market.studies.admm import surplus_lost
 from market.studies.papers.models import random_community
 from market.studies.reporting import ReportStep
@@ -34,9 +36,8 @@ class CentralProgram:
     """
 
     def __init__(self, homes: Sequence[Home]) -> None:
-        stated = [HomeModel(home) for home in homes]
-        programs = [extract_program(each) for each in stated]
-        trades = [p.columns[s.trade_kwh.id] for p, s in zip(programs, stated, strict=True)]
+        solvers = [HomeSolver(home) for home in homes]
+        programs, trades = [s.program for s in solvers], [s.trade for s in solvers]
         self._quadratic = sp.triu(sp.block_diag([p.P for p in programs]), format="csc")
         self._linear = np.concatenate([p.c for p in programs])
         lower, upper = (np.concatenate([getattr(p, side) for p in programs]) for side in ("lower", "upper"))

@@ -1,12 +1,10 @@
 """What studies share: reports of steps, lists of numbers in options, and papers' numbers beside ours."""
 
-import re
 from collections.abc import Callable, Iterable
 from importlib.resources import files
 from typing import TypeVar
 
 import msgspec
-import typer
 from rich.table import Table
 
 from market.pages import number_table
@@ -53,14 +51,3 @@ def _cell(value: float | str | None) -> str | None:
 
 ReportStep = Callable[[str], None]
 """Is given each step of a study in words."""
-
-
-def whole_numbers(option: str, text: str, *, low: int, high: int) -> list[int]:
-    """Return the numbers in an option's list such as `10,100`, ascending; raise `typer.BadParameter`."""
-    if not re.fullmatch(r"\d{1,5}(,\d{1,5})*", text):
-        raise typer.BadParameter(f"{text}: write whole numbers, such as 10,50", param_hint=option)
-    found = sorted({int(number) for number in text.split(",")})
-    for number in found:
-        if not low <= number <= high:
-            raise typer.BadParameter(f"{number}: choose from {low} to {high}", param_hint=option)
-    return found

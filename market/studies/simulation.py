@@ -31,9 +31,9 @@ from market.studies.benchmark import (
     prepare_case,
 )
 from market.studies.papers.models import MODELS
-from market.studies.reporting import ReportStep, whole_numbers
+from market.studies.reporting import ReportStep
 from market.transactive.terms import offered_terms
-from wattloom.terminal import Commands, progress_of, require_file, show
+from wattloom.terminal import Commands, progress_of, require_file, show, whole_numbers
 
 TIGHT = "residuals 1e-6"
 SURPLUS_TARGET = 1e-3

@@ -98,18 +98,18 @@ class HomeAgent:
     async def run(self) -> Outcome:
         """Take part until the session has ended."""
         height = (await self._client.describe()).height
-        view = await self._act()
+        view = await self.step()
         if view.progress.phase in ENDED:
             return await self._finish(view)
         async for event in self._client.events(height + 1, contract="transactive"):
             if event.name == "opened":
                 continue
-            view = await self._act()
+            view = await self.step()
             if view.progress.phase in ENDED:
                 break
         return await self._finish(view)
 
-    async def _act(self) -> SessionView:
+    async def step(self) -> SessionView:
         """Read the session and take this home's next step; return the session as read."""
         view = await self._client.evaluate("transactive:read_session", self._session, SessionView)
         try:
@@ -152,7 +152,7 @@ class HomeAgent:
         """
         answer = self._answer_to_anchors(view)
         rows = answer.reshape(-1, view.session.terms.slots)
-        if not _may_bill(view) or self._saving(rows.sum(axis=0), view, decided_kwh=rows.sum(axis=0)) >= 0:
+        if not may_bill(view) or self._saving(rows.sum(axis=0), view, decided_kwh=rows.sum(axis=0)) >= 0:
             return answer
         partners, nothing = len(rows), np.zeros(view.session.terms.slots)
         prices, rho = from_pico(view.mu_pico_per_kwh), view.rho_nano / NANO / partners
@@ -251,7 +251,7 @@ class HomeAgent:
         return np.asarray(from_nano(own.trades_nano_kwh).reshape(-1, slots).sum(axis=0))
 
 
-def _may_bill(view: SessionView) -> bool:
+def may_bill(view: SessionView) -> bool:
     """Tell whether homes may have to pay an iteration's prices though they do not agree yet."""
     terms, progress = view.session.terms, view.progress
     latest_s = progress.deadline_s + terms.round_s + terms.confirm_s

@@ -6,7 +6,7 @@ homes of one structure: one pattern, one factor per home, many right-hand sides.
 
 from collections import defaultdict
 from collections.abc import Callable, Sequence
-from weakref import WeakValueDictionary
+from functools import lru_cache
 
 import numpy as np
 import numpy.typing as npt
@@ -19,14 +19,12 @@ from market.homes.batch.optimise import Optima, optimise
 from market.homes.batch.pattern import Structure, Values
 from market.homes.batch.standard_form import IntArray, StandardForm
 from market.homes.checks import FloatArray
+from market.homes.program import MOST_FORMS, Alike
 
 UNKNOWNS_WORTH_THREADS = 10_000
 """Below so many unknowns in all, handing work to a thread costs about as much as doing it."""
 
 BoolArray = npt.NDArray[np.bool_]
-
-_structures: WeakValueDictionary[bytes, Structure] = WeakValueDictionary()
-"""The structures in use: homes of one structure share it while any of them lives."""
 
 
 class ExchangeBatch:
@@ -71,6 +69,14 @@ class ExchangeBatch:
             trades[at], proven[at] = part.answer()
         return trades, proven
 
+    def plans(self) -> list[FloatArray]:
+        """Return the whole plan of each home's last answer, (n,), in the order of its programme."""
+        plans = [np.empty(0)] * self._shape[0]
+        for at, part in self._parts:
+            for home, plan in zip(at, part.plans(), strict=True):
+                plans[home] = plan
+        return plans
+
     def sensitivity(self) -> FloatArray:
         """Return how trades of the last answers yield, -dx/dprice, (N, T, T); symmetric.
 
@@ -90,14 +96,22 @@ class ExchangeBatch:
                 part.optimise(low, high)
 
 
+def optima(homes: Sequence[StandardForm]) -> tuple[list[FloatArray], BoolArray]:
+    """Return the cheapest plan (n,) of each home, whose trade is fixed, and which are proven."""
+    batch, nothing = ExchangeBatch(homes, warm=False), np.zeros((len(homes), homes[0].trade.size))
+    _, proven = batch.solve(nothing, nothing, 0.0)
+    return batch.plans(), proven
+
+
 class _SameStructure:
     """Homes of one structure."""
 
     def __init__(self, homes: Sequence[StandardForm]) -> None:
-        self._structure = _structure_of(homes[0])
+        self._structure = _structure_of(Alike(homes[0].structure, homes[0]))
         columns = zip(*(self._structure.values(home) for home in homes), strict=True)
         self._values = Values(*(to_lanes(column, ALONE) for column in columns))
         self._places: IntArray = self._structure.place[homes[0].trade]
+        self._homes = homes
         self._free = np.array([home.free[home.trade] for home in homes])
         self._fixed = np.array([home.fixed[home.trade] for home in homes])
         self._unpriced = self._values.q[:, self._places, 0].copy()
@@ -128,6 +142,12 @@ class _SameStructure:
         """Return the trades (N, T), and which of them are proven."""
         return self._optima.u[:, self._places, 0] + self._fixed, self._optima.proven
 
+    def plans(self) -> list[FloatArray]:
+        """Return the last answers of all variables, (n,) for each home."""
+        variables = self._structure.place[: self._structure.sizes[0]]
+        found = self._optima.u[:, variables, 0]
+        return [np.where(home.free, u, home.fixed) for home, u in zip(self._homes, found, strict=True)]
+
     def sensitivity(self) -> FloatArray:
         """Return how the last answers yield to prices, (N, T, T)."""
         homes, slots = self._free.shape
@@ -147,12 +167,9 @@ class _SameStructure:
         return Optima(u, y, binding, factors, proven, factored, unpriced, Point(*halfway), begun)
 
 
-def _structure_of(home: StandardForm) -> Structure:
-    key = home.structure
-    structure = _structures.get(key)
-    if structure is None:
-        structure = _structures[key] = Structure.of(home)
-    return structure
+@lru_cache(MOST_FORMS)
+def _structure_of(homes: Alike[StandardForm]) -> Structure:
+    return Structure.of(homes.example)
 
 
 FACTORS_WORTH_THREADS = 100_000
@@ -180,7 +197,7 @@ class KktBatch:
         self.d = np.array([home.d for home in homes])
         self.trade = homes[0].trade
         self._lanes = lanes_for(len(homes))
-        self._structure = Structure.of(homes[0])
+        self._structure = _structure_of(Alike(homes[0].structure, homes[0]))
         rows = zip(*(self._structure.values(home) for home in homes), strict=True)
         self._values = Values(*(to_lanes(part, self._lanes) for part in rows))
         zeros = {"q": np.zeros_like(self._values.q), "d": np.zeros_like(self._values.d)}

@@ -12,7 +12,7 @@ import scipy.sparse as sp
 from scipy.sparse.linalg import splu
 
 from market.homes.checks import FloatArray
-from market.homes.model import QuadraticProgram
+from market.homes.program import QuadraticProgram
 
 IntArray = npt.NDArray[np.int64]
 
@@ -99,20 +99,24 @@ def fixed_values(program: QuadraticProgram) -> FloatArray:
     such as used + fed_in <= 0 at night. Source: Andersen and Andersen: Presolving in linear programming,
     Mathematical Programming 71, 1995: forcing constraints.
     """
-    rows = sp.csr_matrix(sp.vstack([program.G, program.A, -program.A]))
-    rows.eliminate_zeros()
+    at_most, equal = _entries(program.G), _entries(program.A)
     limit = np.concatenate([program.h, program.b, -program.b])
+    p, k = program.b.size, program.h.size
+    row = np.concatenate([at_most.row, equal.row + k, equal.row + (k + p)])
+    column = np.concatenate([at_most.column, equal.column, equal.column])
+    factor = np.concatenate([program.G.data, program.A.data, -program.A.data])
+    counts = factor != 0.0
+    row, column, factor = row[counts], column[counts], factor[counts]
     lower, upper = program.lower.copy(), program.upper.copy()
-    entry_row = np.repeat(np.arange(limit.size), np.diff(rows.indptr))
     while True:
-        least = np.where(rows.data > 0, lower[rows.indices], upper[rows.indices])
-        activity = np.bincount(entry_row, rows.data * least, limit.size)
-        open_rows = np.bincount(entry_row, lower[rows.indices] < upper[rows.indices], limit.size) > 0
+        least = np.where(factor > 0, lower[column], upper[column])
+        activity = np.bincount(row, factor * least, limit.size)
+        open_rows = np.bincount(row, lower[column] < upper[column], limit.size) > 0
         forcing = open_rows & (np.abs(activity - limit) <= FORCING_TOLERANCE * (1.0 + np.abs(limit)))
         if not forcing.any():
             return np.where(lower == upper, lower, np.nan)
-        held = forcing[entry_row]
-        lower[rows.indices[held]] = upper[rows.indices[held]] = least[held]
+        held = forcing[row]
+        lower[column[held]] = upper[column[held]] = least[held]
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -161,41 +165,32 @@ class StandardForm:
 
 def standardise(program: QuadraticProgram, trade: slice) -> StandardForm:
     """Return the standard form of a home's programme, whose trade stands in the columns `trade`."""
-    n = program.c.size
-    below, above = np.isfinite(program.lower), np.isfinite(program.upper)
-    unit = sp.eye(n, format="csr")
-    P, A = _by_rows(program.P, 0.0 * unit), _by_rows(program.A)
-    C = _by_rows(sp.vstack([program.G, -unit[below], unit[above]]))
+    n, k = program.c.size, program.h.size
+    below, above = np.flatnonzero(np.isfinite(program.lower)), np.flatnonzero(np.isfinite(program.upper))
+    P, A, G = map(_entries, (program.P, program.A, program.G))
+    bounds = below.size + above.size
+    C = Entries(np.concatenate([G.row, np.arange(k, k + bounds)]), np.concatenate([G.column, below, above]))
+    C_values = np.concatenate([program.G.data, np.full(below.size, -1.0), np.ones(above.size)])
     d = np.concatenate([program.h, -program.lower[below], program.upper[above]])
     value = fixed_values(program)
     free, fixed = np.isnan(value), np.nan_to_num(value)
-    diagonal = P.row == P.col
-    used = np.bincount(C.row, free[C.col], d.size) > 0
+    used = np.bincount(C.row, free[C.column], d.size) > 0
+    held = np.bincount(C.row, C_values * fixed[C.column], d.size)
     return StandardForm(
         sizes=(n, program.b.size, d.size),
-        entries=(_entries(P), _entries(A), _entries(C)),
-        P=np.where(diagonal & ~free[P.row], 1.0, P.data * (free[P.row] & free[P.col])),
-        A=A.data * free[A.col],
-        C=C.data * free[C.col],
-        c=np.where(free, program.c + P @ fixed, 0.0),
-        b=program.b - A @ fixed,
-        d=np.where(used, d - C @ fixed, 1.0),
+        entries=(P, A, C),
+        P=np.where((P.row == P.column) & ~free[P.row], 1.0, program.P.data * (free[P.row] & free[P.column])),
+        A=program.A.data * free[A.column],
+        C=C_values * free[C.column],
+        c=np.where(free, program.c + program.P @ fixed, 0.0),
+        b=program.b - program.A @ fixed,
+        d=np.where(used, d - held, 1.0),
         fixed=fixed,
         free=free,
         trade=np.arange(n)[trade],
     )
 
 
-def _by_rows(*summands: sp.spmatrix) -> sp.coo_matrix:
-    """Return the sum's entries ordered by row and column; unlike scipy's sum, keep those that are zero."""
-    parts = [sp.coo_matrix(part) for part in summands]
-    data, row, col = (
-        np.concatenate([getattr(part, name) for part in parts]) for name in ("data", "row", "col")
-    )
-    ordered = sp.csr_matrix((data, (row, col)), shape=parts[0].shape)
-    ordered.sum_duplicates()
-    return ordered.tocoo()
-
-
-def _entries(matrix: sp.coo_matrix) -> Entries:
-    return Entries(row=matrix.row.astype(np.int64), column=matrix.col.astype(np.int64))
+def _entries(matrix: sp.csr_matrix) -> Entries:
+    rows = np.repeat(np.arange(matrix.shape[0]), np.diff(matrix.indptr))
+    return Entries(row=rows, column=matrix.indices.astype(np.int64))

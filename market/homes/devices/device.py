@@ -3,7 +3,7 @@
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import accumulate, pairwise
-from typing import Protocol, Self
+from typing import Any, Protocol, Self
 
 import cvxpy as cp
 import numpy as np
@@ -14,6 +14,19 @@ from market.homes.checks import BadHome, FloatArray
 
 Series = Mapping[str, FloatArray]
 """A device's planned series, by name with unit, each (T,)."""
+
+Data = Mapping[str, Any]
+"""What a part of a home's problem is stated with, by name.
+
+Numbers and arrays may differ between homes that share one compiled problem, and are cvxpy's parameters there.
+So a statement may multiply a variable with one of them, but none with another. Anything else (tuples of
+slots, names, truth values) shapes the problem and must be hashable.
+"""
+
+
+class Weight(float):
+    """A number, 0 or more, that multiplies a square: only then cvxpy takes the cost for convex."""
+
 
 TOLERANCE_KWH = 1e-6
 """By how much the state that a plan leaves may miss what was promised: a tolerance, not a mistake."""
@@ -27,7 +40,8 @@ class HomeSetting:
     ----------
     slots, slot_h : how many slots are planned, and the hours of one
     feed_in : whether renewables may be fed in
-    least_price_per_kwh : $/kWh, the lowest energy price of the horizon, which may be negative
+    least_price_per_kwh : $/kWh, the lowest energy price of the horizon, which may be negative; not for
+        `Device.state`, whose result homes of other prices share
     """
 
     slots: int
@@ -68,8 +82,12 @@ class Device(Protocol):
     def check(self, setting: HomeSetting, /) -> None:
         """Raise `BadHome` unless the device can be planned in this setting: lengths, windows, prices."""
 
-    def state(self, setting: HomeSetting, /) -> DeviceModel:
-        """Return fresh variables, constraints and cost of this device in cvxpy."""
+    def data(self, setting: HomeSetting, /) -> Data:
+        """Return all that `state` needs to know of this device."""
+
+    @staticmethod
+    def state(setting: HomeSetting, data: Data, /) -> DeviceModel:
+        """Return fresh variables, constraints and cost of a device with this data in cvxpy."""
 
     def carried(self, steps: int, planned: Series, forecast: Self, /) -> Self:
         """Return `forecast`, this device over the slots that begin `steps` later, in the state it is in then.
@@ -78,15 +96,27 @@ class Device(Protocol):
         """
 
 
-def before(series: cp.Expression, start: float) -> cp.Expression:
+def before(series: cp.Expression, start: cp.Expression | float) -> cp.Expression:
     """Return the series one slot earlier, (T,): `start`, then all but its last value."""
-    return cp.hstack([cp.Constant([start]), series[:-1]])
+    return cp.hstack([start, series[:-1]])
 
 
 def spread(values: cp.Expression, at: npt.NDArray[np.intp], slots: int) -> cp.Expression:
     """Return `values` (k,) standing in the slots `at` (k,) of a series (T,) that is zero elsewhere."""
     standing = (np.ones(at.size), (at, np.arange(at.size)))
     return sp.csr_matrix(standing, shape=(slots, at.size)) @ values
+
+
+def slots_of(spans: Sequence[tuple[int, int]]) -> npt.NDArray[np.intp]:
+    """Return every slot of the spans first..end, half-open, in their order, (k,)."""
+    slots = [np.arange(first, end, dtype=np.intp) for first, end in spans]
+    return np.concatenate(slots) if slots else np.array([], dtype=np.intp)
+
+
+def span_ranges(spans: Sequence[tuple[int, int]]) -> list[slice]:
+    """Return where each span first..end stands in `slots_of`."""
+    ends = [0, *accumulate(end - first for first, end in spans)]
+    return [slice(first, end) for first, end in pairwise(ends)]
 
 
 class Span(Protocol):
@@ -99,18 +129,6 @@ class Span(Protocol):
     @property
     def end(self) -> int:
         """The slot after the last."""
-
-
-def slots_of(spans: Sequence[Span]) -> npt.NDArray[np.intp]:
-    """Return every slot of the spans, in their order, (k,)."""
-    slots = [np.arange(span.first, span.end, dtype=np.intp) for span in spans]
-    return np.concatenate(slots) if slots else np.array([], dtype=np.intp)
-
-
-def span_ranges(spans: Sequence[Span]) -> list[slice]:
-    """Return where each span stands in `slots_of`."""
-    ends = [0, *accumulate(span.end - span.first for span in spans)]
-    return [slice(first, end) for first, end in pairwise(ends)]
 
 
 def check_order(field: str, spans: Sequence[Span]) -> None:

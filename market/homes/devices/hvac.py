@@ -8,7 +8,7 @@ import numpy as np
 
 from market.homes import checks
 from market.homes.checks import BadHome
-from market.homes.devices.device import DeviceModel, HomeSetting, Series, before
+from market.homes.devices.device import Data, DeviceModel, HomeSetting, Series, Weight, before
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -93,29 +93,51 @@ class Hvac:
         share = slot_h / (self.capacity_kwh_per_k * self.resistance_k_per_kw)
         return 1.0 - share if self.discretisation == "euler" else float(np.exp(-share))
 
-    def state(self, setting: HomeSetting, /) -> DeviceModel:
-        """Return the room's dynamics in its deviation D from T_ref, soft comfort and discomfort cost."""
+    def data(self, setting: HomeSetting, /) -> Data:
+        """Return the data of the dynamics in the deviation D from T_ref, of the comfort band and its cost."""
         h, a = setting.slot_h, self.decay(setting.slot_h)
-        heat, cool = self._flow("heating", setting.slots), self._flow("cooling", setting.slots)
+        drift_k = (1.0 - a) * (self.outdoor_c - self.reference_c)
+        drift_k[0] += a * (self.start_c - self.reference_c)
+        lift_k = (1.0 - a) * self.resistance_k_per_kw / h
+        return {
+            "mode": self.mode,
+            "decay": a,
+            "drift_k": drift_k,
+            "heating_k_per_kwh": lift_k * self.cop_heating,
+            "cooling_k_per_kwh": lift_k * self.cop_cooling,
+            "most_kwh": self.power_kw * h,
+            "reference_c": self.reference_c,
+            "low_k": self.low_c - self.reference_c,
+            "high_k": self.high_c - self.reference_c,
+            "discomfort_per_k2": Weight(self.discomfort_per_k2_h * h),
+            "penalty_per_k": self.penalty_per_k_h * h,
+        }
+
+    @staticmethod
+    def state(setting: HomeSetting, data: Data, /) -> DeviceModel:
+        """Return the room's dynamics, soft comfort and discomfort cost."""
+        heat, cool = (
+            cp.Variable(setting.slots)
+            if data["mode"] in ("both", does)
+            else cp.Constant(np.zeros(setting.slots))
+            for does in ("heating", "cooling")
+        )
         deviation, low, high = (cp.Variable(setting.slots) for _ in range(3))
-        start_k = self.start_c - self.reference_c
-        lift_k = self.resistance_k_per_kw / h * (self.cop_heating * heat - self.cop_cooling * cool)
+        lift_k = data["heating_k_per_kwh"] * heat - data["cooling_k_per_kwh"] * cool
         return DeviceModel(
             net_demand_kwh=heat + cool,
             constraints=[
-                deviation
-                == a * before(deviation, start_k) + (1.0 - a) * (self.outdoor_c - self.reference_c + lift_k),
+                deviation == data["decay"] * before(deviation, 0.0) + data["drift_k"] + lift_k,
                 *(bounded >= 0 for bounded in (heat, cool, low, high) if bounded.variables()),
-                heat + cool <= self.power_kw * h,
-                deviation - high <= self.high_c - self.reference_c,
-                deviation + low >= self.low_c - self.reference_c,
+                heat + cool <= data["most_kwh"],
+                deviation - high <= data["high_k"],
+                deviation + low >= data["low_k"],
             ],
-            cost=self.discomfort_per_k2_h * h * cp.square(deviation)
-            + self.penalty_per_k_h * h * (low + high),
+            cost=data["discomfort_per_k2"] * cp.square(deviation) + data["penalty_per_k"] * (low + high),
             series={
                 "heating_kwh": heat,
                 "cooling_kwh": cool,
-                "indoor_c": deviation + self.reference_c,
+                "indoor_c": deviation + data["reference_c"],
                 "off_preferred_k": deviation,
             },
         )
@@ -123,7 +145,3 @@ class Hvac:
     def carried(self, steps: int, planned: Series, forecast: "Hvac", /) -> "Hvac":
         """Return the forecast's room, as warm as the plan has made it."""
         return replace(forecast, start_c=float(planned["indoor_c"][steps - 1]))
-
-    def _flow(self, does: str, slots: int) -> cp.Expression:
-        """Return the energy of heating or of cooling, (T,): nothing where the unit cannot do it."""
-        return cp.Variable(slots) if self.mode in ("both", does) else cp.Constant(np.zeros(slots))

@@ -9,9 +9,11 @@ from market.homes import checks
 from market.homes.checks import BadHome
 from market.homes.devices.device import (
     TOLERANCE_KWH,
+    Data,
     DeviceModel,
     HomeSetting,
     Series,
+    Weight,
     check_order,
     check_within,
     refuse_span,
@@ -41,10 +43,14 @@ class MustRun:
         """Raise `BadHome` unless there is one load per slot."""
         checks.length("load_kwh", self.load_kwh, setting.slots)
 
-    def state(self, _setting: HomeSetting, /) -> DeviceModel:
+    def data(self, _setting: HomeSetting, /) -> Data:
+        """Return the load."""
+        return {"load_kwh": self.load_kwh}
+
+    @staticmethod
+    def state(_setting: HomeSetting, data: Data, /) -> DeviceModel:
         """Return a constant demand: nothing to decide."""
-        load = cp.Constant(self.load_kwh)
-        return DeviceModel(net_demand_kwh=load, series={"load_kwh": load})
+        return DeviceModel(net_demand_kwh=data["load_kwh"], series={"load_kwh": data["load_kwh"]})
 
     def carried(self, _steps: int, _planned: Series, forecast: "MustRun", /) -> "MustRun":
         """Return the forecast: a load has no state."""
@@ -111,21 +117,35 @@ class Shiftable:
         if self.preferred_kwh is not None:
             checks.length("preferred_kwh", self.preferred_kwh, setting.slots)
 
-    def state(self, setting: HomeSetting, /) -> DeviceModel:
-        """Return the use within the windows, each window's energy, and the discomfort of moving it."""
+    def data(self, setting: HomeSetting, /) -> Data:
+        """Return the data of the windows that need energy, and of the discomfort."""
         windows = [window for window in self.windows if window.energy_kwh > TOLERANCE_KWH]
-        if not windows:
+        needs_kwh = [min(window.energy_kwh, self._most_kwh(window, setting)) for window in windows]
+        data: dict[str, object] = {
+            "windows": tuple((window.first, window.end) for window in windows),
+            "energy_kwh": np.array(needs_kwh),
+            "most_kwh": self.power_kw * setting.slot_h,
+        }
+        if self.preferred_kwh is not None and self.discomfort_per_kwh2:
+            data["preferred_kwh"] = self.preferred_kwh
+            data["discomfort_per_kwh2"] = Weight(self.discomfort_per_kwh2)
+        return data
+
+    @staticmethod
+    def state(setting: HomeSetting, data: Data, /) -> DeviceModel:
+        """Return the use within the windows, each window's energy, and the discomfort of moving it."""
+        if not data["windows"]:
             nothing = cp.Constant(np.zeros(setting.slots))
             return DeviceModel(net_demand_kwh=nothing, series={"used_kwh": nothing})
-        at, cost = slots_of(windows), cp.Constant(0.0)
+        at, cost = slots_of(data["windows"]), cp.Constant(0.0)
         use = cp.Variable(at.size)
-        constraints = [use >= 0, use <= self.power_kw * setting.slot_h]
-        for window, within in zip(windows, span_ranges(windows), strict=True):
-            energy_kwh = min(window.energy_kwh, self._most_kwh(window, setting))
-            constraints.append(cp.sum(use[within]) == energy_kwh)
-        if self.preferred_kwh is not None and self.discomfort_per_kwh2:
-            moved = cp.square(use - self.preferred_kwh[at])
-            cost = self.discomfort_per_kwh2 * spread(moved, at, setting.slots)
+        constraints = [use >= 0, use <= data["most_kwh"]]
+        for number, within in enumerate(span_ranges(data["windows"])):
+            constraints.append(cp.sum(use[within]) == data["energy_kwh"][number])
+        if "preferred_kwh" in data:
+            moved = cp.Variable(at.size)
+            constraints.append(moved == use - data["preferred_kwh"][at])
+            cost = data["discomfort_per_kwh2"] * spread(cp.square(moved), at, setting.slots)
         demand = spread(use, at, setting.slots)
         return DeviceModel(demand, constraints, cost, series={"used_kwh": demand})
 
@@ -168,16 +188,21 @@ class Renewable:
         """Raise `BadHome` unless there is one yield per slot."""
         checks.length("available_kwh", self.available_kwh, setting.slots)
 
-    def state(self, setting: HomeSetting, /) -> DeviceModel:
+    def data(self, _setting: HomeSetting, /) -> Data:
+        """Return the yield."""
+        return {"available_kwh": self.available_kwh}
+
+    @staticmethod
+    def state(setting: HomeSetting, data: Data, /) -> DeviceModel:
         """Return what is used and, where the tariff has a feed-in price, what is fed in."""
         used = cp.Variable(setting.slots)
         if not setting.feed_in:
-            bounds = [used >= 0, used <= self.available_kwh]
+            bounds = [used >= 0, used <= data["available_kwh"]]
             return DeviceModel(net_demand_kwh=-used, constraints=bounds, series={"used_kwh": used})
         fed_in = cp.Variable(setting.slots)
         return DeviceModel(
             net_demand_kwh=-used,
-            constraints=[used >= 0, fed_in >= 0, used + fed_in <= self.available_kwh],
+            constraints=[used >= 0, fed_in >= 0, used + fed_in <= data["available_kwh"]],
             fed_in_kwh=fed_in,
             series={"used_kwh": used, "fed_in_kwh": fed_in},
         )

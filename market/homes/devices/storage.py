@@ -10,6 +10,7 @@ from market.homes import checks
 from market.homes.checks import BadHome
 from market.homes.devices.device import (
     TOLERANCE_KWH,
+    Data,
     DeviceModel,
     HomeSetting,
     Series,
@@ -24,16 +25,10 @@ from market.homes.devices.device import (
 
 
 def fills(
-    level: cp.Expression,
-    earlier: cp.Expression,
-    charge: cp.Expression,
-    discharge: cp.Expression,
-    *,
-    efficiencies: tuple[float, float],
+    level: cp.Expression, earlier: cp.Expression, charge: cp.Expression, discharge: cp.Expression, data: Data
 ) -> cp.Constraint:
-    """Return b[t] = b[t-1] + eta_c c[t] - d[t] / eta_d, kWh; `efficiencies` are eta_c and eta_d."""
-    charging, discharging = efficiencies
-    return level == earlier + charging * charge - discharge / discharging
+    """Return b[t] = b[t-1] + eta_c c[t] - d[t] / eta_d, kWh; `data` has eta_c and 1 / eta_d."""
+    return level == earlier + data["stored"] * charge - data["drawn"] * discharge
 
 
 def refuse_paid_waste(
@@ -136,31 +131,60 @@ class Battery:
                 slot=setting.slots - 1,
             )
 
-    def state(self, setting: HomeSetting, /) -> DeviceModel:
+    def data(self, setting: HomeSetting, /) -> Data:
+        """Return the data of the level's dynamics and bounds, of wear and, where it is paid for, reserve."""
+        data = {
+            "start_kwh": self.start_share * self.capacity_kwh,
+            "end_kwh": min(self.target_share * self.capacity_kwh, self._most_kwh(setting)),
+            "low_kwh": self.low_share * self.capacity_kwh,
+            "high_kwh": self.high_share * self.capacity_kwh,
+            "most_kwh": self.power_kw * setting.slot_h,
+            "stored": self.charge_efficiency,
+            "drawn": 1.0 / self.discharge_efficiency,
+            "wear_per_kwh": self.wear_per_kwh,
+        }
+        if self.reserve_price_per_kwh is None:
+            return data
+        prices = checks.per_slot(self.reserve_price_per_kwh, setting.slots)
+        paid = np.flatnonzero(prices)
+        return data | {
+            "paid_slots": tuple(paid.tolist()),
+            "reserve_price_per_kwh": prices[paid],
+            "delivered": self.discharge_efficiency,
+            "least_reserve_kwh": self.discharge_efficiency * self.low_share * self.capacity_kwh,
+        }
+
+    @staticmethod
+    def state(setting: HomeSetting, data: Data, /) -> DeviceModel:
         """Return the level's dynamics, its bounds, wear and, where it is paid for, reserve."""
         charge, discharge, level = (cp.Variable(setting.slots) for _ in range(3))
-        most_kwh = self.power_kw * setting.slot_h
-        start_kwh = self.start_share * self.capacity_kwh
-        end_kwh = min(self.target_share * self.capacity_kwh, self._most_kwh(setting))
         constraints = [
-            fills(level, before(level, start_kwh), charge, discharge, efficiencies=self.efficiencies),
-            level >= self.low_share * self.capacity_kwh,
-            level <= self.high_share * self.capacity_kwh,
-            level[-1] >= end_kwh,
-            *(bound for flow in (charge, discharge) for bound in (flow >= 0, flow <= most_kwh)),
+            fills(level, before(level, data["start_kwh"]), charge, discharge, data),
+            level >= data["low_kwh"],
+            level <= data["high_kwh"],
+            level[-1] >= data["end_kwh"],
+            *(bound for flow in (charge, discharge) for bound in (flow >= 0, flow <= data["most_kwh"])),
         ]
-        cost = self.wear_per_kwh * (charge + discharge)
+        cost = data["wear_per_kwh"] * (charge + discharge)
         series = {"charge_kwh": charge, "discharge_kwh": discharge, "level_kwh": level}
-        if self.reserve_price_per_kwh is None:
+        if "paid_slots" not in data:
             return DeviceModel(charge - discharge, constraints, cost, series=series)
-        prices = checks.per_slot(self.reserve_price_per_kwh, setting.slots)
-        ready, deliverable = self._reserve(np.flatnonzero(prices), level, discharge, most_kwh)
+        if not data["paid_slots"]:
+            series["reserve_kwh"] = cp.Constant(np.zeros(setting.slots))
+            return DeviceModel(charge - discharge, constraints, cost, series=series)
+        paid = np.array(data["paid_slots"])
+        ready = cp.Variable(paid.size)
+        constraints += [
+            ready >= 0,
+            ready <= data["delivered"] * level[paid] - data["least_reserve_kwh"],
+            ready + discharge[paid] <= data["most_kwh"],
+        ]
         return DeviceModel(
             net_demand_kwh=charge - discharge,
-            constraints=[*constraints, *deliverable],
+            constraints=constraints,
             cost=cost,
-            income=cp.multiply(prices, ready),
-            series=series | {"reserve_kwh": ready},
+            income=spread(cp.multiply(data["reserve_price_per_kwh"], ready), paid, setting.slots),
+            series=series | {"reserve_kwh": spread(ready, paid, setting.slots)},
         )
 
     def carried(self, steps: int, planned: Series, forecast: "Battery", /) -> "Battery":
@@ -168,20 +192,6 @@ class Battery:
         share = planned["level_kwh"][steps - 1] / self.capacity_kwh
         start = float(np.clip(share, forecast.low_share, forecast.high_share))
         return replace(forecast, start_share=start, end_share=self.target_share)
-
-    def _reserve(
-        self, paid: npt.NDArray[np.intp], level: cp.Variable, discharge: cp.Variable, most_kwh: float
-    ) -> tuple[cp.Expression, list[cp.Constraint]]:
-        """Return e, (T,), with variables in the slots `paid` alone, and what makes it deliverable there."""
-        if not paid.size:
-            return cp.Constant(np.zeros(level.size)), []
-        ready, low_kwh = cp.Variable(paid.size), self.low_share * self.capacity_kwh
-        deliverable = [
-            ready >= 0,
-            ready <= self.discharge_efficiency * (level[paid] - low_kwh),
-            ready + discharge[paid] <= most_kwh,
-        ]
-        return spread(ready, paid, level.size), deliverable
 
     def _most_kwh(self, setting: HomeSetting) -> float:
         """Return the level after charging at full power in every slot."""
@@ -257,38 +267,51 @@ class ElectricVehicle:
         if self.discharge_kw:
             refuse_paid_waste(setting, wear_per_kwh=self.wear_per_kwh, efficiencies=self._efficiencies)
 
-    def state(self, setting: HomeSetting, /) -> DeviceModel:
+    def data(self, setting: HomeSetting, /) -> Data:
+        """Return the data of level, charge and discharge of every stay."""
+        stays = self.stays
+        floors = [np.full(s.end - s.first, min(self.low_kwh, s.arrival_kwh)) for s in stays]
+        return {
+            "stays": tuple((stay.first, stay.end) for stay in stays),
+            "discharges": bool(self.discharge_kw),
+            "arrival_kwh": np.array([stay.arrival_kwh for stay in stays]),
+            "needed_kwh": np.array([min(stay.needed_kwh, self._most_kwh(stay, setting)) for stay in stays]),
+            "floor_kwh": np.concatenate([np.empty(0), *floors]),
+            "capacity_kwh": self.capacity_kwh,
+            "most_charge_kwh": self.charge_kw * setting.slot_h,
+            "most_discharge_kwh": self.discharge_kw * setting.slot_h,
+            "stored": self.charge_efficiency,
+            "drawn": 1.0 / self.discharge_efficiency,
+            "wear_per_kwh": self.wear_per_kwh,
+        }
+
+    @staticmethod
+    def state(setting: HomeSetting, data: Data, /) -> DeviceModel:
         """Return level, charge and discharge of every stay."""
-        at = slots_of(self.stays)
+        at, within = slots_of(data["stays"]), span_ranges(data["stays"])
         if not at.size:
             nothing = cp.Constant(np.zeros(setting.slots))
             return DeviceModel(
                 nothing, series=dict.fromkeys(("charge_kwh", "discharge_kwh", "level_kwh"), nothing)
             )
         charge, level = cp.Variable(at.size), cp.Variable(at.size)
-        discharge = cp.Variable(at.size) if self.discharge_kw else cp.Constant(np.zeros(at.size))
-        earlier = [
-            before(level[within], stay.arrival_kwh)
-            for within, stay in zip(span_ranges(self.stays), self.stays, strict=True)
-        ]
-        floors = [np.full(s.end - s.first, min(self.low_kwh, s.arrival_kwh)) for s in self.stays]
-        last = [within.stop - 1 for within in span_ranges(self.stays)]
-        needs = [min(stay.needed_kwh, self._most_kwh(stay, setting)) for stay in self.stays]
+        discharge = cp.Variable(at.size) if data["discharges"] else cp.Constant(np.zeros(at.size))
+        earlier = [before(level[stay], data["arrival_kwh"][number]) for number, stay in enumerate(within)]
         constraints = [
-            fills(level, cp.hstack(earlier), charge, discharge, efficiencies=self._efficiencies),
-            level >= np.concatenate(floors),
-            level <= self.capacity_kwh,
-            level[last] >= np.array(needs),
+            fills(level, cp.hstack(earlier), charge, discharge, data),
+            level >= data["floor_kwh"],
+            level <= data["capacity_kwh"],
+            level[[stay.stop - 1 for stay in within]] >= data["needed_kwh"],
             charge >= 0,
-            charge <= self.charge_kw * setting.slot_h,
+            charge <= data["most_charge_kwh"],
         ]
-        if self.discharge_kw:
-            constraints += [discharge >= 0, discharge <= self.discharge_kw * setting.slot_h]
+        if data["discharges"]:
+            constraints += [discharge >= 0, discharge <= data["most_discharge_kwh"]]
         flows = {"charge_kwh": charge, "discharge_kwh": discharge, "level_kwh": level}
         return DeviceModel(
             net_demand_kwh=spread(charge - discharge, at, setting.slots),
             constraints=constraints,
-            cost=self.wear_per_kwh * spread(charge + discharge, at, setting.slots),
+            cost=data["wear_per_kwh"] * spread(charge + discharge, at, setting.slots),
             series={label: spread(flow, at, setting.slots) for label, flow in flows.items()},
         )
 

@@ -15,8 +15,8 @@ from market.studies.auction.inputs import load_prices, load_profiles
 from market.studies.auction.ledgers import InMemoryLedger, Ledger, open_solo_ledger
 from market.studies.auction.report import as_table, write_study
 from market.studies.auction.study import Part, Plan, run_study
-from market.studies.reporting import ReportStep, whole_numbers
-from wattloom.terminal import Commands, require_folder, show, show_progress, tell
+from market.studies.reporting import ReportStep
+from wattloom.terminal import Commands, require_folder, show, show_progress, tell, whole_numbers
 
 app = Commands()
 

@@ -170,8 +170,12 @@ class InMemoryLedger:
     def exposures(self, slot_start_s: int, homes: Sequence[str]) -> list[Exposure]:
         """Read the homes' records as the contract keeps them: a query for each takes ten times as long."""
         values = self._ledger.committed.values["auction"]
-        found = (values.get(exposure(MARKET, slot_start_s, party(home))) for home in homes)
-        return [Exposure() if value is None else decode(value, Exposure) for value in found]
+        parties = [party(home) for home in homes]
+        found = [values.get(exposure(MARKET, slot_start_s, party_id)) for party_id in parties]
+        return [
+            Exposure(party_id=party_id) if value is None else decode(value, Exposure)
+            for party_id, value in zip(parties, found, strict=True)
+        ]
 
     def tidy(self) -> None:
         """Forget all slots that are over, so that neither memory nor time grow with the days."""

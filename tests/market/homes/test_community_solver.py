@@ -4,8 +4,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from market.homes.checks import SolveFailed
-from market.homes.community_solver import solve_central
-from market.homes.devices.loads_and_renewables import MustRun
+from market.homes.community_solver import CommunitySolver, solve_central
+from market.homes.devices.loads_and_renewables import MustRun, Renewable
 from market.homes.home import SlotTariff
 from market.homes.solver import HomeSolver
 from tests.market.homes.samples import home, homes, hvac, prosumer
@@ -46,6 +46,32 @@ def test_together_is_never_dearer_than_alone(neighbours):
     by_slot_length = [one for one in neighbours if one.slot_s == neighbours[0].slot_s]
     alone = sum(HomeSolver(one).stand_alone().objective for one in by_slot_length)
     assert solve_central(by_slot_length).objective <= alone + 1e-6
+
+
+def test_homes_that_are_planned_together_get_the_bits_that_they_get_alone():
+    neighbours, trades = three_homes(), np.linspace(-0.2, 0.3, 72).reshape(3, 24)
+    together = CommunitySolver.of(neighbours).keep(trades)
+    for one, trade_kwh, plan in zip(neighbours, trades, together, strict=True):
+        alone = HomeSolver(one).solve_fixed(trade_kwh)
+        assert (plan.home_id, plan.objective) == (one.home_id, alone.objective)
+        assert np.array_equal(plan.grid_kwh, alone.grid_kwh)
+        assert np.array_equal(plan.trade_kwh, trade_kwh)
+
+
+def test_a_home_that_cannot_keep_its_trade_leaves_the_others_their_plans():
+    idle, fed = home(MustRun(np.full(24, 0.1)), home_id="idle"), prosumer("fed")
+    plans = CommunitySolver.of([idle, fed]).keep(np.full((2, 24), 0.2))
+    assert plans[0] is None
+    assert plans[1].trade_kwh.sum() == pytest.approx(24 * 0.2)
+
+
+def test_a_home_that_sells_all_its_sun_has_a_plan():
+    """Nothing is left to decide, and rounding may ask for a little more than there is."""
+    sun_kwh = np.linspace(0.1, 0.9, 24)
+    plant = home(Renewable("pv", sun_kwh), tariff=SlotTariff(0.2, 1.0))
+    for missing_kwh in (0.0, 1e-13):
+        (plan,) = CommunitySolver.of([plant]).keep(-sun_kwh[None, :] - missing_kwh)
+        assert plan.grid_kwh == pytest.approx(np.zeros(24), abs=1e-6)
 
 
 def test_neighbours_rescue_a_home_that_cannot_live_alone():

@@ -259,7 +259,11 @@ class Impossible:
     def check(self, setting):
         pass
 
-    def state(self, setting):
+    def data(self, setting):
+        return {}
+
+    @staticmethod
+    def state(setting, data):
         use = cp.Variable(setting.slots)
         least = np.where(np.arange(setting.slots) == 2, 2.0, 0.0)
         return DeviceModel(use, [use >= least, use <= 1.0])

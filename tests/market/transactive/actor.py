@@ -25,8 +25,8 @@ def tell(step):
 class TellingAgent(HomeAgent):
     """Tells what it is about to do, or has done."""
 
-    async def _act(self):
-        view = await super()._act()
+    async def step(self):
+        view = await super().step()
         tell(f"{view.progress.phase} {view.progress.iteration}")
         return view
 

@@ -6,8 +6,9 @@ from msgspec.structs import replace
 
 from chaincode.api import Int64Array
 from chaincode.transactive import terms as rules
+from chaincode.transactive.money import clearing_prices
 from chaincode.transactive.rounding import whole_wh
-from chaincode.transactive.settlement import bill_nano, clearing_prices
+from chaincode.transactive.settlement import bill_nano
 from chaincode.transactive.terms import Billing, Form, RhoSchedule
 from market.homes.community_solver import solve_central
 from market.homes.devices.loads_and_renewables import MustRun

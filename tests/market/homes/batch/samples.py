@@ -5,23 +5,16 @@ from collections import defaultdict
 import numpy as np
 import scipy.sparse as sp
 
-from market.homes.batch.standard_form import standardise
-from market.homes.model import HomeModel, extract_program
+from market.homes.solver import HomeSolver
 from market.studies.papers.models import random_community
 
 MODELS = ["hvac-2020", "vpp-2021", "der-2021"]
 
 
-def standard(home):
-    stated = HomeModel(home)
-    program = extract_program(stated)
-    return standardise(program, program.columns[stated.trade_kwh.id])
-
-
 def largest_structure(model, *, homes=6, seed=1):
     by_structure = defaultdict(list)
     for home in random_community(model, homes=homes, seed=seed).homes:
-        form = standard(home)
+        form = HomeSolver(home).standard
         by_structure[form.structure].append(form)
     return max(by_structure.values(), key=len)
 

@@ -3,20 +3,19 @@ import pytest
 
 from market.homes.batch.standard_form import fixed_values
 from market.homes.devices.loads_and_renewables import MustRun, Renewable
-from market.homes.model import HomeModel, extract_program
 from market.homes.solver import HomeSolver
 from tests.market.homes.samples import SUN, home, hvac
 
 
 def test_what_the_sun_cannot_give_at_night_is_fixed_and_nothing_else():
-    program = extract_program(HomeModel(home(MustRun(np.ones(24)), Renewable("pv", 3.0 * SUN))))
+    program = HomeSolver(home(MustRun(np.ones(24)), Renewable("pv", 3.0 * SUN))).program
     fixed = np.flatnonzero(~np.isnan(fixed_values(program)))
     assert fixed.size == 2 * np.count_nonzero(SUN < 1e-12)
     assert np.all(fixed_values(program)[fixed] == 0.0)
 
 
 def test_fixing_one_variable_may_fix_another():
-    program = extract_program(HomeModel(home(hvac(power_kw=0.0))))
+    program = HomeSolver(home(hvac(power_kw=0.0))).program
     assert np.count_nonzero(~np.isnan(fixed_values(program))) == 48
 
 

@@ -1,0 +1,165 @@
+"""Car and heat pump as their people describe them, and what that adds to the home's problem."""
+
+from dataclasses import dataclass, replace
+from datetime import datetime, time, timedelta, tzinfo
+from typing import Annotated, Final
+
+import cvxpy as cp
+import msgspec
+import numpy as np
+from msgspec import Meta
+
+from market.homes import checks
+from market.homes.checks import FloatArray
+from market.homes.devices.device import Data, DeviceModel, HomeSetting, Series, before
+from market.homes.devices.hvac import Hvac
+from market.local_time import Ints, local_time
+
+SATURDAY: Final = 5
+
+HOUSE_KWH_PER_K: Final = 8.0
+HOUSE_K_PER_KW: Final = 7.0
+"""Assumed of every house: it needs 3 kW of heat at 0 °C, and cools by 0.4 K an hour without."""
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class Outlook:
+    """The T slots that are planned: when each begins, by which clock, and how warm it is, if known."""
+
+    starts: range
+    zone: tzinfo
+    outdoor_c: FloatArray | None = None
+
+
+class DeviceState(msgspec.Struct, frozen=True, kw_only=True):
+    """A home's devices between two slots.
+
+    Fields
+    ------
+    stored_wh : what the battery holds
+    car_wh : what the car has taken since it came home
+    indoor_c : None: unknown, so the low end of the comfort band is assumed
+    """
+
+    stored_wh: int = 0
+    car_wh: int = 0
+    indoor_c: float | None = None
+
+
+class HomeCar(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """An electric car that comes home each day, and takes `need_kwh` before it leaves again."""
+
+    need_kwh: Annotated[float, Meta(gt=0, le=200)] = 8.0
+    power_kw: Annotated[float, Meta(gt=0, le=100)] = 3.7
+    returns: time = time(17)
+    leaves: time = time(7)
+    leaves_at_weekends: time = time(10)
+
+    def departures(self, outlook: Outlook) -> Ints:
+        """Return when it leaves next after each slot, (T,) Unix seconds; 0 if it is away in the slot."""
+        starts, zone = np.array(outlook.starts), outlook.zone
+        first, last = (local_time(outlook.starts[at], zone).date() for at in (0, -1))
+        days = [first + timedelta(days=more) for more in range(-2, (last - first).days + 2)]
+        times = [self.leaves if day.weekday() < SATURDAY else self.leaves_at_weekends for day in days]
+        leaves_s = [int(datetime.combine(*both, zone).timestamp()) for both in zip(days, times, strict=True)]
+        found = np.zeros_like(starts)
+        for day in days[:-1]:
+            back_s = datetime.combine(day, self.returns, zone).timestamp()
+            gone_s = next(at_s for at_s in leaves_s if at_s > back_s)
+            found[(starts >= back_s) & (starts + outlook.starts.step <= gone_s)] = gone_s
+        return found
+
+    def over(
+        self, outlook: Outlook, *, taken_kwh: float, free_kwh: FloatArray, dearest_per_kwh: float
+    ) -> "Charger":
+        """Return its part of the home's problem; `free_kwh` (T,) is what the connection has left for it."""
+        starts, slot_s = outlook.starts, outlook.starts.step
+        since_before = replace(outlook, starts=range(starts.start - slot_s, starts.stop, slot_s))
+        departures = self.departures(since_before)
+        leaves_s = departures[1:]
+        is_home = leaves_s > 0
+        return Charger(
+            most_kwh=np.where(is_home, np.clip(free_kwh, 0.0, self.power_kw * slot_s / 3600), 0.0),
+            stays=1.0 * (is_home & (leaves_s == departures[:-1])),
+            due_kwh=np.where(is_home & (leaves_s < np.array(starts) + 2 * slot_s), self.need_kwh, 0.0),
+            need_kwh=self.need_kwh,
+            start_kwh=min(taken_kwh, self.need_kwh),
+            penalty_per_kwh=2 * dearest_per_kwh,
+        )
+
+
+class HeatPump(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """A heat pump that keeps rooms at `low_c` at least, and may warm them up to `high_c` ahead of time."""
+
+    low_c: Annotated[float, Meta(ge=5, le=30)] = 20.0
+    high_c: Annotated[float, Meta(ge=5, le=30)] = 22.0
+    power_kw: Annotated[float, Meta(gt=0, le=100)] = 2.0
+
+    def over(self, outdoor_c: FloatArray, *, indoor_c: float | None, dearest_per_kwh: float) -> Hvac:
+        """Return its part of the home's problem; to leave the band costs more than any energy saves."""
+        return Hvac(
+            outdoor_c=outdoor_c,
+            reference_c=self.low_c,
+            low_c=self.low_c,
+            high_c=self.high_c,
+            start_c=self.low_c if indoor_c is None else indoor_c,
+            capacity_kwh_per_k=HOUSE_KWH_PER_K,
+            resistance_k_per_kw=HOUSE_K_PER_KW,
+            power_kw=self.power_kw,
+            discomfort_per_k2_h=0.0,
+            penalty_per_k_h=2 * HOUSE_KWH_PER_K * dearest_per_kwh,
+            mode="heating",
+            name="heat_pump",
+        )
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class Charger:
+    """A car's charging c[t], and what it has taken since it came home, b[t]; kWh, all series (T,).
+
+        b[t] = stays[t] b[t-1] + c[t];   0 <= c <= most;   due - short <= b <= need
+        cost = penalty sum short
+
+    Unlike those of `ElectricVehicle`, its times are numbers, so all cars in all slots share one compiled
+    problem. And its need is soft, so no time that somebody types leaves the market without a plan.
+    """
+
+    most_kwh: FloatArray
+    stays: FloatArray
+    due_kwh: FloatArray
+    need_kwh: float
+    start_kwh: float
+    penalty_per_kwh: float
+    name: str = "car"
+
+    def check(self, setting: HomeSetting, /) -> None:
+        """Raise `BadHome` unless there is one limit per slot."""
+        checks.length("most_kwh", self.most_kwh, setting.slots)
+
+    def data(self, setting: HomeSetting, /) -> Data:
+        """Return its numbers; what it has taken before arrives in the first slot."""
+        names = ("most_kwh", "stays", "due_kwh", "need_kwh", "penalty_per_kwh")
+        brought_kwh = np.r_[self.stays[0] * self.start_kwh, np.zeros(setting.slots - 1)]
+        return {name: getattr(self, name) for name in names} | {"brought_kwh": brought_kwh}
+
+    @staticmethod
+    def state(setting: HomeSetting, data: Data, /) -> DeviceModel:
+        """Return charging, its limits, and the cost of leaving with too little."""
+        charge, level, short = (cp.Variable(setting.slots) for _ in range(3))
+        return DeviceModel(
+            net_demand_kwh=charge,
+            constraints=[
+                level == cp.multiply(data["stays"], before(level, 0.0)) + data["brought_kwh"] + charge,
+                charge >= 0,
+                charge <= data["most_kwh"],
+                level <= data["need_kwh"],
+                level + short >= data["due_kwh"],
+                short >= 0,
+            ],
+            cost=data["penalty_per_kwh"] * short,
+            series={"level_kwh": level, "short_kwh": short},
+        )
+
+    def carried(self, steps: int, planned: Series, forecast: "Charger", /) -> "Charger":
+        """Return the forecast's car, with what the plan has given it."""
+        return replace(forecast, start_kwh=float(planned["level_kwh"][steps - 1]))

@@ -1,0 +1,151 @@
+"""A household as its agent knows it: devices and state; nothing of it reaches the ledger."""
+
+from datetime import date
+from enum import StrEnum
+from typing import Annotated
+
+import msgspec
+import numpy as np
+from msgspec import Meta
+
+from market.agents.consent import Consent, Purpose
+from market.agents.devices import DeviceState, HeatPump, HomeCar, Outlook
+from market.homes.checks import FloatArray
+from market.homes.devices.device import Device
+from market.homes.devices.loads_and_renewables import MustRun, Renewable
+from market.homes.devices.storage import Battery
+from market.homes.home import Home, SlotTariff
+from market.local_time import Ints
+from market.units import WH_PER_KWH
+
+
+class HomeBattery(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """A battery that the agent may charge and discharge; it keeps `reserve_share` once it has it."""
+
+    capacity_kwh: Annotated[float, Meta(gt=0, le=1_000)]
+    power_kw: Annotated[float, Meta(gt=0, le=100)]
+    efficiency: Annotated[float, Meta(gt=0, le=1)] = 0.95
+    wear_per_kwh: Annotated[float, Meta(ge=0, le=1)] = 0.01
+    reserve_share: Annotated[float, Meta(ge=0, le=1)] = 0.0
+
+
+class Boldness(StrEnum):
+    """How far an agent relies on forecasts when it makes firm trades."""
+
+    CAREFUL = "careful"
+    BALANCED = "balanced"
+    BOLD = "bold"
+
+    @property
+    def share(self) -> float:
+        """The part of an expected surplus or need that it counts on."""
+        return {"careful": 0.5, "balanced": 0.75, "bold": 1.0}[self]
+
+    def counted_on(self, load_kwh: FloatArray, sun_kwh: FloatArray) -> tuple[FloatArray, FloatArray]:
+        """Return load and sun (T,) with only that part of their difference."""
+        doubted_kwh = (1.0 - self.share) * (load_kwh - sun_kwh)
+        return load_kwh - np.maximum(doubted_kwh, 0.0), sun_kwh + np.minimum(doubted_kwh, 0.0)
+
+
+class Household(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """One home of a utility.
+
+    Fields
+    ------
+    home : its name on the ledger, a pseudonym
+    meter : its name in the files of meters
+    feed_in_meter : the same of a meter that counts what it sends to the grid, if that is another one
+    connection_kw : what its connection carries, either way
+    wants_erasure : its records are erased once its last day is billed for good
+    since, until : first and last day on which it takes part; None: no end is known
+    trades_from : its agent makes no trades for days before; what is left over is shared all the same
+    """
+
+    home: str
+    meter: str
+    feed_in_meter: str = ""
+    connection_kw: Annotated[float, Meta(gt=0, le=1_000)] = 14.0
+    battery: HomeBattery | None = None
+    car: HomeCar | None = None
+    heat_pump: HeatPump | None = None
+    boldness: Boldness = Boldness.BOLD
+    since: date | None = None
+    until: date | None = None
+    wants_erasure: bool = False
+    trades_from: date | None = None
+    consents: tuple[Consent, ...] = tuple(Consent(purpose=each) for each in Purpose)
+
+    def allows(self, purpose: Purpose) -> bool:
+        """Tell whether it consents to a use of its data."""
+        return any(each.purpose == purpose and each.is_given for each in self.consents)
+
+    def takes_part(self, day: date) -> bool:
+        """Tell whether it is planned for, traded for, read and billed on a day."""
+        return (self.since or day) <= day <= (self.until or day)
+
+    def trades_on(self, day: date) -> bool:
+        """Tell whether its agent agrees on trades for a day."""
+        return self.takes_part(day) and (self.trades_from or day) <= day and self.allows(Purpose.TRADING)
+
+    @property
+    def meters(self) -> tuple[str, ...]:
+        """The names of all its meters."""
+        return tuple(filter(None, (self.meter, self.feed_in_meter)))
+
+    @property
+    def is_flexible(self) -> bool:
+        """Whether there is anything to plan."""
+        return any((self.battery, self.car, self.heat_pump))
+
+
+def home_over(
+    household: Household,
+    tariff: SlotTariff,
+    outlook: Outlook,
+    *,
+    load_kwh: FloatArray,
+    sun_kwh: FloatArray,
+    state: DeviceState,
+) -> Home:
+    """Return the home's own problem over T slots, from what it uses and generates, (T,) each.
+
+    What its battery holds at the end is worth nothing, so plan further than you act. A heat pump is left out
+    while nobody knows the weather.
+    """
+    slot_s = outlook.starts.step
+    limit_kwh = household.connection_kw * slot_s / 3600
+    devices: list[Device] = [MustRun(load_kwh), Renewable("pv", sun_kwh)]
+    if household.battery is not None:
+        has = household.battery
+        start_share = float(np.clip(state.stored_wh / WH_PER_KWH / has.capacity_kwh, 0.0, 1.0))
+        low_share = min(has.reserve_share, start_share)
+        devices.append(
+            Battery(
+                capacity_kwh=has.capacity_kwh,
+                power_kw=has.power_kw,
+                charge_efficiency=has.efficiency,
+                discharge_efficiency=has.efficiency,
+                low_share=low_share,
+                high_share=1.0,
+                start_share=start_share,
+                wear_per_kwh=has.wear_per_kwh,
+                end_share=low_share,
+            )
+        )
+    peak_per_kwh = tariff.peak_price_per_kw * 3600 / slot_s
+    dearest = max(float(np.abs(tariff.energy_prices(load_kwh.size)).max()) + peak_per_kwh, 0.01)
+    free_kwh = limit_kwh - load_kwh
+    if (pump := household.heat_pump) is not None and outlook.outdoor_c is not None:
+        devices.append(pump.over(outlook.outdoor_c, indoor_c=state.indoor_c, dearest_per_kwh=dearest))
+    if (car := household.car) is not None:
+        taken_kwh = state.car_wh / WH_PER_KWH
+        devices.append(car.over(outlook, taken_kwh=taken_kwh, free_kwh=free_kwh, dearest_per_kwh=dearest))
+    return Home(household.home, load_kwh.size, slot_s, tariff, tuple(devices), trade_limit_kwh=limit_kwh)
+
+
+def beyond_trades(
+    load_kwh: FloatArray, sun_kwh: FloatArray, trades_wh: Ints
+) -> tuple[FloatArray, FloatArray]:
+    """Return load and sun beyond firm trades: bought energy covers load, and the rest of it is spare."""
+    left_kwh = load_kwh - trades_wh / WH_PER_KWH
+    return np.maximum(left_kwh, 0.0), sun_kwh + np.maximum(-left_kwh, 0.0)

@@ -1,0 +1,1 @@
+"""Measured days as a living town: the market runs on them as it does in life."""

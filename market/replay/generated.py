@@ -1,0 +1,71 @@
+"""Generated homes as a file of measurements, for towns that replay days without any data."""
+
+import csv
+import math
+from datetime import date, datetime, time, timedelta
+from pathlib import Path
+from typing import Final
+
+from market.agents.forecasts import LOAD_DAYS
+from market.data.synthetic import synthetic_community
+from market.homes.devices.loads_and_renewables import MustRun, Renewable
+from market.homes.home import Home
+from market.replay.town import weather_beside
+from market.service.settings import SettingsError
+
+SLOT_S: Final = 1_800
+
+FIRST: Final = date(2026, 5, 4)
+
+
+def generated_homes(town: Path, *, homes: int, days: int) -> Path:
+    """Return a file of homes beside a town's folder, with the days that it needs to trade so many.
+
+    Raises `SettingsError` if the town has fewer homes or days already.
+    """
+    file = town.with_name(f"{town.name}-homes.csv")
+    if file.exists():
+        with file.open("rb") as lines:
+            rows = sum(1 for _ in lines) - 1
+        if rows < homes * (LOAD_DAYS + 1 + days) * 86_400 // SLOT_S:
+            raise SettingsError(f"{file}: has fewer homes or days; name a new folder with --to")
+    else:
+        file.parent.mkdir(parents=True, exist_ok=True)
+        _write_weather(weather_beside(file), days=LOAD_DAYS + 1 + days)
+        write_generated(file, homes=homes, first=FIRST, days=LOAD_DAYS + 1 + days)
+    return file
+
+
+def write_generated(file: Path, *, homes: int, first: date, days: int, slot_s: int = SLOT_S) -> None:
+    """Write homes whose days begin at `first`, by a clock that never changes.
+
+    Use and sun are those of `market.data.synthetic`: late spring, a home uses about 18 kWh a day.
+    """
+    community = synthetic_community(homes=homes, slots=days * 86_400 // slot_s, slot_s=slot_s)
+    midnight = datetime.combine(first, time())
+    with file.open("w", encoding="utf-8", newline="") as out:
+        rows = csv.writer(out, lineterminator="\n")
+        rows.writerow(("slot_start", "home_id", "load_kwh", "pv_kwh"))
+        for home in community.homes:
+            for slot, (load, sun) in enumerate(_energy(home)):
+                start = midnight + timedelta(seconds=slot * slot_s)
+                rows.writerow((f"{start:%Y-%m-%dT%H:%M}+02:00", home.home_id, f"{load:.4f}", f"{sun:.4f}"))
+
+
+def _write_weather(file: Path, *, days: int) -> None:
+    """Write cool days of spring: about 7 °C at three in the night, and 17 °C in the afternoon."""
+    rows = ["slot_start,temp_c"]
+    for hour in range(24 * days):
+        start = datetime.combine(FIRST, time()) + timedelta(hours=hour)
+        temp_c = 12 - 5 * math.cos(math.tau * (hour - 3) / 24) + 1.5 * math.sin(hour / 20)
+        rows.append(f"{start:%Y-%m-%dT%H:%M}+02:00,{temp_c:.1f}")
+    file.write_text("\n".join(rows) + "\n", encoding="utf-8")
+
+
+def _energy(home: Home) -> list[tuple[float, float]]:
+    load = next(each.load_kwh for each in home.devices if isinstance(each, MustRun))
+    sun = next(
+        (each.available_kwh for each in home.devices if isinstance(each, Renewable) and each.name == "pv"),
+        0 * load,
+    )
+    return list(zip(load.tolist(), sun.tolist(), strict=True))

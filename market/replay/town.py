@@ -1,0 +1,206 @@
+"""A town made of measured homes: what they did before its first day is known, and nothing after."""
+
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from datetime import date, datetime, timedelta
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import Final
+
+import yaml
+
+from market.agents.forecasts import LOAD_DAYS
+from market.agents.household import HomeBattery, Household
+from market.data.measurements import MeasuredDays, read_homes, read_weather
+from market.data.table import DataError
+from market.homes.checks import FloatArray
+from market.local_time import day_start_s
+from market.replay.houses import MeasuredHouses
+from market.replay.network import fitting_speed, make_network, network_of
+from market.service.agenda import Duty, events_of
+from market.service.membership import Membership, membership
+from market.service.records import Reading, Source
+from market.service.settings import TEMPLATE, SettingsError
+from market.service.town import SETTINGS, Town
+from market.tariffs.tariff import PUBLISHED, published_names, read_tariff
+from wattloom.logs import log
+
+START_HOUR: Final = 9
+"""The market opens in the morning, in time for the first session."""
+
+EXAMPLE_TARIFF: Final = Path(__file__).parent / "example_tariff.yaml"
+"""With three prices a day, and a grid fee on neighbours' energy."""
+
+BATTERY: Final = HomeBattery(capacity_kwh=5.0, power_kw=2.5)
+"""What homes with sun get: measured data name no batteries."""
+
+
+@dataclass(frozen=True, slots=True)
+class Replayed:
+    """A town with the houses that live in it.
+
+    Attributes
+    ----------
+    first, days : the first whole day that is traded, and how many follow it with itself
+    """
+
+    town: Town
+    houses: MeasuredHouses
+    measured: MeasuredDays
+    first: date
+    days: int
+
+    @property
+    def start_s(self) -> int:
+        """When the market opens: the morning before the first day."""
+        return day_start_s(self.first - timedelta(days=1), self.town.settings.zone) + START_HOUR * 3600
+
+    @property
+    def end_s(self) -> int:
+        """When the last day is billed."""
+        after = self.first + timedelta(days=self.days)
+        return next(each.at_s for each in events_of(self.town.settings, after) if each.duty is Duty.BILL)
+
+
+def open_town(
+    path: Path, data: Path, *, days: int, tariff: str, most_homes: int, network_speed: int | None = None
+) -> Replayed:
+    """Return the town in a folder, made of the homes of a file if it is new.
+
+    With a `network_speed` it gets a network whose contracts live so much faster; 0: as fast as they can.
+
+    Raises
+    ------
+    DataError, SettingsError, TariffError : the data or the folder cannot be used
+    """
+    file = next((each for each in (data, data / "homes.csv", data / "homes.csv.gz") if each.is_file()), None)
+    if file is None:
+        raise SettingsError(f"{data}: holds no homes.csv; make one with `wattloom readings convert`")
+    whole = read_homes(file, days=LOAD_DAYS + 1 + days, leave_out_gaps=True)
+    homes = whole.homes[:most_homes]
+    if len(homes) < 2:
+        raise SettingsError(
+            f"{file}: fewer than two homes are complete from {whole.day} on; ask for fewer days"
+        )
+    first = whole.day + timedelta(days=LOAD_DAYS + 1)
+    houses = MeasuredHouses(whole, _outdoor_c(whole))
+    if (path / SETTINGS).exists():
+        return Replayed(_reopen(path, whole), houses, whole, first, days)
+    read_tariff(tariff)  # before anything is written
+    place = None
+    if network_speed is not None:
+        place = _join_network(path, whole, first, network_speed or fitting_speed(whole.slot_s, len(homes)))
+    households = [
+        Household(home=_pseudonym(number), meter=home.home_id, battery=BATTERY if home.pv_kwh.any() else None)
+        for number, home in enumerate(homes, start=1)
+    ]
+    with _whole_folder(path) as folder:
+        made = Replayed(_make(folder, whole, tariff, first, place), houses, whole, first, days)
+        made.town.add_homes(households, now_s=made.start_s if place is None else int(time.time()))
+        _remember(made, households)
+    return Replayed(Town(path), houses, whole, first, days)
+
+
+@contextmanager
+def _whole_folder(path: Path) -> Iterator[Path]:
+    """Give the folder to fill. A new one gets its name last, so that a kill leaves no half of a town."""
+    if path.exists():
+        yield path
+        return
+    path.parent.mkdir(parents=True, exist_ok=True)
+    with TemporaryDirectory(prefix=f".{path.name}-", dir=path.parent) as scratch:
+        yield Path(scratch, path.name)
+        Path(scratch, path.name).rename(path)
+
+
+def weather_beside(homes: Path) -> Path:
+    """Return where the weather of a file of homes is: beside it, with `weather` for `homes` in its name."""
+    return homes.with_name(f"{homes.name.rpartition('homes')[0]}weather.csv")
+
+
+def _outdoor_c(measured: MeasuredDays) -> FloatArray | None:
+    """Return how warm each slot was, (T,); None if no file tells, which only heat pumps mind."""
+    plain = weather_beside(measured.file)
+    for file in filter(Path.is_file, (plain, plain.with_suffix(".csv.gz"))):
+        try:
+            return read_weather(
+                file, slot_start_s=measured.slot_start_s, slots=measured.slots, slot_s=measured.slot_s
+            ).temp_c
+        except DataError as error:
+            log.warning("heat pumps are not planned", reason=str(error))
+    return None
+
+
+def _reopen(path: Path, measured: MeasuredDays) -> Town:
+    """Return the town of an earlier replay; never another market, where people live."""
+    town = Town(path)
+    records = town.records()
+    meters = {each.meter for each in records.households()}
+    records.close()
+    if not meters or not meters <= {each.home_id for each in measured.homes}:
+        raise SettingsError(f"{path}: is a market of other homes; name a new folder with --to")
+    return town
+
+
+def _join_network(path: Path, measured: MeasuredDays, first: date, speed: int) -> Membership:
+    """Make a network in which it is midnight before the first session, and return the town's place in it."""
+    midnight = datetime.combine(first - timedelta(days=1), datetime.min.time(), measured.zone)
+    make_network(network_of(path), start=midnight, speed=speed)
+    return membership(network_of(path), "town")
+
+
+def _make(path: Path, measured: MeasuredDays, tariff: str, first: date, place: Membership | None) -> Town:
+    settings = TEMPLATE.substitute(
+        organisation="town",
+        chain_id="town-replay",
+        time_zone=str(measured.zone).removeprefix("UTC"),
+        tariff="tariff.yaml",
+        slot_minutes=measured.slot_s // 60,
+        address="127.0.0.1:7460",
+    )
+    opens_s = day_start_s(first - timedelta(days=1), measured.zone) + START_HOUR * 3600
+    now_s = opens_s if place is None else int(time.time())  # by which certificates go
+    town = Town.create(path, settings, now_s=now_s, membership=place)
+    assume_tariff(tariff, path / "tariff.yaml", first, town.settings.time_zone)
+    return town
+
+
+def assume_tariff(name: str, to: Path, first: date, time_zone: str) -> None:
+    """Copy a tariff, and let it hold where and when homes were measured."""
+    source = PUBLISHED / f"{name}.yaml" if name in published_names() else Path(name)
+    lines = yaml.safe_load(source.read_text(encoding="utf-8"))
+    if lines["valid_from"] > first - timedelta(days=2):
+        lines["valid_from"] = first - timedelta(days=2)
+    lines.pop("valid_until", None)
+    lines["time_zone"] = time_zone
+    to.write_text(yaml.safe_dump(lines, sort_keys=False, allow_unicode=True), encoding="utf-8")
+
+
+def _pseudonym(number: int) -> str:
+    return f"home{number:04d}"
+
+
+def _remember(made: Replayed, households: list[Household]) -> None:
+    """Write down what homes did on the days before, from which their agents make forecasts."""
+    records, slot_s = made.town.records(), made.measured.slot_s
+    for number in range(LOAD_DAYS):
+        midnight, tomorrow = (
+            day_start_s(made.measured.day + timedelta(days=day), made.measured.zone)
+            for day in (number, number + 1)
+        )
+        told = (made.houses.measured(households, at_s) for at_s in range(midnight, tomorrow, slot_s))
+        slots = (zip(*(each.tolist() for each in slot), strict=True) for slot in told if slot is not None)
+        columns = zip(*slots, strict=True)
+        found = {
+            home.home: Reading(
+                net_wh=[load - sun for load, sun in column],
+                load_wh=[load for load, _ in column],
+                sun_wh=[sun for _, sun in column],
+                stored_wh=[0] * len(column),
+            )
+            for home, column in zip(households, columns, strict=True)
+        }
+        records.put_readings(midnight, found, source=Source.LIVE)
+    records.close()

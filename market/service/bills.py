@@ -1,0 +1,84 @@
+"""The day after: neighbours share what is left, and each home is billed; again when better readings come."""
+
+import asyncio
+from collections.abc import Sequence
+from typing import Final
+
+import numpy as np
+
+from chaincode.metering.records import PeriodRef, Vouched
+from market.billing.inputs import per_slot
+from market.billing.settlement import make_statements, settle
+from market.billing.signed_readings import commit
+from market.data.quality import Quality
+from market.holds.declarations import PrivateTrade
+from market.service.agenda import Event
+from market.service.erasure import erase_due
+from market.service.market import Market
+from market.service.private_trades import billed_otherwise, declared_trades, trades_of_day
+from market.service.readings import readings_of, take_inbox
+from market.units import NANO
+from network.client import Refused
+from wattloom.logs import log
+
+MARGIN_S: Final = 3_600
+"""Bills are corrected until so long before the ledger stops taking corrections."""
+
+
+async def bill_days(market: Market, event: Event) -> str:
+    """Take new readings, and bill yesterday and all days that they change; say what came of it."""
+    notes = await asyncio.to_thread(take_inbox, market.town, market.records)
+    notes += await asyncio.to_thread(erase_due, market.town, market.records, market.day(event.at_s))
+    with declared_trades(market.town) as declared:
+        private = declared.list_complete() if declared else []
+    for day_start_s in billed_otherwise(market, private, at_s=event.at_s):
+        market.records.make_due(day_start_s)
+    due = market.records.due_days()
+    for day_start_s in sorted({*due, event.subject_s}):
+        if market.slots_of(market.day(day_start_s)).stop > market.clock.seconds():
+            continue  # a file has the first hours of a day that is not over
+        try:
+            note = await bill_day(market, day_start_s, private)
+        except Refused as refusal:
+            log.warning("bills refused", day=str(market.day(day_start_s)), reason=str(refusal))
+            market.records.make_due(day_start_s)
+            note = f"the ledger refuses the bills: {refusal.code}; they are tried again tomorrow"
+        else:
+            if day_start_s in due:
+                market.records.settle_day(day_start_s, due[day_start_s])
+        notes.append(note if day_start_s == event.subject_s else f"{market.day(day_start_s)}: {note}")
+    return "; ".join(reversed(notes))
+
+
+async def bill_day(market: Market, day_start_s: int, private: Sequence[PrivateTrade]) -> str:
+    """Bill all homes of a day of which enough is known, or correct their bills; return what came of it."""
+    day = market.day(day_start_s)
+    slots, period = market.slots_of(day), await market.period(day)
+    if period is None:
+        return "no bills: the market was not open on that day"
+    if market.clock.seconds() + MARGIN_S > period.closes_s:
+        return "readings came too late to correct the bills"
+    known, missing = readings_of(market.town, market.records, day)
+    lacking = f"; no readings of {', '.join('/'.join(each.meters) for each in missing)}" if missing else ""
+    if not known:
+        return f"no bills: no home's readings are complete{lacking}"
+    parties = [market.town.party(home) for home in known]
+    private = trades_of_day(market, private, day)
+    statements = make_statements(
+        PeriodRef(organisation=market.settings.organisation, slot_start_s=slots.start),
+        parties,
+        np.array([each.net_wh for each in known.values()], dtype=np.int64),
+        salts={party: market.town.secret_of(f"{party}/{slots.start}") for party in parties},
+        private_wh=per_slot(private, parties, slots) if private else None,
+    )
+    market.records.put_statements(statements)
+    measured = [
+        Vouched(party_id=told.party_id, digest=told.digest)
+        for told, reading in zip(statements, known.values(), strict=True)
+        if min(reading.quality) == Quality.MEASURED
+    ]
+    await commit(market.member("meters"), slots.start, measured)
+    amounts = await settle(market.utility, statements)
+    total = sum(amounts.values()) / NANO
+    by_meter = f", {len(measured)} by their meters" if measured else ""
+    return f"{len(known)} homes billed{by_meter}, {total:.2f} in all{lacking}"

@@ -1,0 +1,120 @@
+"""The clock that the market runs by: life's, or one that is moved to whatever comes next."""
+
+import asyncio
+import time
+from typing import Protocol
+
+from chaincode.api.context import MarketClock
+from network.solo.sequencer import SoloEngine
+
+NS = 1_000_000_000
+POLL_S = 0.002
+
+
+class Clock(Protocol):
+    """Tells the time, and lets the service wait for it.
+
+    Attributes
+    ----------
+    pace : seconds of it that pass in one second while the service works
+    """
+
+    pace: int
+
+    def seconds(self) -> float:
+        """Return Unix seconds."""
+        ...
+
+    def machine_s(self, time_s: int) -> int:
+        """Return when it is `time_s` by the clock that the validity of transactions goes by."""
+        ...
+
+    async def wait_until(self, time_s: int) -> None:
+        """Return once it is `time_s`."""
+        ...
+
+
+class LiveClock:
+    """The machine's."""
+
+    pace = 1
+
+    def seconds(self) -> float:
+        """Return Unix seconds."""
+        return time.time()
+
+    def machine_s(self, time_s: int) -> int:
+        """Return the same time: the ledger has no other."""
+        return time_s
+
+    async def wait_until(self, time_s: int) -> None:
+        """Sleep until then."""
+        while (left_s := time_s - time.time()) > 0:
+            await asyncio.sleep(min(left_s, 60.0))  # the machine's time may be set, or it may have slept
+
+
+class LedgerClock:
+    """The time in which the contracts of a test ledger live; it waits for nobody."""
+
+    def __init__(self, clock: MarketClock) -> None:
+        self._clock, self.pace = clock, clock.speed
+
+    def seconds(self) -> float:
+        """Return Unix seconds."""
+        return self._clock.market_s(int(time.time()))
+
+    def machine_s(self, time_s: int) -> int:
+        """Return when it is `time_s` by the machine's clock."""
+        return self._clock.machine_s(time_s)
+
+    async def wait_until(self, time_s: int) -> None:
+        """Sleep until then."""
+        while self.seconds() < time_s:
+            await asyncio.sleep(min(max(self._clock.machine_s(time_s) - time.time(), 0.1), 60.0))
+
+
+class ReplayClock:
+    """Stands still while anything is done, and then jumps; with a `speed` it takes so much of life's time.
+
+    Parameters
+    ----------
+    speed : how much faster than life; 0: as fast as possible
+    slow_from_s : until then it runs as fast as possible in any case
+    """
+
+    pace = 1
+
+    def __init__(self, start_s: int, *, speed: float = 0.0, slow_from_s: int = 0) -> None:
+        self._now_ns = start_s * NS
+        self._slow_from_s = slow_from_s
+        self._speed = speed
+        self._engine: SoloEngine | None = None
+
+    async def drive(self, engine: SoloEngine) -> None:
+        """Let a ledger follow each jump at once; after a stop it may be ahead of the journal."""
+        self._engine = engine
+        self._now_ns = max(self._now_ns, engine.resumed_at_s * NS)
+        await self.wait_until(engine.resumed_at_s)
+
+    def ns(self) -> int:
+        """Return Unix nanoseconds, for a ledger."""
+        return self._now_ns
+
+    def seconds(self) -> float:
+        """Return Unix seconds."""
+        return self._now_ns / NS
+
+    def machine_s(self, time_s: int) -> int:
+        """Return the same time: the ledger has no other."""
+        return time_s
+
+    async def wait_until(self, time_s: int) -> None:
+        """Move to `time_s`, never back, and wait for the ledger's timers up to then."""
+        ahead_s = time_s - self.seconds()
+        if ahead_s > 0:
+            if self._speed and time_s > self._slow_from_s:
+                await asyncio.sleep(ahead_s / self._speed)
+            self._now_ns = time_s * NS
+        while self._engine is not None and self._engine.latest()[1] < time_s:
+            self._engine.notice_time()
+            await asyncio.sleep(POLL_S)

@@ -1,0 +1,168 @@
+"""`wattloom market`: make a community's market, run it, and replay measured days."""
+
+import asyncio
+import shutil
+import time
+from datetime import date, datetime, timedelta
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from market.agents.household import HomeBattery, Household
+from market.local_time import local_time
+from market.portal import commands as portal_commands
+from market.replay.commands import replay
+from market.replay.town import EXAMPLE_TARIFF, assume_tariff
+from market.service.home_commands import change_home, homes, readings
+from market.service.membership import membership, remote_membership
+from market.service.settings import TEMPLATE
+from market.service.status_commands import bills, status
+from market.service.town import Town
+from market.tariffs.tariff import published_names, read_tariff
+from network.client import ClientError
+from wattloom import logs
+from wattloom.terminal import Commands, fail, tell, warn
+
+app = Commands("market", help="Run a community's market, day after day.")
+
+portal_commands.add_to(app)
+
+Folder = Annotated[Path, typer.Argument(help="The market's folder.")]
+
+
+@app.command()
+def init(
+    folder: Annotated[Path, typer.Argument(help="Folder to make; it must be new or empty.")],
+    organisation: Annotated[str, typer.Option(help="The utility's name on the ledger.")] = "town",
+    time_zone: Annotated[str, typer.Option(help="By whose clock days begin.")] = "Europe/Vienna",
+    tariff: Annotated[
+        str | None,
+        typer.Option(
+            help="A file, or a published tariff, see `wattloom tariff list`; else an example to change."
+        ),
+    ] = None,
+    network: Annotated[
+        Path | None,
+        typer.Option(
+            help="Folder of a network of which the organisation is a member, for no ledger of its own."
+        ),
+    ] = None,
+    gateway: Annotated[
+        list[str] | None,
+        typer.Option(help="host:port of a network's gateway, in place of --network; may be repeated."),
+    ] = None,
+    gateway_ca: Annotated[
+        Path | None, typer.Option(help="With --gateway: PEM of the root of their TLS certificates.")
+    ] = None,
+    authority: Annotated[
+        Path | None, typer.Option(help="With --gateway: folder with the organisation's ca.key and ca.pem.")
+    ] = None,
+) -> None:
+    """Make a new market: settings with comments, keys, and an empty ledger or a place in a network."""
+    place = None if network is None else membership(network, organisation)
+    if gateway:
+        if gateway_ca is None or authority is None:
+            fail("--gateway needs --gateway-ca and --authority as well")
+        try:
+            place = remote_membership(authority, gateway, gateway_ca)
+        except ClientError as error:
+            fail(f"--gateway: {error}", exit_code=1)
+        organisation = place.authority.organisation
+    own_tariff = tariff is None or tariff not in published_names()
+    if tariff is not None:
+        read_tariff(tariff)  # before anything is written
+    text = TEMPLATE.substitute(
+        organisation=organisation,
+        chain_id=organisation if place is None else place.chain_id,
+        time_zone=time_zone,
+        tariff="tariff.yaml" if own_tariff else tariff,
+        slot_minutes=15,
+        address="127.0.0.1:7460",
+    )
+    Town.create(folder, text, now_s=int(time.time()), membership=place)
+    typer.echo(f"{folder / 'market.toml'}: read it, and change what does not fit")
+    if tariff is None:
+        first = date(date.today().year, 1, 1)  # noqa: DTZ011 - any clock's year will do
+        assume_tariff(str(EXAMPLE_TARIFF), folder / "tariff.yaml", first, time_zone)
+        typer.echo(f"{folder / 'tariff.yaml'}: put your own prices in the place of the example's")
+    elif own_tariff:
+        shutil.copy(tariff, folder / "tariff.yaml")
+    typer.echo(f"add homes:  wattloom market add-home {folder} NAME --meter NAME-IN-METER-FILES")
+    typer.echo(f"then start: wattloom market serve {folder}")
+
+
+@app.command("add-home")
+def add_home(
+    folder: Folder,
+    name: Annotated[str, typer.Argument(help="The home's name on the ledger: a pseudonym such as home0007.")],
+    meter: Annotated[str | None, typer.Option(help="Its name in files of meters, if another.")] = None,
+    feed_in_meter: Annotated[
+        str, typer.Option(help="The meter that counts what it sends to the grid, if another.")
+    ] = "",
+    connection_kw: Annotated[float, typer.Option(min=0.1, help="What its connection carries.")] = 14.0,
+    battery_kwh: Annotated[float | None, typer.Option(min=0.1, help="Capacity of its battery.")] = None,
+    battery_kw: Annotated[float, typer.Option(min=0.1, help="Power of its battery.")] = 2.5,
+    since: Annotated[
+        datetime | None,
+        typer.Option(
+            formats=["%Y-%m-%d"],
+            metavar="YYYY-MM-DD",
+            help="Its first day, by its consent; tomorrow by default.",
+        ),
+    ] = None,
+) -> None:
+    """Add a home, for which the service plans and trades."""
+    battery = None if battery_kwh is None else HomeBattery(capacity_kwh=battery_kwh, power_kw=battery_kw)
+    town, now_s = Town(folder), int(time.time())
+    tomorrow = local_time(now_s, town.settings.zone).date() + timedelta(days=1)
+    home = Household(
+        home=name,
+        meter=meter or name,
+        feed_in_meter=feed_in_meter,
+        connection_kw=connection_kw,
+        battery=battery,
+        since=tomorrow if since is None else since.date(),
+    )
+    town.add_homes([home], now_s=now_s)
+    typer.echo(f"{name}: takes part from {home.since} on; its keys are in {folder / 'keys' / name}")
+    if since is not None and since.date() < tomorrow:
+        warn("a market bills from the day after it first ran; readings of earlier days only make forecasts")
+
+
+app.command("homes")(homes)
+app.command("change-home")(change_home)
+app.command("readings")(readings)
+
+
+@app.command()
+def serve(folder: Folder) -> None:
+    """Run the market until it is interrupted."""
+    from market.service.clock import LiveClock
+    from market.service.ledger import clock_of, running_ledger
+    from market.service.market import Market, SilentHouses
+    from market.service.run import run
+    from market.service.views import keeping_views
+
+    logs.configure("info")
+    town = Town(folder)
+
+    async def main() -> None:
+        records = town.records()
+        async with running_ledger(town, LiveClock()) as endpoint:
+            tell(f"the market of {town.settings.organisation} runs; its ledger is at {endpoint.addresses[0]}")
+            clock = await clock_of(town, endpoint)
+            market = Market(town, records, endpoint, clock, SilentHouses())
+            async with keeping_views(market):
+                await run(market)
+
+    try:
+        with town.take_duties(tell):
+            asyncio.run(main())
+    except KeyboardInterrupt:
+        tell("stopped; the next start goes on from here")
+
+
+app.command("status")(status)
+app.command("bills")(bills)
+app.command("replay")(replay)

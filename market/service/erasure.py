@@ -1,0 +1,87 @@
+"""Erasure: once a home that has left is billed for good, the utility forgets who it was.
+
+The ledger keeps trades and amounts under the pseudonym. Invoices and the bank's files stay for tax law, and
+so do the files of meters, which hold many homes. Source: GDPR, articles 17(1) and 17(3)(b).
+"""
+
+import re
+import shutil
+from datetime import date, timedelta
+from pathlib import Path
+
+import yaml
+
+from identity import files
+from market.agents.household import Household
+from market.billing.customers import read_customers
+from market.service.invoices import CUSTOMERS, MONTHS
+from market.service.private_trades import declared_trades
+from market.service.readings import HOMES
+from market.service.records import Records
+from market.service.town import Town
+from wattloom.errors import WattloomError
+from wattloom.yaml_form import FieldError, parse_yaml
+
+
+def last_day(household: Household, today: date) -> date:
+    """Return a home's last day if it leaves now: tomorrow is traded today."""
+    return min(household.until or date.max, today + timedelta(days=1))
+
+
+def erasure_day(last: date) -> date:
+    """Return the first day on which no invoice up to a home's last day can be corrected any more."""
+    years, month = divmod(last.month + MONTHS, 12)
+    return date(last.year + years, month + 1, 1)
+
+
+def ask_for_erasure(records: Records, household: Household, today: date) -> None:
+    """Let a home leave, and have the service erase it when that is due."""
+    records.change_household(household.home, until=last_day(household, today), wants_erasure=True)
+
+
+def erase_due(town: Town, records: Records, today: date) -> list[str]:
+    """Erase the homes whose day has come; say what came of it. A failure is tried again the next day."""
+    notes = []
+    for each in records.households():
+        if each.wants_erasure and each.until is not None and erasure_day(each.until) <= today:
+            try:
+                _erase(town, records, each.home)
+            except (OSError, WattloomError) as error:
+                notes.append(f"{each.home} is not erased yet: {error}")
+            else:
+                notes.append(f"{each.home} is erased")
+    return notes
+
+
+def _erase(town: Town, records: Records, home: str) -> None:
+    """Erase a home; its record goes last, so that the service does the rest again after a stop."""
+    _remove_customer(town.path / CUSTOMERS, home)
+    for folder in (town.inbox / HOMES / home, town.keys / home):
+        if folder.exists():
+            shutil.rmtree(folder)
+    files.make_folder(town.keys / home)  # the pseudonym stays taken
+    with declared_trades(town) as declared:
+        if declared:
+            declared.forget_home(town.party(home))
+    records.erase(home)
+
+
+def _remove_customer(file: Path, home: str) -> None:
+    """Take a home out of the file of customers; where its layout allows, all other lines stay as they are."""
+    if not file.exists() or home not in read_customers(file).homes:
+        return
+    text = file.read_text(encoding="utf-8")
+    wanted, shorter = parse_yaml(text), _without_entry(text, home)
+    del wanted["homes"][home]
+    try:
+        fits = parse_yaml(shorter) == wanted
+    except FieldError:
+        fits = False
+    written = shorter if fits else yaml.safe_dump(wanted, sort_keys=False, allow_unicode=True)
+    files.replace(file, written.encode(), mode=files.PRIVATE)
+
+
+def _without_entry(text: str, key: str) -> str:
+    """Return YAML without a key's line and the indented lines below it."""
+    entry = rf"^( +){re.escape(key)}:.*\n?(?:\1 .*\n?|\n)*"
+    return re.sub(entry, "", text, flags=re.MULTILINE)

@@ -1,0 +1,113 @@
+"""`wattloom market homes`, `change-home` and `readings`: homes leave, and files of their meters come."""
+
+import json
+import time
+from datetime import date, datetime, timedelta
+from pathlib import Path
+from typing import Annotated, Any, Final
+
+import msgspec
+import typer
+
+from market.data.quality import Quality
+from market.local_time import local_time
+from market.service.readings import readings_of, take_file
+from market.service.records import Records
+from market.service.town import Town
+from wattloom.terminal import AsJson, show_table, warn
+
+Folder = Annotated[Path, typer.Argument(help="The market's folder.")]
+
+NAMED: Final = 5
+"""Meters in one line of the table; JSON has all."""
+
+
+def homes(folder: Folder, as_json: AsJson = False) -> None:
+    """Show all homes, their meters, and from when until when they take part."""
+    records = Town(folder).records()
+    found = records.households()
+    records.close()
+    if as_json:
+        typer.echo(json.dumps(msgspec.to_builtins(found), indent=2))
+        return
+    rows = [(each.home, "/".join(each.meters), each.since or "", each.until or "") for each in found]
+    show_table(("home", "meter", "since", "until"), rows)
+
+
+def change_home(
+    folder: Folder,
+    name: Annotated[str, typer.Argument(help="The home's name on the ledger.")],
+    until: Annotated[
+        datetime | None,
+        typer.Option(
+            formats=["%Y-%m-%d"],
+            metavar="YYYY-MM-DD",
+            help="Its last day, if it moves out or withdraws its consent.",
+        ),
+    ] = None,
+    meter: Annotated[str | None, typer.Option(help="Its new meter's name in files.")] = None,
+) -> None:
+    """Change until when a home takes part, or which meter it has."""
+    town = Town(folder)
+    records = town.records()
+    last = None if until is None else until.date()
+    home = town.change_home(records, name, until=last, meter=meter, today=_today(town, records))
+    records.close()
+    typer.echo(f"{name}: takes part until {home.until or 'further notice'}, with the meter {home.meter}")
+
+
+def readings(
+    folder: Folder,
+    files: Annotated[list[Path] | None, typer.Argument(help="Files of meters to read now.")] = None,
+    days: Annotated[int, typer.Option(min=1, max=366, help="How many days to show.")] = 7,
+    as_json: AsJson = False,
+) -> None:
+    """Read files of meters, and show for each day which meters are missing.
+
+    Days whose readings have changed are billed again with the next morning's bills.
+    """
+    town = Town(folder)
+    records = town.records()
+    for file in files or ():
+        taken = take_file(town, records, file)
+        typer.echo(f"{file}: {taken.understood}", err=True)
+        typer.echo(f"{len(taken.homes)} homes, new readings on {len(taken.days)} days", err=True)
+        for sentence in taken.left_out:
+            warn(sentence)
+    today = _today(town, records)
+    found = [_facts(town, records, today - timedelta(days=number)) for number in range(days, 0, -1)]
+    records.close()
+    if as_json:
+        typer.echo(json.dumps({"days": found}, indent=2))
+        return
+    rows = [(*list(each.values())[:-1], _named(each["awaited"])) for each in found]
+    show_table(("day", "measured", "estimated", "missing", "awaited meters"), rows)
+
+
+def _today(town: Town, records: Records) -> date:
+    """Return the day that the service works on; before its first one, the day of life."""
+    last = records.last_entry()
+    return local_time(int(time.time()) if last is None else last.at_s, town.settings.zone).date()
+
+
+def _facts(town: Town, records: Records, day: date) -> dict[str, Any]:
+    """Return how many homes are measured, estimated and missing on a day, and which meters lack readings."""
+    known, missing = readings_of(town, records, day)
+    measured = {home for home, each in known.items() if min(each.quality) == Quality.MEASURED}
+    awaited = [
+        "/".join(each.meters)
+        for each in records.households()
+        if each.takes_part(day) and each.home not in measured
+    ]
+    return {
+        "day": str(day),
+        "measured": len(measured),
+        "estimated": len(known) - len(measured),
+        "missing": len(missing),
+        "awaited": awaited,
+    }
+
+
+def _named(meters: list[str]) -> str:
+    more = len(meters) - NAMED
+    return ", ".join(meters[:NAMED]) + (f" and {more} more" if more > 0 else "")

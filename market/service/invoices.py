@@ -1,0 +1,75 @@
+"""Each month: invoices for the month before, corrections of earlier ones, and files for the bank."""
+
+import asyncio
+from datetime import date, timedelta
+from typing import Final
+
+from msgspec.structs import replace
+
+from market.billing.billed import read_billed
+from market.billing.collection import read_accounts
+from market.billing.customers import Customers, read_customers
+from market.billing.invoices import make_month
+from market.service.agenda import Event
+from market.service.market import Market
+
+CUSTOMERS: Final = "customers.yaml"
+"""Names, addresses and banks of the homes; without it nobody gets an invoice."""
+
+MONTHS: Final = 3
+"""So many months that are over may still have new invoices: the ledger takes corrections for 60 days."""
+
+
+async def write_invoices(market: Market, event: Event) -> str:
+    """Write the invoices of the month that begins at `subject_s`, and of earlier ones what has changed.
+
+    Returns in words what came of it.
+    """
+    if not (market.town.path / CUSTOMERS).is_file():
+        return f"no invoices: there is no {CUSTOMERS}"
+    months = [market.day(event.subject_s)]
+    while len(months) < MONTHS:
+        months.append((months[-1] - timedelta(days=1)).replace(day=1))
+    notes = [await _write_month(market, first, today=market.day(event.at_s)) for first in reversed(months)]
+    return "; ".join(filter(None, notes)) or "no invoices: nothing is new"
+
+
+async def _write_month(market: Market, first: date, *, today: date) -> str:
+    """Write what is new for a month; return in words what came of it, empty if nothing did."""
+    from market.billing.documents import read_issued, write_bank_files, write_invoice  # draws: loads slowly
+
+    end = (first + timedelta(days=31)).replace(day=1)
+    statements = market.records.statements(*(market.slots_of(day).start for day in (first, end)))
+    if not statements:
+        return ""
+    folder, bank = market.town.path / "invoices", market.member("bank")
+    made = make_month(
+        first,
+        tariff=market.tariff,
+        customers=_customers(market),
+        billed=await read_billed(market.utility, statements),
+        accounts=await read_accounts(bank, sorted({each.party_id for each in statements})),
+        issued=read_issued(folder),
+        today=today,
+    )
+    for new in made.new:
+        await asyncio.to_thread(write_invoice, folder, new, market.tariff)
+    await write_bank_files(folder, bank)  # before the next month: payouts leave the accounts
+    corrections = sum(new.issued.version > 1 for new in made.new)
+    notes = (
+        [f"{first:%Y-%m}: {len(made.new)} invoices, {corrections} of them corrections"] if made.new else []
+    )
+    notes += [f"{first:%Y-%m}, {home}: {sentences[0]}" for home, sentences in made.wrong.items()]
+    notes += [f"{day}: {sentences[0]}" for day, sentences in made.imbalances.items()]
+    return "; ".join(notes)
+
+
+def _customers(market: Market) -> Customers:
+    """Return who gets invoices; homes are there as long as they take part, unless the file says more."""
+    customers = read_customers(market.town.path / CUSTOMERS)
+    homes = dict(customers.homes)
+    for each in market.records.households():
+        if each.home in homes:
+            told = homes[each.home]
+            homes[each.home] = replace(told, since=told.since or each.since, until=told.until or each.until)
+    return replace(customers, homes=homes)

@@ -1,0 +1,45 @@
+"""The ledger that a market runs on: its own, inside this process, or that of a network."""
+
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+
+from identity.credentials import load_roots
+from identity.tls import TlsFolder
+from market.day.trading import Endpoint
+from market.service.clock import Clock, LedgerClock, LiveClock, ReplayClock
+from market.service.town import Town
+from network.gateway.server import GatewayThread
+from network.solo.sequencer import SoloEngine, present_ns
+from wattloom.rpc.server import ANY_PORT
+
+
+@asynccontextmanager
+async def running_ledger(town: Town, clock: Clock) -> AsyncIterator[Endpoint]:
+    """Run the town's own ledger, or reach its network's; yield how to reach it."""
+    settings = town.settings.ledger
+    if settings.gateways:
+        yield Endpoint(settings.gateways, load_roots(town.path / settings.gateway_ca))
+        return
+    folder = town.ledger()
+    replayed = clock if isinstance(clock, ReplayClock) else None
+    with SoloEngine(folder, clock=present_ns if replayed is None else replayed.ns) as engine:
+        if replayed is not None:
+            await replayed.drive(engine)
+        tls = TlsFolder(folder.tls_path)
+        address = settings.address if replayed is None else ANY_PORT
+        with GatewayThread(engine, tls=tls, address=address) as gateway:
+            yield Endpoint([gateway.address], load_roots(folder.tls_path / "tls-ca.pem"), clock=clock.seconds)
+
+
+def endpoint_of(town: Town) -> Endpoint:
+    """Return how to reach the ledger of a market that runs in another process."""
+    settings, own = town.settings.ledger, town.ledger().tls_path / "tls-ca.pem"
+    roots = load_roots(town.path / settings.gateway_ca if settings.gateways else own)
+    return Endpoint(settings.gateways or [settings.address], roots)
+
+
+async def clock_of(town: Town, endpoint: Endpoint) -> Clock:
+    """Return the clock that the ledger's contracts go by: life's, unless it is a test ledger."""
+    async with endpoint.client(town.member("utility")) as client:
+        found = (await client.describe()).market_clock
+    return LiveClock() if found is None else LedgerClock(found)

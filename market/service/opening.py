@@ -1,0 +1,162 @@
+"""What a day needs before it begins: homes on the ledger, prices, the sharing key, and a book for orders."""
+
+import asyncio
+from collections.abc import Awaitable, Sequence
+from datetime import date, timedelta
+from typing import Final
+
+import numpy as np
+
+from chaincode.accounts.records import CreditLimit, Party
+from chaincode.api import Int64Array, Page
+from chaincode.api.context import Mandate
+from chaincode.auction.matching import Pricing
+from chaincode.auction.messages import OpenMarket, SetTariff
+from chaincode.registry.errors import PartyBound
+from chaincode.registry.records import AgentKey, Home, HomeId, PageOfHomes
+from market.agents.household import Household
+from market.billing.key import make_period
+from market.service.market import Market, submit_once
+from market.service.town import KEY_DAYS
+from market.tariffs.tariff import NoPrice, Tariff
+from market.units import NANO, WH_PER_KWH
+from network.client import Refused
+from wattloom import DAY_S
+from wattloom.logs import log
+
+AHEAD: Final = 7
+"""Days whose prices stand on the ledger: so many may a service be away without a day that nobody can bill."""
+
+HOMES_OWED: Final = 1_000
+"""A utility's own credit covers so many homes'."""
+
+
+async def prepare(market: Market) -> None:
+    """Bring new homes to the ledger, and open the days to come; all of it may have been done before."""
+    credit_nano = market.settings.credit * NANO
+    await submit_once(market.utility, "accounts:open", Party(party_id=market.town.party("utility")))
+    await _allow_credit(market, "utility", HOMES_OWED * credit_nano)
+    await _match_homes(market)
+    if market.settings.market_id == market.settings.organisation:
+        await submit_once(market.utility, "auction:open_market", _book(market))
+    await open_days(market)
+
+
+async def gather(market: Market, day: date) -> None:
+    """Let those homes take part that do on a day; tell the ledger of homes that come and leave."""
+    households = market.records.households()
+    if market.on_ledger != _present(market, households):
+        await _match_homes(market)
+    market.homes = [each for each in households if each.takes_part(day)]
+
+
+async def open_days(market: Market) -> None:
+    """Put the prices and the sharing key of the days to come on the ledger, as far as the tariff goes."""
+    market.read_tariff()
+    today = market.day(int(market.clock.seconds()))
+    for ahead in range(1, AHEAD + 1):
+        day = today + timedelta(days=ahead)
+        if await market.period(day) is None:
+            try:
+                await _open_day(market, day)
+            except NoPrice as error:
+                log.error("the market closes soon", day=str(day), reason=str(error))
+                return
+
+
+async def _open_day(market: Market, day: date) -> None:
+    period = make_period(
+        market.tariff,
+        market.key,
+        first=day,
+        days=1,
+        slot_s=market.settings.slot_s,
+        organisation=market.settings.organisation,
+    )
+    slots = market.slots_of(day)
+    prices = market.tariff.prices(slots)
+    tariff = SetTariff(
+        market_id=market.settings.organisation,
+        day_start_s=slots.start,
+        day_s=slots.stop - slots.start,
+        grid_nano_per_wh=Int64Array(prices.utility.tolist()),
+        feed_in_nano_per_wh=Int64Array(prices.feed_in.tolist()),
+        fee_nano_per_wh=Int64Array(prices.neighbours.tolist()),
+    )
+    if market.settings.market_id == market.settings.organisation:
+        await submit_once(market.utility, "auction:set_tariff", tariff)
+    await market.utility.submit("metering:open_period", period)
+
+
+def _book(market: Market) -> OpenMarket:
+    first = market.slots_of(market.day(int(market.clock.seconds()))).start
+    return OpenMarket(
+        market_id=market.settings.organisation,
+        slot_s=market.settings.slot_s,  # type: ignore[arg-type]  # the settings allow no other
+        gate_closure_s=60 * market.settings.trading.gate_closure_minutes,
+        pricing=Pricing.UNIFORM,
+        offset_s=first % market.settings.slot_s,  # type: ignore[arg-type]  # clocks are off by quarter hours
+    )
+
+
+def _present(market: Market, households: Sequence[Household]) -> set[str]:
+    """Return the homes that belong on the ledger: one that leaves stays until its last day is billed."""
+    yesterday = market.day(int(market.clock.seconds())) - timedelta(days=1)
+    return {each.home for each in households if each.until is None or each.until >= yesterday}
+
+
+async def _match_homes(market: Market) -> None:
+    """Register homes that are new, and close those that have left."""
+    registrar, known, bookmark = market.member("registrar"), set[str](), ""
+    while True:
+        asked = PageOfHomes(organisation=market.settings.organisation, limit=1_000, bookmark=bookmark)
+        page = await registrar.evaluate("registry:list_homes", asked, Page[Home])
+        known.update(each.party_id for each in page.items)
+        bookmark = page.bookmark
+        if not bookmark:
+            break
+    households = market.records.households()
+    present = _present(market, households)
+    changes: list[Awaitable[object]] = []
+    for household in households:
+        party_id = market.town.party(household.home)
+        if household.home in present and party_id not in known:
+            changes.append(_add_home(market, household))
+        elif household.home not in present and party_id in known:
+            changes.append(registrar.submit("registry:move_out", HomeId(party_id=party_id)))
+    await asyncio.gather(*changes)  # a network makes few blocks in a second, with many homes in each
+    market.on_ledger = present
+
+
+def usual_mandate(household: Household, tariff: Tariff, *, now_s: int) -> Mandate:
+    """Return a new agent's limits: what the connection carries, at up to ten times the utility's price."""
+    return Mandate(
+        limit_wh=int(household.connection_kw * WH_PER_KWH),
+        highest_nano_per_wh=int(np.max(tariff.prices([now_s]).utility)) * 10,
+        lowest_nano_per_wh=0,
+    )
+
+
+async def _add_home(market: Market, household: Household) -> None:
+    """Give a home an account, credit and an agent with limits; its registration comes last."""
+    party_id, limit_wh = market.town.party(household.home), int(household.connection_kw * WH_PER_KWH)
+    registrar = market.member("registrar")
+    await submit_once(registrar, "accounts:open", Party(party_id=party_id))
+    await _allow_credit(market, household.home, market.settings.credit * NANO)
+    now_s = int(market.clock.seconds())
+    agent = AgentKey(
+        public_key=market.town.agent(household.home).key.public_key.spki,
+        mandate=usual_mandate(household, market.tariff, now_s=now_s),
+        until_s=now_s + KEY_DAYS * DAY_S,
+    )
+    try:
+        await market.member(household.home).submit("registry:authorise_agent", agent)
+    except Refused as refusal:
+        if refusal.code != PartyBound.code:  # else it has taken its key over, and authorises agents itself
+            raise
+    await submit_once(registrar, "registry:register_home", Home(party_id=party_id, limit_wh=limit_wh))
+
+
+async def _allow_credit(market: Market, name: str, limit_nano: int) -> None:
+    limit = CreditLimit(party_id=market.town.party(name), limit_nano=limit_nano)
+    await market.utility.submit("accounts:set_credit_limit", limit)

@@ -1,0 +1,257 @@
+"""The inbox: files of grid operators and members, which become readings of homes.
+
+A file is moved only when its readings are in the records, and taking it again changes nothing. So a stop at
+any instant loses none and counts none twice.
+"""
+
+import os
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from datetime import date
+from pathlib import Path
+from typing import Final, NamedTuple
+
+import numpy as np
+
+from market.agents.household import Household
+from market.data.meter_days import days_of
+from market.data.meter_file import MeteredHome, MeterFile, read_meter_file
+from market.data.quality import Quality
+from market.data.table import DataError, Unclear
+from market.local_time import local_time
+from market.service.records import Reading, Records, Source
+from market.service.town import SETTINGS, Town
+from wattloom.logs import log
+
+DONE, REFUSED = "done", "refused"
+
+HOMES: Final = "homes"
+"""Has a folder for each home that hands in files itself."""
+
+UNFINISHED: Final = (".part", ".tmp", ".crdownload")
+"""Names of files that somebody is still writing."""
+
+LONGEST_NAME: Final = 200
+"""Bytes of a file's name that are kept: notes and later files of the same name add some."""
+
+MOST_NAMED: Final = 50
+"""Meters that a note names; a whole city's file may have many that are not ours."""
+
+
+@dataclass(slots=True)
+class Taken:
+    """What a file has brought.
+
+    Attributes
+    ----------
+    understood : how it was read, in words
+    homes : whose readings it has
+    days : when the days begin whose readings have changed
+    left_out : what was not used, in sentences
+    """
+
+    understood: str
+    homes: set[str] = field(default_factory=set)
+    days: set[int] = field(default_factory=set)
+    left_out: list[str] = field(default_factory=list)
+
+
+def take_file(town: Town, records: Records, file: Path, *, told_by: str = "") -> Taken:
+    """Keep what a file says of the town's homes, as far as it is no worse than what is known.
+
+    Parameters
+    ----------
+    told_by : a home that hands in the file itself: it counts for its meters alone, and as an estimate
+
+    Raises
+    ------
+    DataError : the file cannot be read, or has no meter of the town
+    """
+    found = _read(town, file)
+    taken, told = Taken(found.understood), dict[tuple[int, Source], dict[str, Reading]]()
+    by_meter: dict[str, list[Household]] = {}
+    for household in records.households():
+        for meter in household.meters if told_by in ("", household.home) else ():
+            by_meter.setdefault(meter, []).append(household)
+    best = Quality.ESTIMATED if told_by else Quality.MEASURED
+    for home in found.homes:
+        try:
+            _take_home(town, file, home, by_meter.get(home.home_id, ()), told, best=best)
+        except DataError as fault:
+            taken.left_out.append(str(fault))
+    taken.left_out += [str(fault) for meter, fault in found.faults.items() if meter in by_meter]
+    meters = [*(home.home_id for home in found.homes), *found.faults]
+    if unknown := [meter for meter in meters if meter not in by_meter]:
+        named = ", ".join(unknown[:MOST_NAMED]) + (", ..." if len(unknown) > MOST_NAMED else "")
+        problem = f"{told_by} has no meter {named}" if told_by else f"no home has the meter {named}"
+        remedy = "add its home: wattloom market add-home TOWN NAME --meter METER"
+        if unknown == [file.name.split(".")[0]]:
+            remedy = "the file names none: call it as the meter of its home, such as AT0010001.csv"
+        if len(unknown) == len(meters):
+            raise DataError(file=file, problem=problem, remedy=remedy)
+        taken.left_out.append(f"{problem}; {remedy}")
+    taken.homes = {home for homes in told.values() for home in homes}
+    if not told and not taken.left_out:
+        remedy = f"see their first and last days: wattloom market homes {town.path}"
+        taken.left_out.append(f"{file}: none of its homes takes part on its days; {remedy}")
+    taken.days = records.improve_readings(told)
+    return taken
+
+
+def _read(town: Town, file: Path) -> MeterFile:
+    """Read a file, if it leaves anything open with what the settings say of it; raise `DataError`."""
+    try:
+        try:
+            return read_meter_file(file, leave_out_faults=True)
+        except Unclear:
+            return read_meter_file(file, town.settings.readings.answers, leave_out_faults=True)
+    except Unclear as fault:
+        remedy = f"{fault.remedy}; or say it for all files in {town.path / SETTINGS}, [readings]"
+        raise DataError(
+            file=file, line=fault.line, column=fault.column, problem=fault.problem, remedy=remedy
+        ) from fault
+    except DataError:
+        raise
+    except Exception as failure:  # a stranger's file must never end the service
+        log.exception("the reader of meter files fails", file=file.name)
+        problem = f"cannot be read: {type(failure).__name__}"
+        raise DataError(file=file, problem=problem, remedy="keep the file, and report this") from failure
+
+
+def _take_home(
+    town: Town,
+    file: Path,
+    home: MeteredHome,
+    households: Sequence[Household],
+    told: dict[tuple[int, Source], dict[str, Reading]],
+    *,
+    best: Quality,
+) -> None:
+    """Add a meter's days to what is told of the household that takes part on each; raise `DataError`."""
+    if not households:
+        return
+    zone = town.settings.zone
+    for day in days_of(file, home, zone, slot_s=town.settings.slot_s):
+        for household in households:
+            if household.takes_part(local_time(day.day_start_s, zone).date()):
+                is_feed_in = home.home_id == household.feed_in_meter
+                net_wh = -abs(day.net_wh) if is_feed_in else day.net_wh  # files may call it use
+                source = Source.FEED_IN_METER if is_feed_in else Source.METER
+                reading = Reading(net_wh=net_wh.tolist(), quality=np.minimum(day.quality, best).tolist())
+                told.setdefault((day.day_start_s, source), {})[household.home] = reading
+
+
+def take_inbox(town: Town, records: Records) -> list[str]:
+    """Take all files of the inbox, the oldest first; return in sentences what people should look at."""
+    inbox, notes = town.inbox, []
+    for folder in (inbox, inbox / DONE, inbox / REFUSED):
+        folder.mkdir(exist_ok=True)
+    by_home = [inbox / HOMES / each.home for each in records.households()]
+    waiting = [
+        file
+        for folder in (inbox, *filter(Path.is_dir, by_home))
+        for file in folder.iterdir()
+        if file.is_file() and not file.name.startswith(".") and not file.name.endswith(UNFINISHED)
+    ]
+    for file in sorted(waiting, key=lambda each: (each.stat().st_mtime_ns, each.name)):
+        name = _plain(file.name)
+        try:
+            plain = file if name == file.name else file.rename(_free_place(file.parent, name))
+            problem = _take_waiting(town, records, plain)
+        except OSError as fault:  # such as a folder that others own
+            problem = f"stays in the inbox ({fault.strerror})"
+        if problem:
+            notes.append(f"{name} {problem}")
+    return notes
+
+
+def _plain(name: str) -> str:
+    """Return a file's name as notes can hold it; other computers may write it in other letters."""
+    return os.fsencode(name).decode(errors="replace").encode()[:LONGEST_NAME].decode(errors="ignore")
+
+
+def _take_waiting(town: Town, records: Records, file: Path) -> str:
+    """Take a file out of the inbox; return what is wrong with it, if anything is."""
+    try:
+        told_by = "" if file.parent == town.inbox else file.parent.name
+        taken = take_file(town, records, file, told_by=told_by)
+    except DataError as fault:
+        _move(file, town.inbox / REFUSED, [str(fault)])
+        return "is refused"
+    _move(file, town.inbox / DONE, taken.left_out)
+    log.info("readings taken", file=file.name, homes=len(taken.homes), days=len(taken.days))
+    return "is used in part" if taken.left_out else ""
+
+
+class DayReadings(NamedTuple):
+    """By what a day is billed.
+
+    Attributes
+    ----------
+    known : readings by home, with the quality of each slot; what homes' devices told counts as an estimate
+    missing : homes that take part, and of which too little is known
+    """
+
+    known: dict[str, Reading]
+    missing: list[Household]
+
+
+def readings_of(town: Town, records: Records, day: date) -> DayReadings:
+    """Return what is known of the homes that take part on a day: by their meters, else by their devices."""
+    slots = town.settings.slots_of(day)
+    told = {
+        source: records.readings(slots.start, slots.start + 1, source=source).get(slots.start, {})
+        for source in Source
+    }
+    found = DayReadings({}, [])
+    for household in records.households():
+        if household.takes_part(day):
+            home = household.home
+            counted = metered(household, told[Source.METER], told[Source.FEED_IN_METER], len(slots))
+            best = _whole(told[Source.LIVE].get(home), len(slots)).improved_by(counted)
+            if Quality.MISSING in best.quality:
+                found.missing.append(household)
+            else:
+                found.known[home] = best
+    return found
+
+
+def metered(
+    household: Household, drawn: Mapping[str, Reading], fed_in: Mapping[str, Reading], slots: int
+) -> Reading:
+    """Return what a home's one or two meters have counted, out of a day's readings by home."""
+    first, second = (_whole(each.get(household.home), slots) for each in (drawn, fed_in))
+    return _sum(first, second) if household.feed_in_meter else first
+
+
+def _whole(reading: Reading | None, slots: int) -> Reading:
+    """Return a reading of all slots with their quality; what devices tell is an estimate."""
+    if reading is None or len(reading.net_wh) != slots:
+        return Reading(net_wh=[0] * slots, quality=[Quality.MISSING] * slots)
+    return Reading(net_wh=reading.net_wh, quality=reading.quality or [Quality.ESTIMATED] * slots)
+
+
+def _sum(drawn: Reading, fed_in: Reading) -> Reading:
+    """Return what two meters of a home have counted together, as good as the worse of them."""
+    return Reading(
+        net_wh=[sum(both) for both in zip(drawn.net_wh, fed_in.net_wh, strict=True)],
+        quality=[min(both) for both in zip(drawn.quality, fed_in.quality, strict=True)],
+    )
+
+
+def _move(file: Path, folder: Path, sentences: Sequence[str]) -> None:
+    """Move a file, with what is to be said of it beside it."""
+    to = _free_place(folder, file.name)
+    if sentences:
+        text = "\n".join(sentences).replace(str(file), str(to))
+        to.with_name(f"{to.name}.txt").write_text(f"{text}\n", encoding="utf-8")
+    file.rename(to)
+
+
+def _free_place(folder: Path, name: str) -> Path:
+    """Return where a file of this name can go: an earlier one stays."""
+    place, number = folder / name, 1
+    while place.exists():
+        number += 1
+        place = folder / f"{Path(name).stem}-{number}{Path(name).suffix}"
+    return place

@@ -1,0 +1,373 @@
+"""The utility's own records: households, readings, plans, and the journal of what was done.
+
+They exist nowhere else: back them up. Changes of tables need a migration in `migrations/versions`.
+"""
+
+from collections.abc import Iterable, Mapping, Sequence
+from enum import StrEnum
+from operator import sub
+from pathlib import Path
+from typing import Final, NamedTuple
+
+import msgspec
+from msgspec.structs import replace
+from sqlalchemy import (
+    BigInteger,
+    Column,
+    ColumnElement,
+    Connection,
+    Index,
+    Integer,
+    LargeBinary,
+    MetaData,
+    String,
+    Table,
+    bindparam,
+    delete,
+    func,
+    insert,
+    select,
+)
+
+from chaincode.api.records import decode, encode
+from market.agents.devices import DeviceState
+from market.agents.household import Household
+from market.agents.reasons import Action
+from market.billing.statement import Statement
+from market.data.quality import Quality
+from market.service.agenda import Duty, Event
+from wattloom import databases
+
+MIGRATIONS: Final = Path(__file__).parent / "migrations"
+
+metadata = MetaData(naming_convention=databases.NAMING)
+
+households = Table(
+    "households",
+    metadata,
+    Column("home", String(64), primary_key=True),
+    Column("household", LargeBinary, nullable=False),
+)
+readings = Table(
+    "readings",
+    metadata,
+    Column("home", String(64), primary_key=True),
+    Column("day_start_s", BigInteger, primary_key=True, autoincrement=False),
+    Column("source", String(16), primary_key=True),
+    Column("reading", LargeBinary, nullable=False),
+    Index(None, "day_start_s"),
+)
+due_days = Table(
+    "due_days",
+    metadata,
+    Column("day_start_s", BigInteger, primary_key=True, autoincrement=False),
+    Column("changes", BigInteger, nullable=False),
+)
+statements = Table(
+    "statements",
+    metadata,
+    Column("home", String(64), primary_key=True),
+    Column("slot_start_s", BigInteger, primary_key=True, autoincrement=False),
+    Column("statement", LargeBinary, nullable=False),
+    Index(None, "slot_start_s"),
+)
+plans = Table(
+    "plans",
+    metadata,
+    Column("home", String(64), primary_key=True),
+    Column("plan", LargeBinary, nullable=False),
+)
+journal = Table(
+    "journal",
+    metadata,
+    Column("at_s", BigInteger, primary_key=True, autoincrement=False),
+    Column("duty", Integer, primary_key=True, autoincrement=False),
+    Column("subject_s", BigInteger, nullable=False),
+    Column("outcome", String(16), nullable=False),
+    Column("note", String(1000), nullable=False),
+)
+
+
+class Source(StrEnum):
+    """Who says what a home has used: its own devices as it happened, or its meters, which are billed."""
+
+    LIVE = "live"
+    METER = "meter"
+    FEED_IN_METER = "feed-in-meter"
+
+
+class Reading(msgspec.Struct, frozen=True, kw_only=True):
+    """One home's energy in the slots of a day so far, whole Wh.
+
+    Fields
+    ------
+    net_wh : import less export at the connection
+    load_wh, sun_wh : what it used and what it could have generated, where its devices tell
+    steered_wh : the part of `load_wh` that car and heat pump took; it ends when the home has neither
+    stored_wh, car_wh, indoor_c : its `DeviceState` at the end of each slot
+    quality : `Quality` of each slot; devices tell it only for a day with slots that are missing
+    """
+
+    net_wh: list[int]
+    load_wh: list[int] = []
+    sun_wh: list[int] = []
+    stored_wh: list[int] = []
+    steered_wh: list[int] = []
+    car_wh: list[int] = []
+    indoor_c: list[float] = []
+    quality: list[int] = []
+
+    @property
+    def unsteered_wh(self) -> list[int]:
+        """The use that forecasts are made of: without car and heat pump."""
+        return [*map(sub, self.load_wh, self.steered_wh), *self.load_wh[len(self.steered_wh) :]]
+
+    @property
+    def missing(self) -> list[int]:
+        """The slots of which nothing is known; their numbers only keep the place."""
+        return [place for place, mark in enumerate(self.quality) if mark == Quality.MISSING]
+
+    def improved_by(self, other: "Reading") -> "Reading":
+        """Return a meter's reading with those slots of another that are as good or better."""
+        if len(other.net_wh) != len(self.net_wh):
+            return other
+        slots = zip(self.quality, self.net_wh, other.quality, other.net_wh, strict=True)
+        best = [(theirs, new) if theirs >= ours else (ours, old) for ours, old, theirs, new in slots]
+        return Reading(net_wh=[net for _, net in best], quality=[mark for mark, _ in best])
+
+
+class Plan(msgspec.Struct, frozen=True, kw_only=True):
+    """What a home means to do from a time on, per slot, whole Wh, as of its last planning.
+
+    Fields
+    ------
+    net_wh : import less export beyond its firm trades
+    stored_wh, car_wh, indoor_c : its `DeviceState` at the end of each slot; empty for what is not planned
+    steered_wh : what car and heat pump will take
+    actions : what its devices will do, and why
+    order_wh : what its agent buys (positive) or sells for the plan's second slot
+    """
+
+    from_s: int
+    net_wh: list[int]
+    stored_wh: list[int]
+    car_wh: list[int] = []
+    indoor_c: list[float] = []
+    steered_wh: list[int] = []
+    actions: list[Action] = []
+    order_wh: int = 0
+
+    def state_at(self, at_s: int, slot_s: int) -> DeviceState:
+        """Return the home's devices at the end of a slot; beyond the plan nothing is known of them."""
+        place = (at_s - self.from_s) // slot_s - 1
+        if not 0 <= place < len(self.stored_wh):
+            return DeviceState()
+        return DeviceState(
+            stored_wh=self.stored_wh[place],
+            car_wh=self.car_wh[place] if self.car_wh else 0,
+            indoor_c=self.indoor_c[place] if self.indoor_c else None,
+        )
+
+
+class Entry(NamedTuple):
+    """What became of an event."""
+
+    at_s: int
+    duty: Duty
+    subject_s: int
+    outcome: str
+    note: str
+
+
+_encode = msgspec.json.encode
+
+
+def _within(start: Column[int]) -> ColumnElement[bool]:
+    return (start >= bindparam("first_s")) & (start < bindparam("end_s"))
+
+
+_HOUSEHOLD: Final = select(households.c.household).where(households.c.home == bindparam("home"))
+_READINGS: Final = select(readings).where(
+    _within(readings.c.day_start_s), readings.c.source == bindparam("source")
+)
+_HOME_READINGS: Final = _READINGS.where(readings.c.home == bindparam("home"))
+_STATEMENTS: Final = (
+    select(statements).where(_within(statements.c.slot_start_s)).order_by(*statements.primary_key)
+)
+_HOME_STATEMENTS: Final = _STATEMENTS.where(statements.c.home == bindparam("home"))
+_HOME_PLAN: Final = select(plans).where(plans.c.home == bindparam("home"))
+_LAST_ENTRY: Final = select(journal).order_by(journal.c.at_s.desc(), journal.c.duty.desc()).limit(1)
+
+
+class Records:
+    """The database; `url` is as in `wattloom.databases`."""
+
+    def __init__(self, url: str) -> None:
+        self._database = databases.Database(url, migrations=MIGRATIONS)
+        self._database.migrate()
+
+    def close(self) -> None:
+        """Let the database go."""
+        self._database.close()
+
+    def households(self) -> list[Household]:
+        """Return all homes, by name."""
+        with self._database.reading() as connection:
+            rows = connection.execute(select(households.c.household).order_by(households.c.home)).scalars()
+            return [msgspec.json.decode(row, type=Household) for row in rows]
+
+    def household(self, home: str) -> Household | None:
+        """Return a home; None if there is none of this name."""
+        rows = self._database.rows(_HOUSEHOLD, home=home)
+        return msgspec.json.decode(rows[0].household, type=Household) if rows else None
+
+    def put_households(self, homes: Iterable[Household]) -> None:
+        """Add homes, or change them."""
+        self._put(households, [{"home": each.home, "household": _encode(each)} for each in homes], "home")
+
+    def change_household(self, home: str, **fields: object) -> Household:
+        """Change some fields of a home, and none that somebody else changes at the same time."""
+        with self._database.writing() as connection:
+            known = connection.execute(select(households.c.household).where(households.c.home == home))
+            changed = replace(msgspec.json.decode(known.scalar_one(), type=Household), **fields)
+            _replace(connection, households, [{"home": home, "household": _encode(changed)}], "home")
+        return changed
+
+    def erase(self, home: str) -> None:
+        """Erase a home from every table."""
+        with self._database.erasing() as connection:
+            for table in metadata.tables.values():
+                if "home" in table.c:
+                    connection.execute(delete(table).where(table.c.home == home))
+
+    def readings(
+        self, first_s: int, end_s: int, *, source: Source, home: str | None = None
+    ) -> dict[int, dict[str, Reading]]:
+        """Return what homes, or one, have used on the days that begin within a time, by day and home."""
+        found: dict[int, dict[str, Reading]] = {}
+        asked = _READINGS if home is None else _HOME_READINGS
+        for row in self._database.rows(asked, first_s=first_s, end_s=end_s, source=source.value, home=home):
+            found.setdefault(row.day_start_s, {})[row.home] = msgspec.json.decode(row.reading, type=Reading)
+        return found
+
+    def put_readings(self, day_start_s: int, found: Mapping[str, Reading], *, source: Source) -> None:
+        """Keep what homes have used on a day, in the place of what was known before."""
+        self._put(readings, _rows_of(day_start_s, found, source), "home", "day_start_s", "source")
+
+    def improve_readings(self, told: Mapping[tuple[int, Source], Mapping[str, Reading]]) -> set[int]:
+        """Keep what meters say, by day, meter and home, unless it is worse than what is known.
+
+        Returns the days that have changed, which are due to be billed from now on.
+        """
+        changed = set[int]()
+        with self._database.writing() as connection:
+            for (day_start_s, source), homes in told.items():
+                of_day = readings.c.day_start_s == day_start_s, readings.c.source == source.value
+                found = connection.execute(select(readings.c.home, readings.c.reading).where(*of_day))
+                known = {row.home: msgspec.json.decode(row.reading, type=Reading) for row in found}
+                best = {
+                    home: known[home].improved_by(reading) if home in known else reading
+                    for home, reading in homes.items()
+                }
+                new = {home: reading for home, reading in best.items() if known.get(home) != reading}
+                if new:
+                    rows = _rows_of(day_start_s, new, source)
+                    _replace(connection, readings, rows, "home", "day_start_s", "source")
+                    _make_due(connection, day_start_s)
+                    changed.add(day_start_s)
+        return changed
+
+    def due_days(self) -> dict[int, int]:
+        """Return when days begin that are to be billed anew, and how often their readings have changed."""
+        with self._database.reading() as connection:
+            return {row.day_start_s: row.changes for row in connection.execute(select(due_days))}
+
+    def make_due(self, day_start_s: int) -> None:
+        """Let a day be billed again."""
+        with self._database.writing() as connection:
+            _make_due(connection, day_start_s)
+
+    def settle_day(self, day_start_s: int, changes: int) -> None:
+        """Strike a day off those that are due, unless its readings have changed since."""
+        same = due_days.c.day_start_s == day_start_s, due_days.c.changes == changes
+        with self._database.writing() as connection:
+            connection.execute(delete(due_days).where(*same))
+
+    def statements(self, first_s: int, end_s: int, *, home: str | None = None) -> list[Statement]:
+        """Return the statements behind the latest bills of periods that begin within a time."""
+        asked = _STATEMENTS if home is None else _HOME_STATEMENTS
+        rows = self._database.rows(asked, first_s=first_s, end_s=end_s, home=home)
+        return [decode(row.statement, Statement) for row in rows]
+
+    def put_statements(self, told: Iterable[Statement]) -> None:
+        """Keep what homes are billed by; before the ledger hears of it."""
+        rows: list[dict[str, object]] = [
+            {"home": each.home, "slot_start_s": each.slot_start_s, "statement": encode(each)} for each in told
+        ]
+        self._put(statements, rows, "home", "slot_start_s")
+
+    def plans(self, home: str | None = None) -> dict[str, Plan]:
+        """Return the last plan of each home, or of one."""
+        rows = self._database.rows(select(plans) if home is None else _HOME_PLAN, home=home)
+        return {row.home: msgspec.json.decode(row.plan, type=Plan) for row in rows}
+
+    def put_plans(self, made: Mapping[str, Plan]) -> None:
+        """Keep homes' new plans."""
+        self._put(plans, [{"home": home, "plan": _encode(plan)} for home, plan in made.items()], "home")
+
+    def last_entry(self) -> Entry | None:
+        """Return the newest entry of the journal."""
+        row = next(iter(self._database.rows(_LAST_ENTRY)), None)
+        return None if row is None else Entry(row.at_s, Duty(row.duty), row.subject_s, row.outcome, row.note)
+
+    def journal(self, most: int, *, without: Duty) -> list[Entry]:
+        """Return the newest entries but for those of one duty, the last first."""
+        newest = select(journal).where(journal.c.duty != int(without))
+        newest = newest.order_by(journal.c.at_s.desc(), journal.c.duty.desc()).limit(most)
+        with self._database.reading() as connection:
+            return [Entry(row.at_s, Duty(row.duty), *row[2:]) for row in connection.execute(newest)]
+
+    def entries(self, outcome: str) -> list[Entry]:
+        """Return the journal's entries of one outcome, the oldest first."""
+        found = select(journal).where(journal.c.outcome == outcome).order_by(*journal.primary_key)
+        with self._database.reading() as connection:
+            return [Entry(row.at_s, Duty(row.duty), *row[2:]) for row in connection.execute(found)]
+
+    def note(self, event: Event, outcome: str, note: str = "") -> None:
+        """Write down what became of an event."""
+        row = {
+            "at_s": event.at_s,
+            "duty": int(event.duty),
+            "subject_s": event.subject_s,
+            "outcome": outcome,
+            "note": note[:1000],
+        }
+        self._put(journal, [row], "at_s", "duty")
+
+    def _put(self, table: Table, rows: Sequence[dict[str, object]], *key: str) -> None:
+        """Write rows in the place of those with the same key, in one transaction."""
+        if rows:
+            with self._database.writing() as connection:
+                _replace(connection, table, rows, *key)
+
+
+def _replace(connection: Connection, table: Table, rows: Sequence[dict[str, object]], *key: str) -> None:
+    same = [table.c[name] == bindparam(f"of_{name}") for name in key]
+    connection.execute(
+        delete(table).where(*same), [{f"of_{name}": row[name] for name in key} for row in rows]
+    )
+    connection.execute(insert(table), list(rows))
+
+
+def _rows_of(day_start_s: int, found: Mapping[str, Reading], source: Source) -> list[dict[str, object]]:
+    return [
+        {"home": home, "day_start_s": day_start_s, "source": source.value, "reading": _encode(reading)}
+        for home, reading in found.items()
+    ]
+
+
+def _make_due(connection: Connection, day_start_s: int) -> None:
+    """Count one more change of a day; the number tells a change that comes while the day is billed."""
+    newest = connection.execute(select(func.max(due_days.c.changes))).scalar() or 0
+    row = {"day_start_s": day_start_s, "changes": newest + 1}
+    _replace(connection, due_days, [row], "day_start_s")

@@ -1,0 +1,101 @@
+"""The service: it works through the agenda, and goes on after a stop where it was."""
+
+from collections.abc import Awaitable, Callable
+from typing import Final
+
+from market.service.agenda import Duty, Event, agenda, events_of
+from market.service.bills import bill_days
+from market.service.invoices import write_invoices
+from market.service.market import Market
+from market.service.opening import gather, open_days, prepare
+from market.service.sessions import agree_on_day
+from market.service.slots import live_slot
+from network.client import ClientError
+from wattloom.errors import WattloomError
+from wattloom.logs import log
+
+RETRY_S: Final = 10
+LONGEST_PAUSE_S: Final = 600
+"""A duty that fails is tried again after the first, and each time after twice as long, up to the second."""
+
+SKIPPED: Final = "skipped: it was too late"
+
+WAITS: Final = "waits"
+"""What the journal says of a duty that fails: it is tried again after each of the others."""
+
+Told = Callable[[Event, str], None]
+"""Called after each event with what came of it, in words."""
+
+
+async def run(
+    market: Market, *, from_s: int | None = None, until_s: int | None = None, told: Told = lambda *_: None
+) -> None:
+    """Do all duties at their times, until one would be due after `until_s`.
+
+    What was missed is made up for while it is not too late, and else skipped, which the journal says. A duty
+    that fails, such as for a mistake in a file, holds up no other. With an empty journal the agenda begins
+    after `from_s`, or now.
+    """
+    await prepare(market)
+    last = market.records.last_entry()
+    after = (from_s or int(market.clock.seconds()), max(Duty)) if last is None else (last.at_s, last.duty)
+    gate_s = 60 * market.settings.trading.gate_closure_minutes - 1
+    for event in agenda(market.settings, after=after):
+        if until_s is not None and event.at_s > until_s:
+            return
+        await market.clock.wait_until(event.at_s - gate_s)  # a clock that jumps must close books first
+        await market.clock.wait_until(event.at_s)
+        together = (event, *_waiting(market))
+        for each in sorted(together, key=lambda one: (one.duty, one.at_s)):  # homes live slot after slot
+            patience_s = market.settings.slot_s if each is event else 0
+            note = await _perform(market, each, until_s=event.at_s + patience_s)
+            told(each, note)
+
+
+def _waiting(market: Market) -> list[Event]:
+    """Return the duties that have failed, and may still be done."""
+    return [
+        event
+        for entry in market.records.entries(WAITS)
+        for event in events_of(market.settings, market.day(entry.at_s))
+        if (event.at_s, event.duty) == (entry.at_s, entry.duty)
+    ]
+
+
+async def _perform(market: Market, event: Event, *, until_s: int) -> str:
+    """Do a duty, again and again while it fails, until the next slot is over; keep what came of it."""
+    pause_s, reason = RETRY_S, "it was too late"
+    while market.clock.seconds() <= event.latest_s:
+        try:
+            await gather(market, market.day(event.subject_s))
+            note = await DUTIES[event.duty](market, event) or ""
+        except Exception as error:  # a flaw in one duty must not end the market
+            is_foreseen = isinstance(error, ClientError | WattloomError)
+            reason = str(error) if is_foreseen else f"{type(error).__name__}: {error}"
+            log.warning("duty fails", duty=event.duty.name.lower(), reason=reason, exc_info=not is_foreseen)
+            again_s = int(market.clock.seconds()) + pause_s * market.clock.pace
+            if again_s > event.latest_s:
+                break
+            if again_s > until_s:
+                market.records.note(event, WAITS, reason)
+                return reason
+            await market.clock.wait_until(again_s)
+            pause_s = min(2 * pause_s, LONGEST_PAUSE_S)
+        else:
+            market.records.note(event, "done", note)
+            return note
+    market.records.note(event, "skipped", reason)
+    return SKIPPED
+
+
+async def _agree(market: Market, event: Event) -> str:
+    await open_days(market)
+    return await agree_on_day(market, event)
+
+
+DUTIES: Final[dict[Duty, Callable[[Market, Event], Awaitable[str | None]]]] = {
+    Duty.SLOT: live_slot,
+    Duty.SESSION: _agree,
+    Duty.BILL: bill_days,
+    Duty.INVOICES: write_invoices,
+}

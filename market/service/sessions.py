@@ -1,0 +1,122 @@
+"""The day before: homes agree on the next day's trades."""
+
+import asyncio
+import dataclasses
+from typing import Final
+
+import numpy as np
+from msgspec.structs import replace
+
+from chaincode.api import Page
+from chaincode.metering.billing import prices_of
+from chaincode.registry.records import Client, PageOfAgents
+from chaincode.transactive.terms import Terms
+from market.agents.day_ahead import open_by_admm, plan_together
+from market.agents.devices import DeviceState
+from market.agents.forecasts import Profile
+from market.agents.household import home_over
+from market.agents.session import HostedHome, HostedSession
+from market.homes.home import Community, Home
+from market.service.agenda import Event
+from market.service.market import Market
+from market.service.profiles import unanswered
+from market.transactive.sessions import SessionCoordinator
+from market.units import NANO, WH_PER_KWH
+from network.client import Refused
+
+LONGEST_STEP_S: Final = 3 * 3_600
+"""A session has from noon to midnight."""
+
+
+async def agree_on_day(market: Market, event: Event) -> str:
+    """Let hosted homes trade the next day; return in words what came of it."""
+    if market.settings.trading.coordination == "none":
+        return "no session: neighbours share after delivery"
+    day = market.day(event.subject_s)
+    slots, period = market.slots_of(day), await market.period(day)
+    profile, silent = market.expected(event.at_s)
+    limits_wh = await asyncio.gather(*(_limit_wh(market, each.home) for each in market.homes))
+    trading = [row for row, each in enumerate(market.homes) if each.trades_on(day) and limits_wh[row]]
+    if profile is None or period is None:
+        return "no session: nothing is known of the homes yet"
+    if len(trading) < 2:
+        return "no session: fewer than two homes trade"
+    unlimited = _homes(market, trading, profile, silent, slots, at_s=event.at_s)
+    homes = [
+        dataclasses.replace(home, trade_limit_kwh=min(home.trade_limit_kwh, limits_wh[row] / WH_PER_KWH))
+        for row, home in zip(trading, unlimited, strict=True)
+    ]
+    community = _community(market, homes, slots)
+    if market.settings.trading.coordination == "admm":
+        opening = open_by_admm(community, slot_start_s=slots.start)
+    else:
+        inside = np.array([price.inside for price in prices_of(period)]) * WH_PER_KWH / NANO
+        found = plan_together(homes, community, slot_start_s=slots.start, inside_per_kwh=inside)
+        if found is None:
+            return "no session: nobody would gain"
+        opening = found
+    terms = _at_pace(opening.terms, market.clock.pace)
+    session_id, coordinator = market.town.session_of(day), market.member("coordinator")
+    names = [market.homes[trading[at]].home for at in opening.homes]
+    hosted = [
+        HostedHome(
+            market.town.party(name),
+            homes[at],
+            market.agent(name),
+            None if opening.anchors_kwh is None else opening.anchors_kwh[row],
+        )
+        for row, (at, name) in enumerate(zip(opening.homes, names, strict=True))
+    ]
+    parties = [each.party_id for each in hosted]
+    await SessionCoordinator(coordinator).open(session_id, homes=parties, terms=terms)
+    bills = await HostedSession(session_id, hosted, coordinator, market.clock).run()
+    traded_wh = sum(max(wh, 0) for bill in bills for wh in bill.trades_wh)
+    return f"{len(bills)} homes trade {traded_wh / WH_PER_KWH:.1f} kWh"
+
+
+async def _limit_wh(market: Market, home: str) -> int:
+    """Return what a home lets its agent trade in a slot; nothing if the ledger refuses the agent."""
+    try:
+        agents = await market.agent(home).evaluate("registry:list_agents", PageOfAgents(), Page[Client])
+    except Refused:
+        return 0
+    mandate = {each.client_id: each.mandate for each in agents.items}.get(market.town.agent(home).client_id)
+    return 0 if mandate is None else mandate.limit_wh * market.settings.slot_s // 3_600
+
+
+def _at_pace(terms: Terms, pace: int) -> Terms:
+    """Let the steps of a session last as long as in life where contracts live faster."""
+    wait_s = min(terms.round_s * pace, max(terms.round_s, LONGEST_STEP_S))
+    return replace(terms, join_s=wait_s, round_s=wait_s, confirm_s=wait_s)
+
+
+def _homes(
+    market: Market, rows: list[int], profile: Profile, silent: frozenset[str], slots: range, *, at_s: int
+) -> list[Home]:
+    """Return the problems of some homes over a day, which they begin as their last plans leave them."""
+    load_kwh, sun_kwh = profile.at(np.arange(len(slots)))
+    plans, tariffs, outlook = market.records.plans(), market.tariffs(slots), market.outlook(slots, at_s=at_s)
+    found = []
+    for row in rows:
+        home = market.homes[row]
+        plan = plans.get(home.home)
+        state = DeviceState() if plan is None else plan.state_at(slots.start, slots.step)
+        if plan is None or not plan.steered_wh or home.home in silent:
+            home = unanswered(home, silent)
+        load, sun = home.boldness.counted_on(load_kwh[row], sun_kwh[row])
+        found.append(home_over(home, tariffs[row], outlook, load_kwh=load, sun_kwh=sun, state=state))
+    return found
+
+
+def _community(market: Market, homes: list[Home], slots: range) -> Community:
+    ordered = tuple(sorted(homes, key=lambda home: home.home_id))
+    return Community(
+        name=market.settings.organisation,
+        slots=len(slots),
+        slot_s=slots.step,
+        slot_start_s=slots.start,
+        homes=ordered,
+        synthetic=False,
+        description="",
+        zone=market.settings.zone,
+    )

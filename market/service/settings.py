@@ -1,0 +1,260 @@
+"""`market.toml`: what a utility decides about its community's market."""
+
+import tomllib
+from datetime import date, timedelta, tzinfo
+from pathlib import Path
+from string import Template
+from typing import Annotated, Any, Final, Literal
+
+import msgspec
+from msgspec import Meta
+
+from market.data.columns import Label, Unit
+from market.data.moments import DateOrder
+from market.data.recording import Answers
+from market.local_time import day_start_s, time_zone
+from wattloom.errors import WattloomError
+from wattloom.yaml_form import FieldError, as_record
+
+ClockTime = Annotated[
+    str, Meta(pattern=r"\A([01]\d|2[0-3]):[0-5]\d\Z", description="a time of day such as 06:30")
+]
+"""Time of day by the community's clock, such as 06:30."""
+
+Name = Annotated[
+    str,
+    Meta(
+        pattern=r"\A[a-z0-9][a-z0-9-]{0,31}\Z",
+        description="at most 32 of a-z, 0-9 and '-', such as my-town",
+    ),
+]
+
+MAIL_ADDRESS: Final = r"(?a)\A(?=.{3,254}\Z)[\w+'-]+(\.[\w+'-]+)*@[\w-]+(\.[\w-]+)+\Z"
+"""One plain address: nothing in it can name a second recipient, or begin a header."""
+
+
+class SettingsError(WattloomError):
+    """`market.toml` cannot be used; the message names file and field."""
+
+
+class _Section(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """Refuses names that it does not know."""
+
+
+class LedgerSettings(_Section, frozen=True, kw_only=True):
+    """The ledger: one inside the service, or with `gateways` that of a network.
+
+    Fields
+    ------
+    address : where the service's own ledger is reached
+    gateways, gateway_ca : of a network's nodes: host:port of each, and the PEM of their TLS root
+    """
+
+    address: str = "127.0.0.1:7460"
+    gateways: tuple[str, ...] = ()
+    gateway_ca: str = "tls-ca.pem"
+
+
+class DatabaseSettings(_Section, frozen=True, kw_only=True):
+    """A URL for each database, as in `wattloom.databases`; empty: an SQLite file in the town's folder."""
+
+    records: str = ""
+    views: str = ""
+    accounts: str = ""
+
+    def __post_init__(self) -> None:
+        named = list(filter(None, (self.records, self.views, self.accounts)))
+        if len(set(named)) < len(named):
+            raise ValueError("records, views and accounts each need a database of their own")
+
+
+class DaySettings(_Section, frozen=True, kw_only=True):
+    """When a day's duties are due.
+
+    Fields
+    ------
+    session : homes agree on the next day's trades
+    bills : the day before is shared and billed
+    invoices_on : on this day of the month, the month before gets its invoices
+    """
+
+    session: ClockTime = "12:00"
+    bills: ClockTime = "08:00"
+    invoices_on: Annotated[int, Meta(ge=2, le=28)] = 5
+
+
+class TradingSettings(_Section, frozen=True, kw_only=True):
+    """How homes trade.
+
+    Fields
+    ------
+    coordination : how they find the next day's trades: together before the session, by ADMM in it, or not at
+        all: then neighbours only share
+    gate_closure_minutes : how long before delivery that is
+    market : the utility in whose order books agents trade what newer forecasts change; empty: in none
+    hold_node : folder of the utility's hold node, to which homes declare private trades; empty: it has none
+    """
+
+    coordination: Literal["second-order", "admm", "none"] = "second-order"
+    gate_closure_minutes: Annotated[int, Meta(ge=1, le=60)] = 5
+    market: str = ""
+    hold_node: str = ""
+
+
+class MailSettings(_Section, frozen=True, kw_only=True):
+    """The SMTP server that takes the portal's notices; `ca` names its root, if the system lacks it."""
+
+    host: str
+    sender: Annotated[str, Meta(pattern=MAIL_ADDRESS, description="an address such as energy@example.org")]
+    port: Annotated[int, Meta(ge=1, le=65_535)] = 587
+    security: Literal["starttls", "tls", "none"] = "starttls"
+    user: str = ""
+    password_file: str = "keys/mail.password"  # noqa: S105 - a file's name
+    ca: str = ""
+
+    def __post_init__(self) -> None:
+        if self.security == "none" and self.host not in {"localhost", "127.0.0.1", "::1"}:
+            raise ValueError('security = "none" is for a server on this machine; write "starttls" or "tls"')
+
+
+class ReadingsSettings(_Section, frozen=True, kw_only=True):
+    """What files of meters leave open; the fields are those of `market.data.recording.Answers`."""
+
+    time_zone: str | None = None
+    label: Label | None = None
+    unit: Unit | None = None
+    dates: DateOrder | None = None
+
+    @property
+    def answers(self) -> Answers:
+        """What is added to a file that needs it."""
+        return Answers(time_zone=self.time_zone, label=self.label, unit=self.unit, dates=self.dates)
+
+
+class MarketSettings(_Section, frozen=True, kw_only=True):
+    """All of `market.toml`; the template below explains each field to its readers."""
+
+    organisation: Name
+    chain_id: str
+    time_zone: str
+    tariff: str
+    sharing: str = ""
+    slot_minutes: Literal[15, 30, 60] = 15
+    credit: Annotated[int, Meta(ge=1, le=100_000)] = 500
+    co2_g_per_kwh: Annotated[int, Meta(ge=1, le=2_000)] | None = None
+    ledger: LedgerSettings = LedgerSettings()
+    databases: DatabaseSettings = DatabaseSettings()
+    day: DaySettings = DaySettings()
+    trading: TradingSettings = TradingSettings()
+    readings: ReadingsSettings = ReadingsSettings()
+    mail: MailSettings | None = None
+
+    @property
+    def zone(self) -> tzinfo:
+        """The zone by whose clock the community lives."""
+        return time_zone(self.time_zone)
+
+    @property
+    def market_id(self) -> str:
+        """The market in whose order books the homes trade; a utility's own has its name."""
+        return self.trading.market or self.organisation
+
+    @property
+    def slot_s(self) -> int:
+        """A slot's length in seconds."""
+        return 60 * self.slot_minutes
+
+    def slots_of(self, day: date) -> range:
+        """Return when each slot of a local day begins."""
+        first, end = (day_start_s(day + timedelta(days=more), self.zone) for more in (0, 1))
+        return range(first, end, self.slot_s)
+
+
+TEMPLATE: Final = Template("""\
+# The market of a community, run by its utility. Start it with: wattloom market serve FOLDER
+
+organisation = "$organisation"         # the utility's name on the ledger
+chain_id = "$chain_id"             # the ledger's name
+time_zone = "$time_zone"   # by whose clock days begin
+tariff = "$tariff"   # a published tariff, or a file beside this one; see docs/tariffs.md
+# sharing = "sharing.yaml"   # who gets the community's surplus; by use if left out; see docs/billing.md
+slot_minutes = $slot_minutes             # 15, 30 or 60: as your meters count
+credit = 500                  # how much a home may owe before it pays its bill
+# co2_g_per_kwh = 200         # what the grid's energy emits; the portal then tells homes what they avoid
+
+[ledger]
+address = "$address"    # where homes and commands reach the ledger, which runs inside the service
+# For a network of several organisations, name its gateways instead:
+# gateways = ["node.north.example:7460", "node.south.example:7460"]
+# gateway_ca = "tls-ca.pem"
+
+[day]                         # by the community's clock
+session = "12:00"             # homes agree on tomorrow's trades
+bills = "08:00"               # yesterday is shared among neighbours and billed
+invoices_on = 5               # day of the month on which the last month's invoices are written
+
+[trading]
+coordination = "second-order" # how they find trades; "admm": slowly, on the ledger; "none": they only share
+gate_closure_minutes = 5      # until so long before delivery
+# hold_node = "../node"       # your hold node: bills leave out the private trades that are declared to it
+# market = "north"            # in whose books agents also trade with homes of other organisations
+
+# [databases]                 # PostgreSQL instead of files in this folder; choose before you add homes
+# records = "postgresql://wattloom@localhost/records"
+# views = "postgresql://wattloom@localhost/views"
+# accounts = "postgresql://wattloom@localhost/accounts"
+
+[readings]                    # what your files of meters leave open; see docs/data-formats.md
+# time_zone = "$time_zone"   # whose clock their times show
+# label = "end"               # the end of an interval that its time names
+# unit = "kWh"
+# dates = "day-first"
+
+# [mail]                      # lets people choose notices in the portal; see docs/portal.md
+# host = "smtp.example.org"   # on port 587, with STARTTLS
+# sender = "energy@example.org"
+# user = "energy"             # its password stands in keys/mail.password
+""")
+
+SECTIONS: Final = {
+    "ledger": LedgerSettings,
+    "databases": DatabaseSettings,
+    "day": DaySettings,
+    "trading": TradingSettings,
+    "readings": ReadingsSettings,
+    "mail": MailSettings,
+    "": MarketSettings,
+}
+
+
+def read_settings(file: Path) -> MarketSettings:
+    """Read `market.toml`; raise `SettingsError`, which names file and field."""
+    try:
+        return parse_settings(file.read_bytes(), file)
+    except OSError as error:
+        raise SettingsError(
+            f"{file}: cannot be read ({error.strerror}); make a market with `wattloom market init`"
+        ) from error
+
+
+def parse_settings(text: bytes, file: Path) -> MarketSettings:
+    """Understand the text of a `market.toml`; raises as `read_settings` does."""
+    try:
+        tree: dict[str, Any] = tomllib.loads(text.decode())
+        settings = as_record(
+            tree, MarketSettings, [(name, each.__struct_fields__) for name, each in SECTIONS.items()]
+        )
+        settings.zone.utcoffset(None)
+    except (tomllib.TOMLDecodeError, UnicodeDecodeError) as error:
+        raise SettingsError(f"{file}: is no TOML: {error}") from error
+    except FieldError as error:
+        raise SettingsError(f"{file}, {error}") from error
+    except WattloomError as error:
+        raise SettingsError(f"{file}, time_zone: {error}") from error
+    return settings
+
+
+def since_midnight(at: str) -> timedelta:
+    """Return how long after midnight a time of day is."""
+    hours, minutes = at.split(":")
+    return timedelta(hours=int(hours), minutes=int(minutes))

@@ -1,0 +1,153 @@
+"""The commands of `wattloom market` that look: what the service did, and what homes pay."""
+
+import json
+from dataclasses import asdict, dataclass
+from datetime import datetime, timedelta
+from pathlib import Path
+from typing import Annotated, Any
+
+import typer
+
+from market.local_time import day_start_s, local_time
+from market.service.agenda import Duty
+from market.service.town import Town
+from market.store.records import HomeTrades
+from market.units import NANO, WH_PER_KWH
+from wattloom.terminal import AsJson, fail, show_facts, show_table
+
+Folder = Annotated[Path, typer.Argument(help="The market's folder.")]
+
+ENTRIES = 12
+"""Entries of the journal that `status` shows."""
+
+PATIENCE_S = 3.0
+"""So long `status` waits for a network."""
+
+
+def status(folder: Folder, as_json: AsJson = False) -> None:
+    """Show where the market stands, and what the service did last."""
+    from market.service.views import open_views  # loads SQLAlchemy, as the records do
+    from market.store.views import Views
+
+    town = Town(folder)
+    records, database = town.records(), open_views(town)
+    standing, entries = Views(database).standing(), records.journal(ENTRIES, without=Duty.SLOT)
+    newest = records.last_entry()
+    facts: dict[str, Any] = {
+        "organisation": town.settings.organisation,
+        "service": "runs" if town.is_served() else f"stopped; start it: wattloom market serve {folder}",
+        "network": _network(town),
+        "homes": len(records.households()),
+        "last_slot": None if newest is None else _moment(town, newest.at_s),
+        "ledger_height": None if standing is None else standing.height,
+        "journal": [
+            {
+                "due": _moment(town, each.at_s),
+                "duty": each.duty.name.lower(),
+                "outcome": each.outcome,
+                "note": each.note,
+            }
+            for each in entries
+        ],
+    }
+    records.close()
+    database.close()
+    if as_json:
+        show_facts(facts, as_json=True)
+        return
+    journal = facts.pop("journal")
+    show_facts({name: value for name, value in facts.items() if value is not None}, as_json=False)
+    if journal:
+        show_table(("due", "duty", "outcome", "note"), [tuple(entry.values()) for entry in journal])
+
+
+def _network(town: Town) -> str | None:
+    """Ask the network of a town where it stands, and whether it is a test; None for a ledger of its own."""
+    from identity.credentials import load_roots
+    from network.client import Client, ClientError
+
+    settings = town.settings.ledger
+    if not settings.gateways:
+        return None
+    roots = load_roots(town.path / settings.gateway_ca)
+    try:
+        with Client(settings.gateways, ca_certificate=roots, patience_s=PATIENCE_S) as client:
+            found = client.describe()
+    except ClientError:
+        return "no gateway answers"
+    return f"{found.chain_id}, {found.market_clock.mark}" if found.market_clock else found.chain_id
+
+
+def bills(
+    folder: Folder,
+    month: Annotated[
+        datetime | None,
+        typer.Option(formats=["%Y-%m"], metavar="YYYY-MM", help="By default the last one with bills."),
+    ] = None,
+    home: Annotated[str | None, typer.Option(help="One home, day by day.")] = None,
+    as_json: AsJson = False,
+) -> None:
+    """Show what homes pay for a month's energy, without VAT, fixed charges and fees; negative: are paid."""
+    from market.service.views import open_views  # as above
+    from market.store.views import Views
+
+    town = Town(folder)
+    database = open_views(town)
+    views, zone = Views(database), town.settings.zone
+    known = {each.party_id.partition(".")[2]: each.party_id for each in views.homes()}
+    if home is not None and home not in known:
+        fail(f"--home {home}: is not on the ledger; it has {', '.join(known) or 'no homes yet'}")
+    standing = views.standing()
+    if standing is None or not known:
+        fail(f"{folder}: has no bills yet; they come the morning after the first whole day")
+    chosen = local_time(standing.time_s, zone) if month is None else month
+    first = chosen.date().replace(day=1)
+    end = (first + timedelta(days=31)).replace(day=1)
+    lines: dict[str, _Line] = {}
+    for name, party_id in known.items():
+        if home not in (None, name):
+            continue
+        for bill in views.bills(party_id, day_start_s(first, zone), day_start_s(end, zone)):
+            day = f"{local_time(bill.slot_start_s, zone):%Y-%m-%d}"
+            trades = views.trades(party_id, range(bill.slot_start_s, bill.end_s, town.settings.slot_s))
+            line = lines.setdefault(name if home is None else day, _Line())
+            line.add(trades, bill.amount_nano)
+    database.close()
+    if not lines:
+        fail(f"{first:%Y-%m}: has no bills; name another month with --month")
+    named = "home" if home is None else "day"
+    if as_json:
+        typer.echo(json.dumps([{named: name} | asdict(line) for name, line in lines.items()], indent=2))
+        return
+    typer.echo(f"{first:%Y-%m}, without VAT, fixed charges and fees on neighbours' energy")
+    show_table(
+        (named, "days", "traded, kWh", "for trades", "for the rest", "together"),
+        [(name, *line.cells()) for name, line in lines.items()],
+    )
+
+
+@dataclass(slots=True)
+class _Line:
+    """What a home pays on some days; energy is positive if bought."""
+
+    days: int = 0
+    traded_wh: int = 0
+    trades_nano: int = 0
+    rest_nano: int = 0
+
+    def add(self, trades: HomeTrades, rest_nano: int) -> None:
+        """Add a day."""
+        self.days += 1
+        self.rest_nano += rest_nano
+        for each in (trades.session, trades.orders):
+            self.traded_wh += sum(each.energy_wh)
+            self.trades_nano += sum(each.paid_nano)
+
+    def cells(self) -> tuple[object, ...]:
+        """Return it as it stands in the table."""
+        money = (self.trades_nano, self.rest_nano, self.trades_nano + self.rest_nano)
+        return self.days, f"{self.traded_wh / WH_PER_KWH:.1f}", *(f"{nano / NANO:.2f}" for nano in money)
+
+
+def _moment(town: Town, at_s: int) -> str:
+    return f"{local_time(at_s, town.settings.zone):%Y-%m-%d %H:%M}"

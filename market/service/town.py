@@ -1,0 +1,224 @@
+"""A town: the folder of a utility's market, with its settings, keys, ledger and records."""
+
+import hashlib
+import hmac
+import secrets
+from collections.abc import Callable, Sequence
+from contextlib import closing
+from datetime import date, timedelta
+from pathlib import Path
+from typing import IO, Final
+
+from msgspec.structs import replace
+
+from identity import files
+from identity.certificates import AUTHORITY_DAYS, BACKDATE_S, Authority
+from identity.credentials import AgentIdentity, ClientIdentity, SigningKey
+from market.agents.household import Household
+from market.service.membership import GATEWAY_CA, Membership
+from market.service.records import Records
+from market.service.settings import SettingsError, parse_settings, read_settings
+from market.tariffs.tariff import Tariff, published_names, read_tariff
+from network.solo.folder import LedgerFolder
+from network.solo.start import create_ledger
+
+SETTINGS: Final = "market.toml"
+
+SALT_KEY: Final = "salt.key"
+
+KEY_DAYS: Final = AUTHORITY_DAYS
+"""Keys lie beside the authority's own, so to end them earlier would stop the market and protect nothing."""
+
+OFFICERS: Final = {
+    "utility": "utility",
+    "bank": "settlement-agent",
+    "registrar": "registrar",
+    "coordinator": "coordinator",
+    "meters": "meter-agent",
+    "auditor": "auditor",
+}
+"""Name and role of each of a utility's officers; each has its key in `keys/NAME`."""
+
+
+class Town:
+    """One utility's market on disk."""
+
+    def __init__(self, path: Path) -> None:
+        self.path: Final = path
+        self.settings: Final = read_settings(path / SETTINGS)
+
+    @classmethod
+    def create(cls, path: Path, settings: str, *, now_s: int, membership: Membership | None = None) -> "Town":
+        """Make a new folder with the text of its settings, keys and an empty ledger.
+
+        A `membership` puts it on a network instead, under the organisation's own authority.
+
+        Raises
+        ------
+        SettingsError : the folder is not empty, or the settings are wrong
+        """
+        if path.exists() and any(path.iterdir()):
+            raise SettingsError(f"{path}: is not empty; name a new folder")
+        if membership is not None:
+            settings = membership.settings(settings)
+        parse_settings(settings.encode(), path / SETTINGS)  # a refusal leaves no folder
+        files.make_folder(path)
+        path.chmod(0o700)  # it will hold readings and accounts, and may have been there before
+        files.write_new(path / SETTINGS, settings.encode(), mode=files.PUBLIC)
+        town = cls(path)
+        name, since_s = town.settings.organisation, now_s - BACKDATE_S
+        if membership is None:
+            authority = Authority.create(f"{name} CA", organisation=name, not_before_s=since_s)
+        else:
+            authority = membership.authority
+            files.write_new(path / GATEWAY_CA, membership.gateway_ca, mode=files.PUBLIC)
+        authority.save(town.keys / "ca")
+        files.write_new(town.keys / SALT_KEY, secrets.token_bytes(32), mode=files.PRIVATE)
+        for officer, role in OFFICERS.items():
+            own = authority.issue_client(officer, role=role, not_before_s=since_s, days=KEY_DAYS)
+            own.save(town.keys / officer)
+        town.inbox.mkdir()
+        if not town.settings.ledger.gateways:
+            create_ledger(
+                town.path / "ledger",
+                chain_id=town.settings.chain_id,
+                organisations=[authority],
+                now_ns=now_s * 10**9,
+            )
+        return town
+
+    @property
+    def keys(self) -> Path:
+        """Where each member's key is."""
+        return self.path / "keys"
+
+    @property
+    def inbox(self) -> Path:
+        """Where files of meters wait to be read."""
+        return self.path / "readings"
+
+    def ledger(self) -> LedgerFolder:
+        """Return the town's own ledger."""
+        return LedgerFolder(self.path / "ledger")
+
+    def take_duties(self, tell: Callable[[str], None]) -> IO[str]:
+        """Return a lock on the market's duties, once no other service has it."""
+        path = self.path / "service.lock"
+        try:
+            return files.lock(path)
+        except BlockingIOError:
+            tell("another service runs this market; this one takes over when that ends")
+            return files.lock(path, wait=True)
+
+    def is_served(self) -> bool:
+        """Tell whether a service has the market's duties now."""
+        try:
+            files.lock(self.path / "service.lock").close()
+        except BlockingIOError:
+            return True
+        return False
+
+    def records(self) -> Records:
+        """Open the utility's records."""
+        return Records(self.records_url)
+
+    @property
+    def records_url(self) -> str:
+        """Where the utility's records are."""
+        return self.settings.databases.records or f"sqlite:///{self.path.resolve() / 'records.db'}"
+
+    @property
+    def views_url(self) -> str:
+        """Where the read model is."""
+        return self.settings.databases.views or f"sqlite:///{self.path.resolve() / 'views.db'}"
+
+    @property
+    def accounts_url(self) -> str:
+        """Where the portal's accounts are; keep and back them up like the records."""
+        return self.settings.databases.accounts or f"sqlite:///{self.path.resolve() / 'accounts.db'}"
+
+    def tariff(self) -> Tariff:
+        """Read the tariff: a file of the town, or a published one."""
+        beside = self.path / self.settings.tariff
+        return read_tariff(self.settings.tariff if self.settings.tariff in published_names() else beside)
+
+    def party(self, name: str) -> str:
+        """Return the party id of one of the organisation's members."""
+        return f"{self.settings.organisation}.{name}"
+
+    def secret_of(self, subject: str) -> str:
+        """Return 16 bytes, hexadecimal: the same each time, and known to the utility alone."""
+        secret = files.read_private(self.keys / SALT_KEY)
+        return hmac.new(secret, subject.encode(), hashlib.sha256).hexdigest()[:32]
+
+    def session_of(self, day: date) -> str:
+        """Return the id of a day's session: no other organisation can know it, and take it first."""
+        name = f"{self.settings.organisation}-{day}"
+        return f"{name}-{self.secret_of(name)[:8]}"
+
+    def member(self, name: str) -> ClientIdentity:
+        """Return an officer's or a home's own key."""
+        return ClientIdentity.load(self.keys / name)
+
+    def agent(self, home: str) -> AgentIdentity:
+        """Return the key that trades for a home."""
+        return AgentIdentity(SigningKey.load(self.keys / home / "agent.key"), self.party(home))
+
+    def add_homes(self, homes: Sequence[Household], *, now_s: int) -> None:
+        """Add homes: a key for the household and one for its agent, then the record.
+
+        Raises
+        ------
+        SettingsError : a home's name is taken, or its meter belongs to another home
+        """
+        authority = Authority.load(self.keys / "ca")
+        with closing(self.records()) as records:
+            _require_own_meters([*records.households(), *homes])
+            for each in homes:
+                if (self.keys / each.home).exists():
+                    raise SettingsError(f"{each.home}: is taken; name the home differently")
+            for each in homes:
+                since_s = now_s - BACKDATE_S
+                own = authority.issue_client(each.home, role="home", not_before_s=since_s, days=KEY_DAYS)
+                own.save(self.keys / each.home)
+                SigningKey.generate().save(self.keys / each.home / "agent.key")
+            records.put_households(homes)
+
+    def change_home(
+        self, records: Records, name: str, *, until: date | None, meter: str | None, today: date
+    ) -> Household:
+        """Change a home's last day, or its meter; None leaves either as it is.
+
+        Raises
+        ------
+        SettingsError : no such home, the day is too early, or the meter belongs to another home
+        """
+        known = {each.home: each for each in records.households()}
+        if name not in known:
+            raise SettingsError(f"{name}: is no home of this market; see wattloom market homes {self.path}")
+        if until is not None and until <= today:
+            earliest = today + timedelta(days=1)
+            raise SettingsError(
+                f"--until {until}: is too early, because tomorrow is traded today; write {earliest} or later"
+            )
+        home = known[name]
+        if home.until is not None and home.until < today:
+            raise SettingsError(f"{name}: has left on {home.until}; add the home under a new name")
+        known[name] = replace(home, until=until or home.until, meter=meter or home.meter)
+        _require_own_meters(list(known.values()))
+        return records.change_household(name, until=known[name].until, meter=known[name].meter)
+
+
+def _require_own_meters(homes: Sequence[Household]) -> None:
+    """Raise `SettingsError` if two homes have the same meter at the same time."""
+    last: dict[str, Household] = {}
+    having = [(meter, each) for each in homes for meter in each.meters]
+    for meter, each in sorted(having, key=lambda both: (both[0], both[1].since or date.min)):
+        before = last.get(meter)
+        if before is not None and (before.until or date.max) >= (each.since or date.min):
+            until = before.until or "further notice"
+            raise SettingsError(
+                f"{each.home}: {before.home} has the meter {meter} until {until}; say when it leaves "
+                "(wattloom market change-home --until), and since when the next home takes part"
+            )
+        last[meter] = each

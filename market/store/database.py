@@ -1,0 +1,220 @@
+"""The tables of the read model; a change of a table needs a migration in `migrations/versions`.
+
+Every row belongs to a **generation**. Readers see the one that is served; another one can be built from the
+ledger's first block beside it.
+"""
+
+import struct
+import zlib
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Final
+
+from sqlalchemy import (
+    BigInteger,
+    Boolean,
+    Column,
+    Dialect,
+    Index,
+    Integer,
+    LargeBinary,
+    MetaData,
+    String,
+    Table,
+    TypeDecorator,
+)
+
+from wattloom import databases
+
+MIGRATIONS: Final = Path(__file__).parent / "migrations"
+
+
+class Packed(TypeDecorator[tuple[int, ...]]):
+    """Integers as compressed 64-bit little-endian bytes: a day's quarter hours fit into one small value."""
+
+    impl = LargeBinary
+    cache_ok = True
+
+    def process_bind_param(self, value: Sequence[int] | None, _: Dialect) -> bytes | None:
+        """Write the integers."""
+        return None if value is None else zlib.compress(struct.pack(f"<{len(value)}q", *value), 1)
+
+    def process_result_value(self, value: bytes | None, _: Dialect) -> tuple[int, ...] | None:
+        """Read the integers."""
+        if value is None:
+            return None
+        packed = zlib.decompress(value)
+        return struct.unpack(f"<{len(packed) // 8}q", packed)
+
+
+metadata = MetaData(naming_convention=databases.NAMING)
+
+Party, Hash, Name = String(130), String(64), String(64)
+
+
+def _fact(name: str, *, nullable: bool = False) -> tuple[Column[int], Column[int], Column[str]]:
+    """Return the columns of a `records.Fact`."""
+    return (
+        Column(f"{name}_height", BigInteger, nullable=nullable),
+        Column(f"{name}_s", BigInteger, nullable=nullable),
+        Column(f"{name}_tx", Hash, nullable=nullable),
+    )
+
+
+def _generation() -> Column[int]:
+    return Column("generation", Integer, primary_key=True, autoincrement=False)
+
+
+generations = Table(
+    "generations",
+    metadata,
+    Column("number", Integer, primary_key=True, autoincrement=False),
+    Column("form", Integer, nullable=False),  # `generations.FORM` of the software that has begun it
+    Column("ledger", Hash, nullable=False),  # hash of the genesis
+    Column("height", BigInteger, nullable=False),  # of the last block that is applied
+    Column("time_s", BigInteger, nullable=False),  # of that block
+    Column("is_served", Boolean, nullable=False),
+)
+
+homes = Table(
+    "homes",
+    metadata,
+    _generation(),
+    Column("party_id", Party, primary_key=True),
+    Column("limit_wh", BigInteger, nullable=False, default=0),
+    Column("credit_limit_nano", BigInteger, nullable=False, default=0),
+    *_fact("registered", nullable=True),  # null: no home, but a party with a credit limit
+    *_fact("closed", nullable=True),
+)
+
+agents = Table(
+    "agents",
+    metadata,
+    _generation(),
+    Column("client_id", Hash, primary_key=True),
+    Column("party_id", Party, nullable=False),
+    Column("until_s", BigInteger, nullable=False),
+    Column("limit_wh", BigInteger, nullable=False),
+    Column("highest_nano_per_wh", BigInteger, nullable=False),
+    Column("lowest_nano_per_wh", BigInteger, nullable=False),
+    *_fact("authorised"),
+    Index(None, "generation", "party_id"),
+)
+
+sessions = Table(
+    "sessions",
+    metadata,
+    _generation(),
+    Column("session_id", Name, primary_key=True),
+    Column("slot_start_s", BigInteger, nullable=False),
+    Column("slot_s", Integer, nullable=False),
+    Column("slots", Integer, nullable=False),
+    Column("phase", String(16), nullable=False),
+    Column("homes", Integer, nullable=False),
+    Column("iterations", Integer, nullable=False),
+    Column("traded_wh", BigInteger, nullable=False),
+    Column("prices_nano_per_wh", Packed, nullable=False),
+    Column("reason", String(64), nullable=False),
+    *_fact("opened"),
+    *_fact("ended", nullable=True),
+    Index(None, "generation", "slot_start_s"),
+)
+
+markets = Table(
+    "markets",
+    metadata,
+    _generation(),
+    Column("market_id", Name, primary_key=True),
+    Column("slot_s", Integer, nullable=False),
+)
+
+books = Table(
+    "books",
+    metadata,
+    _generation(),
+    Column("slot_start_s", BigInteger, primary_key=True, autoincrement=False),
+    Column("market_id", Name, primary_key=True),
+    Column("slot_s", Integer, nullable=False),
+    Column("is_void", Boolean, nullable=False),
+    Column("trades", Integer, nullable=False),
+    Column("volume_wh", BigInteger, nullable=False),
+    Column("price_nano_per_wh", BigInteger, nullable=False),
+    *_fact("cleared"),
+    *_fact("settled", nullable=True),
+)
+
+trades = Table(
+    "trades",
+    metadata,
+    _generation(),
+    Column("day", Integer, primary_key=True, autoincrement=False),  # since 1970 (UTC)
+    Column("source", String(16), primary_key=True),  # `records.Source`
+    Column("party_id", Party, primary_key=True),
+    Column("energy_wh", Packed, nullable=False),  # per quarter hour, positive bought
+    Column("paid_nano", Packed, nullable=False),
+)
+
+periods = Table(
+    "periods",
+    metadata,
+    _generation(),
+    Column("slot_start_s", BigInteger, primary_key=True, autoincrement=False),
+    Column("end_s", BigInteger, nullable=False),
+    Column("sums", Integer, nullable=False),  # version; 0: not stated yet
+    Column("spare_wh", BigInteger, nullable=False),
+    Column("shared_wh", BigInteger, nullable=False),
+    Column("billed_homes", Integer, nullable=False),
+    Column("billed_nano", BigInteger, nullable=False),
+    *_fact("opened"),
+)
+
+bases = Table(
+    "bases",
+    metadata,
+    _generation(),
+    Column("slot_start_s", BigInteger, primary_key=True, autoincrement=False),
+    Column("version", Integer, primary_key=True, autoincrement=False),  # of the sums; 0: the period itself
+    Column("record", LargeBinary, nullable=False),  # as on the ledger, compressed
+)
+
+bills = Table(
+    "bills",
+    metadata,
+    _generation(),
+    Column("party_id", Party, primary_key=True),
+    Column("slot_start_s", BigInteger, primary_key=True, autoincrement=False),
+    Column("version", Integer, primary_key=True, autoincrement=False),
+    Column("end_s", BigInteger, nullable=False),
+    Column("sums", Integer, nullable=False),
+    Column("quality", String(16), nullable=False),
+    Column("amount_nano", BigInteger, nullable=False),
+    Column("paid_nano", BigInteger, nullable=False),
+    *_fact("billed"),
+    *_fact("paid", nullable=True),
+    Index(None, "generation", "slot_start_s"),
+    sqlite_with_rowid=False,  # keeps a home's rows together
+)
+
+movements = Table(
+    "movements",
+    metadata,
+    _generation(),
+    Column("party_id", Party, primary_key=True),
+    Column("at_s", BigInteger, primary_key=True, autoincrement=False),
+    Column("place", String(80), primary_key=True),  # of the event on the ledger, or the orders' market
+    Column("kind", String(16), nullable=False),  # `records.Kind`
+    Column("subject", String(130), nullable=False),
+    Column("amount_nano", BigInteger, nullable=False),  # negative: went away
+    *_fact("moved"),
+    sqlite_with_rowid=False,
+)
+
+VIEWS: Final = (homes, agents, sessions, markets, books, trades, periods, bases, bills, movements)
+"""The tables whose rows belong to a generation."""
+
+
+class ViewDatabase(databases.Database):
+    """The read model's database; `url` is as in `wattloom.databases`."""
+
+    def __init__(self, url: str) -> None:
+        super().__init__(url, migrations=MIGRATIONS)

@@ -1,0 +1,82 @@
+"""Generations of the read model's rows: one is served, and another may be on its way to take its place."""
+
+from typing import Final
+
+from sqlalchemy import Connection, delete, func, insert, select, update
+
+from market.store.database import VIEWS, ViewDatabase, generations
+from wattloom.errors import WattloomError
+
+FORM: Final = 2
+"""Raise it when the same events make other rows: the view is then built anew while the old one serves."""
+
+
+class OtherLedger(WattloomError):
+    """The read model is of another ledger."""
+
+    exit_code = 2
+
+    def __init__(self) -> None:
+        super().__init__("the read model was made from another ledger: delete its database and start again")
+
+
+def unfinished(connection: Connection, ledger: str) -> list[int]:
+    """Return the generations to go on with; begin one if there is none, or none of this software's form.
+
+    Raises
+    ------
+    OtherLedger : they are of another ledger
+    """
+    found = connection.execute(select(generations)).all()
+    if any(each.ledger != ledger for each in found):
+        raise OtherLedger
+    numbers = [each.number for each in found]
+    if all(each.form != FORM for each in found):
+        numbers.append(begin(connection, ledger))
+    return numbers
+
+
+def begin(connection: Connection, ledger: str) -> int:
+    """Begin a generation at the first block, and return its number; the first one is served at once."""
+    latest = connection.execute(select(func.max(generations.c.number))).scalar_one()
+    number = (latest or 0) + 1
+    row = {
+        "number": number,
+        "form": FORM,
+        "ledger": ledger,
+        "height": 0,
+        "time_s": 0,
+        "is_served": latest is None,
+    }
+    connection.execute(insert(generations), row)
+    return number
+
+
+def height_of(connection: Connection, number: int) -> int | None:
+    """Return the height of the last block that a generation has applied; None if it was replaced."""
+    found = select(generations.c.height).where(generations.c.number == number)
+    return connection.execute(found).scalar_one_or_none()
+
+
+def served(connection: Connection) -> tuple[int, int]:
+    """Return number and height of the generation that readers see."""
+    found = select(generations.c.number, generations.c.height).where(generations.c.is_served)
+    number, height = connection.execute(found).one()
+    return number, height
+
+
+def advance(connection: Connection, number: int, *, height: int, time_s: int) -> None:
+    """Write how far a generation is; once it has caught up with the one that is served, it is served."""
+    this = generations.c.number == number
+    connection.execute(update(generations).where(this).values(height=height, time_s=time_s))
+    before, reached = served(connection)
+    if before != number and height >= reached:
+        connection.execute(delete(generations).where(generations.c.number == before))
+        connection.execute(update(generations).where(this).values(is_served=True))
+
+
+def sweep(database: ViewDatabase) -> None:
+    """Remove the rows of generations that were replaced, table by table, so that others can write between."""
+    for table in VIEWS:
+        with database.writing() as connection:
+            connection.execute(delete(table).where(table.c.generation.not_in(select(generations.c.number))))

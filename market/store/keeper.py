@@ -1,0 +1,144 @@
+"""The keeper: it follows the ledger, keeps the read model up to date, and builds it anew while it serves.
+
+Each block is applied once, in one transaction together with its height, so a keeper that was killed goes on
+where it was.
+"""
+
+import asyncio
+from collections.abc import Sequence
+from contextlib import aclosing
+from typing import Final
+
+from market.store import generations
+from market.store.database import ViewDatabase
+from market.store.told import Told, blocks, with_records
+from market.store.writing import Writer
+from network.client import AsyncClient
+
+LINGER_S: Final = 0.01
+"""How long a keeper waits for more blocks before it writes what it has."""
+
+MOST_EVENTS: Final = 5_000
+"""Events after which it writes in any case."""
+
+
+class Keeper:
+    """Keeps the read model of one organisation's homes.
+
+    Parameters
+    ----------
+    client : acts for the organisation's utility, which is also that of its markets
+    database : with its tables up to date, see `Database.migrate`
+    """
+
+    def __init__(self, client: AsyncClient, database: ViewDatabase, *, organisation: str) -> None:
+        self._client = client
+        self._database = database
+        self._organisation = organisation
+        self._ledger = ""
+        self._served = (0, -1)
+        self._tasks: asyncio.TaskGroup
+        self._applied = asyncio.Condition()
+
+    async def run(self) -> None:
+        """Follow the ledger without end; after an error it can be called again, and goes on where it was.
+
+        Raises
+        ------
+        NotAnswered : the ledger was away for longer than the client's patience
+        OtherLedger : the database is of another ledger
+        Refused : the gateway does not keep the blocks that come next, or the identity may not read them
+        """
+        self._ledger = (await self._client.describe()).genesis_hash.hex()
+        numbers, self._served = await asyncio.to_thread(self._start)
+        try:
+            async with asyncio.TaskGroup() as self._tasks:
+                for number in numbers:
+                    self._tasks.create_task(self._follow(number))
+                await self._tell(self._served)
+        except ExceptionGroup as failures:  # the others follow from the first
+            raise failures.exceptions[0] from None
+
+    async def rebuild(self) -> None:
+        """Build the view anew from the ledger's first block while `run` runs; return once readers see it."""
+        await self.reached(0)
+        number = await asyncio.to_thread(self._begin)
+        self._tasks.create_task(self._follow(number))
+        async with self._applied:
+            await self._applied.wait_for(lambda: self._served[0] >= number)
+
+    async def reached(self, height: int) -> None:
+        """Return once readers see a block, which has to be one with events."""
+        async with self._applied:
+            await self._applied.wait_for(lambda: self._served[1] >= height)
+
+    async def caught_up(self) -> None:
+        """Return once readers see all that the ledger has told so far."""
+        await self.reached(0)
+        latest, first = (await self._client.describe()).height, self._served[1] + 1
+        if first <= latest:
+            heights = [event.height async for event in self._client.events(first, to_height=latest)]
+            await self.reached(max(heights, default=0))
+
+    async def _follow(self, number: int) -> None:
+        """Apply blocks to a generation until another one has taken its place.
+
+        Blocks that come quickly, as they do when the keeper catches up, are written together.
+        """
+        height = await asyncio.to_thread(self._height_of, number)
+        told: list[Told] = []
+        async with aclosing(blocks(self._client, height + 1)) as stream:
+            coming = asyncio.ensure_future(anext(stream))
+            try:
+                while True:
+                    told += [await with_records(self._client, event) for event in await coming]
+                    coming = asyncio.ensure_future(anext(stream))
+                    more, _ = await asyncio.wait([coming], timeout=LINGER_S)
+                    if more and len(told) < MOST_EVENTS:
+                        continue
+                    served = await asyncio.to_thread(self._apply, number, told)
+                    if served is None:
+                        return
+                    told = []
+                    await self._tell(served)
+            finally:
+                coming.cancel()
+                await asyncio.wait([coming])
+
+    def _start(self) -> tuple[list[int], tuple[int, int]]:
+        """Return the generations to go on with, and number and height of the one that is served."""
+        with self._database.writing() as connection:
+            numbers = generations.unfinished(connection, self._ledger)
+            served = generations.served(connection)
+        generations.sweep(self._database)
+        return numbers, served
+
+    def _begin(self) -> int:
+        with self._database.writing() as connection:
+            return generations.begin(connection, self._ledger)
+
+    def _height_of(self, number: int) -> int:
+        with self._database.reading() as connection:
+            return generations.height_of(connection, number) or 0
+
+    async def _tell(self, served: tuple[int, int]) -> None:
+        """Tell those who wait of a generation and height that are committed."""
+        self._served = max(self._served, served)
+        async with self._applied:
+            self._applied.notify_all()
+
+    def _apply(self, number: int, told: Sequence[Told]) -> tuple[int, int] | None:
+        """Write what was told with its height; return what is served now, None if this was replaced."""
+        with self._database.writing() as connection:
+            height = generations.height_of(connection, number)
+            if height is None:
+                return None
+            new = [each for each in told if each.event.height > height]  # else another keeper was faster
+            if new:
+                Writer(connection, number, self._organisation).apply(new)
+                last = new[-1].event
+                generations.advance(connection, number, height=last.height, time_s=last.block_time_s)
+            served = generations.served(connection)
+        if served[0] != self._served[0]:
+            generations.sweep(self._database)
+        return served

@@ -1,0 +1,1 @@
+"""Steps that bring a read model up to date."""

@@ -1,0 +1,105 @@
+"""Money that moves, as events tell it: what came into whose account, and why."""
+
+from collections.abc import Iterable, Iterator
+from typing import NamedTuple
+
+from chaincode.accounts.records import Amount, Transferred
+from chaincode.api.records import is_bearer, organisation_of
+from chaincode.escrow.agreements import Agreement
+from chaincode.escrow.records import Ordered, Paid, Reclaimed
+from chaincode.metering.records import Reconciled
+from chaincode.transactive.messages import WithdrawalsPaid
+from market.store import database as tables
+from market.store.records import Kind
+from market.store.rows import Rows, fact
+from market.store.trades import HomeTrade
+from network.client import Event
+from wattloom import DAY_S
+
+
+class Moved(NamedTuple):
+    """Money that came into a party's account; a negative amount left it."""
+
+    party_id: str
+    amount_nano: int
+    kind: Kind
+    subject: str
+
+
+def moved_by(event: Event) -> Iterator[Moved]:
+    """Yield what an event tells by itself; most events move nothing."""
+    match event.contract, event.name:
+        case "accounts", "minted":
+            paid_in = event.read(Amount)
+            yield Moved(paid_in.party_id, paid_in.amount_nano, Kind.PAID_IN, paid_in.reference)
+        case "accounts", "burned":
+            paid_out = event.read(Amount)
+            yield Moved(paid_out.party_id, -paid_out.amount_nano, Kind.PAID_OUT, paid_out.reference)
+        case "accounts", "transferred":
+            given = event.read(Transferred)
+            yield Moved(given.payer, -given.amount_nano, Kind.TRANSFER, given.payee)
+            yield Moved(given.payee, given.amount_nano, Kind.TRANSFER, given.payer)
+        case "metering", "reconciled":
+            bill = event.read(Reconciled)
+            yield Moved(bill.party_id, -bill.moved_nano, Kind.BILL, str(bill.slot_start_s))
+        case "escrow", "purses_ordered":
+            ordered = event.read(Ordered)
+            yield Moved(ordered.payer, -ordered.order.total_nano, Kind.PURSES, ordered.order_id)
+        case "escrow", "order_cancelled":
+            ordered = event.read(Ordered)
+            yield Moved(ordered.payer, ordered.order.total_nano, Kind.PURSES, ordered.order_id)
+        case "escrow", "reclaimed":
+            back = event.read(Reclaimed)
+            yield Moved(back.payee, back.amount_nano, Kind.PURSES, back.purse)
+        case "transactive", "withdrawals_paid":
+            void = event.read(WithdrawalsPaid)
+            for party_id, paid_nano in void.paid_nano.items():
+                yield Moved(party_id, -paid_nano, Kind.SESSION, void.session_id)
+        case "escrow", "withdrawn":
+            left = event.read(Paid)
+            yield Moved(left.payee, left.amount_nano, Kind.PURSES, left.commitment_id)
+        case "escrow", "agreement_confirmed":  # until then it is locked in the payer's account
+            agreement = event.read(Agreement)
+            amount_nano = agreement.terms.amount_nano
+            if agreement.payer is not None:
+                yield Moved(agreement.payer, -amount_nano, Kind.AGREEMENT, agreement.agreement_id)
+            yield Moved(agreement.payee, amount_nano, Kind.AGREEMENT, agreement.agreement_id)
+
+
+def write_movements(rows: Rows, organisation: str, told: Iterable[tuple[Event, Moved]]) -> None:
+    """Write what moved in accounts of an organisation's members."""
+    rows.put(
+        tables.movements,
+        [
+            {
+                "party_id": moved.party_id,
+                "at_s": event.block_time_s,
+                "place": f"{event.height:010d}.{event.sequence:06d}",
+                "kind": moved.kind.value,
+                "subject": moved.subject,
+                "amount_nano": moved.amount_nano,
+                **fact("moved", event),
+            }
+            for event, moved in told
+            if moved.amount_nano
+            and organisation_of(moved.party_id) == organisation
+            and not is_bearer(moved.party_id)
+        ],
+    )
+
+
+def write_orders(rows: Rows, event: Event, market_id: str, trades: Iterable[HomeTrade]) -> None:
+    """Write what homes have paid for trades of a market; those of one day (UTC) make one movement."""
+    fixed = {"place": f"orders/{market_id}", "kind": Kind.ORDERS.value, "subject": market_id}
+    fixed |= fact("moved", event)
+    moved = [
+        {
+            "party_id": trade.party_id,
+            "at_s": trade.slots.start // DAY_S * DAY_S,
+            "amount_nano": -sum(trade.paid_nano),
+            **fixed,
+        }
+        for trade in trades
+        if any(trade.paid_nano)
+    ]
+    rows.put(tables.movements, moved, adds="amount_nano")

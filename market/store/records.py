@@ -1,0 +1,196 @@
+"""What the read model tells: frozen records in whole watt-hours and 1e-9 of the currency (nano).
+
+Positive energy is bought, a positive amount paid; in `Movement` a positive amount comes into the account.
+"""
+
+from enum import StrEnum
+from typing import NamedTuple
+
+from chaincode.api import Record
+from chaincode.metering.records import Period, Sums
+
+
+class Fact(Record, frozen=True, kw_only=True):
+    """Where something stands on the ledger; `tx_id` is empty where the ledger itself acted (a timer)."""
+
+    height: int
+    at_s: int
+    tx_id: str
+
+
+class Standing(Record, frozen=True, kw_only=True):
+    """How far the view is: the last block that told something, and its time.
+
+    `rebuilt_height` is how far its successor is; None where none is being built.
+    """
+
+    height: int
+    time_s: int
+    rebuilt_height: int | None = None
+
+
+class Session(Record, frozen=True, kw_only=True):
+    """A trading session in which the organisation's homes were invited.
+
+    Fields
+    ------
+    phase : as in `transactive`: joining, iterating, confirming, settled, void
+    homes : how many are invited, from the first iteration on how many take part
+    iterations : how many have ended
+    traded_wh : what has changed hands over all slots, with other organisations' homes
+    prices_nano_per_wh : one per slot once it is settled
+    reason : why it is void
+    """
+
+    session_id: str
+    slot_start_s: int
+    slot_s: int
+    slots: int
+    phase: str
+    homes: int
+    iterations: int
+    traded_wh: int
+    prices_nano_per_wh: tuple[int, ...]
+    reason: str
+    opened: Fact
+    ended: Fact | None
+
+
+class Book(Record, frozen=True, kw_only=True):
+    """A slot's order book once it is matched; it is void where delivery had begun.
+
+    The price is the mean over energy of what sellers are paid, rounded down. `settled`: all have paid.
+    """
+
+    market_id: str
+    slot_start_s: int
+    slot_s: int
+    is_void: bool
+    trades: int
+    volume_wh: int
+    price_nano_per_wh: int
+    cleared: Fact
+    settled: Fact | None
+
+
+class Source(StrEnum):
+    """Where a firm trade was made."""
+
+    SESSION = "session"
+    ORDERS = "orders"
+
+
+class Trades(Record, frozen=True, kw_only=True):
+    """A home's firm trades in each slot asked for, and what it has paid for them."""
+
+    energy_wh: tuple[int, ...]
+    paid_nano: tuple[int, ...]
+
+
+class HomeTrades(Record, frozen=True, kw_only=True):
+    """A home's firm trades from sessions, and those from order books."""
+
+    session: Trades
+    orders: Trades
+
+
+class Bill(Record, frozen=True, kw_only=True):
+    """A home's bill for a metering period, for the energy beyond its trades.
+
+    Fields
+    ------
+    version : counts from 1; a correction makes a new one
+    sums : the version of the community's sums behind it
+    quality : who vouches for the reading, as in `metering`: stated, measured, signed
+    paid_nano : what has moved so far, corrections included
+    billed, paid : where it was stated, and where money moved last
+    """
+
+    party_id: str
+    slot_start_s: int
+    end_s: int
+    version: int
+    sums: int
+    quality: str
+    amount_nano: int
+    paid_nano: int
+    billed: Fact
+    paid: Fact | None
+
+
+class Basis(NamedTuple):
+    """What the ledger has to compute a period's bills from, beside a home's trades and readings."""
+
+    period: Period
+    sums: Sums
+
+
+class Kind(StrEnum):
+    """Why money moved."""
+
+    PAID_IN = "paid-in"
+    PAID_OUT = "paid-out"
+    TRANSFER = "transfer"
+    SESSION = "session"
+    ORDERS = "orders"
+    BILL = "bill"
+    AGREEMENT = "agreement"
+    PURSES = "purses"
+
+
+class Movement(Record, frozen=True, kw_only=True):
+    """Money that came into a home's account, or (negative) left it.
+
+    Fields
+    ------
+    at_s : when it moved; for orders the day (UTC) that they deliver on, which has one movement
+    subject : the bank's reference, the other party, the session, the market, or the period's beginning
+    moved : where it stands on the ledger; of orders the last book
+    """
+
+    at_s: int
+    kind: Kind
+    subject: str
+    amount_nano: int
+    moved: Fact
+
+
+class Home(Record, frozen=True, kw_only=True):
+    """A home of the organisation; `closed` tells when it has moved out."""
+
+    party_id: str
+    limit_wh: int
+    credit_limit_nano: int
+    registered: Fact
+    closed: Fact | None
+
+
+class Agent(Record, frozen=True, kw_only=True):
+    """A key that may trade for a home, and its limits: energy in an hour, and prices."""
+
+    client_id: str
+    until_s: int
+    limit_wh: int
+    highest_nano_per_wh: int
+    lowest_nano_per_wh: int
+    authorised: Fact
+
+
+class DayTotals(Record, frozen=True, kw_only=True):
+    """The community's energy and money in one metering period, usually a local day.
+
+    Fields
+    ------
+    session_wh, orders_wh : what was traded before delivery, other organisations' homes included
+    spare_wh, shared_wh : what homes had to spare, and what of that neighbours shared after delivery
+    billed_homes, billed_nano : how many have a bill, and what these come to
+    """
+
+    slot_start_s: int
+    end_s: int
+    session_wh: int
+    orders_wh: int
+    spare_wh: int
+    shared_wh: int
+    billed_homes: int
+    billed_nano: int

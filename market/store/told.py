@@ -1,0 +1,94 @@
+"""What the ledger tells: events block by block, with the records that an event only names.
+
+Such records are never changed after their event, so it makes no difference when they are read.
+"""
+
+from collections.abc import AsyncGenerator, Sequence
+from typing import Any, Final, NamedTuple, TypeVar
+
+from msgspec.structs import replace
+
+from chaincode.api import Page, Record
+from chaincode.auction.messages import BookSettled, PageOfOffers, PageOfSlot, RequestClosed, RequestRef
+from chaincode.auction.records import Exposure, Offer, Request
+from chaincode.metering.records import Summed, Sums, SumsRef
+from chaincode.transactive.messages import PageOfRecords, Settled
+from chaincode.transactive.records import Bill
+from network.client import AsyncClient, Event, Refused
+
+T = TypeVar("T", bound=Record)
+
+PAGE: Final = 1_000
+
+
+class Told(NamedTuple):
+    """An event, and the records that it stands for: bills of a session, fills of a book, a period's sums."""
+
+    event: Event
+    records: Sequence[Any] = ()
+
+
+async def blocks(client: AsyncClient, from_height: int) -> AsyncGenerator[list[Event]]:
+    """Yield the events of each block that has any."""
+    block: list[Event] = []
+    async for event in client.events(from_height):
+        block.append(event)
+        if event.is_last:
+            yield block
+            block = []
+
+
+async def with_records(client: AsyncClient, event: Event) -> Told:
+    """Read the records that an event names."""
+    match event.contract, event.name:
+        case "transactive", "settled":
+            session = PageOfRecords(session_id=event.read(Settled).session_id, limit=PAGE)
+            return Told(event, await _all(client, "transactive:list_bills", session, Bill))
+        case "auction", "book_settled":
+            book = event.read(BookSettled)
+            slot = PageOfSlot(market_id=book.market_id, slot_start_s=book.slot_start_s, limit=PAGE)
+            return Told(event, await _all(client, "auction:list_exposures", slot, Exposure))
+        case "auction", "request_closed":
+            return Told(event, await _request(client, event.read(RequestClosed)))
+        case "metering", "summed":
+            stated = event.read(Summed)
+            wanted = SumsRef(
+                organisation=stated.organisation, slot_start_s=stated.slot_start_s, version=stated.version
+            )
+            return Told(event, [await client.evaluate("metering:read_sums", wanted, Sums)])
+    return Told(event)
+
+
+async def _request(client: AsyncClient, closed: RequestClosed) -> list[Record]:
+    """Return a request and its offers."""
+    asked = RequestRef(
+        market_id=closed.market_id, slot_start_s=closed.slot_start_s, request_id=closed.request_id
+    )
+    request = await _ask(client, "auction:read_request", asked, Request)
+    offers = PageOfOffers(market_id=closed.market_id, request_id=closed.request_id, limit=PAGE)
+    return [] if request is None else [request, *await _all(client, "auction:list_offers", offers, Offer)]
+
+
+async def _all(
+    client: AsyncClient, function: str, page: PageOfRecords | PageOfSlot | PageOfOffers, kind: type[T]
+) -> list[T]:
+    """Return the records of all pages."""
+    found: list[T] = []
+    while True:
+        answer: Page[T] | None = await _ask(client, function, page, Page[kind])  # type: ignore[valid-type]
+        if answer is None:
+            return []
+        found += answer.items
+        if not answer.bookmark:
+            return found
+        page = replace(page, bookmark=answer.bookmark)
+
+
+async def _ask(client: AsyncClient, function: str, asked: Record, kind: type[T]) -> T | None:
+    """Return the answer to a query; None if it is about another utility's market."""
+    try:
+        return await client.evaluate(function, asked, kind)
+    except Refused as refusal:
+        if refusal.code != "FORBIDDEN":
+            raise
+        return None

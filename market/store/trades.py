@@ -1,0 +1,85 @@
+"""Firm trades of homes: one row for each day (UTC), source and home, with all of its quarter hours.
+
+Slots are spread over quarter hours as `metering` does it, so both count the same energy and money.
+"""
+
+from collections.abc import Iterable, Iterator, Sequence
+from operator import add, mul
+from typing import NamedTuple
+
+from chaincode.auction.records import Exposure, Offer, Request, Side
+from chaincode.metering.firm_trades import QUARTERS, by_day
+from chaincode.transactive.records import Bill
+from market.store import database as tables
+from market.store.records import Source
+from market.store.rows import Rows
+
+
+class HomeTrade(NamedTuple):
+    """What a home has bought (negative: sold) in slots, whose step is their length in s, and paid for it."""
+
+    party_id: str
+    slots: range
+    energy_wh: Sequence[int]
+    paid_nano: Sequence[int]
+
+
+def of_session(bills: Iterable[Bill]) -> Iterator[HomeTrade]:
+    """Yield what homes have traded in a session."""
+    for bill in bills:
+        end_s = bill.slot_start_s + bill.slot_s * len(bill.trades_wh)
+        slots = range(bill.slot_start_s, end_s, bill.slot_s)
+        paid_nano = list(map(mul, bill.trades_wh, bill.prices_nano_per_wh))
+        yield HomeTrade(bill.party_id, slots, bill.trades_wh.values, paid_nano)
+
+
+def of_book(slot: range, exposures: Iterable[Exposure]) -> Iterator[HomeTrade]:
+    """Yield what homes have traded in a slot's order book; a forfeit is paid for nothing."""
+    for home in exposures:
+        if home.fills:
+            energy_wh = sum(fill.energy_wh for fill in home.fills)
+            paid_nano = sum(fill.amount_nano for fill in home.fills)
+            yield HomeTrade(
+                home.party_id, slot, [energy_wh if home.side is Side.BUY else -energy_wh], [paid_nano]
+            )
+
+
+def of_request(asked: Request, offers: Iterable[Offer]) -> Iterator[HomeTrade]:
+    """Yield what a home has bought at its request, from the grid too, and what neighbours have sold to it."""
+    bought_wh = asked.neighbours_wh + asked.grid_wh
+    yield HomeTrade(asked.party_id, asked.flow, [bought_wh], [asked.amount_nano])
+    for offer in offers:
+        yield HomeTrade(offer.party_id, asked.flow, [-offer.accepted_wh], [-offer.amount_nano])
+
+
+class NewTrades:
+    """Trades that are added to the rows of a generation all together, so that each row is written once."""
+
+    def __init__(self) -> None:
+        self._added: dict[tuple[int, Source], dict[str, tuple[list[int], list[int]]]] = {}
+
+    def add(self, source: Source, trade: HomeTrade) -> None:
+        """Add a home's trade."""
+        energy, paid = by_day(trade.slots, trade.energy_wh), by_day(trade.slots, trade.paid_nano)
+        for day in energy:
+            homes = self._added.setdefault((day, source), {})
+            if trade.party_id not in homes:
+                homes[trade.party_id] = ([0] * QUARTERS, [0] * QUARTERS)
+            for quarters, shares in zip(homes[trade.party_id], (energy[day], paid[day]), strict=True):
+                for at, share in shares:
+                    quarters[at] += share
+
+    def write(self, rows: Rows) -> None:
+        """Add them to the rows."""
+        table = tables.trades
+        for (day, source), homes in self._added.items():
+            for row in rows.find(table, table.c.day == day, table.c.source == source.value):
+                if row.party_id in homes:
+                    energy, paid = homes[row.party_id]
+                    energy[:], paid[:] = map(add, energy, row.energy_wh), map(add, paid, row.paid_nano)
+            fixed = {"day": day, "source": source.value}
+            added = [
+                {"party_id": party_id, "energy_wh": energy, "paid_nano": paid, **fixed}
+                for party_id, (energy, paid) in homes.items()
+            ]
+            rows.put(table, added)

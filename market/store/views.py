@@ -1,0 +1,218 @@
+"""The reading side: what pages and commands ask of the read model, each in one short query.
+
+Times are Unix seconds; `until_s` is left out. Records and their units: `market.store.records`.
+"""
+
+import zlib
+from collections.abc import Mapping
+from functools import lru_cache
+from typing import Any, Final, TypeVar
+
+from msgspec import convert
+from sqlalchemy import (
+    BigInteger,
+    Column,
+    ColumnElement,
+    ScalarSelect,
+    Select,
+    Table,
+    bindparam,
+    cast,
+    func,
+    literal,
+    select,
+)
+
+from chaincode.api import Int64Array, Record
+from chaincode.api.records import decode
+from chaincode.metering.firm_trades import days_of, flows
+from chaincode.metering.records import Period, Sums
+from market.store import database as tables
+from market.store.database import ViewDatabase, generations
+from market.store.records import (
+    Agent,
+    Basis,
+    Bill,
+    Book,
+    DayTotals,
+    Home,
+    HomeTrades,
+    Movement,
+    Session,
+    Source,
+    Standing,
+    Trades,
+)
+
+R = TypeVar("R", bound=Record)
+Values = Mapping[str, Any]
+
+_SERVED: Final = select(generations.c.number).where(generations.c.is_served).scalar_subquery()
+
+
+def _rows(table: Table, *where: ColumnElement[bool], start: Column[int] | None = None) -> Select[Any]:
+    """Return a question for rows that are served; with `start` for those that begin in a stretch of time."""
+    within = () if start is None else (start >= bindparam("from_s"), start < bindparam("until_s"))
+    return select(table).where(table.c.generation == _SERVED, *where, *within).order_by(*table.primary_key)
+
+
+def _of_home(table: Table) -> ColumnElement[bool]:
+    return table.c.party_id == bindparam("party_id")
+
+
+def _total(column: Column[int]) -> ColumnElement[int]:
+    """Return a column's sum as an integer: PostgreSQL's own is a decimal number."""
+    return cast(func.coalesce(func.sum(column), 0), BigInteger)
+
+
+def _sum_within_period(table: Table, column: Column[int]) -> ScalarSelect[Any]:
+    period, start = tables.periods.c, table.c.slot_start_s
+    total = select(_total(column)).where(
+        table.c.generation == _SERVED, start >= period.slot_start_s, start < period.end_s
+    )
+    return total.correlate(tables.periods).scalar_subquery()
+
+
+# Statements are built once: building one takes longer than running it.
+_IS_HOME: Final = tables.homes.c.registered_height.is_not(None)
+_HOMES: Final = _rows(tables.homes, _IS_HOME)
+_HOME: Final = _rows(tables.homes, _IS_HOME, _of_home(tables.homes))
+_AGENTS: Final = _rows(tables.agents, _of_home(tables.agents))
+_SESSIONS: Final = _rows(tables.sessions, start=tables.sessions.c.slot_start_s)
+_BOOKS: Final = _rows(tables.books, start=tables.books.c.slot_start_s)
+_TRADES: Final = _rows(
+    tables.trades,
+    tables.trades.c.day.in_(bindparam("days", expanding=True)),
+    tables.trades.c.source.in_([literal(source.value) for source in Source]),
+    _of_home(tables.trades),
+)
+_BILLS: Final = _rows(tables.bills, _of_home(tables.bills), start=tables.bills.c.slot_start_s)
+_LAST_BILL: Final = (
+    _BILLS.order_by(None).order_by(*(each.desc() for each in tables.bills.primary_key)).limit(1)
+)
+_BASIS: Final = _rows(
+    tables.bases,
+    tables.bases.c.slot_start_s == bindparam("slot_start_s"),
+    tables.bases.c.version.in_([0, bindparam("version")]),
+)
+_MOVEMENTS: Final = _rows(tables.movements, _of_home(tables.movements), start=tables.movements.c.at_s)
+_BALANCE: Final = select(_total(tables.movements.c.amount_nano).label("nano")).where(
+    tables.movements.c.generation == _SERVED, _of_home(tables.movements)
+)
+_TOTALS: Final = _rows(tables.periods, start=tables.periods.c.slot_start_s).add_columns(
+    _sum_within_period(tables.sessions, tables.sessions.c.traded_wh).label("session_wh"),
+    _sum_within_period(tables.books, tables.books.c.volume_wh).label("orders_wh"),
+)
+_STANDING: Final = select(generations).order_by(generations.c.is_served.desc(), generations.c.height.desc())
+
+_NO_TRADES: Final[Values] = {"energy_wh": (), "paid_nano": ()}
+
+
+def _record(kind: type[R], row: Values) -> R:
+    """Return a row as the record with the same fields; a `Fact` stands in three columns."""
+    fields = kind.__struct_fields__
+    return convert({name: row[name] if name in row else _fact(row, name) for name in fields}, kind)
+
+
+def _fact(row: Values, name: str) -> Values | None:
+    if row[f"{name}_height"] is None:
+        return None
+    return {"height": row[f"{name}_height"], "at_s": row[f"{name}_s"], "tx_id": row[f"{name}_tx"]}
+
+
+@lru_cache(64)
+def _basis(period: bytes, sums: bytes) -> Basis:
+    """Read a day's records, which are the same for all homes."""
+    return Basis(decode(zlib.decompress(period), Period), decode(zlib.decompress(sums), Sums))
+
+
+class Views:
+    """Reads the generation that is served; what is unknown is an empty list or None."""
+
+    def __init__(self, database: ViewDatabase) -> None:
+        self._database = database
+
+    def standing(self) -> Standing | None:
+        """Return how far the view is; None before its first start."""
+        found = self._ask(_STANDING)
+        if not found:
+            return None
+        served, *others = found
+        rebuilt_height = others[0]["height"] if others else None
+        return Standing(height=served["height"], time_s=served["time_s"], rebuilt_height=rebuilt_height)
+
+    def homes(self) -> list[Home]:
+        """Return the organisation's homes, those that have moved out too."""
+        return self._all(Home, _HOMES)
+
+    def home(self, party_id: str) -> Home | None:
+        """Return a home; None if the organisation has no such home."""
+        return next(iter(self._all(Home, _HOME, party_id=party_id)), None)
+
+    def agents(self, party_id: str) -> list[Agent]:
+        """Return the keys that may trade for a home, those that have run out too."""
+        return self._all(Agent, _AGENTS, party_id=party_id)
+
+    def sessions(self, from_s: int, until_s: int) -> list[Session]:
+        """Return the sessions whose delivery begins in a stretch of time."""
+        return self._all(Session, _SESSIONS, from_s=from_s, until_s=until_s)
+
+    def books(self, from_s: int, until_s: int) -> list[Book]:
+        """Return the matched books of the slots that begin in a stretch of time."""
+        return self._all(Book, _BOOKS, from_s=from_s, until_s=until_s)
+
+    def trades(self, party_id: str, slots: range) -> HomeTrades:
+        """Return a home's firm trades in slots, whose step is their length in seconds; without any: zeros."""
+        days = days_of(slots)
+        rows = {(row["source"], row["day"]): row for row in self._ask(_TRADES, party_id=party_id, days=days)}
+
+        def trades(source: Source) -> Trades:
+            of_days = [rows.get((source.value, day), _NO_TRADES) for day in days]
+            energy, paid = ([Int64Array(row[name]) for row in of_days] for name in _NO_TRADES)
+            return Trades(
+                energy_wh=tuple(flows(energy, days, slots)), paid_nano=tuple(flows(paid, days, slots))
+            )
+
+        return HomeTrades(session=trades(Source.SESSION), orders=trades(Source.ORDERS))
+
+    def bills(self, party_id: str, from_s: int, until_s: int) -> list[Bill]:
+        """Return a home's bills, each in its latest version, for periods that begin in a stretch of time."""
+        versions = self._all(Bill, _BILLS, party_id=party_id, from_s=from_s, until_s=until_s)
+        return list({bill.slot_start_s: bill for bill in versions}.values())
+
+    def last_bill(self, party_id: str, from_s: int, until_s: int) -> Bill | None:
+        """Return the last of `bills`."""
+        return next(
+            iter(self._all(Bill, _LAST_BILL, party_id=party_id, from_s=from_s, until_s=until_s)), None
+        )
+
+    def bill_versions(self, party_id: str, slot_start_s: int) -> list[Bill]:
+        """Return all versions of a home's bill for the period that begins then."""
+        return self._all(Bill, _BILLS, party_id=party_id, from_s=slot_start_s, until_s=slot_start_s + 1)
+
+    def basis(self, bill: Bill) -> Basis | None:
+        """Return what a bill was computed from; None while the view is built anew."""
+        found = self._ask(_BASIS, slot_start_s=bill.slot_start_s, version=bill.sums)
+        return _basis(*(row["record"] for row in found)) if len(found) == 2 else None
+
+    def balance_nano(self, party_id: str) -> int:
+        """Return what the movements of a home's account come to; negative: what it owes its utility."""
+        [balance] = self._ask(_BALANCE, party_id=party_id)
+        return int(balance["nano"])
+
+    def movements(self, party_id: str, from_s: int, until_s: int) -> list[Movement]:
+        """Return the movements of a home's account in a stretch of time."""
+        return self._all(Movement, _MOVEMENTS, party_id=party_id, from_s=from_s, until_s=until_s)
+
+    def totals(self, from_s: int, until_s: int) -> list[DayTotals]:
+        """Return the community's totals of the metering periods that begin in a stretch of time."""
+        return self._all(DayTotals, _TOTALS, from_s=from_s, until_s=until_s)
+
+    def _all(self, kind: type[R], question: Select[Any], **values: object) -> list[R]:
+        return [_record(kind, row) for row in self._ask(question, **values)]
+
+    def _ask(self, question: Select[Any], **values: object) -> list[Values]:
+        """Return rows as dictionaries, which are read several times faster than SQLAlchemy's rows."""
+        rows = self._database.rows(question, **values)
+        names = rows[0]._fields if rows else ()
+        return [dict(zip(names, row, strict=True)) for row in rows]

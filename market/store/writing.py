@@ -1,0 +1,332 @@
+"""Writing: what the ledger's events mean for the rows of one generation."""
+
+import zlib
+from collections.abc import Callable, Iterable, Sequence
+from itertools import groupby
+from typing import Final
+
+from sqlalchemy import Connection
+
+from chaincode.accounts.records import CreditLimit
+from chaincode.api import Record
+from chaincode.api.records import encode, organisation_of
+from chaincode.auction.messages import BookCleared, BookSettled, RequestClosed
+from chaincode.auction.records import Market
+from chaincode.metering.records import HomeBill, Period, PeriodRef, Reconciled, Summed
+from chaincode.metering.sharing import NANO_KWH_PER_WH
+from chaincode.registry.records import Client, ClientId, Home, HomeId
+from chaincode.transactive.messages import DualsUpdated, Opened, Proposed, Settled, Started, Voided
+from chaincode.transactive.records import Phase
+from market.store import database as tables
+from market.store.money import Moved, moved_by, write_movements, write_orders
+from market.store.records import Kind, Source
+from market.store.rows import Rows, fact
+from market.store.told import Told
+from market.store.trades import HomeTrade, NewTrades, of_book, of_request, of_session
+from network.client import Event
+
+
+class Writer:
+    """Writes what the ledger tells of one organisation's homes into one generation, in one transaction."""
+
+    def __init__(self, connection: Connection, generation: int, organisation: str) -> None:
+        self.rows = Rows(connection, generation)
+        self.trades = NewTrades()
+        self.organisation = organisation
+
+    def apply(self, told: Iterable[Told]) -> None:
+        """Write events in their order; those of one name that follow each other go together."""
+        for name, group in groupby(told, key=lambda each: (each.event.contract, each.event.name)):
+            events = list(group)
+            if name in _WRITE:
+                _WRITE[name](self, events)
+            moved = [(event, each) for event, _ in events for each in moved_by(event)]
+            write_movements(self.rows, self.organisation, moved)
+        self.trades.write(self.rows)
+
+    def is_own(self, party_id: str) -> bool:
+        """Tell whether a party is of the organisation."""
+        return organisation_of(party_id) == self.organisation
+
+
+def _homes(writer: Writer, told: Sequence[Told]) -> None:
+    homes = [(event, event.read(Home)) for event, _ in told]
+    rows = [
+        {"party_id": home.party_id, "limit_wh": home.limit_wh}
+        | (fact("registered", event) if event.name == "home_registered" else {})
+        for event, home in homes
+        if writer.is_own(home.party_id)
+    ]
+    writer.rows.put(tables.homes, rows)
+
+
+def _homes_closed(writer: Writer, told: Sequence[Told]) -> None:
+    rows = [{"party_id": event.read(HomeId).party_id, **fact("closed", event)} for event, _ in told]
+    writer.rows.change(tables.homes, rows, by=["party_id"])
+
+
+def _credit_limits(writer: Writer, told: Sequence[Told]) -> None:
+    limits = [event.read(CreditLimit) for event, _ in told]
+    rows = [
+        {"party_id": each.party_id, "credit_limit_nano": each.limit_nano}
+        for each in limits
+        if writer.is_own(each.party_id)
+    ]
+    writer.rows.put(tables.homes, rows)
+
+
+def _agents(writer: Writer, told: Sequence[Told]) -> None:
+    agents = [(event, event.read(Client)) for event, _ in told]
+    rows = [
+        {
+            "client_id": agent.client_id,
+            "party_id": agent.party_id,
+            "until_s": agent.not_after_s,
+            "limit_wh": agent.mandate.limit_wh,
+            "highest_nano_per_wh": agent.mandate.highest_nano_per_wh,
+            "lowest_nano_per_wh": agent.mandate.lowest_nano_per_wh,
+            **fact("authorised", event),
+        }
+        for event, agent in agents
+        if agent.mandate is not None and writer.is_own(agent.party_id)
+    ]
+    writer.rows.put(tables.agents, rows)
+
+
+def _agents_revoked(writer: Writer, told: Sequence[Told]) -> None:
+    for event, _ in told:
+        writer.rows.remove(tables.agents, client_id=event.read(ClientId).client_id)
+
+
+def _sessions(writer: Writer, told: Sequence[Told]) -> None:
+    sessions = [(event, event.read(Opened)) for event, _ in told]
+    rows = [
+        {
+            "session_id": session.session_id,
+            "slot_start_s": session.slot_start_s,
+            "slot_s": session.slot_s,
+            "slots": session.slots,
+            "phase": Phase.JOINING.value,
+            "homes": len(session.homes),
+            "iterations": 0,
+            "traded_wh": 0,
+            "prices_nano_per_wh": (),
+            "reason": "",
+            **fact("opened", event),
+            "ended_height": None,
+            "ended_s": None,
+            "ended_tx": None,
+        }
+        for event, session in sessions
+        if any(map(writer.is_own, session.homes))
+    ]
+    writer.rows.put(tables.sessions, rows)
+
+
+def _session_steps(writer: Writer, told: Sequence[Told]) -> None:
+    for event, _ in told:
+        step: dict[str, object]
+        match event.name:
+            case "started":
+                started = event.read(Started)
+                step = {"session_id": started.session_id, "phase": Phase.ITERATING.value}
+                step |= {"homes": len(started.homes)}
+            case "duals_updated":
+                updated = event.read(DualsUpdated)
+                step = {"session_id": updated.session_id, "iterations": updated.iteration}
+            case "proposal":
+                step = {"session_id": event.read(Proposed).session_id, "phase": Phase.CONFIRMING.value}
+            case _:
+                void = event.read(Voided)
+                step = {"session_id": void.session_id, "phase": Phase.VOID.value, "reason": void.reason}
+                step |= fact("ended", event)
+        writer.rows.change(tables.sessions, [step], by=["session_id"])
+
+
+def _sessions_settled(writer: Writer, told: Sequence[Told]) -> None:
+    for event, bills in told:
+        session = event.read(Settled)
+        row = {
+            "session_id": session.session_id,
+            "phase": Phase.SETTLED.value,
+            "iterations": session.iterations,
+            "traded_wh": session.traded_wh,
+            "prices_nano_per_wh": session.prices_nano_per_wh.values,
+            **fact("ended", event),
+        }
+        writer.rows.change(tables.sessions, [row], by=["session_id"])
+        for trade in of_session(bills):
+            writer.trades.add(Source.SESSION, trade)
+        moved = [Moved(bill.party_id, -bill.amount_nano, Kind.SESSION, bill.session_id) for bill in bills]
+        write_movements(writer.rows, writer.organisation, [(event, each) for each in moved])
+
+
+def _markets(writer: Writer, told: Sequence[Told]) -> None:
+    markets = [event.read(Market) for event, _ in told]
+    own = [each for each in markets if writer.is_own(each.utility)]
+    writer.rows.put(tables.markets, [{"market_id": each.market_id, "slot_s": each.slot_s} for each in own])
+
+
+def _books(writer: Writer, told: Sequence[Told]) -> None:
+    slot_s = {market.market_id: market.slot_s for market in writer.rows.find(tables.markets)}
+    books = [(event, event.read(BookCleared)) for event, _ in told]
+    rows = [
+        {
+            "slot_start_s": book.slot_start_s,
+            "market_id": book.market_id,
+            "slot_s": slot_s[book.market_id],
+            "is_void": book.void,
+            "trades": book.trades,
+            "volume_wh": book.volume_wh,
+            "price_nano_per_wh": book.price_nano_per_wh,
+            **fact("cleared", event),
+        }
+        for event, book in books
+        if book.market_id in slot_s
+    ]
+    writer.rows.put(tables.books, rows)
+
+
+def _books_settled(writer: Writer, told: Sequence[Told]) -> None:
+    slot_s = {market.market_id: market.slot_s for market in writer.rows.find(tables.markets)}
+    for event, exposures in told:
+        book = event.read(BookSettled)
+        if book.market_id not in slot_s:
+            continue
+        row = {"slot_start_s": book.slot_start_s, "market_id": book.market_id, **fact("settled", event)}
+        writer.rows.change(tables.books, [row], by=["slot_start_s", "market_id"])
+        slot = range(book.slot_start_s, book.slot_start_s + 1, slot_s[book.market_id])
+        _add_orders(writer, event, book.market_id, of_book(slot, exposures))
+
+
+def _requests_closed(writer: Writer, told: Sequence[Told]) -> None:
+    for event, found in told:
+        if found:
+            asked, *offers = found
+            _add_orders(writer, event, event.read(RequestClosed).market_id, of_request(asked, offers))
+
+
+def _add_orders(writer: Writer, event: Event, market_id: str, trades: Iterable[HomeTrade]) -> None:
+    """Add trades of a market, and what the organisation's homes have paid for them."""
+    own = [trade for trade in trades if writer.is_own(trade.party_id)]
+    for trade in own:
+        writer.trades.add(Source.ORDERS, trade)
+    write_orders(writer.rows, event, market_id, own)
+
+
+def _periods(writer: Writer, told: Sequence[Told]) -> None:
+    periods = [(event, event.read(Period)) for event, _ in told]
+    own = [(event, period) for event, period in periods if period.organisation == writer.organisation]
+    rows = [
+        {
+            "slot_start_s": period.slot_start_s,
+            "end_s": period.end_s,
+            "sums": 0,
+            "spare_wh": 0,
+            "shared_wh": 0,
+            "billed_homes": 0,
+            "billed_nano": 0,
+            **fact("opened", event),
+        }
+        for event, period in own
+    ]
+    writer.rows.put(tables.periods, rows)
+    for row, (_, period) in zip(rows, own, strict=True):
+        _put_basis(writer, row["slot_start_s"], 0, period)
+
+
+def _put_basis(writer: Writer, slot_start_s: int, version: int, record: Record) -> None:
+    """Keep what bills are computed from; see `Views.basis`."""
+    row = {"slot_start_s": slot_start_s, "version": version, "record": zlib.compress(encode(record))}
+    writer.rows.put(tables.bases, [row])
+
+
+def _periods_cancelled(writer: Writer, told: Sequence[Told]) -> None:
+    for event, _ in told:
+        period = event.read(PeriodRef)
+        if period.organisation == writer.organisation:
+            writer.rows.remove(tables.periods, slot_start_s=period.slot_start_s)
+            writer.rows.remove(tables.bases, slot_start_s=period.slot_start_s)
+
+
+def _sums(writer: Writer, told: Sequence[Told]) -> None:
+    for event, [sums] in told:
+        stated = event.read(Summed)
+        if stated.organisation != writer.organisation:
+            continue
+        shared_nano_kwh = sum(sum(each.given_nano_kwh) for each in sums.rounds)
+        row = {
+            "slot_start_s": stated.slot_start_s,
+            "sums": stated.version,
+            "spare_wh": sum(sums.surplus_wh),
+            "shared_wh": shared_nano_kwh // NANO_KWH_PER_WH,
+        }
+        writer.rows.change(tables.periods, [row], by=["slot_start_s"])
+        _put_basis(writer, stated.slot_start_s, stated.version, sums)
+
+
+def _bills(writer: Writer, told: Sequence[Told]) -> None:
+    bills = [(event, event.read(HomeBill)) for event, _ in told]
+    rows = [
+        {
+            "party_id": bill.party_id,
+            "slot_start_s": bill.slot_start_s,
+            "version": bill.version,
+            "end_s": bill.end_s,
+            "sums": bill.sums,
+            "quality": bill.quality.value,
+            "amount_nano": bill.amount_nano,
+            "paid_nano": bill.paid_nano,
+            **fact("billed", event),
+        }
+        for event, bill in bills
+        if writer.is_own(bill.party_id)
+    ]
+    writer.rows.put(tables.bills, rows)
+    for slot_start_s in {row["slot_start_s"] for row in rows}:
+        of_period = writer.rows.find(tables.bills, tables.bills.c.slot_start_s == slot_start_s)
+        latest = {bill.party_id: bill.amount_nano for bill in of_period}  # versions go up
+        total = {"billed_homes": len(latest), "billed_nano": sum(latest.values())}
+        writer.rows.change(tables.periods, [{"slot_start_s": slot_start_s, **total}], by=["slot_start_s"])
+
+
+def _bills_paid(writer: Writer, told: Sequence[Told]) -> None:
+    paid = [(event, event.read(Reconciled)) for event, _ in told]
+    rows = [
+        {
+            "party_id": bill.party_id,
+            "slot_start_s": bill.slot_start_s,
+            "version": bill.version,
+            "paid_nano": bill.paid_nano,
+            **fact("paid", event),
+        }
+        for event, bill in paid
+        if bill.moved_nano
+    ]
+    writer.rows.change(tables.bills, rows, by=["party_id", "slot_start_s", "version"])
+
+
+_WRITE: Final[dict[tuple[str, str], Callable[[Writer, Sequence[Told]], None]]] = {
+    ("registry", "home_registered"): _homes,
+    ("registry", "home_changed"): _homes,
+    ("registry", "home_closed"): _homes_closed,
+    ("registry", "agent_authorised"): _agents,
+    ("registry", "agent_revoked"): _agents_revoked,
+    ("accounts", "credit_limit_set"): _credit_limits,
+    ("transactive", "opened"): _sessions,
+    ("transactive", "started"): _session_steps,
+    ("transactive", "duals_updated"): _session_steps,
+    ("transactive", "proposal"): _session_steps,
+    ("transactive", "void"): _session_steps,
+    ("transactive", "settled"): _sessions_settled,
+    ("auction", "market_opened"): _markets,
+    ("auction", "book_cleared"): _books,
+    ("auction", "book_settled"): _books_settled,
+    ("auction", "request_closed"): _requests_closed,
+    ("metering", "period_opened"): _periods,
+    ("metering", "period_cancelled"): _periods_cancelled,
+    ("metering", "summed"): _sums,
+    ("metering", "billed"): _bills,
+    ("metering", "reconciled"): _bills_paid,
+}
+"""What each event means; the others change nothing, or only money (see `money`)."""

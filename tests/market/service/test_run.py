@@ -1,0 +1,53 @@
+from datetime import timedelta
+
+import numpy as np
+
+from chaincode.metering.records import PeriodRef
+from market.billing.settlement import make_statements
+from market.service.agenda import Duty, events_of
+from market.service.run import DUTIES, run
+from tests.market.service.town import OPENS, make_town, opened, start_s
+
+INVOICES = OPENS + timedelta(days=4)
+
+
+async def test_a_duty_that_fails_holds_up_no_other_and_is_done_after_a_stop(tmp_path):
+    town, done = make_town(tmp_path / "town"), []
+    customers = town.path / "customers.yaml"
+    customers.write_text("homes: [")
+    async with opened(town) as market:
+        may = PeriodRef(organisation="town", slot_start_s=start_s(OPENS - timedelta(days=1)))
+        market.records.put_statements(make_statements(may, ["town.ann"], np.zeros((1, 24), dtype=np.int64)))
+        bills_s = start_s(INVOICES) + 8 * 3_600
+        early = next(each for each in events_of(market.settings, INVOICES) if each.at_s == bills_s)
+        market.records.note(early, "done")
+        await market.clock.wait_until(early.at_s)
+
+        later_s = bills_s + 2 * 3_600
+        await run(market, until_s=later_s)
+        [failed] = market.records.entries("waits")
+        assert failed.duty is Duty.INVOICES
+        assert "customers.yaml" in failed.note
+        assert market.records.last_entry().at_s == later_s
+
+        customers.unlink()
+        slot = next(each for each in events_of(market.settings, INVOICES) if each.at_s == later_s)
+        market.records.note(slot, "waits")
+        await run(
+            market, until_s=later_s + 3_600, told=lambda event, _: done.append((event.duty, event.at_s))
+        )
+        assert done == [(Duty.SLOT, later_s), (Duty.SLOT, later_s + 3_600), (Duty.INVOICES, bills_s)]
+        assert market.records.entries("waits") == []
+
+
+async def test_a_flaw_in_one_duty_does_not_end_the_market(tmp_path, monkeypatch):
+    town = make_town(tmp_path / "town")
+
+    async def flawed(*_: object) -> None:
+        raise KeyError("flaw")
+
+    monkeypatch.setitem(DUTIES, Duty.SLOT, flawed)
+    async with opened(town) as market:
+        until_s = int(market.clock.seconds()) + 2 * 3_600
+        await run(market, until_s=until_s)
+        assert {entry.note for entry in market.records.entries("waits")} == {"KeyError: 'flaw'"}

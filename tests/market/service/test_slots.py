@@ -1,0 +1,70 @@
+from datetime import timedelta
+
+import numpy as np
+import pytest
+
+from market.agents.devices import HeatPump, HomeCar
+from market.agents.household import HomeBattery, Household
+from market.service.agenda import Duty, Event
+from market.service.readings import readings_of
+from market.service.records import Source
+from market.service.slots import live_slot
+from tests.market.service.town import FIRST, make_town, morning_after, opened, start_s, write_readings
+
+ANN = Household(
+    home="ann",
+    meter="AT1",
+    battery=HomeBattery(capacity_kwh=5, power_kw=2),
+    car=HomeCar(),
+    heat_pump=HeatPump(),
+)
+
+
+class SteadyHouses:
+    """Homes that use 500 Wh in each slot; they know up to when the weather was asked for."""
+
+    def measured(self, homes, slot_start_s):
+        return np.full(len(homes), 500), np.zeros(len(homes), dtype=int)
+
+    def outdoor_c(self, starts_s):
+        self.asked_s = starts_s.max()
+        return np.full(len(starts_s), 5.0)
+
+
+@pytest.fixture
+async def market(tmp_path):
+    async with opened(make_town(tmp_path / "town", [ANN])) as market:
+        yield market
+
+
+async def live(market, hours):
+    """Live through hours since the first midnight; return all that is kept of them."""
+    for at_s in (start_s(FIRST) + 3600 * hour for hour in hours):
+        await live_slot(market, Event(at_s + 3600, Duty.SLOT, at_s, 0))
+    return market.records.readings(0, 2**40, source=Source.LIVE), market.records.plans()
+
+
+async def test_a_slot_that_is_lived_again_comes_out_the_same_also_after_a_gap(market):
+    market.houses = SteadyHouses()
+    for hour in (2, 3, 14, 15, 19, 22, 23, 24, 25, 80):
+        assert await live(market, [hour]) == await live(market, [hour])
+        assert market.houses.asked_s == start_s(FIRST) + 3600 * hour
+
+
+async def test_slots_that_nobody_lived_through_are_not_billed_as_zero(market):
+    market.houses = SteadyHouses()
+    await live(market, [0, 1, 22, 23])
+    assert readings_of(market.town, market.records, FIRST).missing == [ANN]
+    write_readings(market.town.inbox / "day.csv", meters=["AT1"])
+    assert "1 homes billed" in await morning_after(market, FIRST)
+
+
+async def test_forecasts_hold_neither_gaps_nor_what_the_agent_has_steered(market):
+    market.houses = SteadyHouses()
+    await live(market, [*range(26), 70, 71])
+    assert market.expected(start_s(FIRST + timedelta(days=3))).profile.load_kwh.tolist() == [[0.5] * 24]
+
+
+async def test_nothing_is_bought_for_a_car_that_does_not_answer(market):
+    _, plans = await live(market, [20])
+    assert not any(plans["ann"].net_wh)

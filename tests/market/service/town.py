@@ -1,0 +1,79 @@
+"""A market of two homes on a solo ledger, whose time the tests move; nobody trades."""
+
+from contextlib import asynccontextmanager
+from datetime import date, timedelta
+
+from chaincode.metering.records import HomeBill, HomePeriod
+from market.agents.household import Household
+from market.local_time import day_start_s, time_zone
+from market.service.agenda import Duty, events_of
+from market.service.bills import bill_days
+from market.service.clock import ReplayClock
+from market.service.ledger import running_ledger
+from market.service.market import Market, SilentHouses
+from market.service.opening import gather, open_days, prepare
+from market.service.settings import TEMPLATE
+from market.service.town import Town
+from tests.market.replay.days import TARIFF
+
+ZONE = time_zone("+01:00")
+OPENS, FIRST = date(2024, 6, 1), date(2024, 6, 2)
+HOMES = (Household(home="ann", meter="AT1"), Household(home="bob", meter="AT2"))
+
+
+def start_s(day):
+    return day_start_s(day, ZONE)
+
+
+def make_town(path, homes=HOMES):
+    settings = TEMPLATE.substitute(
+        organisation="town",
+        chain_id="town",
+        time_zone="+01:00",
+        tariff="tariff.yaml",
+        slot_minutes=60,
+        address="127.0.0.1:0",
+    )
+    town = Town.create(path, settings, now_s=start_s(OPENS))
+    (path / "tariff.yaml").write_text(TARIFF)
+    town.add_homes(homes, now_s=start_s(OPENS))
+    return town
+
+
+def write_readings(file, day=FIRST, *, meters=("AT1", "AT2"), kwh="0.5", status="L1", hours=24):
+    """Write what each meter counted in the hours of a day."""
+    rows = [f"{day}T{hour:02d}:00+01:00,{meter},{kwh},{status}" for meter in meters for hour in range(hours)]
+    file.parent.mkdir(exist_ok=True)
+    file.write_text("\n".join(["slot_start,home_id,load_kwh,status", *rows]) + "\n")
+    return file
+
+
+@asynccontextmanager
+async def opened(town):
+    """Run the town's ledger, and open its first days."""
+    clock, records = ReplayClock(start_s(OPENS) + 3_600), town.records()
+    async with running_ledger(town, clock) as endpoint:
+        market = Market(town, records, endpoint, clock, SilentHouses())
+        await prepare(market)
+        try:
+            yield market
+        finally:
+            await market.close()
+            records.close()
+
+
+async def morning_after(market, day):
+    """Do what is due on the morning after a day; return what the journal says."""
+    event = next(
+        each for each in events_of(market.settings, day + timedelta(days=1)) if each.duty is Duty.BILL
+    )
+    await market.clock.wait_until(event.at_s)
+    await gather(market, day)
+    await open_days(market)
+    return await bill_days(market, event)
+
+
+async def bill_of(market, home, day=FIRST):
+    """Return a home's bill of a day."""
+    ref = HomePeriod(party_id=market.town.party(home), slot_start_s=start_s(day))
+    return await market.utility.evaluate("metering:read_bill", ref, HomeBill)

@@ -1,0 +1,113 @@
+"""The keeper applies each block once, whatever stops it, and builds the same view again while it serves."""
+
+import asyncio
+import subprocess
+import sys
+from contextlib import contextmanager
+
+import pytest
+from sqlalchemy import select
+
+from market.store import keeper as keepers
+from market.store.database import VIEWS, generations
+from market.store.generations import OtherLedger, begin
+from market.store.keeper import Keeper
+from market.store.views import Views
+from tests.market.store.town import ORGANISATION, keeping, party
+
+
+def contents(database):
+    """Return all rows of the generation that is served, without its number."""
+    with database.reading() as connection:
+        [served] = connection.execute(select(generations.c.number).where(generations.c.is_served)).scalars()
+        found = {}
+        for table in VIEWS:
+            columns = [column for column in table.columns if column.name != "generation"]
+            rows = select(*columns).where(table.c.generation == served).order_by(*table.primary_key)
+            found[table.name] = connection.execute(rows).all()
+            numbers = connection.execute(select(table.c.generation).distinct()).scalars().all()
+            assert set(numbers) <= {served}
+        return found
+
+
+async def test_a_view_that_is_built_again_is_the_same(town, kept):
+    before, views = contents(kept), Views(kept)
+    assert all(before.values())
+    async with keeping(town, kept) as keeper:
+        building = asyncio.create_task(keeper.rebuild())
+        while not building.done():
+            assert len(views.homes()) == 3
+            await asyncio.sleep(0)
+        await building
+    assert contents(kept) == before
+    assert views.standing().rebuilt_height is None
+
+
+async def test_a_keeper_that_is_killed_goes_on_where_it_was(town, kept, make_database, tmp_path):
+    """It is killed while it writes a block."""
+    (tmp_path / "ca.pem").write_bytes(town.endpoint.ca_certificate)
+    town.identities["grid"].save(tmp_path / "grid")
+    url = f"sqlite:///{tmp_path / 'killed.db'}"
+    database = make_database(url)
+    for writes in (1, 20):
+        command = [sys.executable, "-m", "tests.market.store.victim", url, town.endpoint.addresses[0], writes]
+        killed = subprocess.run([*map(str, command), str(tmp_path)], check=False)
+        assert killed.returncode == -9
+        assert 0 < Views(database).standing().height < town.height
+    async with keeping(town, database) as keeper:
+        await keeper.reached(town.height)
+    assert contents(database) == contents(kept)
+
+
+async def test_two_keepers_of_one_database_apply_each_block_once(
+    town, kept, make_database, monkeypatch, tmp_path
+):
+    monkeypatch.setattr(keepers, "MOST_EVENTS", 1)
+    database = make_database(f"sqlite:///{tmp_path / 'shared.db'}")
+    async with keeping(town, database) as one, keeping(town, database) as other:
+        await one.reached(town.height)
+        await other.reached(town.height)
+    assert contents(database) == contents(kept)
+
+
+async def test_a_block_is_reached_only_once_it_is_committed(town, make_database, monkeypatch):
+    database, loop, early = make_database(), asyncio.get_running_loop(), []
+    writing = database.writing
+
+    async def is_reached():
+        asked = asyncio.create_task(keeper.reached(town.height))
+        await asyncio.sleep(0)
+        return not asked.cancel()
+
+    @contextmanager
+    def asked_before_the_commit():
+        with writing() as connection:
+            yield connection
+            early.append(asyncio.run_coroutine_threadsafe(is_reached(), loop).result())
+
+    monkeypatch.setattr(database, "writing", asked_before_the_commit)
+    async with keeping(town, database) as keeper:
+        await keeper.reached(town.height)
+        assert set(early) == {False}
+
+
+async def test_postgresql_holds_the_same(town, kept, make_database, postgres):
+    database = make_database(postgres.new_database())
+    async with keeping(town, database) as keeper:
+        await keeper.reached(town.height)
+        await keeper.rebuild()
+    assert contents(database) == contents(kept)
+    here, there = Views(database), Views(kept)
+    assert here.totals(0, town.end_s) == there.totals(0, town.end_s) != []
+    assert here.balance_nano(party("ann")) == there.balance_nano(party("ann"))
+    day = range(town.day_s, town.end_s, 900)
+    assert here.trades(party("ann"), day) == there.trades(party("ann"), day)
+
+
+async def test_a_database_of_another_ledger_is_refused(town, make_database):
+    database = make_database()
+    with database.writing() as connection:
+        begin(connection, "ab" * 32)
+    async with town.endpoint.client(town.identities["grid"]) as client:
+        with pytest.raises(OtherLedger):
+            await Keeper(client, database, organisation=ORGANISATION).run()
