@@ -1,0 +1,47 @@
+"""Answers: each page's figures are one record, shown as HTML, or as JSON if the address ends with .json."""
+
+import math
+from collections.abc import Callable
+from typing import Generic, TypeVar
+
+import msgspec
+from flask import Response, abort, render_template, request
+
+from market.agents.household import Household
+from market.portal.context import the_account, the_portal
+
+Figures = TypeVar("Figures", bound=msgspec.Struct)
+
+
+class Answer(Response, Generic[Figures]):
+    """A page made of a record. The view's signature names it, and `/openapi.json` has it from there."""
+
+
+def show(template: str, figures: Figures, **words: Callable[..., object]) -> Answer[Figures]:
+    """Return a page made of `figures`, or the figures themselves.
+
+    Its template sees them under this name, and `words`, functions that put them into a form for people.
+    """
+    if request.path.endswith(".json"):
+        return Answer(msgspec.json.encode(figures), mimetype="application/json")
+    return Answer(render_template(template, figures=figures, **words))
+
+
+def download(data: bytes, name: str, kind: str) -> Response:
+    """Return a file to keep."""
+    return Response(data, mimetype=kind, headers={"Content-Disposition": f'attachment; filename="{name}"'})
+
+
+def read_number(name: str) -> float | None:
+    """Read a number of the form, with a point or a comma; None if it is none."""
+    try:
+        value = float(request.form.get(name, "").strip().replace(",", "."))
+    except ValueError:
+        return None
+    return value if math.isfinite(value) else None
+
+
+def own_household() -> Household:
+    """Return the household of who asks; accounts without a home find nothing here."""
+    household = the_portal().records.household(the_account().home)
+    return household if household is not None else abort(404)

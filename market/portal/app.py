@@ -1,0 +1,111 @@
+"""The portal's web application. A new page is a blueprint here; see docs/portal.md."""
+
+import secrets
+from datetime import timedelta
+from http import HTTPStatus
+from typing import Final
+from urllib.parse import urlsplit
+
+from flask import Flask, jsonify, render_template, request
+from flask.typing import ResponseReturnValue
+from werkzeug.exceptions import HTTPException
+
+from identity import files
+from market.portal import description
+from market.portal.context import Portal
+from market.portal.home import consent, devices, home_data, keys, meter
+from market.portal.home import page as home
+from market.portal.money import bill_pdf, history
+from market.portal.money import page as money
+from market.portal.notices import page as notices
+from market.portal.people import access, account, homes, sign_in
+from market.portal.people.passwords import WrongPassword
+from market.portal.tariff_changes import follow_tariff
+from market.portal.today import page as today
+from market.portal.today import wording
+from market.portal.trading import orders, private_trades
+from market.portal.trading import page as trading
+from market.service.town import Town
+
+PAGES: Final = (
+    today.bp,
+    trading.bp,
+    orders.bp,
+    private_trades.bp,
+    money.bp,
+    bill_pdf.bp,
+    history.bp,
+    devices.bp,
+    meter.bp,
+    home.bp,
+    consent.bp,
+    home_data.bp,
+    keys.bp,
+    homes.bp,
+    account.bp,
+    notices.bp,
+    sign_in.bp,
+    description.bp,
+)
+
+NAVIGATION: Final = (
+    ("today.show", "Today", "sun"),
+    ("trading.show", "Market", "market"),
+    ("money.show", "Money", "money"),
+    ("home.show", "Home", "home"),
+    ("account.show", "Account", "person"),
+)
+"""Endpoint, name and icon of the pages that each page leads to: five at most, for phones."""
+
+LONGEST_FORM: Final = 64 * 1024
+SESSION_DAYS: Final = 30
+
+
+def create_app(portal: Portal, *, url: str = "") -> Flask:
+    """Return the application of one town.
+
+    Parameters
+    ----------
+    url : how people reach it; other hosts are refused, and with https cookies never travel without.
+        Empty: by any name
+    """
+    app = Flask(__name__)
+    parts = urlsplit(url)
+    is_secure = parts.scheme == "https"
+    app.config.update(
+        SECRET_KEY=_secret(portal.town),
+        TRUSTED_HOSTS=[parts.hostname] if parts.hostname else None,
+        MAX_CONTENT_LENGTH=LONGEST_FORM,
+        PERMANENT_SESSION_LIFETIME=timedelta(days=SESSION_DAYS),
+        SESSION_REFRESH_EACH_REQUEST=False,  # `access` renews the cookie once a day
+        SESSION_COOKIE_NAME="__Host-session" if is_secure else "session",
+        SESSION_COOKIE_SAMESITE="Lax",
+        SESSION_COOKIE_SECURE=is_secure,
+    )
+    app.jinja_env.trim_blocks = app.jinja_env.lstrip_blocks = True
+    app.jinja_env.globals["navigation"] = NAVIGATION
+    portal.attach(app)
+    wording.speak(app)
+    access.protect(app)
+    follow_tariff(app)
+    for blueprint in PAGES:
+        app.register_blueprint(blueprint)
+    app.register_error_handler(HTTPException, _explain)
+    return app
+
+
+def _secret(town: Town) -> bytes:
+    """Return the key that signs sessions; make it first if there is none."""
+    path = town.keys / "portal.key"
+    if not path.exists():
+        files.write_new(path, secrets.token_bytes(32), mode=files.PRIVATE)
+    return files.read_private(path)
+
+
+def _explain(error: HTTPException) -> ResponseReturnValue:
+    """Say what is wrong in the form that was asked for."""
+    code = error.code or 500
+    if request.path.endswith(".json"):
+        return jsonify(error=HTTPStatus(code).phrase), code
+    is_password, is_private = isinstance(error, WrongPassword), isinstance(error, consent.NoConsent)
+    return render_template("error.html", code=code, is_password=is_password, is_private=is_private), code

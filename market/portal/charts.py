@@ -1,0 +1,54 @@
+"""Curves as paths of SVG, drawn by the server: they need no script, and take colours from the stylesheet.
+
+A chart is `WIDTH` wide and `HEIGHT` high, whatever it shows; the browser stretches it.
+"""
+
+from collections.abc import Sequence
+from functools import lru_cache
+from typing import Final
+
+WIDTH: Final = 960
+HEIGHT: Final = 240
+
+
+def top_of(*rows: Sequence[int], least: int = 1) -> int:
+    """Return a round number that no value passes: 1, 2 or 5 with zeros."""
+    highest = max([least, *(max(row) for row in rows if row)])
+    unit = int("1" + "0" * (len(str(highest)) - 1))
+    return next(factor * unit for factor in (1, 2, 3, 4, 5, 6, 8, 10) if factor * unit >= highest)
+
+
+def steps(row: Sequence[int], *, slots: int, top: int, first: int = 0, without: Sequence[int] = ()) -> str:
+    """Return the path of a line that is level within each slot; `first` is the slot of the first value."""
+    points = []
+    for place, value in enumerate(row, start=first):
+        if place not in without:
+            y, pen = _y(value, top), "M" if place == first or place - 1 in without else "L"
+            points.append(f"{pen}{_x(place, slots)},{y} {_x(place + 1, slots)},{y}")
+    return " ".join(points)
+
+
+def below(path: str) -> str:
+    """Return the surface below a line."""
+    return f"{path} V{HEIGHT} H{path[1 : path.index(',')]} Z" if path else ""
+
+
+def line(row: Sequence[int], *, slots: int, top: int, first: int = 0) -> str:
+    """Return the path that joins what holds at the end of each slot."""
+    points = [f"{_x(place + 1, slots)},{_y(value, top)}" for place, value in enumerate(row, start=first)]
+    return f"M{' L'.join(points)}" if points else ""
+
+
+def place_of(slot: int, slots: int) -> str:
+    """Return where a slot begins, from the left."""
+    return _x(slot, slots)
+
+
+@lru_cache(1_000)
+def _x(place: int, slots: int) -> str:
+    return f"{WIDTH * place / slots:.1f}".removesuffix(".0")
+
+
+@lru_cache(50_000)
+def _y(value: int, top: int) -> str:
+    return f"{HEIGHT * (1 - max(0, min(value, top)) / top):.1f}".removesuffix(".0")

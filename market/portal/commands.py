@@ -1,0 +1,195 @@
+"""`wattloom market portal`, `invite` and `demo`: serve the portal, and let people in."""
+
+import asyncio
+import gc
+import socket
+import tempfile
+import threading
+import time
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated, Final, Literal
+
+import typer
+
+from market.service.agenda import Event
+from market.service.town import Town
+from wattloom.terminal import Commands, fail, host_and_port, show_progress, tell, warn
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from uvicorn import Server
+
+    from market.day.trading import Endpoint
+
+ADDRESS: Final = "127.0.0.1:8470"
+URL: Final = "http://localhost:8470"
+LAST_URL: Final = "portal.url"
+"""The file in a town that tells where its portal was served last."""
+
+Folder = Annotated[Path, typer.Argument(help="The market's folder.")]
+Address = Annotated[
+    str, typer.Option(parser=host_and_port, metavar="HOST:PORT", help="Where pages are served.")
+]
+
+
+Url = Annotated[
+    str,
+    typer.Option(help="How people reach the portal, such as https://energy.example.org; see docs/portal.md."),
+]
+
+
+def add_to(app: Commands) -> None:
+    """Add these commands to `wattloom market`."""
+    for command in (portal, invite, demo):
+        app.command()(command)
+
+
+def portal(
+    folder: Folder,
+    address: Address = ADDRESS,
+    url: Url = "",
+    replayed: Annotated[
+        bool, typer.Option("--replayed", help="The market replays other days: show those.")
+    ] = False,
+) -> None:
+    """Serve the pages on which people see their energy, beside a market that runs."""
+    town = Town(folder)
+    url = url or f"http://localhost:{address.rpartition(':')[2]}"
+    server = _server(town, address, url=url, is_replayed=replayed)
+    tell(f"the portal of {town.settings.organisation} is at {url}")
+    gc.freeze()  # else each full collection walks all loaded libraries, while pages wait
+    server.run()
+
+
+def invite(
+    folder: Folder,
+    home: Annotated[str, typer.Argument(help="One of the market's homes; none for staff and auditors.")] = "",
+    role: Annotated[
+        Literal["home", "guest", "staff", "auditor"],
+        typer.Option(help="Only `home` may change things; staff and auditors see all homes."),
+    ] = "home",
+    lost: Annotated[
+        str, typer.Option(metavar="NAME", help="Let this person in again, who has lost password or phone.")
+    ] = "",
+    url: Annotated[
+        str, typer.Option(help="How people reach the portal; usually where it was served last.")
+    ] = "",
+) -> None:
+    """Print a link with which one person makes an account, within two weeks."""
+    from market.portal.people.accounts import OFFICE, Accounts, Role
+
+    town, becomes = Town(folder), Role(role)
+    accounts = Accounts(town.accounts_url)
+    if lost:
+        account = accounts.account(lost)
+        if account is None:
+            fail(f"--lost {lost}: there is no such account")
+        home, becomes = account.home, account.role
+    elif becomes in OFFICE:
+        if home:
+            fail(f"{home}: leave the home out; --role {role} sees all")
+    elif (household := town.records().household(home)) is None:
+        fail(f"{home or 'HOME'}: is no home of this market; see `wattloom market add-home`")
+    elif household.wants_erasure:
+        fail(f"{home}: has asked for erasure; add the home under a new name")
+    code = accounts.invite(becomes, home, now_s=int(time.time()), account=lost)
+    typer.echo(f"{(url or _last_url(town)).rstrip('/')}/welcome/{code}")
+
+
+def demo(
+    address: Address = ADDRESS,
+    to: Annotated[
+        Path | None, typer.Option(help="Keep the town in this folder, and go on there the next time.")
+    ] = None,
+    data: Annotated[
+        Path | None,
+        typer.Option(help="Folder with homes.csv of ten days or more, or such a file; else generated."),
+    ] = None,
+    homes: Annotated[int, typer.Option(min=2, max=50, help="How many homes trade.")] = 10,
+    speed: Annotated[float, typer.Option(min=1, help="How much faster than life it runs.")] = 60.0,
+) -> None:
+    """Let homes trade a little faster than life, and show them in the portal."""
+    from market.homes.community_solver import compile_solvers
+    from market.portal import example
+    from market.replay.run import replay
+
+    with tempfile.TemporaryDirectory(prefix="wattloom-") as scratch:
+        replayed = example.open_example(to or Path(scratch) / "town", homes=homes, data=data)
+        town, from_s = replayed.town, example.shown_from_s(replayed)
+        found: list[Endpoint] = []
+        example.let_in(replayed)
+        server = _server(town, address, url="", is_replayed=True, ledger=lambda: found[0])
+        threading.Thread(target=server.run, daemon=True).start()
+        with show_progress() as shown:
+            shown.begin("the home solver is loaded")
+            compile_solvers()
+            shown.begin("homes trade their first day")
+            is_open = False
+
+            def told(event: Event, _: str) -> None:
+                nonlocal is_open
+                if event.at_s < from_s:
+                    shown.show(f"{100 * (event.at_s - replayed.start_s) // (from_s - replayed.start_s)} %")
+                elif not server.started:
+                    fail(f"--address {address}: cannot be served; is another program there?", exit_code=1)
+                elif not is_open:
+                    is_open = True
+                    tell(f"open http://localhost:{address.rpartition(':')[2]}")
+                    tell(f"sign in as {example.NAME}, with the password: {example.PASSWORD}")
+                    shown.show("the market runs until you press Ctrl-C")
+
+            asyncio.run(replay(replayed, speed=speed, slow_from_s=from_s, told=told, reached=found.append))
+
+
+def _last_url(town: Town) -> str:
+    try:
+        return (town.path / LAST_URL).read_text(encoding="utf-8").strip()
+    except FileNotFoundError:
+        warn(f"the portal has not run yet, so the link assumes {URL}; --url names another address")
+        return URL
+
+
+def _server(
+    town: Town,
+    address: str,
+    *,
+    url: str,
+    is_replayed: bool,
+    ledger: "Callable[[], Endpoint] | None" = None,
+) -> "Server":
+    """Return a server of the town's pages; end the command if its port is taken."""
+    from market.portal.app import create_app
+    from market.portal.context import Portal
+    from market.portal.notices.sending import keep_sending
+    from market.portal.people.accounts import Accounts
+    from market.portal.server import serve
+    from market.service.ledger import endpoint_of
+    from market.service.views import open_views
+    from market.store.views import Views
+
+    host, port = address.rpartition(":")[0].strip("[]"), int(address.rpartition(":")[2])
+    try:
+        socket.create_server((host, port), family=socket.AF_INET6 if ":" in host else socket.AF_INET).close()
+    except OSError:
+        fail(f"--address {address}: is taken, or is not this machine's; choose another port", exit_code=1)
+    (town.path / LAST_URL).write_text(url or f"http://localhost:{port}", encoding="utf-8")
+    records = town.records()
+
+    def last_s() -> int:
+        entry = records.last_entry()
+        return 0 if entry is None else entry.at_s
+
+    pages = Portal(
+        town=town,
+        records=records,
+        views=Views(open_views(town)),
+        accounts=Accounts(town.accounts_url),
+        now_s=last_s if is_replayed else time.time,
+        ledger=ledger or (lambda: endpoint_of(town)),
+    )
+    app = create_app(pages, url=url)
+    if town.settings.mail is not None:
+        sending = (app, pages, town.settings.mail, url or f"http://localhost:{port}")
+        threading.Thread(target=keep_sending, args=sending, daemon=True).start()
+    return serve(app, last_s, host=host, port=port)

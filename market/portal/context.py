@@ -1,0 +1,92 @@
+"""What all pages share: the town and its databases, the time, and who asks."""
+
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from datetime import date, datetime, tzinfo
+from functools import cached_property, lru_cache
+from typing import Final, cast
+
+from flask import Flask, current_app, g
+
+from market.day.trading import Endpoint
+from market.local_time import local_time
+from market.portal.people.accounts import Account, Accounts
+from market.portal.people.throttle import Throttle
+from market.portal.today.page_cache import PageCache
+from market.service.records import Records
+from market.service.town import Town
+from market.store.views import Views
+from market.tariffs.tariff import SlotPrices, Tariff
+
+EXTENSION: Final = "portal"
+
+
+@dataclass(frozen=True, eq=False)
+class Portal:
+    """A town as its pages see it.
+
+    Attributes
+    ----------
+    now_s : the market's time, Unix seconds; in a replay it is not life's
+    ledger : tells how to reach the ledger, for people's own orders
+    guesses : wrong passwords or codes for a name from one source, such as a network
+    by_name, by_address : attempts of unknown browsers for a name from anywhere, and for any name by a network
+    """
+
+    town: Town
+    records: Records
+    views: Views
+    accounts: Accounts
+    now_s: Callable[[], float]
+    ledger: Callable[[], Endpoint]
+    pages: PageCache = field(default_factory=PageCache)
+    guesses: Throttle = field(default_factory=lambda: Throttle(most=10, within_s=300))
+    by_name: Throttle = field(default_factory=lambda: Throttle(most=50, within_s=300))
+    by_address: Throttle = field(default_factory=lambda: Throttle(most=30, within_s=300))
+
+    @cached_property
+    def tariff(self) -> Tariff:
+        """What energy costs."""
+        return self.town.tariff()
+
+    @cached_property
+    def prices(self) -> Callable[[range], SlotPrices]:
+        """Return what energy costs in slots, of which all homes ask for the same."""
+        return lru_cache(64)(self.tariff.prices)
+
+    def read_tariff(self) -> None:
+        """Take over new prices; raise `TariffError`, and keep the old ones, if their file is wrong."""
+        vars(self)["tariff"] = self.town.tariff()
+        vars(self).pop("prices", None)
+
+    @cached_property
+    def links(self) -> Throttle:
+        """How often a home has links sent that confirm an address."""
+        return Throttle(most=5, within_s=3_600)
+
+    @cached_property
+    def zone(self) -> tzinfo:
+        """The zone by whose clock the community lives."""
+        return self.town.settings.zone
+
+    def local(self, at_s: int) -> datetime:
+        """Return what the community's clock shows at a time."""
+        return local_time(at_s, self.zone)
+
+    def slots_of(self, day: date) -> range:
+        """Return when each slot of a local day begins."""
+        return self.town.settings.slots_of(day)
+
+    def attach(self, app: Flask) -> None:
+        """Let the views of an application find it."""
+        app.extensions[EXTENSION] = self
+
+
+def the_portal() -> Portal:
+    """Return the portal of the request."""
+    return cast("Portal", current_app.extensions[EXTENSION])
+
+
+def the_account() -> Account:
+    """Return who asks; pages that are not `public` always have somebody."""
+    return cast("Account", g.account)

@@ -1,0 +1,67 @@
+"""The tables of accounts; a change of a table needs a migration in `migrations/versions`."""
+
+from pathlib import Path
+from typing import Final
+
+from sqlalchemy import BigInteger, Column, ForeignKey, Index, Integer, LargeBinary, MetaData, String, Table
+
+from wattloom import databases
+
+MIGRATIONS: Final = Path(__file__).parent / "migrations"
+LONGEST_NAME: Final = 100
+
+metadata = MetaData(naming_convention=databases.NAMING)
+
+accounts = Table(
+    "accounts",
+    metadata,
+    Column("name", String(LONGEST_NAME), primary_key=True),
+    Column("role", String(16), nullable=False),
+    Column("home", String(64), nullable=False),  # empty for the utility's own people
+    Column("password", String(200), nullable=False),
+    Column("sessions", Integer, nullable=False),  # raised to end all sessions
+    Column("code_key", LargeBinary, nullable=True),  # of codes from a phone; null: none are asked for
+    Column("code_step", BigInteger, nullable=False, server_default="0"),  # of the last code used
+)
+subscriptions = Table(
+    "subscriptions",
+    metadata,
+    Column(
+        "account", String(LONGEST_NAME), ForeignKey(accounts.c.name, ondelete="CASCADE"), primary_key=True
+    ),
+    Column("address", String(254), nullable=False),
+    Column("language", String(8), nullable=False),
+    Column("topics", String(100), nullable=False),
+    Column("since_s", BigInteger, nullable=False),
+    Column("digest", String(64), nullable=True),  # of the code that confirms the address; null: it has
+    Column("until_s", BigInteger, nullable=False),  # until when that code works
+)
+sent_notices = Table(
+    "sent_notices",
+    metadata,
+    Column(
+        "account", String(LONGEST_NAME), ForeignKey(accounts.c.name, ondelete="CASCADE"), primary_key=True
+    ),
+    Column("notice", String(64), primary_key=True),
+    Column("at_s", BigInteger, nullable=False),
+)
+invitations = Table(
+    "invitations",
+    metadata,
+    Column("digest", String(64), primary_key=True),
+    Column("role", String(16), nullable=False),
+    Column("home", String(64), nullable=False),
+    Column("until_s", BigInteger, nullable=False),
+    Column("account", String(LONGEST_NAME), nullable=False, server_default=""),  # that gets a new password
+)
+passkeys = Table(
+    "passkeys",
+    metadata,
+    Column("credential_id", String(1400), primary_key=True),  # base64url
+    Column("account", String(LONGEST_NAME), nullable=False),
+    Column("public_key", LargeBinary, nullable=False),
+    Column("uses", BigInteger, nullable=False),
+    Column("device", String(100), nullable=False),
+    Column("made_s", BigInteger, nullable=False),
+    Index(None, "account"),
+)

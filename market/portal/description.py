@@ -1,0 +1,82 @@
+"""The portal's figures, described for programs in OpenAPI 3.1: all comes from the views and their records."""
+
+import inspect
+import re
+from collections.abc import Callable, Iterator
+from importlib.metadata import version
+from typing import Any, Final, get_args, get_origin
+
+import msgspec
+from flask import Blueprint, Flask, Response, current_app, jsonify
+from werkzeug.routing import Rule
+
+from market.portal.answers import Answer
+from market.portal.people.access import public
+
+bp = Blueprint("description", __name__)
+
+REFUSAL: Final = {"$ref": "#/components/responses/refusal"}
+
+
+@bp.get("/openapi.json")
+@public
+def openapi() -> Response:
+    """Describe each address that has figures."""
+    return jsonify(describe(current_app))
+
+
+def describe(app: Flask) -> dict[str, Any]:
+    """Return the description; msgspec gives the schemas of all records."""
+    rules = list(_rules_with_figures(app))
+    schemas, shared = msgspec.json.schema_components(
+        [record for _, _, record in rules], ref_template="#/components/schemas/{name}"
+    )
+    for schema in shared.values():
+        if "description" in schema:
+            schema["description"] = inspect.cleandoc(schema["description"])
+    return {
+        "openapi": "3.1.0",
+        "info": {"title": "Wattloom portal", "version": version("wattloom")},
+        "security": [{"session": []}],
+        "paths": {
+            re.sub(r"<(?:\w+:)?(\w+)>", r"{\1}", rule.rule): {"get": _operation(rule, view, schema)}
+            for (rule, view, _), schema in zip(rules, schemas, strict=True)
+        },
+        "components": {
+            "schemas": shared,
+            "responses": {
+                "refusal": {
+                    "description": "What is wrong.",
+                    "content": _json({"type": "object", "properties": {"error": {"type": "string"}}}),
+                }
+            },
+            "securitySchemes": {
+                "session": {"type": "apiKey", "in": "cookie", "name": app.config["SESSION_COOKIE_NAME"]}
+            },
+        },
+    }
+
+
+def _rules_with_figures(app: Flask) -> Iterator[tuple[Rule, Callable[..., Any], type[msgspec.Struct]]]:
+    """Yield the JSON addresses of views that say which record they show."""
+    for rule in app.url_map.iter_rules():
+        view = app.view_functions[rule.endpoint]
+        shown = inspect.signature(view).return_annotation
+        if get_origin(shown) is Answer and rule.rule.endswith(".json"):
+            yield rule, view, get_args(shown)[0]
+
+
+def _operation(rule: Rule, view: Callable[..., Any], schema: dict[str, Any]) -> dict[str, Any]:
+    return {
+        "operationId": rule.endpoint,
+        "description": inspect.getdoc(view),
+        "parameters": [
+            {"name": name, "in": "path", "required": True, "schema": {"type": "string"}}
+            for name in sorted(rule.arguments)
+        ],
+        "responses": {"200": {"description": "The figures.", "content": _json(schema)}, "default": REFUSAL},
+    }
+
+
+def _json(schema: dict[str, Any]) -> dict[str, Any]:
+    return {"application/json": {"schema": schema}}

@@ -1,0 +1,91 @@
+"""The example: homes that trade, with an account to sign in to the portal as one of them."""
+
+from contextlib import suppress
+from dataclasses import replace
+from datetime import timedelta
+from pathlib import Path
+from typing import Final
+
+import numpy as np
+
+from market.agents.devices import HeatPump, HomeCar
+from market.agents.forecasts import LOAD_DAYS
+from market.data.folder import find_pairs
+from market.data.table import NotMeasured
+from market.local_time import day_start_s
+from market.portal.people.accounts import Accounts, Role
+from market.replay.generated import generated_homes
+from market.replay.town import EXAMPLE_TARIFF, Replayed, open_town
+from market.service.records import Records
+from market.service.settings import SettingsError
+from market.service.town import SETTINGS, Town
+
+DAYS: Final = (14, 7, 4, 2)
+"""As many are traded as the data allow; 14 take five and a half hours at sixty times life's speed."""
+
+SHOWN_FROM_H: Final = 11
+"""By then the first day is billed, and the sun is up."""
+
+NO_BOOKS: Final = '# market = "north"'
+"""Agents order in each slot's book here, so that people who do find a partner."""
+
+NAME: Final = "anna"
+PASSWORD: Final = "three plain words"  # noqa: S105 - of a home that nobody lives in
+
+
+def open_example(path: Path, *, homes: int, data: Path | None = None) -> Replayed:
+    """Return the example in a folder; make it first if there is none, of measured homes or generated ones.
+
+    Raises as `open_town` does.
+    """
+    made = _longest(path, data or generated_homes(path, homes=homes, days=DAYS[0]), homes)
+    settings = path / SETTINGS
+    text = settings.read_text(encoding="utf-8")
+    if NO_BOOKS not in text:
+        return made
+    _equip(made)
+    text = text.replace(NO_BOOKS, 'market = "town"').replace("# co2_g_per_kwh", "co2_g_per_kwh")
+    settings.write_text(text, encoding="utf-8")
+    return replace(made, town=Town(path))
+
+
+def _longest(path: Path, data: Path, homes: int) -> Replayed:
+    """Open a town for as many days as the data allow; a folder may be one for `make demo`."""
+    has_pairs = data.is_dir() and not any(data.glob("homes.csv*"))
+    files = [file for file, _ in find_pairs(data)] if has_pairs else [data]
+    for days in DAYS:
+        for file in files:
+            with suppress(NotMeasured):
+                return open_town(path, file, days=days, tariff=str(EXAMPLE_TARIFF), most_homes=homes)
+    raise SettingsError(f"{data}: has too few days; a market needs {LOAD_DAYS + 1 + DAYS[-1]} in a row")
+
+
+def _equip(example: Replayed) -> None:
+    """Give the home that is shown, and every fifth, a car; and a heat pump where the weather is known."""
+    records = example.town.records()
+    pump = None if example.houses.outdoor_c(np.array([example.start_s])) is None else HeatPump()
+    for each in _sunny_first(example, records)[::5]:
+        records.change_household(each, car=HomeCar(), heat_pump=pump)
+    records.close()
+
+
+def _sunny_first(example: Replayed, records: Records) -> list[str]:
+    """Return all homes by the sun that they have to spare: the first has the most to show."""
+    lacks_kwh = {each.home_id: (each.load_kwh - each.pv_kwh).sum() for each in example.measured.homes}
+    return [each.home for each in sorted(records.households(), key=lambda each: lacks_kwh[each.meter])]
+
+
+def shown_from_s(example: Replayed) -> int:
+    """Return when there is enough to see: on the morning after the first day."""
+    zone = example.town.settings.zone
+    return day_start_s(example.first + timedelta(days=1), zone) + SHOWN_FROM_H * 3600
+
+
+def let_in(example: Replayed) -> None:
+    """Make the example's account, for the home with the most sun to spare."""
+    records, accounts = example.town.records(), Accounts(example.town.accounts_url)
+    home = _sunny_first(example, records)[0]
+    if accounts.account(NAME) is None:
+        accounts.accept(accounts.invite(Role.HOME, home, now_s=0), NAME, PASSWORD, now_s=0)
+    records.close()
+    accounts.close()

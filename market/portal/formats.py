@@ -1,0 +1,95 @@
+"""Numbers and times for people, in their language. A page shows many, and most of them again and again."""
+
+from datetime import date, tzinfo
+from functools import lru_cache
+from typing import Final
+
+from babel.dates import format_date, format_time
+from babel.numbers import format_currency, format_decimal, format_percent
+
+from market.local_time import local_time
+from market.portal.context import the_portal
+from market.portal.language import gettext, locale
+from market.units import NANO, WH_PER_KWH
+
+CACHED: Final = 10_000
+
+
+def money(nano: int) -> str:
+    """Return an amount, such as 1.24 €."""
+    return _money(round(nano / NANO, 2) + 0.0, the_portal().tariff.currency, locale())
+
+
+def price(nano_per_wh: int) -> str:
+    """Return the price of a kWh."""
+    return money(nano_per_wh * WH_PER_KWH)
+
+
+def energy(wh: int) -> str:
+    """Return an energy in kWh, with one decimal below ten."""
+    kwh = wh / WH_PER_KWH
+    return f"{_decimal(round(kwh, 1), locale()) if abs(kwh) < 10 else _decimal(round(kwh), locale())} kWh"
+
+
+def weight(grams: int) -> str:
+    """Return a weight in kg."""
+    return f"{_decimal(round(grams / 1_000, 1), locale())} kg"
+
+
+def power(watts: int) -> str:
+    """Return a power in kW, without its sign."""
+    return f"{_decimal(round(abs(watts) / 1_000, 1), locale())} kW"
+
+
+def degrees(celsius: float) -> str:
+    """Return a temperature."""
+    return f"{_decimal(round(float(celsius), 1), locale())} °C"
+
+
+def percent(part: int, whole: int) -> str:
+    """Return how much a part is, in whole percent."""
+    return _percent(round(part / whole, 2), locale())
+
+
+def clock(at_s: int) -> str:
+    """Return the time of day by the community's clock."""
+    return _time(at_s, the_portal().zone, locale())
+
+
+def day_of(at_s: int) -> str:
+    """Return the date of a time."""
+    return str(format_date(the_portal().local(at_s), "long", locale=locale()))
+
+
+def weekday(day: date) -> str:
+    """Return a day's name and date."""
+    return _weekday(day, gettext("EEEE, d MMMM"), locale())
+
+
+WORDS: Final = (money, price, energy, weight, power, degrees, percent, clock, day_of, weekday)
+"""What templates see."""
+
+
+@lru_cache(CACHED)
+def _money(amount: float, currency: str, of: str) -> str:
+    return str(format_currency(amount, currency, locale=of))
+
+
+@lru_cache(CACHED, typed=True)
+def _decimal(value: float, of: str) -> str:
+    return str(format_decimal(value, "#,##0.0" if isinstance(value, float) else "#,##0", locale=of))
+
+
+@lru_cache(CACHED)
+def _percent(share: float, of: str) -> str:
+    return str(format_percent(share, locale=of))
+
+
+@lru_cache(CACHED)
+def _time(at_s: int, zone: tzinfo, of: str) -> str:
+    return str(format_time(local_time(at_s, zone).time(), "short", locale=of))
+
+
+@lru_cache(CACHED)
+def _weekday(day: date, pattern: str, of: str) -> str:
+    return str(format_date(day, pattern, locale=of))

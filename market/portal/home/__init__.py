@@ -1,0 +1,1 @@
+"""My home: its devices, its meter, its keys and its data."""

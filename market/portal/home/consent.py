@@ -1,0 +1,45 @@
+"""Consent: a home gives and withdraws it, and people of the utility are held to it."""
+
+from typing import Final
+
+from flask import Blueprint, g, redirect, request, url_for
+from flask.typing import ResponseReturnValue
+from werkzeug.exceptions import Forbidden
+
+from market.agents.consent import Consent, Purpose
+from market.portal.answers import own_household
+from market.portal.context import the_portal
+from market.portal.people.accounts import OFFICE
+
+bp = Blueprint("consent", __name__)
+
+NEED_NO_CONSENT: Final = frozenset({None, "money", "bill_pdf", "homes", "account", "sign_in", "description"})
+"""Blueprints that show bills, or nothing of a home. A new one is closed until it stands here."""
+
+
+class NoConsent(Forbidden):
+    """The home does not let people of the utility open this page."""
+
+
+@bp.post("/home/consent")
+def choose() -> ResponseReturnValue:
+    """Give consent to what is ticked, and withdraw it from the rest; keep when each has changed."""
+    portal, household, ticked = the_portal(), own_household(), request.form.getlist("purpose")
+    consents = tuple(
+        each
+        if each.is_given == (each.purpose in ticked)
+        else Consent(purpose=each.purpose, is_given=not each.is_given, since_s=int(portal.now_s()))
+        for each in household.consents
+    )
+    portal.records.change_household(household.home, consents=consents)
+    return redirect(url_for("home.show", saved="consent", _anchor="consent"), code=303)
+
+
+@bp.before_app_request
+def _require_consent() -> None:
+    account = g.get("account")
+    if account is None or account.role not in OFFICE or request.blueprint in NEED_NO_CONSENT:
+        return
+    household = the_portal().records.household(account.home)
+    if household is not None and not household.allows(Purpose.SUPPORT):
+        raise NoConsent

@@ -1,0 +1,132 @@
+"""Custody of a home's own key: its utility keeps one, until the home makes another in a browser.
+
+The ledger binds a home to one certificate, and refuses all others with the agents that they have authorised.
+So the ledger alone says who has custody. The town's folder only holds the certificates of browsers.
+"""
+
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from chaincode.api import Page
+from chaincode.api.context import Mandate
+from chaincode.registry.errors import CertificateExpired, ClientRevoked, PartyBound
+from chaincode.registry.records import AgentKey, Binding, Client, PageOfAgents
+from identity import files
+from identity.certificates import BACKDATE_S, Authority
+from identity.signatures import VerifyingKey
+from market.portal.context import Portal
+from market.portal.signing import BrowserKey, Call, client_of, submit
+from market.service.town import KEY_DAYS
+from network.client import Refused
+from network.transactions import Signer
+from wattloom import DAY_S
+
+LIST_AGENTS: Final = Call("registry:list_agents", PageOfAgents())
+
+KEPT_CERTIFICATES: Final = 5
+"""Of browsers that have begun to take a home's key over."""
+
+
+class Custody(NamedTuple):
+    """The keys that act for a home.
+
+    Attributes
+    ----------
+    client_id : of the home's own key
+    browser : that key, if a browser keeps it
+    agents : the keys that it has authorised
+    hosted : the one of them with which the utility's agent and the portal trade; None if it is revoked
+    """
+
+    client_id: str
+    browser: BrowserKey | None
+    agents: list[Client]
+    hosted: Client | None
+
+
+def custody_of(portal: Portal, home: str) -> Custody:
+    """Ask the ledger which keys act for a home.
+
+    Raises
+    ------
+    Refused : the home's key is none that the portal knows, as after the home has left
+    ClientError : the ledger does not answer
+    """
+    member, agent, browser = portal.town.member(home), portal.town.agent(home), None
+    try:
+        listed = _agents(member)
+    except Refused as refusal:
+        if refusal.code == PartyBound.code:
+            browser = browser_key(portal, home, str(refusal.details["client_id"]))
+        if browser is None:
+            raise
+        listed = _agents_unless_ended(agent)
+    client_id = (browser or member).client_id
+    agents = [each for each in listed if each.authorised_by == client_id]
+    hosted = next((each for each in agents if each.client_id == agent.client_id), None)
+    return Custody(client_id, browser, agents, hosted)
+
+
+def certify(portal: Portal, home: str, public_key: VerifyingKey) -> BrowserKey:
+    """Certify a browser's key while the utility has custody; the ledger refuses it until `bind`."""
+    since_s = int(portal.ledger().clock()) - BACKDATE_S
+    authority = Authority.load(portal.town.keys / "ca")
+    key = BrowserKey(
+        authority.certify_client(public_key, home, role="home", not_before_s=since_s, days=KEY_DAYS)
+    )
+    for old in sorted(_certificates(portal, home), key=lambda file: -file.stat().st_mtime)[
+        KEPT_CERTIFICATES:
+    ]:
+        old.unlink()
+    files.write_new(portal.town.keys / home / f"{key.client_id}.der", key.chain[0], mode=files.PUBLIC)
+    return key
+
+
+def browser_key(portal: Portal, home: str, client_id: str) -> BrowserKey | None:
+    """Return a key that was certified for a home; None if there is no such key."""
+    for file in _certificates(portal, home):
+        if file.stem == client_id:
+            return BrowserKey((file.read_bytes(), *portal.town.member(home).chain[1:]))
+    return None
+
+
+def bind(portal: Portal, home: str, key: Signer) -> None:
+    """Let the home act through this key alone; raise `ClientError`."""
+    binding = Binding(party_id=portal.town.party(home), client_id=key.client_id)
+    submit(Call("registry:replace_client", binding), portal.town.member("registrar"))
+
+
+def hand_back(portal: Portal, home: str, custody: Custody) -> None:
+    """Let the utility's key act again, with the agent as it is; raise `ClientError`."""
+    member = portal.town.member(home)
+    bind(portal, home, member)
+    for file in _certificates(portal, home):
+        file.unlink()  # so that a lost browser cannot take over again
+    if custody.hosted is not None and custody.hosted.mandate is not None:
+        submit(authorisation(portal, home, custody.hosted.mandate), member)
+
+
+def authorisation(portal: Portal, home: str, mandate: Mandate) -> Call:
+    """Return the call that lets the utility's agent trade for a home; it is the same all day."""
+    until_s = (int(portal.now_s()) // DAY_S + KEY_DAYS) * DAY_S
+    public_key = portal.town.agent(home).key.public_key.spki
+    return Call("registry:authorise_agent", AgentKey(public_key=public_key, mandate=mandate, until_s=until_s))
+
+
+def _certificates(portal: Portal, home: str) -> list[Path]:
+    return list((portal.town.keys / home).glob("*.der"))
+
+
+def _agents(signer: Signer) -> list[Client]:
+    with client_of(signer) as client:
+        return list(client.evaluate(*LIST_AGENTS, Page[Client]).items)
+
+
+def _agents_unless_ended(agent: Signer) -> list[Client]:
+    """Return the agents as one of them sees them; a browser authorises no other than this one."""
+    try:
+        return _agents(agent)
+    except Refused as refusal:
+        if refusal.code not in {ClientRevoked.code, CertificateExpired.code}:
+            raise
+        return []

@@ -1,0 +1,159 @@
+"""Devices and tariff: what people tell their agent, which plans with it from the next slot on."""
+
+from collections.abc import Callable
+from datetime import time
+from itertools import groupby
+from typing import Final
+
+import msgspec
+from flask import Blueprint, abort, redirect, render_template, request, url_for
+from flask.typing import ResponseReturnValue
+from msgspec.structs import replace
+
+from market.agents.devices import HeatPump, HomeCar
+from market.agents.household import Boldness, HomeBattery, Household
+from market.portal.answers import Answer, own_household, read_number, show
+from market.portal.context import the_portal
+from market.portal.language import gettext
+
+bp = Blueprint("devices", __name__)
+
+USUAL_BATTERY: Final = HomeBattery(capacity_kwh=5.0, power_kw=2.5)
+
+
+class FormError(Exception):
+    """A field cannot be used; the sentence is for who typed it."""
+
+
+class PricedTime(msgspec.Struct, frozen=True, kw_only=True):
+    """What the utility asks and pays during a time, without VAT."""
+
+    from_s: int
+    until_s: int
+    utility_nano_per_wh: int
+    feed_in_nano_per_wh: int
+
+
+class Devices(msgspec.Struct, frozen=True, kw_only=True):
+    """All that an agent plans with; `prices` are today's."""
+
+    battery: HomeBattery | None
+    car: HomeCar | None
+    heat_pump: HeatPump | None
+    boldness: Boldness
+    tariff: str
+    prices: list[PricedTime]
+
+
+@bp.get("/home/devices", endpoint="show")
+@bp.get("/home/devices.json", endpoint="as_json")
+def devices() -> Answer[Devices]:
+    """Show the home's devices, its tariff, and how boldly it trades."""
+    return show("devices.html", _devices())
+
+
+@bp.post("/home/devices/<name>")
+def change(name: str) -> ResponseReturnValue:
+    """Add, change or remove a device, or change how boldly the agent trades."""
+    household, read = own_household(), READERS.get(name) or abort(404)
+    try:
+        changed = None if "remove" in request.form and name != "boldness" else read(household)
+    except FormError as error:
+        return render_template("devices.html", figures=_devices(), refused=name, problem=str(error)), 422
+    the_portal().records.change_household(household.home, **{name: changed})
+    return redirect(url_for("devices.show", saved=name, _anchor=name), code=303)
+
+
+@bp.context_processor
+def _usual() -> dict[str, object]:
+    """Fill the forms of devices that a home may add."""
+    return {"usual": {"battery": USUAL_BATTERY, "car": HomeCar(), "heat_pump": HeatPump()}}
+
+
+def _battery(household: Household) -> HomeBattery:
+    return replace(
+        household.battery or USUAL_BATTERY,
+        capacity_kwh=_number(
+            "capacity_kwh", 0.1, 1_000, gettext("Give the capacity in kWh, from 0.1 to 1,000.")
+        ),
+        power_kw=_power_kw(),
+        reserve_share=_number(
+            "reserve_percent", 0, 100, gettext("Give the reserve in percent, from 0 to 100.")
+        )
+        / 100,
+    )
+
+
+def _car(_: Household) -> HomeCar:
+    return HomeCar(
+        need_kwh=_number("need_kwh", 0.1, 200, gettext("Give the energy for a day in kWh, from 0.1 to 200.")),
+        power_kw=_power_kw(),
+        returns=_time("returns"),
+        leaves=_time("leaves"),
+        leaves_at_weekends=_time("leaves_at_weekends"),
+    )
+
+
+def _heat_pump(_: Household) -> HeatPump:
+    low_c = _number("low_c", 5, 29, gettext("Give the lowest temperature in °C, from 5 to 29."))
+    wrong = gettext(
+        "Give the highest temperature in °C: half a degree above the lowest or more, and 30 at most."
+    )
+    return HeatPump(low_c=low_c, high_c=_number("high_c", low_c + 0.5, 30, wrong), power_kw=_power_kw())
+
+
+def _boldness(_: Household) -> Boldness:
+    try:
+        return Boldness(request.form.get("boldness", ""))
+    except ValueError:
+        raise FormError(gettext("Choose how boldly your agent trades.")) from None
+
+
+READERS: Final[dict[str, Callable[[Household], object]]] = {
+    "battery": _battery,
+    "car": _car,
+    "heat_pump": _heat_pump,
+    "boldness": _boldness,
+}
+"""The fields of a household that people change here, and what reads each from its form."""
+
+
+def _power_kw() -> float:
+    return _number("power_kw", 0.1, 100, gettext("Give the power in kW, from 0.1 to 100."))
+
+
+def _number(name: str, low: float, high: float, problem: str) -> float:
+    value = read_number(name)
+    if value is None or not low <= value <= high:
+        raise FormError(problem)
+    return value
+
+
+def _time(name: str) -> time:
+    try:
+        typed = time.fromisoformat(request.form.get(name, "").strip().zfill(5))
+    except ValueError:
+        typed = None
+    if typed is None or ":" not in request.form.get(name, ""):
+        raise FormError(gettext("Give the times in hours and minutes, such as 07:30."))
+    return time(typed.hour, typed.minute)
+
+
+def _devices() -> Devices:
+    portal, household = the_portal(), own_household()
+    slots = portal.slots_of(portal.local(int(portal.now_s())).date())
+    prices, times, from_s = portal.prices(slots), [], slots.start
+    for (asked, paid), same in groupby(zip(prices.utility.tolist(), prices.feed_in.tolist(), strict=True)):
+        until_s = from_s + slots.step * len(list(same))
+        times.append(
+            PricedTime(from_s=from_s, until_s=until_s, utility_nano_per_wh=asked, feed_in_nano_per_wh=paid)
+        )
+        from_s = until_s
+    return Devices(
+        battery=household.battery,
+        car=household.car,
+        heat_pump=household.heat_pump,
+        boldness=household.boldness,
+        tariff=portal.tariff.name,
+        prices=times,
+    )

@@ -1,0 +1,146 @@
+"""A home's data: all of it to take along, and erasure of what links it to a person."""
+
+import io
+import zipfile
+from datetime import date, timedelta
+from typing import Final
+
+import msgspec
+from flask import Blueprint, Response, g, render_template, request, session
+from flask.typing import ResponseReturnValue
+
+from market.agents.household import Household
+from market.billing.customers import read_customers
+from market.portal.answers import Answer, download, own_household, show
+from market.portal.context import Portal, the_account, the_portal
+from market.portal.language import gettext
+from market.portal.people.accounts import Role
+from market.portal.people.passwords import DEVICE_COOKIE, require_password
+from market.portal.trading.private_trades import declared_by
+from market.service.erasure import ask_for_erasure, erasure_day, last_day
+from market.service.invoices import CUSTOMERS
+from market.service.records import Source
+from market.store.records import HomeTrades
+
+bp = Blueprint("home_data", __name__)
+
+ALWAYS_S: Final = 2**40
+"""Later than any time that anything is about."""
+
+
+class Erasure(msgspec.Struct, frozen=True, kw_only=True):
+    """What happens if a home asks for erasure today.
+
+    Fields
+    ------
+    people : whose accounts are erased at once
+    last_day : on which the home takes part
+    erased_on : when the utility's records of it are erased
+    """
+
+    home: str
+    people: list[str]
+    last_day: date
+    erased_on: date
+
+
+@bp.get("/home/data.zip")
+def export() -> Response:
+    """Return all that is kept of the home; what is kept of its people only to those who may change it."""
+    portal, household = the_portal(), own_household()
+    name, data = household.home, _of_home(portal, household)
+    if the_account().role is Role.HOME:
+        data |= _of_people(portal, name)
+    packed = io.BytesIO()
+    with zipfile.ZipFile(packed, "w", zipfile.ZIP_DEFLATED) as archive:
+        archive.writestr("README.txt", _explanation())
+        for title, record in data.items():
+            archive.writestr(f"{title}.json", msgspec.json.format(msgspec.json.encode(record, enc_hook=list)))
+        for file in (portal.town.path / "invoices").glob(f"????-??/{name}-*.*"):
+            if file.stem.removeprefix(f"{name}-").isdecimal():  # else it is of another home
+                archive.write(file, f"invoices/{file.name}")
+    return download(packed.getvalue(), f"{name}.zip", "application/zip")
+
+
+@bp.get("/home/erasure", endpoint="show")
+@bp.get("/home/erasure.json", endpoint="as_json")
+def erasure() -> Answer[Erasure]:
+    """Show what erasure removes, and when."""
+    return show("erasure.html", _erasure(the_portal(), own_household()))
+
+
+@bp.post("/home/erasure")
+def erase() -> ResponseReturnValue:
+    """Let the home leave: erase its accounts now, and its records once it is billed for good."""
+    portal, household = the_portal(), own_household()
+    figures = _erasure(portal, household)
+    require_password()
+    if request.form.get("home", "").strip().casefold() != household.home.casefold():
+        problem = gettext("Type %(name)s to show that you mean it", name=household.home)
+        return render_template("erasure.html", figures=figures, problem=problem), 422
+    ask_for_erasure(portal.records, household, _today(portal))
+    portal.accounts.erase(household.home)
+    session.clear()
+    g.account = None
+    answer = Response(render_template("erasure.html", figures=figures, is_done=True))
+    answer.delete_cookie(DEVICE_COOKIE)
+    return answer
+
+
+def _today(portal: Portal) -> date:
+    return portal.local(int(portal.now_s())).date()
+
+
+def _erasure(portal: Portal, household: Household) -> Erasure:
+    today = _today(portal)
+    last = last_day(household, today)
+    people = [each.name for each in portal.accounts.of_home(household.home)]
+    erased_on = max(erasure_day(last), today + timedelta(days=1))
+    return Erasure(home=household.home, people=people, last_day=last, erased_on=erased_on)
+
+
+def _of_home(portal: Portal, household: Household) -> dict[str, object]:
+    name, party, records = household.home, portal.town.party(household.home), portal.records
+    readings = {source: records.readings(0, ALWAYS_S, source=source, home=name) for source in Source}
+    bills, registered = portal.views.bills(party, 0, ALWAYS_S), portal.views.home(party)
+    return {
+        "home": household,
+        "registration": registered,
+        "readings": {
+            source.value: {str(portal.local(day).date()): homes[name] for day, homes in found.items()}
+            for source, found in readings.items()
+        },
+        "plan": records.plans(name),
+        "trades": {} if registered is None else _trades(portal, party, registered.registered.at_s),
+        "private_trades": declared_by(portal, name),
+        "statements": records.statements(0, ALWAYS_S, home=name),
+        "bills": [
+            version for bill in bills for version in portal.views.bill_versions(party, bill.slot_start_s)
+        ],
+        "payments": portal.views.movements(party, 0, ALWAYS_S),
+        "agents": portal.views.agents(party),
+    }
+
+
+def _trades(portal: Portal, party: str, since_s: int) -> dict[date, HomeTrades]:
+    """Return a home's trades of each day up to tomorrow."""
+    first = portal.local(since_s).date()
+    days = (first + timedelta(days=number) for number in range((_today(portal) - first).days + 2))
+    return {day: portal.views.trades(party, portal.slots_of(day)) for day in days}
+
+
+def _of_people(portal: Portal, home: str) -> dict[str, object]:
+    file = portal.town.path / CUSTOMERS
+    return {
+        "customer": read_customers(file).homes.get(home) if file.exists() else None,
+        "accounts": portal.accounts.export(home),
+    }
+
+
+def _explanation() -> str:
+    return gettext(
+        "These files hold your home's data. Names tell the unit: _wh is watt-hours, _nano is a billionth of "
+        "the currency, _s is seconds since 1970 (UTC). A day's lists have one value for each time slot, from "
+        "midnight on. Passwords and secret keys are left out, and so are single orders, which only the "
+        "market's ledger keeps."
+    )

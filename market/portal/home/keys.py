@@ -1,0 +1,221 @@
+"""Keys: a home sees which keys act for it, limits and revokes them, and may keep its own in a browser."""
+
+from enum import StrEnum
+from typing import Final
+
+import msgspec
+from flask import Blueprint, abort, redirect, render_template, request, url_for
+from flask.typing import ResponseReturnValue
+
+from chaincode.api.context import Mandate
+from chaincode.registry.records import ClientId
+from identity.errors import IdentityRejected
+from identity.signatures import VerifyingKey
+from market.portal import signing
+from market.portal.answers import Answer, own_household, read_number, show
+from market.portal.context import the_portal
+from market.portal.formats import price
+from market.portal.home import custody
+from market.portal.language import gettext
+from market.portal.money.page import exact_energy
+from market.portal.people.passwords import require_password
+from market.portal.signing import Call, FormRefused
+from market.service.opening import usual_mandate
+from market.units import NANO, WH_PER_KWH
+from network.client import ClientError, Refused
+
+bp = Blueprint("keys", __name__)
+
+LIMITS: Final = ("limit_kwh", "highest", "lowest")
+
+
+class Keeper(StrEnum):
+    """Who keeps a home's own key; `unknown` while the ledger does not answer."""
+
+    UTILITY = "utility"
+    BROWSER = "browser"
+    OTHER = "other"
+    UNKNOWN = "unknown"
+
+
+class TradingKey(msgspec.Struct, frozen=True, kw_only=True):
+    """A key that trades for the home; `is_hosted`: the utility's agent and the portal use it."""
+
+    client_id: str
+    is_hosted: bool
+    mandate: Mandate
+    until_s: int
+
+
+class HomeKeys(msgspec.Struct, frozen=True, kw_only=True):
+    """The keys that act for a home, as the ledger has them now.
+
+    Fields
+    ------
+    client_id : of the home's own key
+    public_key : the same key if a browser keeps it: DER SubjectPublicKeyInfo, hexadecimal
+    usual : the limits that the utility proposes
+    """
+
+    keeper: Keeper
+    client_id: str = ""
+    public_key: str = ""
+    agents: list[TradingKey] = []
+    usual: Mandate | None = None
+
+
+@bp.get("/home/keys", endpoint="show")
+@bp.get("/home/keys.json", endpoint="as_json")
+def keys() -> Answer[HomeKeys]:
+    """Show the keys that act for the home."""
+    return show("keys.html", _home_keys())
+
+
+@bp.post("/home/keys/limits")
+def authorise() -> ResponseReturnValue:
+    """Let the utility's agent trade within limits."""
+    portal, home, mandate = the_portal(), own_household().home, _read_mandate()
+    return _as_home(
+        custody.authorisation(portal, home, mandate),
+        custody.custody_of(portal, home),
+        gettext("Let your agent trade"),
+        limits_of(mandate),
+        **{name: request.form[name] for name in LIMITS},
+    )
+
+
+@bp.post("/home/keys/revoke")
+def revoke() -> ResponseReturnValue:
+    """Revoke a key that trades for the home."""
+    found, client_id = custody.custody_of(the_portal(), own_household().home), request.form.get("key", "")
+    if client_id not in {each.client_id for each in found.agents}:
+        abort(404)
+    return _as_home(
+        Call("registry:revoke_agent", ClientId(client_id=client_id)),
+        found,
+        gettext("Revoke the key"),
+        gettext(
+            "It can make no new trades. Agreed trades hold, and open orders stay until you withdraw them."
+        ),
+        key=client_id,
+    )
+
+
+@bp.post("/home/keys/take")
+def take_over() -> ResponseReturnValue:
+    """Certify a browser's key; once it has shown that it can sign, make it the home's own."""
+    portal, home = the_portal(), own_household().home
+    found = custody.custody_of(portal, home)
+    if found.browser is not None:
+        return _done()
+    # The agent's authority ends with the old key, so the new one grants it again. Else it signs a mere query.
+    mandate = None if found.hosted is None else found.hosted.mandate
+    call = custody.LIST_AGENTS if mandate is None else custody.authorisation(portal, home, mandate)
+    if "confirmed" not in request.form:
+        require_password()
+        key = custody.certify(portal, home, _read_public_key())
+        sentences = [
+            gettext("This browser has made a new key. It will replace the one that your utility keeps.")
+        ]
+        if mandate is not None:
+            sentences += [gettext("Your agent goes on as before."), limits_of(mandate)]
+        return signing.ask_to_confirm(call, key, gettext("Keep the key here"), sentences, key=key.client_id)
+    key = custody.browser_key(portal, home, request.form.get("key", "")) or abort(404)
+    transaction = signing.signed_by_browser(call, key)
+    custody.bind(portal, home, key)
+    if mandate is not None:
+        signing.send(transaction)
+    return _done()
+
+
+@bp.post("/home/keys/hand-back")
+def hand_back() -> ResponseReturnValue:
+    """End the browser's key, which may be lost, and let the utility's act again."""
+    portal, home = the_portal(), own_household().home
+    require_password()
+    found = custody.custody_of(portal, home)
+    if found.browser is not None:
+        custody.hand_back(portal, home, found)
+    return _done()
+
+
+@bp.errorhandler(ClientError)
+@bp.errorhandler(FormRefused)
+def refuse(error: ClientError | FormRefused) -> ResponseReturnValue:
+    """Say what went wrong, above the keys as they are now."""
+    return render_template("keys.html", figures=_home_keys(), problem=signing.problem_of(error)), 422
+
+
+@bp.app_template_global()
+def limits_of(mandate: Mandate) -> str:
+    """Say what a key may do."""
+    return gettext(
+        "It may trade %(energy)s an hour, buy a kWh for at most %(highest)s, "
+        "and sell for at least %(lowest)s.",
+        energy=exact_energy(mandate.limit_wh),
+        highest=price(mandate.highest_nano_per_wh),
+        lowest=price(mandate.lowest_nano_per_wh),
+    )
+
+
+def _as_home(
+    call: Call, found: custody.Custody, title: str, sentence: str, **fields: str
+) -> ResponseReturnValue:
+    """Ask for confirmation, then make a call under the home's own key, wherever that is kept."""
+    if "confirmed" not in request.form:
+        return signing.ask_to_confirm(call, found.browser, title, [sentence], **fields)
+    if found.browser is not None:
+        signing.send(signing.signed_by_browser(call, found.browser))
+    else:
+        require_password()
+        signing.send(signing.signed_by_portal(call, the_portal().town.member(own_household().home)))
+    return _done()
+
+
+def _done() -> ResponseReturnValue:
+    return redirect(url_for("keys.show"), code=303)
+
+
+def _read_mandate() -> Mandate:
+    energy, highest, lowest = map(read_number, LIMITS)
+    if energy is None or not 0.001 <= energy <= 1_000:
+        raise FormRefused(gettext("Give the energy in kWh, such as 0.5."))
+    if highest is None or lowest is None or not (0 <= highest <= 10_000 and 0 <= lowest <= 10_000):
+        raise FormRefused(gettext("Give the price of a kWh, such as 0.20."))
+    return Mandate(
+        limit_wh=round(energy * WH_PER_KWH),
+        highest_nano_per_wh=round(highest * NANO / WH_PER_KWH),
+        lowest_nano_per_wh=round(lowest * NANO / WH_PER_KWH),
+    )
+
+
+def _read_public_key() -> VerifyingKey:
+    try:
+        return VerifyingKey(request.form.get("public_key", b"", type=bytes.fromhex))
+    except IdentityRejected:
+        problem = gettext("This browser cannot keep a key. Allow scripts and site data, and use https.")
+        raise FormRefused(problem) from None
+
+
+def _home_keys() -> HomeKeys:
+    portal, household = the_portal(), own_household()
+    try:
+        found = custody.custody_of(portal, household.home)
+    except ClientError as error:
+        return HomeKeys(keeper=Keeper.OTHER if isinstance(error, Refused) else Keeper.UNKNOWN)
+    return HomeKeys(
+        keeper=Keeper.UTILITY if found.browser is None else Keeper.BROWSER,
+        client_id=found.client_id,
+        public_key="" if found.browser is None else found.browser.public_key.spki.hex(),
+        agents=[
+            TradingKey(
+                client_id=each.client_id,
+                is_hosted=each is found.hosted,
+                mandate=each.mandate,
+                until_s=each.not_after_s,
+            )
+            for each in found.agents
+            if each.mandate is not None
+        ],
+        usual=usual_mandate(household, portal.tariff, now_s=int(portal.now_s())),
+    )

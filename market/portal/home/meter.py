@@ -1,0 +1,78 @@
+"""Meter and certificates: what has come from a home's meter, and who vouches for meter and home."""
+
+from datetime import date, timedelta
+from typing import Final
+
+import msgspec
+from flask import Blueprint
+
+from chaincode.registry.records import HomeId, Installation, Meter, MeterId
+from identity.parsing import parse
+from market.data.quality import Quality
+from market.portal.answers import Answer, own_household, show
+from market.portal.context import Portal, the_portal
+from market.portal.home.custody import custody_of
+from market.portal.signing import client_of
+from market.service.records import Source
+from network.client import ClientError, Refused
+from network.transactions import Signer
+
+bp = Blueprint("meter", __name__)
+
+LOOKS_BACK: Final = timedelta(days=60)
+
+
+class HomeMeter(msgspec.Struct, frozen=True, kw_only=True):
+    """A home's meter, and its own certificate.
+
+    Fields
+    ------
+    measured_on : the last of 60 days that its meter has measured completely
+    certified : its meter as the ledger knows it; None if it knows none, or is not reached
+    certified_by, certified_until_s : of the home's certificate
+    """
+
+    meters: tuple[str, ...]
+    measured_on: date | None
+    is_reached: bool
+    certified: Meter | None
+    party_id: str
+    certified_by: str
+    certified_until_s: int
+
+
+@bp.get("/home/meter", endpoint="show")
+@bp.get("/home/meter.json", endpoint="as_json")
+def meter() -> Answer[HomeMeter]:
+    """Show the home's meter and certificates."""
+    portal, household = the_portal(), own_household()
+    home, now_s = household.home, int(portal.now_s())
+    days = portal.records.readings(
+        now_s - int(LOOKS_BACK.total_seconds()), now_s, source=Source.METER, home=home
+    )
+    measured = [day for day, told in days.items() if set(told[home].quality) == {Quality.MEASURED}]
+    own: Signer = portal.town.member(home)
+    try:
+        own = custody_of(portal, home).browser or own
+        certified, is_reached = _certified(portal, home), True
+    except ClientError as error:
+        certified, is_reached = None, isinstance(error, Refused) and error.code == "NOT_FOUND"
+    certificate = parse(own.chain[0])
+    figures = HomeMeter(
+        meters=household.meters,
+        measured_on=portal.local(max(measured)).date() if measured else None,
+        is_reached=is_reached,
+        certified=certified,
+        party_id=portal.town.party(home),
+        certified_by=certificate.organisation,
+        certified_until_s=certificate.not_after_s,
+    )
+    return show("meter.html", figures)
+
+
+def _certified(portal: Portal, home: str) -> Meter:
+    with client_of(portal.town.member("auditor")) as client:
+        found = client.evaluate(
+            "registry:read_home_meter", HomeId(party_id=portal.town.party(home)), Installation
+        )
+        return client.evaluate("registry:read_meter", MeterId(lfdi=found.lfdi), Meter)

@@ -1,0 +1,92 @@
+"""My home: what the agent steers and how, who sees which data, and all of it to take along."""
+
+from datetime import date, timedelta
+from typing import Final
+
+import msgspec
+from babel.dates import format_date
+from babel.numbers import format_decimal
+from flask import Blueprint, redirect, render_template, request, url_for
+from flask.typing import ResponseReturnValue
+
+from market.agents.household import Household
+from market.portal.answers import Answer, own_household, show
+from market.portal.context import Portal, the_portal
+from market.portal.language import gettext, locale
+
+bp = Blueprint("home", __name__)
+
+LONGEST_AWAY: Final = timedelta(days=366)
+
+
+class HomeSettings(msgspec.Struct, frozen=True, kw_only=True):
+    """What is known of a home, and who may sign in for it."""
+
+    today: date
+    household: Household
+    people: list[str]
+
+    @property
+    def is_away(self) -> bool:
+        """Whether its agent pauses."""
+        return (self.household.trades_from or self.today) > self.today
+
+
+@bp.get("/home", endpoint="show")
+@bp.get("/home.json", endpoint="as_json")
+def home() -> Answer[HomeSettings]:
+    """Show the home's settings."""
+    return show("home.html", _settings(the_portal(), own_household()))
+
+
+@bp.post("/home/away")
+def go_away() -> ResponseReturnValue:
+    """Let the agent pause until a day; without one, let it trade again."""
+    household, today = own_household(), _today(the_portal())
+    if "back" in request.form:
+        return _keep(household, trades_from=None)
+    try:
+        until = date.fromisoformat(request.form.get("until", ""))
+    except ValueError:
+        until = today
+    if not today < until <= today + LONGEST_AWAY:
+        return _refuse(household, gettext("Choose the day on which you are back, within a year."))
+    return _keep(household, trades_from=until)
+
+
+@bp.app_template_global()
+def number(value: float) -> str:
+    """Return a number of a device, as people may type it."""
+    return str(format_decimal(value, "0.##", locale=locale()))
+
+
+@bp.app_template_global()
+def long_day(day: date) -> str:
+    """Return a date with its year."""
+    return str(format_date(day, "long", locale=locale()))
+
+
+@bp.app_template_global()
+def tariff_name() -> str:
+    """Return what the utility's tariff is called."""
+    return the_portal().tariff.name
+
+
+def _settings(portal: Portal, household: Household) -> HomeSettings:
+    people = [each.name for each in portal.accounts.of_home(household.home)]
+    return HomeSettings(today=_today(portal), household=household, people=people)
+
+
+def _today(portal: Portal) -> date:
+    return portal.local(int(portal.now_s())).date()
+
+
+def _keep(household: Household, **fields: object) -> ResponseReturnValue:
+    """Keep what has changed, which the service reads before its next duty."""
+    the_portal().records.change_household(household.home, **fields)
+    return redirect(url_for("home.show"), code=303)
+
+
+def _refuse(household: Household, problem: str) -> ResponseReturnValue:
+    """Say what cannot be used; nothing has changed."""
+    return render_template("home.html", figures=_settings(the_portal(), household), problem=problem), 422

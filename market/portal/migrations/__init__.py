@@ -1,0 +1,1 @@
+"""Steps that bring a utility's records up to date."""

@@ -1,0 +1,1 @@
+"""Money: bills down to each slot, and one period beside another."""

@@ -1,0 +1,147 @@
+"""History: any day or month beside another, like for like.
+
+Periods differ in length, so all figures are those of a mean day. Curves go by the hours of the
+community's clock.
+"""
+
+from collections.abc import Mapping, Sequence
+from datetime import date, timedelta
+from typing import Final
+
+import msgspec
+import numpy as np
+from flask import Blueprint, abort, render_template, request
+from werkzeug.exceptions import NotFound
+
+from market.agents.household import Household
+from market.portal.answers import Answer, own_household, show
+from market.portal.context import Portal, the_portal
+from market.portal.money.home_bills import DayBill, Line, day_bill, month_bills, month_end, sum_up
+from market.portal.money.page import SHOWN_DAYS, date_of_address
+from market.service.records import Source
+
+bp = Blueprint("history", __name__)
+
+HOURS: Final = 24
+LONGEST: Final = timedelta(days=366)
+MONTH_CHARS: Final = len("2026-05")
+
+
+class Period(msgspec.Struct, frozen=True, kw_only=True):
+    """A mean day of a period.
+
+    Fields
+    ------
+    name : 2026-05-04 or 2026-05
+    first, last : its days, both included
+    days : how many are billed
+    use_wh, sun_wh : what the home used and its roof made; None where no device tells
+    use_w : the mean in each hour of the day; empty where no device tells
+    lines : energy and money as on bills
+    """
+
+    name: str
+    first: date
+    last: date
+    days: int
+    total_nano: int
+    use_wh: int | None
+    sun_wh: int | None
+    use_w: list[int]
+    lines: list[Line]
+
+
+class History(msgspec.Struct, frozen=True, kw_only=True):
+    """Two periods, and the months that have bills, the latest first."""
+
+    first: Period
+    second: Period
+    months: list[date]
+
+
+@bp.get("/history", endpoint="show")
+@bp.get("/history.json", endpoint="as_json")
+def history() -> Answer[History]:
+    """Show two periods side by side; without a choice the last billed day, and the one a week before.
+
+    `?first=2026-05&second=2026-05-04` chooses them; `first_until` and `second_until` name other last days.
+    A period ends after a year at the latest.
+    """
+    portal, household = the_portal(), own_household()
+    today = portal.local(int(portal.now_s())).date()
+    known = month_bills(portal, household, today - timedelta(days=SHOWN_DAYS), month_end(today))
+    last = known[-1].days[-1].day if known else today - timedelta(days=1)
+    months = [each.month for each in reversed(known)]
+
+    def compare(asked: Mapping[str, str]) -> History:
+        first, second = (
+            _period(portal, household, asked.get(name) or str(usual), asked.get(f"{name}_until", ""))
+            for name, usual in (("first", last), ("second", last - timedelta(days=7)))
+        )
+        return History(first=first, second=second, months=months)
+
+    try:
+        return show("history.html", compare(request.args))
+    except NotFound:  # of a date that cannot be
+        if request.path.endswith(".json"):
+            abort(422)
+        return Answer(render_template("history.html", figures=compare({}), is_refused=True), 422)
+
+
+@bp.app_template_global()
+def energy_of(lines: Sequence[Line], ways: Sequence[str], bought: bool) -> int:
+    """Return what was bought, or sold, in some ways."""
+    return sum(abs(line.energy_wh) for line in lines if line.way in ways and (line.energy_wh > 0) == bought)
+
+
+def _period(portal: Portal, household: Household, name: str, until: str) -> Period:
+    is_month = len(name) == MONTH_CHARS
+    first = date_of_address(f"{name}-01" if is_month else name)
+    end = month_end(first) if is_month else first + timedelta(days=1)
+    if until:
+        first, last = sorted((first, date_of_address(until)))
+        end = first + min(last - first + timedelta(days=1), LONGEST)
+    days = [first + timedelta(days=number) for number in range((end - first).days)]
+    bills = [bill for day in days if (bill := day_bill(portal, household, day)) is not None]
+    use_wh, sun_wh, use_w = _devices(portal, household, bills)
+    return Period(
+        name=name,
+        first=first,
+        last=days[-1],
+        days=len(bills),
+        total_nano=round(sum(each.total_nano for each in bills) / max(len(bills), 1)),
+        use_wh=use_wh,
+        sun_wh=sun_wh,
+        use_w=use_w,
+        lines=[
+            msgspec.structs.replace(
+                line,
+                energy_wh=round(line.energy_wh / len(bills)),
+                amount_nano=round(line.amount_nano / len(bills)),
+            )
+            for line in sum_up(line for bill in bills for line in bill.lines)
+        ],
+    )
+
+
+def _devices(
+    portal: Portal, household: Household, bills: Sequence[DayBill]
+) -> tuple[int | None, int | None, list[int]]:
+    """Return use and sun of a mean day, and the mean use in each hour, from days that are known whole."""
+    if not bills:
+        return None, None, []
+    first, last = (portal.slots_of(bill.day) for bill in (bills[0], bills[-1]))
+    found = portal.records.readings(first.start, last.start + 1, source=Source.LIVE, home=household.home)
+    use_wh, slots_s = np.zeros(HOURS), np.zeros(HOURS)
+    days, sun_wh = 0, 0
+    for day_start_s, homes in found.items():
+        slots, reading = portal.slots_of(portal.local(day_start_s).date()), homes[household.home]
+        if len(reading.load_wh) == len(slots) and not reading.missing:
+            hours = [portal.local(start_s).hour for start_s in slots]
+            use_wh += np.bincount(hours, reading.load_wh, HOURS)
+            slots_s += np.bincount(hours, minlength=HOURS) * slots.step
+            days, sun_wh = days + 1, sun_wh + sum(reading.sun_wh)
+    if not days:
+        return None, None, []
+    watts = np.divide(use_wh * 3600, slots_s, out=np.zeros(HOURS), where=slots_s > 0)
+    return round(use_wh.sum() / days), round(sun_wh / days), np.rint(watts).astype(int).tolist()

@@ -1,0 +1,284 @@
+"""Money: what a home has paid and owes, its bills down to each slot, and what proves them."""
+
+import csv
+import io
+from collections.abc import Iterable, Sequence
+from datetime import date, timedelta
+from itertools import groupby
+from pathlib import Path
+from typing import Final
+
+import msgspec
+from babel.dates import format_skeleton
+from babel.numbers import format_decimal
+from flask import Blueprint, Response, abort
+from flask.typing import ResponseReturnValue
+
+from chaincode.api.records import encode
+from market.portal.answers import Answer, download, own_household, show
+from market.portal.context import the_portal
+from market.portal.language import gettext, locale
+from market.portal.money.home_bills import (
+    DayBill,
+    Line,
+    MonthBill,
+    Slot,
+    Way,
+    day_bill,
+    month_bills,
+    month_end,
+)
+from market.store.records import Fact, Kind, Movement
+from market.units import NANO, WH_PER_KWH
+
+bp = Blueprint("money", __name__)
+
+SHOWN_DAYS: Final = 400
+"""So far back the first page looks."""
+
+COLUMNS: Final = ("slot_start", "with", "kind", "kwh", "price_per_kwh", "amount")
+"""Of tables to download; positive energy is bought, a positive amount paid."""
+
+
+class Invoice(msgspec.Struct, frozen=True, kw_only=True):
+    """An invoice that was sent, VAT and fixed charges included."""
+
+    number: int
+    month: date
+    total_cents: int
+    due_on: date
+    is_correction: bool
+
+
+class Money(msgspec.Struct, frozen=True, kw_only=True):
+    """What the Money page tells.
+
+    Fields
+    ------
+    balance_nano : of the home's account on the ledger; negative: what it owes
+    due_nano : what bills will still take from it; negative: bring to it
+    credit_nano : how much it may owe
+    months : what billed days came to, the latest month first
+    payments : what came into the account, or left it, beside bills and trades; the latest first
+    """
+
+    balance_nano: int
+    due_nano: int
+    credit_nano: int
+    months: list[MonthBill]
+    invoices: list[Invoice]
+    payments: list[Movement]
+
+    @property
+    def left_nano(self) -> int:
+        """What is left when all bills are taken from the account."""
+        return self.balance_nano - self.due_nano
+
+
+@bp.get("/money", endpoint="show")
+@bp.get("/money.json", endpoint="as_json")
+def money() -> Answer[Money]:
+    """Show balance, months, invoices and payments."""
+    portal, household = the_portal(), own_household()
+    party, now_s = portal.town.party(household.home), int(portal.now_s())
+    today = portal.local(now_s).date()
+    first = (today - timedelta(days=SHOWN_DAYS)).replace(day=1)
+    home = portal.views.home(party)
+    moved = portal.views.movements(party, portal.slots_of(first).start, now_s + 1)
+    bills = portal.views.bills(party, portal.slots_of(first).start, now_s)
+    figures = Money(
+        balance_nano=portal.views.balance_nano(party),
+        due_nano=sum(each.amount_nano - each.paid_nano for each in bills),
+        credit_nano=0 if home is None else home.credit_limit_nano,
+        months=month_bills(portal, household, first, month_end(today))[::-1],
+        invoices=_invoices(household.home),
+        payments=[each for each in moved if each.kind not in {Kind.SESSION, Kind.ORDERS, Kind.BILL}][::-1],
+    )
+    return show("money.html", figures)
+
+
+@bp.get("/money/month/<month>", endpoint="month")
+@bp.get("/money/month/<month>.json", endpoint="month_as_json")
+def month(month: str) -> Answer[MonthBill]:
+    """Show what each day of a month cost."""
+    return show("month.html", _month(month))
+
+
+@bp.get("/money/month/<month>.csv")
+def month_as_csv(month: str) -> ResponseReturnValue:
+    """Return all slots of a month as a table."""
+    portal, household = the_portal(), own_household()
+    days = (day_bill(portal, household, each.day) for each in _month(month).days)
+    return _table(month, (each for each in days if each is not None))
+
+
+@bp.get("/money/day/<day>", endpoint="day")
+@bp.get("/money/day/<day>.json", endpoint="day_as_json")
+def day(day: str) -> Answer[DayBill]:
+    """Show a day's bill, slot by slot."""
+    return show("day.html", _day(day), agreed_in=_agreed_in)
+
+
+@bp.get("/money/day/<day>.csv")
+def day_as_csv(day: str) -> ResponseReturnValue:
+    """Return all slots of a day as a table."""
+    return _table(day, [_day(day)])
+
+
+@bp.get("/money/day/<day>/statement")
+def statement(day: str) -> ResponseReturnValue:
+    """Return the home's statement, with which `wattloom bill check` recomputes the bill."""
+    portal, household = the_portal(), own_household()
+    start_s = portal.slots_of(date_of_address(day)).start
+    found = portal.records.statements(start_s, start_s + 1, home=household.home)
+    return download(encode(found[0]), f"statement-{day}.json", "application/json") if found else abort(404)
+
+
+@bp.get("/money/invoice/<int:number>.pdf")
+def invoice(number: int) -> ResponseReturnValue:
+    """Return an invoice as it was sent."""
+    home = own_household().home
+    file = next(_folder().glob(f"????-??/{home}-{number}.pdf"), None)
+    return abort(404) if file is None else Response(file.read_bytes(), mimetype="application/pdf")
+
+
+@bp.app_template_global()
+def month_name(month: date) -> str:
+    """Return a month such as May 2026."""
+    return str(format_skeleton("yMMMM", month, locale=locale()))
+
+
+@bp.app_template_global()
+def short_day(day: date) -> str:
+    """Return a day such as Mon, 4 May."""
+    return str(format_skeleton("MMMEd", day, locale=locale()))
+
+
+@bp.app_template_global()
+def date_of(at_s: int) -> date:
+    """Return the community's date at a time."""
+    return the_portal().local(at_s).date()
+
+
+@bp.app_template_global()
+def line_name(line: Line) -> str:
+    """Say whom energy came from or went to."""
+    names = {
+        (Way.AGREED, True): gettext("from neighbours, agreed before"),
+        (Way.SHARED, True): gettext("from neighbours, shared"),
+        (Way.PRIVATE, True): gettext("bought in private, paid already"),
+        (Way.PRIVATE, False): gettext("sold in private, paid already"),
+        (Way.UTILITY, True): gettext("from your utility"),
+        (Way.AGREED, False): gettext("to neighbours, agreed before"),
+        (Way.SHARED, False): gettext("to neighbours, shared"),
+        (Way.UTILITY, False): gettext("to your utility"),
+    }
+    return names[line.way, line.energy_wh > 0]
+
+
+@bp.app_template_global()
+def by_hour(slots: Sequence[Slot]) -> list[tuple[int, int, list[Slot]]]:
+    """Return when each hour with energy begins, what it cost, and its slots."""
+    hours = [list(hour) for _, hour in groupby(slots, key=lambda slot: slot.start_s // 3600)]
+    return [
+        (hour[0].start_s, sum(line.amount_nano for slot in hour for line in slot.lines), hour)
+        for hour in hours
+        if any(slot.lines for slot in hour)
+    ]
+
+
+@bp.app_template_global()
+def exact_energy(wh: int) -> str:
+    """Return an energy as bills have it, without its sign; a few Wh do not look like nothing."""
+    digits = "0.000" if 0 < abs(wh) < 10 else "#,##0.00"
+    return f"{format_decimal(abs(wh) / WH_PER_KWH, digits, locale=locale())} kWh"
+
+
+@bp.app_template_global()
+def payment_name(payment: Movement) -> str:
+    """Say why money came or went."""
+    names = {
+        Kind.PAID_IN: gettext("Paid to your utility"),
+        Kind.PAID_OUT: gettext("Paid out to you"),
+        Kind.TRANSFER: gettext("Transfer"),
+        Kind.AGREEMENT: gettext("Agreement with a neighbour"),
+        Kind.PURSES: gettext("Private trade"),
+    }
+    return names[payment.kind]
+
+
+@bp.app_template_global()
+def date_of_address(text: str) -> date:
+    """Read a date as addresses have it; anything else is not found."""
+    try:
+        day = date.fromisoformat(text)
+    except ValueError:
+        abort(404)
+    return day if str(day) == text and 1970 < day.year < 9999 else abort(404)
+
+
+def _day(day: str) -> DayBill:
+    found = day_bill(the_portal(), own_household(), date_of_address(day))
+    return abort(404) if found is None else found
+
+
+def _agreed_in(day: date) -> list[tuple[int | None, Fact]]:
+    """Return where the home's trades of a day became firm: the session, and each book with its slot."""
+    portal = the_portal()
+    slots = portal.slots_of(day)
+    trades = portal.views.trades(portal.town.party(own_household().home), slots)
+    ordered = {start_s for start_s, wh in zip(slots, trades.orders.energy_wh, strict=True) if wh}
+    sessions = portal.views.sessions(slots.start, slots.stop) if any(trades.session.energy_wh) else []
+    books = portal.views.books(slots.start, slots.stop)
+    return [
+        *((None, each.ended) for each in sessions if each.ended and each.traded_wh),
+        *((each.slot_start_s, each.cleared) for each in books if each.slot_start_s in ordered),
+    ]
+
+
+def _month(month: str) -> MonthBill:
+    first = date_of_address(f"{month}-01")
+    found = month_bills(the_portal(), own_household(), first, month_end(first))
+    return found[0] if found else abort(404)
+
+
+def _folder() -> Path:
+    return the_portal().town.path / "invoices"
+
+
+def _invoices(home: str) -> list[Invoice]:
+    """Return the home's invoices, the latest first."""
+    from market.billing.documents import invoices_of  # draws: loads slowly
+
+    return [
+        Invoice(
+            number=each.number,
+            month=each.first.replace(day=1),
+            total_cents=each.invoice.total_cents,
+            due_on=each.due_on,
+            is_correction=each.corrects is not None,
+        )
+        for each in reversed(invoices_of(_folder(), home))
+    ]
+
+
+def _table(name: str, bills: Iterable[DayBill]) -> Response:
+    text = io.StringIO()
+    table = csv.writer(text, lineterminator="\n")
+    table.writerow(COLUMNS)
+    for slot in (slot for bill in bills for slot in bill.slots):
+        at = the_portal().local(slot.start_s).isoformat(timespec="minutes")
+        for line in slot.lines:
+            whom = "utility" if line.way is Way.UTILITY else "neighbours"
+            price = f"{line.nano_per_wh * WH_PER_KWH / NANO:.4f}"
+            table.writerow(
+                (
+                    at,
+                    whom,
+                    line.way.value,
+                    line.energy_wh / WH_PER_KWH,
+                    price,
+                    f"{line.amount_nano / NANO:.6f}",
+                )
+            )
+    return download(text.getvalue().encode(), f"energy-{name}.csv", "text/csv")

@@ -1,0 +1,134 @@
+"""Which notices are due for a home. They tell no amounts and no readings: those stay behind the sign-in."""
+
+from collections.abc import Callable, Iterator
+from datetime import timedelta
+from statistics import median
+from typing import Final, NamedTuple
+
+from flask import url_for
+
+from market.agents.consent import Purpose
+from market.portal.context import Portal
+from market.portal.formats import clock, weekday
+from market.portal.language import gettext
+from market.portal.money.page import month_name
+from market.portal.notices.subscriptions import Subscription, Topic
+from market.portal.today.wording import SILENT_S
+from market.service.records import Source
+from wattloom import DAY_S
+
+FRESH_S: Final = 7 * DAY_S
+"""What is older is no news."""
+
+CORRECTED_S: Final = 70 * DAY_S
+"""A fresh bill is of a day at most so long ago."""
+
+USUAL_DAYS, FEWEST_DAYS = 14, 5
+UNUSUAL_TIMES, UNUSUAL_WH = 2, 3_000
+"""A day is unusual at twice or half the median of the days before, if that makes 3 kWh or more."""
+
+METER_SILENT_S: Final = 3 * DAY_S
+"""Files of meters come a day or two late as a rule."""
+
+
+class Notice(NamedTuple):
+    """One message; `key` is the same whenever it is found, and `at_s` is when it became due."""
+
+    key: str
+    at_s: int
+    subject: str
+    text: str
+    path: str
+
+
+def due_notices(portal: Portal, wish: Subscription, now_s: int) -> list[Notice]:
+    """Return the news of somebody's topics, sent or not, in the language of the request."""
+    found = (notice for topic in wish.topics for notice in FINDERS[topic](portal, wish.home, now_s))
+    return [each for each in found if each.at_s >= max(wish.since_s, now_s - FRESH_S)]
+
+
+def _bills(portal: Portal, home: str, now_s: int) -> Iterator[Notice]:
+    party = portal.town.party(home)
+    for bill in portal.views.bills(party, now_s - CORRECTED_S, now_s):
+        if bill.billed.at_s >= now_s - FRESH_S:
+            day = portal.local(bill.slot_start_s).date()
+            yield Notice(
+                f"bill/{day}",
+                min(each.billed.at_s for each in portal.views.bill_versions(party, bill.slot_start_s)),
+                gettext("Your bill for %(day)s is ready", day=weekday(day)),
+                gettext("See what your energy cost:"),
+                url_for("money.day", day=day),
+            )
+
+
+def _invoices(portal: Portal, home: str, _now_s: int) -> Iterator[Notice]:
+    from market.billing.documents import invoices_of  # draws: loads slowly
+
+    for each in invoices_of(portal.town.path / "invoices", home):
+        yield Notice(
+            f"invoice/{each.number}",
+            portal.slots_of(each.issued_on).stop,
+            gettext("Your invoice for %(month)s is ready", month=month_name(each.first)),
+            gettext("See what your energy cost:"),
+            url_for("money.show"),
+        )
+
+
+def _silence(portal: Portal, home: str, now_s: int) -> Iterator[Notice]:
+    """Yield one notice for each time that devices, or the meter, fall silent."""
+    plan, household = portal.records.plans(home).get(home), portal.records.household(home)
+    if plan is None or household is None or not household.takes_part(portal.local(now_s).date()):
+        return
+    for source, patience_s, subject in (
+        (Source.LIVE, SILENT_S, gettext("Your home's devices do not answer")),
+        (Source.METER, METER_SILENT_S, gettext("Your meter's readings are missing")),
+    ):
+        if source is Source.LIVE and not household.allows(Purpose.DEVICES):
+            continue
+        if days := portal.records.readings(now_s - 2 * FRESH_S, now_s, source=source, home=home):
+            heard_s = max(days) + len(days[max(days)][home].net_wh) * portal.town.settings.slot_s
+            if (
+                plan.from_s >= heard_s + patience_s
+            ):  # the service has listened: its own stop is not the home's
+                text = gettext(
+                    "Nothing has come since %(day)s, %(time)s. Check the connection, or tell your utility.",
+                    day=weekday(portal.local(heard_s).date()),
+                    time=clock(heard_s),
+                )
+                yield Notice(
+                    f"{source}/{heard_s}", heard_s + patience_s, subject, text, url_for("today.show")
+                )
+
+
+def _unusual(portal: Portal, home: str, now_s: int) -> Iterator[Notice]:
+    """Yield a notice if yesterday's use stands out: by the home's devices, else by what its meter drew."""
+    day = portal.local(now_s).date() - timedelta(days=1)
+    slots = portal.slots_of(day)
+    for source in (Source.LIVE, Source.METER):
+        days = portal.records.readings(slots.start - USUAL_DAYS * DAY_S, slots.stop, source=source, home=home)
+        used_wh = {
+            start_s: sum(max(wh, 0) for wh in each.load_wh or each.net_wh)
+            for start_s, told in days.items()
+            if not (each := told[home]).missing
+            and len(each.net_wh) == len(portal.slots_of(portal.local(start_s).date()))
+        }
+        if (last_wh := used_wh.pop(slots.start, None)) is None or len(used_wh) < FEWEST_DAYS:
+            continue
+        low, high = sorted((last_wh, median(used_wh.values())))
+        if high >= UNUSUAL_TIMES * low and high - low >= UNUSUAL_WH:
+            yield Notice(
+                f"unusual/{day}",
+                slots.stop,
+                gettext("%(day)s was an unusual day", day=weekday(day)),
+                gettext("Your home's use was far from that of the days before. Compare them:"),
+                url_for("history.show", first=day),
+            )
+        return
+
+
+FINDERS: Final[dict[Topic, Callable[[Portal, str, int], Iterator[Notice]]]] = {
+    Topic.INVOICE: _invoices,
+    Topic.BILL: _bills,
+    Topic.SILENCE: _silence,
+    Topic.UNUSUAL: _unusual,
+}

@@ -1,0 +1,83 @@
+"""Hands e-mail to the utility's mail server. An error names the stage, which decides whether to try again.
+
+MailError         the message may have left, or is refused for good: never send it again
+  NotSent         the server cannot take it now
+    NoMailServer  it cannot be reached, is not trusted, or refuses the password
+"""
+
+import smtplib
+import ssl
+from collections.abc import Iterator
+from contextlib import ExitStack, closing, contextmanager, suppress
+from email.message import EmailMessage
+from email.utils import formatdate, make_msgid
+from pathlib import Path
+from typing import Final
+
+from identity import files
+from market.service.settings import MailSettings
+from wattloom.errors import WattloomError
+
+PATIENCE_S: Final = 20.0
+PERMANENT: Final = 500
+"""Replies from here on are final. Source: RFC 5321, 4.2.1."""
+
+
+class MailError(WattloomError):
+    """A message was not surely delivered; the sentence holds no recipient's address."""
+
+
+class NotSent(MailError):
+    """It has surely not left, and may be tried again."""
+
+
+class NoMailServer(NotSent):
+    """No message can leave now."""
+
+
+@contextmanager
+def connected(settings: MailSettings, folder: Path) -> Iterator[smtplib.SMTP]:
+    """Reach the server, whose files are named from a folder; raise `NoMailServer`."""
+    host, port = settings.host, settings.port
+    with ExitStack() as stack:
+        try:
+            trust = ssl.create_default_context(cafile=folder / settings.ca if settings.ca else None)
+            server = (
+                smtplib.SMTP_SSL(host, port, timeout=PATIENCE_S, context=trust)
+                if settings.security == "tls"
+                else smtplib.SMTP(host, port, timeout=PATIENCE_S)
+            )
+            stack.enter_context(closing(server))
+            if settings.security == "starttls":
+                server.starttls(context=trust)
+            server.ehlo_or_helo_if_needed()
+            if settings.user:
+                server.login(
+                    settings.user, files.read_private(folder / settings.password_file).decode().strip()
+                )
+        except (OSError, UnicodeError, WattloomError) as error:
+            raise NoMailServer(f"{host}:{port}: {error}; see [mail] in market.toml") from error
+        yield server
+        with suppress(OSError):
+            server.quit()
+
+
+def send(server: smtplib.SMTP, *, sender: str, to: str, subject: str, text: str) -> None:
+    """Send one message; raise `NotSent`, or `MailError` if it must not be tried again."""
+    message = EmailMessage()
+    message["From"], message["To"], message["Subject"] = sender, to, subject
+    message["Date"], message["Message-ID"] = formatdate(), make_msgid(domain=sender.partition("@")[2])
+    message["Auto-Submitted"] = "auto-generated"
+    message.set_content(text, cte="quoted-printable")
+    try:
+        server.send_message(message)
+    except smtplib.SMTPSenderRefused as error:
+        raise NoMailServer(f"the mail server refuses {sender} with {error.smtp_code}") from error
+    except (smtplib.SMTPRecipientsRefused, smtplib.SMTPDataError) as error:
+        if isinstance(error, smtplib.SMTPDataError):
+            code = error.smtp_code
+        else:
+            [(code, _)] = error.recipients.values()
+        raise (NotSent if code < PERMANENT else MailError)(f"the mail server answers {code}") from error
+    except OSError as error:
+        raise MailError("the mail server did not say whether it took the message") from error

@@ -1,0 +1,111 @@
+"""Notices: people choose what they hear of by e-mail, and confirm their address."""
+
+import re
+import time
+
+import msgspec
+from flask import Blueprint, abort, redirect, render_template, request, url_for
+from flask.typing import ResponseReturnValue
+
+from market.portal.answers import Answer, show
+from market.portal.context import the_account, the_portal
+from market.portal.language import gettext, language
+from market.portal.notices.mail import MailError, connected, send
+from market.portal.notices.subscriptions import Subscription, Topic, new_code
+from market.portal.people.access import guests_too
+from market.portal.people.accounts import OFFICE
+from market.portal.people.passwords import require_password
+from market.service.settings import MAIL_ADDRESS, MailSettings
+from wattloom.logs import log
+
+bp = Blueprint("notices", __name__)
+
+
+class Notices(msgspec.Struct, frozen=True, kw_only=True):
+    """Whether the utility sends e-mail, and what who asks has chosen."""
+
+    is_offered: bool
+    chosen: Subscription | None
+
+
+@bp.before_request
+def _homes_only() -> None:
+    if the_account().role in OFFICE:
+        abort(404)
+
+
+@bp.get("/account/notices", endpoint="show")
+@bp.get("/account/notices.json", endpoint="as_json")
+def notices() -> Answer[Notices]:
+    """Show which notices go to which address."""
+    return show("notices.html", _notices())
+
+
+@bp.post("/account/notices")
+@guests_too
+def choose() -> ResponseReturnValue:
+    """Keep the choice; an address that is not confirmed gets a link, and nothing else."""
+    portal, account, known = the_portal(), the_account(), _notices().chosen
+    mail, address = portal.town.settings.mail or abort(404), request.form.get("address", "").strip()
+    if not re.match(MAIL_ADDRESS, address):
+        return _refuse(gettext("Give an e-mail address, such as name@example.org."))
+    require_password()  # notices tell when a home is empty, and outlast a copied cookie
+    chosen = Subscription(
+        account=account.name,
+        home=account.home,
+        address=address,
+        language=language(),
+        topics=[each for each in Topic if each in request.form.getlist("topic")],
+        since_s=int(portal.now_s()),
+        is_confirmed=known is not None and known.is_confirmed and known.address == address,
+    )
+    code = None if chosen.is_confirmed else new_code()
+    if code is not None:
+        if not portal.links.allows(f"{account.home} {account.role}"):  # it can invite any number of guests
+            return _refuse(gettext("Too many links were asked for. Try again in an hour."), 429)
+        try:
+            _send_link(mail, address, code)
+        except MailError as error:
+            log.warning("a link is not sent", reason=str(error))
+            return _refuse(
+                gettext("The e-mail could not be sent. Check the address, or try again later."), 503
+            )
+    portal.accounts.notices.choose(chosen, code=code, now_s=int(time.time()))
+    return redirect(url_for("notices.show"), code=303)
+
+
+@bp.post("/account/notices/confirm")
+@guests_too
+def confirm() -> ResponseReturnValue:
+    """Confirm the address. This takes the account too, so whoever gets a mistyped link can do nothing."""
+    code = request.form.get("code", "")
+    if not the_portal().accounts.notices.confirm(the_account().name, code, now_s=int(time.time())):
+        return _refuse(gettext("This link is too old, or of another account. Save again to get a new one."))
+    return redirect(url_for("notices.show"), code=303)
+
+
+@bp.post("/account/notices/stop")
+@guests_too
+def stop() -> ResponseReturnValue:
+    """Send no more notices, and forget the address."""
+    the_portal().accounts.notices.stop(the_account().name)
+    return redirect(url_for("notices.show"), code=303)
+
+
+def _send_link(mail: MailSettings, address: str, code: str) -> None:
+    text = gettext(
+        "Open this link within a day to get notices about your energy. If you did not ask, do nothing."
+    )
+    link, subject = url_for("notices.show", code=code, _external=True), gettext("Confirm your address")
+    with connected(mail, the_portal().town.path) as server:
+        send(server, sender=mail.sender, to=address, subject=subject, text=f"{text}\n{link}\n")
+
+
+def _notices() -> Notices:
+    portal = the_portal()
+    chosen = portal.accounts.notices.of(the_account().name)
+    return Notices(is_offered=portal.town.settings.mail is not None, chosen=chosen)
+
+
+def _refuse(problem: str, status: int = 422) -> ResponseReturnValue:
+    return render_template("notices.html", figures=_notices(), problem=problem), status

@@ -1,0 +1,61 @@
+"""Sends each notice at most once: it is noted before it leaves, and tried again only if it has not."""
+
+import time
+from typing import Final
+
+from flask import Flask, url_for
+
+from market.portal.context import Portal
+from market.portal.language import gettext
+from market.portal.notices.due import FRESH_S, due_notices
+from market.portal.notices.mail import NoMailServer, NotSent, connected, send
+from market.portal.notices.subscriptions import Subscription
+from market.service.settings import MailSettings
+from wattloom.errors import WattloomError
+from wattloom.logs import log
+
+PAUSE_S: Final = 600
+
+
+def keep_sending(app: Flask, portal: Portal, mail: MailSettings, url: str) -> None:
+    """Send notices for as long as the process lives."""
+    while True:
+        try:
+            send_due(app, portal, mail, url)
+        except Exception as error:  # noqa: BLE001 - such as a database that is away; its words may name people
+            log.error("notices wait", reason=type(error).__name__)
+        time.sleep(PAUSE_S)
+
+
+def send_due(app: Flask, portal: Portal, mail: MailSettings, url: str) -> None:
+    """Send all that is due now, with links to the portal at `url`."""
+    now_s = int(portal.now_s())
+    portal.accounts.notices.forget_sent(before_s=now_s - 2 * FRESH_S)
+    for wish in portal.accounts.notices.confirmed():
+        with app.test_request_context(base_url=url, headers={"Accept-Language": wish.language}):
+            try:
+                _send_to(wish, portal, mail, url.rstrip("/"), now_s)
+            except NoMailServer as error:
+                log.error("notices wait", reason=str(error))
+                return
+            except WattloomError as error:
+                log.warning("a notice fails", home=wish.home, reason=str(error))
+
+
+def _send_to(wish: Subscription, portal: Portal, mail: MailSettings, url: str, now_s: int) -> None:
+    book = portal.accounts.notices
+    sent = book.sent(wish.account)
+    footer = (
+        gettext("You have chosen this notice. Change or stop it here:") + f"\n{url}{url_for('notices.show')}"
+    )
+    for notice in due_notices(portal, wish, now_s):
+        if notice.key in sent:
+            continue
+        with connected(mail, portal.town.path) as server:
+            if book.claim(wish.account, notice.key, at_s=now_s):
+                text = f"{notice.text}\n{url}{notice.path}\n\n{footer}\n"
+                try:
+                    send(server, sender=mail.sender, to=wish.address, subject=notice.subject, text=text)
+                except NotSent:
+                    book.release(wish.account, notice.key)
+                    raise

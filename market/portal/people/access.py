@@ -1,0 +1,122 @@
+"""Who may see and do what: every page needs an account unless it is `public`.
+
+Forms need no tokens. A browser tells from where a request comes, and what other sites send is refused.
+Source: OWASP, Cross-Site Request Forgery Prevention, "Fetch Metadata headers"; the session's cookie is
+`SameSite=Lax` besides.
+"""
+
+import time
+from collections.abc import Callable
+from typing import Final, TypeVar
+from urllib.parse import urlsplit
+
+from flask import Flask, Response, abort, current_app, g, redirect, request, session, url_for
+from flask.typing import ResponseReturnValue
+from msgspec.structs import replace
+
+from market.portal.context import the_portal
+from market.portal.people.accounts import OFFICE, Account, Role
+from market.portal.people.passwords import remember_device
+from wattloom import DAY_S
+
+View = TypeVar("View", bound=Callable[..., ResponseReturnValue])
+
+READING: Final = frozenset({"GET", "HEAD", "OPTIONS"})
+
+HEADERS: Final = {
+    "Content-Security-Policy": (
+        "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; "
+        "manifest-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
+    ),
+    "Referrer-Policy": "same-origin",
+    "X-Content-Type-Options": "nosniff",
+    "Permissions-Policy": "camera=(), geolocation=(), microphone=()",
+    "Cross-Origin-Opener-Policy": "same-origin",
+}
+
+
+def public(view: View) -> View:
+    """Let anybody see a page."""
+    view.is_public = True  # type: ignore[attr-defined]
+    return view
+
+
+def guests_too(view: View) -> View:
+    """Let those who may only look change something that is their own, such as their password."""
+    view.is_for_guests = True  # type: ignore[attr-defined]
+    return view
+
+
+def protect(app: Flask) -> None:
+    """Check each request before its view, and add headers to each answer."""
+    app.before_request(_refuse_other_sites)
+    app.before_request(_require_account)
+    app.after_request(_add_headers)
+
+
+def start_session(account: Account) -> None:
+    """Let the browser act for an account from now on."""
+    session.clear()
+    session.permanent = True
+    session["account"], session["number"] = account.name, account.sessions
+    remember_device(account.name)
+
+
+def look_at(home: str) -> None:
+    """Let somebody of the utility see a home's pages from now on."""
+    session["home"] = home
+
+
+def current_account() -> Account | None:
+    """Return whose session it is; None if nobody is signed in, or the session was ended.
+
+    For people of the utility its `home` is the one that they look at.
+    """
+    name = session.get("account")
+    account = the_portal().accounts.account(name) if name else None
+    if account is None or account.sessions != session.get("number"):
+        return None
+    return replace(account, home=session.get("home", "")) if account.role in OFFICE else account
+
+
+def _refuse_other_sites() -> None:
+    if request.method in READING:
+        return
+    site = request.headers.get("Sec-Fetch-Site")
+    if site is None:  # an old browser, or one without TLS
+        origin = request.headers.get("Origin")
+        if origin is not None and urlsplit(origin).netloc != request.host:
+            abort(403)
+    elif site not in {"same-origin", "none"}:
+        abort(403)
+
+
+def _require_account() -> ResponseReturnValue | None:
+    if request.endpoint == "static":
+        return None
+    g.account = current_account()
+    if g.account is not None and session.get("day") != (day := int(time.time()) // DAY_S):
+        session["day"] = day  # a changed cookie is sent again, with a new lifetime
+    view = current_app.view_functions.get(request.endpoint or "")
+    if view is None or getattr(view, "is_public", False):
+        return None
+    if g.account is None:
+        if request.method not in READING or request.path.endswith(".json"):
+            abort(401)
+        return redirect(url_for("sign_in.form", next=request.full_path.rstrip("?")), code=303)
+    if (
+        request.method not in READING
+        and g.account.role is not Role.HOME
+        and not hasattr(view, "is_for_guests")
+    ):
+        abort(403)
+    if request.endpoint in {"today.show", "trading.show", "money.show", "home.show"} and not g.account.home:
+        return redirect(url_for("homes.show"), code=303)
+    return None
+
+
+def _add_headers(response: Response) -> Response:
+    response.headers.extend(HEADERS)
+    if request.endpoint != "static":
+        response.headers["Cache-Control"] = "no-store"
+    return response

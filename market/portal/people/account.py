@@ -1,0 +1,158 @@
+"""Account: how somebody signs in, and who else sees the home."""
+
+import time
+from typing import Final
+
+import msgspec
+import segno
+from flask import Blueprint, abort, redirect, render_template, request, session, url_for
+from flask.typing import ResponseReturnValue
+from markupsafe import Markup
+
+from market.portal.answers import Answer, show
+from market.portal.context import the_account, the_portal
+from market.portal.language import gettext
+from market.portal.people import codes
+from market.portal.people.access import guests_too, start_session
+from market.portal.people.accounts import Account, AccountError, Role
+from market.portal.people.challenges import begin, challenge, json_text, site
+from market.portal.people.passkeys import Passkey
+from market.portal.people.passwords import count_guess, require_password
+
+bp = Blueprint("account", __name__)
+
+CODE_KEY: Final = "code_key"
+
+
+class AccountPage(msgspec.Struct, frozen=True, kw_only=True):
+    """What the page tells; `people` are all who may sign in for the home."""
+
+    account: Account
+    passkeys: list[Passkey]
+    people: list[Account]
+    link: str = ""
+    problem: str = ""
+    done: str = ""
+
+
+@bp.get("/account", endpoint="show")
+@bp.get("/account.json", endpoint="as_json")
+def account() -> Answer[AccountPage]:
+    """Show how the account signs in."""
+    return _page()
+
+
+@bp.post("/account/password")
+@guests_too
+def change_password() -> ResponseReturnValue:
+    """Change the password, which signs all other devices out."""
+    old, new = (request.form.get(field, "") for field in ("old", "new"))
+    count_guess()
+    try:
+        changed = the_portal().accounts.change_password(the_account().name, old, new)
+    except AccountError as error:
+        return _page(problem=gettext(str(error)))
+    start_session(changed)
+    return _page(done=gettext("Your password is changed. All other devices are signed out."))
+
+
+@bp.get("/account/codes")
+def offer_codes() -> ResponseReturnValue:
+    """Show the picture that an authenticator app reads."""
+    key = codes.new_key()
+    session[CODE_KEY] = key
+    return _codes_page(key)
+
+
+@bp.post("/account/codes")
+@guests_too
+def ask_for_codes() -> ResponseReturnValue:
+    """Ask for codes from now on, once the app shows the right one."""
+    require_password()
+    key = session.get(CODE_KEY, b"")
+    if codes.step_of(key, request.form.get("code", ""), now_s=int(time.time())) is None:
+        return _codes_page(
+            key, problem=gettext("This is not the code that the app shows now. Try the next one.")
+        ), 400
+    del session[CODE_KEY]
+    the_portal().accounts.ask_for_codes(the_account().name, key)
+    return redirect(url_for("account.show"), code=303)
+
+
+@bp.post("/account/codes/stop")
+@guests_too
+def stop_codes() -> ResponseReturnValue:
+    """Let the password do alone."""
+    require_password()
+    the_portal().accounts.ask_for_codes(the_account().name, None)
+    return redirect(url_for("account.show"), code=303)
+
+
+@bp.post("/account/passkeys/begin")
+@guests_too
+def begin_passkey() -> ResponseReturnValue:
+    """Tell the browser what to make."""
+    require_password()
+    return json_text(the_portal().accounts.passkeys.offer(site(), the_account().name, begin()))
+
+
+@bp.post("/account/passkeys")
+@guests_too
+def add_passkey() -> ResponseReturnValue:
+    """Keep what the browser has made."""
+    require_password()
+    asked, answer = challenge(), request.form.get("answer", "")
+    device = request.args.get("device", "")
+    passkeys = the_portal().accounts.passkeys
+    if asked is None or not passkeys.add(
+        site(), the_account().name, asked, answer, device=device, now_s=int(time.time())
+    ):
+        abort(400)
+    return {"next": url_for("account.show")}
+
+
+@bp.post("/account/passkeys/remove")
+@guests_too
+def remove_passkey() -> ResponseReturnValue:
+    """Forget a passkey."""
+    the_portal().accounts.passkeys.remove(the_account().name, request.form.get("credential_id", ""))
+    return redirect(url_for("account.show"), code=303)
+
+
+@bp.post("/account/guests")
+def invite_guest() -> ResponseReturnValue:
+    """Make a link with which somebody else may look at the home."""
+    require_password()
+    if the_account().role is not Role.HOME:
+        abort(403)
+    code = the_portal().accounts.invite(Role.GUEST, the_account().home, now_s=int(time.time()))
+    return _page(link=url_for("sign_in.welcome", code=code, _external=True))
+
+
+@bp.post("/account/guests/remove")
+def remove_guest() -> ResponseReturnValue:
+    """Let somebody look at the home no more."""
+    the_portal().accounts.remove_guest(the_account().home, request.form.get("name", ""))
+    return redirect(url_for("account.show"), code=303)
+
+
+def _page(*, link: str = "", problem: str = "", done: str = "") -> Answer[AccountPage]:
+    account, accounts = the_account(), the_portal().accounts
+    people = accounts.of_home(account.home) if account.role is Role.HOME else []
+    figures = AccountPage(
+        account=account,
+        passkeys=accounts.passkeys.of(account.name),
+        people=people,
+        link=link,
+        problem=problem,
+        done=done,
+    )
+    answer = show("account.html", figures)
+    answer.status_code = 400 if problem else 200
+    return answer
+
+
+def _codes_page(key: bytes, *, problem: str = "") -> str:
+    link = codes.link(key, the_account().name)
+    picture = segno.make(link).svg_inline(scale=5, border=2)
+    return render_template("codes.html", picture=Markup(picture), link=link, problem=problem)  # noqa: S704 - drawn by us

@@ -1,0 +1,272 @@
+"""Accounts: who may sign in to the portal, and for which home.
+
+The utility invites, by links that work once. Links and passwords are stored as hashes.
+
+AccountError  something that a person typed cannot be used; the sentence is for them
+"""
+
+import hashlib
+import secrets
+from enum import StrEnum
+from typing import Final
+
+import msgspec
+from sqlalchemy import ColumnElement, RowMapping, Table, bindparam, delete, insert, select, update
+from werkzeug.security import check_password_hash, generate_password_hash
+
+from market.portal.database import LONGEST_NAME, MIGRATIONS, accounts, invitations, metadata
+from market.portal.notices.subscriptions import Subscriptions
+from market.portal.people import codes
+from market.portal.people.passkeys import Passkeys
+from wattloom import DAY_S, databases
+from wattloom.errors import WattloomError
+
+INVITED_S: Final = 14 * DAY_S
+SHORTEST_PASSWORD, LONGEST_PASSWORD = 10, 200
+SECRETS: Final = frozenset({"password", "sessions", "code_key", "digest"})
+"""Columns that no export has."""
+
+
+class Role(StrEnum):
+    """What an account may do."""
+
+    HOME = "home"
+    """See and steer one home."""
+    GUEST = "guest"
+    """See one home."""
+    STAFF = "staff"
+    """See all homes of the utility."""
+    AUDITOR = "auditor"
+    """See all homes, to check their bills."""
+
+
+OFFICE: Final = frozenset({Role.STAFF, Role.AUDITOR})
+"""The utility's own people."""
+
+
+class AccountError(WattloomError):
+    """What a person typed cannot be used."""
+
+
+class Account(msgspec.Struct, frozen=True, kw_only=True):
+    """Someone who may sign in.
+
+    Fields
+    ------
+    home : empty for the utility's own people
+    sessions : the number that open sessions carry
+    needs_code : whether a password alone does not do
+    """
+
+    name: str
+    role: Role
+    home: str
+    sessions: int
+    needs_code: bool = False
+
+
+class Invitation(msgspec.Struct, frozen=True, kw_only=True):
+    """What a link lets its holder become; with `account` it gives that one a new password."""
+
+    role: Role
+    home: str
+    account: str = ""
+
+
+class Accounts:
+    """The database; `url` is as in `wattloom.databases`."""
+
+    def __init__(self, url: str) -> None:
+        self._database = databases.Database(url, migrations=MIGRATIONS)
+        self._database.migrate()
+        self.notices: Final = Subscriptions(self._database)
+        self.passkeys: Final = Passkeys(self._database)
+
+    def close(self) -> None:
+        """Let the database go."""
+        self._database.close()
+
+    def invite(self, role: Role, home: str, *, now_s: int, account: str = "") -> str:
+        """Return a new code, which lets one person make an account within two weeks.
+
+        With `account` it lets its owner in again, who has lost password or phone.
+        """
+        code = secrets.token_urlsafe(16)
+        row = {
+            "digest": _digest(code),
+            "role": role.value,
+            "home": home,
+            "until_s": now_s + INVITED_S,
+            "account": account,
+        }
+        with self._database.writing() as connection:
+            connection.execute(delete(invitations).where(invitations.c.until_s <= now_s))
+            connection.execute(insert(invitations), row)
+        return code
+
+    def invitation(self, code: str, *, now_s: int) -> Invitation | None:
+        """Return what a code is for; None if there is no such code, or it was used or is too old."""
+        known = invitations.c.digest == _digest(code), invitations.c.until_s > now_s
+        with self._database.reading() as connection:
+            row = connection.execute(select(invitations).where(*known)).mappings().first()
+        return (
+            None
+            if row is None
+            else Invitation(role=Role(row["role"]), home=row["home"], account=row["account"])
+        )
+
+    def accept(self, code: str, name: str, password: str, *, now_s: int) -> Account:
+        """Make the account that a code is for, or give it a new password, and use up the code.
+
+        A new password ends all sessions, and removes codes, passkeys and the address for notices.
+
+        Raises
+        ------
+        AccountError : name or password cannot be used, the name is taken, or the code has been used
+        """
+        invitation = self.invitation(code, now_s=now_s)
+        returns = invitation is not None and bool(invitation.account)
+        name = _checked(invitation.account if invitation and returns else name, password)
+        hashed = generate_password_hash(password)
+        with self._database.writing() as connection:
+            used = connection.execute(delete(invitations).where(invitations.c.digest == _digest(code)))
+            if invitation is None or not used.rowcount:
+                raise AccountError("This invitation was used or is too old. Ask your utility for a new one.")
+            known = connection.execute(select(accounts).where(accounts.c.name == name)).mappings().first()
+            if known and not returns:
+                raise AccountError("This name is taken. Choose another one.")
+            sessions = known["sessions"] + 1 if known else secrets.randbits(30)  # the name may be an old one
+            account = Account(name=name, role=invitation.role, home=invitation.home, sessions=sessions)
+            connection.execute(delete(accounts).where(accounts.c.name == name))
+            self.passkeys.forget(connection, name)
+            row = {"name": name, "role": account.role.value, "home": account.home, "sessions": sessions}
+            connection.execute(insert(accounts), row | {"password": hashed})
+        return account
+
+    def account(self, name: str) -> Account | None:
+        """Return an account by its name."""
+        row = self._row(name)
+        return None if row is None else _account(row)
+
+    def sign_in(self, name: str, password: str) -> Account | None:
+        """Return the account if the password is right; an unknown name takes as long as a wrong password."""
+        row = self._row(_plain(name))
+        right = check_password_hash(_NOBODY if row is None else row["password"], password[:LONGEST_PASSWORD])
+        return _account(row) if row is not None and right else None
+
+    def change_password(self, name: str, old: str, new: str) -> Account:
+        """Change a password, which ends all sessions; return the account as it is then.
+
+        Raises
+        ------
+        AccountError : the old password is wrong, or the new one cannot be used
+        """
+        known = self.sign_in(name, old)
+        if known is None:
+            raise AccountError("Your old password is wrong.")
+        _checked(name, new)
+        self._change(name, password=generate_password_hash(new), sessions=accounts.c.sessions + 1)
+        return self.account(name) or known
+
+    def of_home(self, home: str) -> list[Account]:
+        """Return who may sign in for a home."""
+        with self._database.reading() as connection:
+            rows = connection.execute(
+                select(accounts).where(accounts.c.home == home).order_by(accounts.c.name)
+            )
+            return [_account(row) for row in rows.mappings()]
+
+    def remove_guest(self, home: str, name: str) -> None:
+        """Remove somebody who may look at a home, which ends all sessions; do nothing if there is none."""
+        guest = accounts.c.name == name, accounts.c.home == home, accounts.c.role == Role.GUEST.value
+        with self._database.writing() as connection:
+            if connection.execute(delete(accounts).where(*guest)).rowcount:
+                self.passkeys.forget(connection, name)
+                connection.execute(delete(invitations).where(invitations.c.account == name))
+
+    def export(self, home: str) -> dict[str, list[dict[str, object]]]:
+        """Return the rows about a home's people, by table, without their secrets."""
+        found = {}
+        with self._database.reading() as connection:
+            for table, own in _rows_of_home(home):
+                shown = select(*(each for each in table.c if each.name not in SECRETS)).where(own)
+                rows = connection.execute(shown).mappings()
+                found[str(table.name)] = [{str(name): row[name] for name in row} for row in rows]
+        return found
+
+    def erase(self, home: str) -> None:
+        """Erase all accounts of a home, and all that is kept about them."""
+        with self._database.erasing() as connection:
+            for table, own in _rows_of_home(home):
+                connection.execute(delete(table).where(own))
+
+    def check_code(self, name: str, code: str, *, now_s: int) -> bool:
+        """Tell whether a code is right, and take each only once."""
+        with self._database.writing() as connection:
+            row = connection.execute(select(accounts).where(accounts.c.name == name)).mappings().first()
+            step = None if row is None else codes.step_of(row["code_key"] or b"", code, now_s=now_s)
+            if row is None or step is None or step <= row["code_step"]:
+                return False
+            connection.execute(update(accounts).where(accounts.c.name == name).values(code_step=step))
+        return True
+
+    def ask_for_codes(self, name: str, key: bytes | None) -> None:
+        """Ask for a code of this key at each sign-in with a password from now on; None: ask for none."""
+        self._change(name, code_key=key)
+
+    def end_sessions(self, name: str) -> None:
+        """Sign an account out on all devices."""
+        self._change(name, sessions=accounts.c.sessions + 1)
+
+    def _change(self, name: str, **values: object) -> None:
+        with self._database.writing() as connection:
+            connection.execute(update(accounts).where(accounts.c.name == name).values(**values))
+
+    def _row(self, name: str) -> RowMapping | None:
+        rows = (
+            self._database.rows(_ACCOUNT, name=name) if name.isprintable() else ()
+        )  # PostgreSQL refuses NUL
+        return rows[0]._mapping if rows else None  # noqa: SLF001 - public in SQLAlchemy
+
+
+_ACCOUNT: Final = select(accounts).where(accounts.c.name == bindparam("name"))
+_NOBODY: Final = generate_password_hash(secrets.token_hex())
+
+
+def _rows_of_home(home: str) -> list[tuple[Table, ColumnElement[bool]]]:
+    """Return every table, `accounts` last, with the condition for a home's rows; so none is forgotten."""
+    names = select(accounts.c.name).where(accounts.c.home == home)
+    return [
+        (table, table.c.home == home if "home" in table.c else table.c.account.in_(names))
+        for table in sorted(metadata.tables.values(), key=lambda each: each is accounts)
+    ]
+
+
+def _account(row: RowMapping) -> Account:
+    return Account(
+        name=row["name"],
+        role=Role(row["role"]),
+        home=row["home"],
+        sessions=row["sessions"],
+        needs_code=row["code_key"] is not None,
+    )
+
+
+def _digest(code: str) -> str:
+    return hashlib.sha256(code.encode()).hexdigest()
+
+
+def _plain(name: str) -> str:
+    return name.strip().casefold()[:LONGEST_NAME]
+
+
+def _checked(name: str, password: str) -> str:
+    """Return the name as it is stored, or raise `AccountError`."""
+    plain = _plain(name)
+    if not plain or not plain.isprintable():
+        raise AccountError("Choose a name, such as your e-mail address.")
+    if not SHORTEST_PASSWORD <= len(password) <= LONGEST_PASSWORD:
+        raise AccountError("Choose a password with at least 10 characters, such as three words.")
+    if plain in password.casefold():
+        raise AccountError("Your password holds your name. Choose one that is harder to guess.")
+    return plain

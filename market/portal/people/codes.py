@@ -1,0 +1,42 @@
+"""Codes of six digits that an authenticator app shows, and that change each half minute. Source: RFC 6238."""
+
+import secrets
+from base64 import b32encode
+from typing import Final
+from urllib.parse import quote
+
+from cryptography.hazmat.primitives.hashes import SHA1
+from cryptography.hazmat.primitives.twofactor import InvalidToken
+from cryptography.hazmat.primitives.twofactor.totp import TOTP
+
+STEP_S: Final = 30
+DIGITS: Final = 6
+KEY_BYTES: Final = 20
+OFF: Final = 1
+"""Steps by which a phone's clock may be wrong, either way."""
+
+
+def new_key() -> bytes:
+    """Return a secret that portal and phone share."""
+    return secrets.token_bytes(KEY_BYTES)
+
+
+def link(key: bytes, account: str) -> str:
+    """Return what an app reads from the picture."""
+    secret = b32encode(key).decode()
+    return f"otpauth://totp/Wattloom:{quote(account)}?secret={secret}&issuer=Wattloom"
+
+
+def step_of(key: bytes, code: str, *, now_s: int) -> int | None:
+    """Return the half minute since 1970 whose code this is; None if it is none of these minutes."""
+    if len(key) != KEY_BYTES:
+        return None
+    totp = TOTP(key, DIGITS, SHA1(), STEP_S)  # noqa: S303 - what all apps take
+    digits = code.replace(" ", "").encode()
+    for step in range(now_s // STEP_S - OFF, now_s // STEP_S + OFF + 1):
+        try:
+            totp.verify(digits, step * STEP_S)
+        except InvalidToken:
+            continue
+        return step
+    return None

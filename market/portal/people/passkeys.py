@@ -1,0 +1,153 @@
+"""Passkeys: a device signs people in by finger, face or PIN. Source: Web Authentication, level 3."""
+
+import secrets
+from typing import Final, NamedTuple
+
+from sqlalchemy import Connection, delete, insert, select, update
+from webauthn import (
+    generate_authentication_options,
+    generate_registration_options,
+    options_to_json,
+    verify_authentication_response,
+    verify_registration_response,
+)
+from webauthn.helpers import base64url_to_bytes, bytes_to_base64url
+from webauthn.helpers.exceptions import WebAuthnException
+from webauthn.helpers.structs import (
+    AuthenticatorSelectionCriteria,
+    PublicKeyCredentialCreationOptions,
+    PublicKeyCredentialDescriptor,
+    PublicKeyCredentialRequestOptions,
+    ResidentKeyRequirement,
+    UserVerificationRequirement,
+)
+
+from market.portal.database import passkeys
+from wattloom.databases import Database
+
+CHALLENGE_BYTES: Final = 32
+
+
+class Site(NamedTuple):
+    """Where people reach the portal: passkeys hold for this alone. `name` is the host without its port."""
+
+    name: str
+    origin: str
+
+
+class Passkey(NamedTuple):
+    """One that an account has."""
+
+    credential_id: str
+    device: str
+    made_s: int
+
+
+def new_challenge() -> str:
+    """Return what the device has to sign, for one attempt."""
+    return secrets.token_urlsafe(CHALLENGE_BYTES)
+
+
+def ask(site: Site, challenge: str) -> str:
+    """Return, as JSON, what a browser needs to let someone sign in."""
+    return _text(
+        generate_authentication_options(
+            rp_id=site.name,
+            challenge=base64url_to_bytes(challenge),
+            user_verification=UserVerificationRequirement.REQUIRED,
+        )
+    )
+
+
+def _text(options: PublicKeyCredentialCreationOptions | PublicKeyCredentialRequestOptions) -> str:
+    return str(options_to_json(options))
+
+
+class Passkeys:
+    """The passkeys of all accounts."""
+
+    def __init__(self, database: Database) -> None:
+        self._database = database
+
+    def of(self, account: str) -> list[Passkey]:
+        """Return an account's passkeys, the oldest first."""
+        columns = passkeys.c.credential_id, passkeys.c.device, passkeys.c.made_s
+        asked = select(*columns).where(passkeys.c.account == account).order_by(passkeys.c.made_s)
+        with self._database.reading() as connection:
+            return [Passkey(*row) for row in connection.execute(asked)]
+
+    def offer(self, site: Site, account: str, challenge: str) -> str:
+        """Return, as JSON, what a browser needs to make a passkey."""
+        known = [
+            PublicKeyCredentialDescriptor(id=base64url_to_bytes(each.credential_id))
+            for each in self.of(account)
+        ]
+        return _text(
+            generate_registration_options(
+                rp_id=site.name,
+                rp_name="Wattloom",
+                user_name=account,
+                challenge=base64url_to_bytes(challenge),
+                exclude_credentials=known,
+                authenticator_selection=AuthenticatorSelectionCriteria(
+                    resident_key=ResidentKeyRequirement.REQUIRED,
+                    user_verification=UserVerificationRequirement.REQUIRED,
+                ),
+            )
+        )
+
+    def add(self, site: Site, account: str, challenge: str, answer: str, *, device: str, now_s: int) -> bool:
+        """Keep the passkey that a browser has made; return False if its answer does not fit."""
+        try:
+            made = verify_registration_response(
+                credential=answer,
+                expected_challenge=base64url_to_bytes(challenge),
+                expected_rp_id=site.name,
+                expected_origin=site.origin,
+                require_user_verification=True,
+            )
+        except WebAuthnException:
+            return False
+        row = {
+            "credential_id": bytes_to_base64url(made.credential_id),
+            "account": account,
+            "public_key": made.credential_public_key,
+            "uses": made.sign_count,
+            "device": device[:100],
+            "made_s": now_s,
+        }
+        with self._database.writing() as connection:
+            connection.execute(insert(passkeys), row)
+        return True
+
+    def sign_in(self, site: Site, challenge: str, credential_id: str, answer: str) -> str | None:
+        """Return the account whose passkey has signed the challenge; None if none has."""
+        same = passkeys.c.credential_id == credential_id
+        with self._database.writing() as connection:
+            row = connection.execute(select(passkeys).where(same)).mappings().first()
+            if row is None:
+                return None
+            try:
+                used = verify_authentication_response(
+                    credential=answer,
+                    expected_challenge=base64url_to_bytes(challenge),
+                    expected_rp_id=site.name,
+                    expected_origin=site.origin,
+                    credential_public_key=row["public_key"],
+                    credential_current_sign_count=row["uses"],
+                    require_user_verification=True,
+                )
+            except WebAuthnException:
+                return None
+            connection.execute(update(passkeys).where(same).values(uses=used.new_sign_count))
+        return str(row["account"])
+
+    def remove(self, account: str, credential_id: str) -> None:
+        """Forget one of an account's passkeys."""
+        own = passkeys.c.account == account, passkeys.c.credential_id == credential_id
+        with self._database.writing() as connection:
+            connection.execute(delete(passkeys).where(*own))
+
+    def forget(self, connection: Connection, account: str) -> None:
+        """Forget all of an account's passkeys."""
+        connection.execute(delete(passkeys).where(passkeys.c.account == account))

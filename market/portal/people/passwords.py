@@ -1,0 +1,76 @@
+"""Passwords: how often they may be tried, and which changes ask for them again.
+
+A browser that has signed in before has attempts of its own, which no stranger can use up.
+Source: OWASP, "Slow Down Online Guessing Attacks with Device Cookies".
+"""
+
+import hmac
+from typing import Final
+
+from flask import Response, abort, after_this_request, current_app, request
+from werkzeug.exceptions import Forbidden
+
+from market.portal.context import the_account, the_portal
+from market.portal.people.throttle import network_of
+from wattloom import DAY_S
+
+DEVICE_COOKIE: Final = "device"
+KNOWN_S: Final = 365 * DAY_S
+
+
+class WrongPassword(Forbidden):
+    """The change needs the account's password, and the form has another one."""
+
+
+def network_may_try() -> bool:
+    """Count an attempt from the request's network, and tell whether it is allowed."""
+    return the_portal().by_address.allows(_network())
+
+
+def may_try(name: str) -> bool:
+    """Count an attempt to sign in under a name, and tell whether it is allowed."""
+    portal = the_portal()
+    is_known = hmac.compare_digest(request.cookies.get(DEVICE_COOKIE, "").encode(), _mark(name).encode())
+    if is_known and portal.guesses.allows(f"device {name}"):
+        return True
+    return network_may_try() and portal.guesses.allows(f"{_network()} {name}") and portal.by_name.allows(name)
+
+
+def remember_device(name: str) -> None:
+    """Mark the browser as one that has signed in under a name, and forgive its wrong attempts."""
+    for source in ("device", "code", _network()):
+        the_portal().guesses.forget(f"{source} {name}")
+    the_portal().by_name.forget(name)
+
+    @after_this_request
+    def mark(response: Response) -> Response:
+        is_secure = current_app.config["SESSION_COOKIE_SECURE"]
+        response.set_cookie(
+            DEVICE_COOKIE, _mark(name), KNOWN_S, secure=is_secure, httponly=True, samesite="Strict"
+        )
+        return response
+
+
+def count_guess() -> str:
+    """Count a password typed within a session, and return the count's key; answer 429 to too many.
+
+    Signing out on all devices starts a new count, so a thief cannot keep the owner from changing it.
+    """
+    key = f"session {the_account().sessions} {the_account().name}"
+    return key if the_portal().guesses.allows(key) else abort(429)
+
+
+def require_password() -> None:
+    """Raise `WrongPassword` unless the form has the account's password: a cookie can be copied."""
+    key = count_guess()
+    if the_portal().accounts.sign_in(the_account().name, request.form.get("password", "")) is None:
+        raise WrongPassword
+    the_portal().guesses.forget(key)
+
+
+def _network() -> str:
+    return network_of(request.remote_addr or "")
+
+
+def _mark(name: str) -> str:
+    return hmac.new(current_app.config["SECRET_KEY"], f"device {name}".encode(), "sha256").hexdigest()

@@ -1,0 +1,150 @@
+"""Sign in, sign out, and make an account from an invitation."""
+
+import time
+from typing import Final
+
+from flask import Blueprint, abort, g, redirect, render_template, request, session, url_for
+from flask.typing import ResponseReturnValue
+
+from market.portal.context import the_portal
+from market.portal.language import gettext
+from market.portal.people.access import guests_too, public, start_session
+from market.portal.people.accounts import AccountError
+from market.portal.people.challenges import begin, challenge, json_text, site
+from market.portal.people.passkeys import ask
+from market.portal.people.passwords import may_try, network_may_try
+
+bp = Blueprint("sign_in", __name__)
+
+WAITS: Final = "waits"
+WAITS_S: Final = 300
+"""How long somebody has for the code after the password."""
+
+
+@bp.get("/sign-in")
+@public
+def form() -> ResponseReturnValue:
+    """Ask for name and password."""
+    return redirect(_next()) if g.account else render_template("sign_in.html", problem=None)
+
+
+@bp.post("/sign-in")
+@public
+def sign_in() -> ResponseReturnValue:
+    """Start a session."""
+    name, password = (request.form.get(field, "") for field in ("name", "password"))
+    portal, key = the_portal(), name.strip().casefold()[:100]
+    if not may_try(key):
+        problem = gettext("Too many attempts. Wait five minutes, then try again.")
+        return render_template("sign_in.html", problem=problem), 429
+    account = portal.accounts.sign_in(name, password)
+    if account is None:
+        problem = gettext("Name or password is wrong.")
+        return render_template("sign_in.html", problem=problem), 401
+    if account.needs_code:
+        session.clear()
+        session[WAITS] = [account.name, int(time.time()) + WAITS_S]
+        return redirect(url_for("sign_in.code", next=_next()), code=303)
+    start_session(account)
+    return redirect(_next(), code=303)
+
+
+@bp.get("/sign-in/code")
+@public
+def code() -> ResponseReturnValue:
+    """Ask for the code that somebody's phone shows."""
+    return render_template("code.html", problem=None) if _waiting() else redirect(url_for("sign_in.form"))
+
+
+@bp.post("/sign-in/code")
+@public
+def check_code() -> ResponseReturnValue:
+    """Start the session of somebody whose password was right, once the code is right too."""
+    portal, name = the_portal(), _waiting()
+    if name is None:
+        return redirect(url_for("sign_in.form"), code=303)
+    if not portal.guesses.allows(f"code {name}"):
+        abort(429)
+    account = portal.accounts.account(name)
+    right = portal.accounts.check_code(name, request.form.get("code", ""), now_s=int(time.time()))
+    if account is None or not right:
+        return render_template(
+            "code.html", problem=gettext("This code is wrong or was used. Try the next one.")
+        ), 401
+    start_session(account)
+    return redirect(_next(), code=303)
+
+
+@bp.post("/sign-in/passkey/begin")
+@public
+def begin_passkey() -> ResponseReturnValue:
+    """Tell the browser what its passkey has to sign."""
+    return json_text(ask(site(), begin()))
+
+
+@bp.post("/sign-in/passkey")
+@public
+def use_passkey() -> ResponseReturnValue:
+    """Start the session of whoever's passkey has signed."""
+    portal, asked = the_portal(), challenge()
+    if not network_may_try():
+        abort(429)
+    answer, credential_id = request.get_data(as_text=True), request.args.get("id", "")
+    name = None if asked is None else portal.accounts.passkeys.sign_in(site(), asked, credential_id, answer)
+    account = None if name is None else portal.accounts.account(name)
+    if account is None:
+        abort(401)
+    start_session(account)
+    return {"next": _next()}
+
+
+@bp.post("/sign-out")
+@guests_too
+def sign_out() -> ResponseReturnValue:
+    """End the session; on all devices, if asked to."""
+    if "everywhere" in request.form:
+        the_portal().accounts.end_sessions(g.account.name)
+    session.clear()
+    return redirect(url_for("sign_in.form"), code=303)
+
+
+@bp.get("/welcome/<code>")
+@public
+def welcome(code: str) -> ResponseReturnValue:
+    """Ask an invited person for a name and a password."""
+    invitation = the_portal().accounts.invitation(code, now_s=int(time.time()))
+    if invitation is None:
+        return render_template("welcome.html", invitation=None, problem=None), 404
+    return render_template("welcome.html", invitation=invitation, problem=None)
+
+
+@bp.post("/welcome/<code>")
+@public
+def accept(code: str) -> ResponseReturnValue:
+    """Make the account, and sign it in."""
+    accounts = the_portal().accounts
+    if not network_may_try():
+        abort(429)
+    now_s = int(time.time())
+    name, password = (request.form.get(field, "") for field in ("name", "password"))
+    try:
+        account = accounts.accept(code, name, password, now_s=now_s)
+    except AccountError as error:
+        invitation = accounts.invitation(code, now_s=now_s)
+        return render_template("welcome.html", invitation=invitation, problem=gettext(str(error))), 400
+    start_session(account)
+    return redirect(url_for("today.show"), code=303)
+
+
+def _waiting() -> str | None:
+    """Return whose password was right just now."""
+    name, until_s = session.get(WAITS, (None, 0))
+    return name if time.time() < until_s else None
+
+
+def _next() -> str:
+    """Return the page that somebody wanted to see before signing in, if it is one of ours."""
+    wanted = request.args.get("next", "")
+    is_plain = wanted.isprintable() and "\\" not in wanted  # browsers drop tabs, and turn \ into /
+    ours = is_plain and wanted.startswith("/") and not wanted.startswith("//")
+    return wanted if ours else url_for("today.show")

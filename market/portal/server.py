@@ -1,0 +1,190 @@
+"""Serves the portal: pages by threads, and open pages' news by one task for all of them."""
+
+import asyncio
+import socket
+import time
+from collections.abc import Awaitable, Callable, Iterable
+from concurrent.futures import ThreadPoolExecutor
+from io import BytesIO
+from typing import Any, Final, cast
+
+import uvicorn
+from a2wsgi.wsgi import build_environ
+from flask import Flask
+from sqlalchemy.exc import SQLAlchemyError
+from werkzeug.test import run_wsgi_app
+
+from market.portal.app import LONGEST_FORM
+from market.portal.people.access import current_account
+from market.portal.today.page_cache import KEPT_S
+from wattloom.logs import log
+from wattloom.rpc.server import allow_many_connections
+
+Message = dict[str, Any]
+Receive = Callable[[], Awaitable[Message]]
+Send = Callable[[Message], Awaitable[None]]
+
+THREADS: Final = 8
+TODAY: Final = frozenset({"/today", "/today.json"})
+LIVE: Final = "/live"
+MOST_LISTENERS: Final = 5_000
+LOOK_S: Final = 1.0
+TOLD_PER_S: Final = 20
+"""Each page that hears of news loads itself again; all at once would keep everybody waiting."""
+CLOSING_S: Final = 10
+"""So long a server that ends waits for pages that are being drawn."""
+FORM_S: Final = 10.0
+"""So long a browser may take to send a form."""
+BEAT_S: Final = 25.0
+"""Proxies close streams that are silent for longer."""
+
+
+class Server:
+    """An ASGI application: the portal, and `/live`, which tells open pages when there is something new.
+
+    Parameters
+    ----------
+    news : returns another number whenever pages have something new to show
+    """
+
+    def __init__(self, app: Flask, news: Callable[[], int]) -> None:
+        self._app, self._news = app, news
+        self._threads = ThreadPoolExecutor(THREADS)
+        # Today only computes. Threads would fight over the interpreter, or wait behind calls to the ledger.
+        self._today_thread = ThreadPoolExecutor(1)
+        self._listeners: dict[asyncio.Queue[int], asyncio.Future[None]] = {}
+        self._untold: dict[asyncio.Queue[int], None] = {}
+        self._newest: int | None = None
+        self._cached_until_s = 0.0
+        self._is_ending = False
+        self._watch: asyncio.Task[None] | None = None
+
+    async def __call__(self, scope: Message, receive: Receive, send: Send) -> None:
+        """Answer one request."""
+        if scope["type"] == "http" and scope["path"] == LIVE:
+            await self._stream(scope["headers"], receive, send)
+        elif scope["type"] == "http":
+            await self._show(scope, receive, send)
+
+    def end_streams(self) -> None:
+        """Let all open pages go: they never end their streams by themselves."""
+        self._is_ending = True
+        for gone in self._listeners.values():
+            gone.cancel()
+
+    async def _show(self, scope: Message, receive: Receive, send: Send) -> None:
+        """Answer with a page, once the whole request is here: slow senders would keep all threads."""
+        try:
+            async with asyncio.timeout(FORM_S):
+                form = await _whole(receive)
+        except TimeoutError:
+            await _refuse(send, 408)
+            return
+        threads = self._today_thread if scope["path"] in TODAY else self._threads
+        for message in await asyncio.wrap_future(threads.submit(self._answer, scope, form)):
+            await send(message)
+
+    def _answer(self, scope: Message, form: bytes) -> tuple[Message, Message]:
+        """Return a whole answer: to stream it would change threads for each part."""
+        environ = build_environ(cast("Any", scope), cast("Any", BytesIO(form)))
+        parts, status, headers = run_wsgi_app(self._app, dict(environ), buffered=True)
+        lines = [(name.lower().encode("latin-1"), value.encode("latin-1")) for name, value in headers]
+        start = {"type": "http.response.start", "status": int(status[:3]), "headers": lines}
+        return start, {"type": "http.response.body", "body": b"".join(parts)}
+
+    async def _stream(self, headers: Iterable[tuple[bytes, bytes]], receive: Receive, send: Send) -> None:
+        cookies = [value.decode("latin-1") for name, value in headers if name == b"cookie"]
+        status = 200
+        if len(self._listeners) >= MOST_LISTENERS:
+            status = 503
+        elif not await asyncio.to_thread(self._is_signed_in, "; ".join(cookies)):
+            status = 401
+        if status != 200:
+            await _refuse(send, status)
+            return
+        kind = [(b"content-type", b"text/event-stream"), (b"cache-control", b"no-store")]
+        await send({"type": "http.response.start", "status": status, "headers": kind, "trailers": False})
+        gone = asyncio.ensure_future(_gone(receive))
+        queue: asyncio.Queue[int] = asyncio.Queue(maxsize=1)
+        self._listeners[queue] = gone
+        if time.monotonic() < self._cached_until_s:  # its page may be from before the last news
+            self._untold[queue] = None
+        self._watch = self._watch or asyncio.create_task(self._look())
+        try:
+            while not (gone.done() or self._is_ending):
+                coming = asyncio.ensure_future(queue.get())
+                await asyncio.wait({coming, gone}, timeout=BEAT_S, return_when=asyncio.FIRST_COMPLETED)
+                told = f"event: news\ndata: {coming.result()}\n\n" if coming.done() else ":\n\n"
+                coming.cancel()
+                await send({"type": "http.response.body", "body": told.encode(), "more_body": True})
+            await send({"type": "http.response.body", "body": b"", "more_body": False})
+        finally:
+            gone.cancel()
+            del self._listeners[queue]
+            self._untold.pop(queue, None)
+
+    def _is_signed_in(self, cookies: str) -> bool:
+        with self._app.test_request_context(LIVE, headers={"Cookie": cookies}):
+            return current_account() is not None
+
+    async def _look(self) -> None:
+        """Tell listeners of news one by one, the longest waiting first."""
+        while True:
+            try:
+                newest = await asyncio.to_thread(self._news)
+            except SQLAlchemyError as error:
+                log.warning("open pages wait for the database", reason=type(error).__name__)
+                await asyncio.sleep(LOOK_S)
+                continue
+            if self._newest not in (None, newest):
+                self._untold.update(dict.fromkeys(self._listeners))
+                self._cached_until_s = time.monotonic() + KEPT_S
+            self._newest = newest
+            for _ in range(round(LOOK_S * TOLD_PER_S)):
+                if (queue := next(iter(self._untold), None)) is not None:
+                    del self._untold[queue]
+                    if queue.empty():
+                        queue.put_nowait(newest)
+                await asyncio.sleep(1 / TOLD_PER_S)
+
+
+async def _whole(receive: Receive) -> bytes:
+    """Return a request's body; of one that is too long, enough for it to be refused."""
+    body, is_more = b"", True
+    while is_more and len(body) <= LONGEST_FORM:
+        message = await receive()
+        body, is_more = body + message.get("body", b""), message.get("more_body", False)
+    return body
+
+
+async def _refuse(send: Send, status: int) -> None:
+    """Answer without a page."""
+    await send({"type": "http.response.start", "status": status, "headers": [], "trailers": False})
+    await send({"type": "http.response.body", "body": b"", "more_body": False})
+
+
+async def _gone(receive: Receive) -> None:
+    """Return once the browser has closed its page."""
+    while (await receive())["type"] != "http.disconnect":
+        pass
+
+
+class _Uvicorn(uvicorn.Server):
+    async def shutdown(self, sockets: list[socket.socket] | None = None) -> None:
+        cast("Server", self.config.app).end_streams()
+        await super().shutdown(sockets)
+
+
+def serve(app: Flask, news: Callable[[], int], *, host: str, port: int) -> uvicorn.Server:
+    """Return a server that is ready to `run`."""
+    allow_many_connections()
+    settings = uvicorn.Config(
+        Server(app, news),
+        host=host,
+        port=port,
+        lifespan="off",
+        log_level="warning",
+        server_header=False,
+        timeout_graceful_shutdown=CLOSING_S,
+    )
+    return _Uvicorn(settings)

@@ -1,0 +1,156 @@
+"""Forms that end on the ledger: the portal signs them, or the browser that keeps the home's key.
+
+A page that asks for confirmation fixes the nonce and the validity of its transaction. So a form that is sent
+twice is one transaction, and the portal can rebuild the bytes that a browser has signed.
+"""
+
+import secrets
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Final, NamedTuple
+
+from cryptography.hazmat.primitives.asymmetric.utils import encode_dss_signature
+from flask import render_template, request
+
+from chaincode.api import Record
+from chaincode.api.records import encode
+from identity import digests
+from identity.errors import IdentityRejected
+from identity.signatures import SIGNATURE_BYTES, VerifyingKey, to_wire
+from market.portal.context import the_portal
+from market.portal.language import gettext
+from network.client import Client, ClientError, CommitUnknown, Refused
+from network.transactions import MAX_VALIDITY_S, NONCE_BYTES, SignedTransaction, Signer, sign
+from wattloom.errors import WattloomError
+
+PATIENCE_S: Final = 5.0
+CONFIRM_WITHIN_S: Final = 540
+"""A minute less than the ledger allows, because clocks differ."""
+
+
+class FormRefused(WattloomError):
+    """A form cannot be used; the sentence is for the person, in their language."""
+
+
+class Call(NamedTuple):
+    """A contract's function with its argument."""
+
+    function: str
+    argument: Record
+
+
+@dataclass(frozen=True, slots=True)
+class BrowserKey:
+    """A home's key that a browser keeps; as a `Signer` it hands on the signature that was made there."""
+
+    chain: tuple[bytes, ...]
+    signature: bytes = bytes(SIGNATURE_BYTES)
+
+    @property
+    def client_id(self) -> str:
+        """The handle by which the ledger knows the certificate."""
+        return digests.client_id(self.chain[0])
+
+    @property
+    def public_key(self) -> VerifyingKey:
+        """The key in the certificate."""
+        return VerifyingKey.from_certificate(self.chain[0])
+
+    def sign(self, message: bytes) -> bytes:  # noqa: ARG002 - the protocol's
+        """Return the browser's signature."""
+        return self.signature
+
+
+class Ticket(NamedTuple):
+    """What a page needs to have a call confirmed; a browser with `public_key` signs `body`. Hexadecimal."""
+
+    nonce: str
+    valid_until_s: int
+    public_key: str = ""
+    body: str = ""
+
+
+def client_of(signer: Signer | None = None) -> Client:
+    """Return a client of the ledger for one request; its calls raise `ClientError`."""
+    endpoint = the_portal().ledger()
+    return Client(
+        endpoint.addresses,
+        ca_certificate=endpoint.ca_certificate,
+        identity=signer,
+        patience_s=PATIENCE_S,
+        clock=endpoint.clock,
+    )
+
+
+def submit(call: Call, signer: Signer) -> None:
+    """Sign a call with a key that the portal has, and wait for its block; raise `ClientError`."""
+    with client_of(signer) as client:
+        client.submit(*call)
+
+
+def send(transaction: SignedTransaction) -> None:
+    """Wait for a transaction's block; raise `ClientError`."""
+    with client_of() as client:
+        client.send(transaction.raw)
+
+
+def ticket_for(call: Call, key: BrowserKey | None) -> Ticket:
+    """Return a new ticket; with a key, one that its browser can sign."""
+    nonce, until_s = secrets.token_bytes(NONCE_BYTES), int(the_portal().ledger().clock()) + CONFIRM_WITHIN_S
+    if key is None:
+        return Ticket(nonce.hex(), until_s)
+    body = _transaction(call, key, nonce, until_s).body
+    return Ticket(nonce.hex(), until_s, key.public_key.spki.hex(), body.hex())
+
+
+def ask_to_confirm(
+    call: Call, key: BrowserKey | None, title: str, sentences: Sequence[str], /, **fields: str
+) -> str:
+    """Return a page that sends `fields` back with the key's signature; without a key, with the password."""
+    ticket = ticket_for(call, key)
+    return render_template("confirm.html", ticket=ticket, title=title, sentences=sentences, fields=fields)
+
+
+def signed_by_portal(call: Call, signer: Signer) -> SignedTransaction:
+    """Return the transaction of the form's ticket; raise `FormRefused` if that is wrong or too old."""
+    nonce = request.form.get("nonce", b"", type=bytes.fromhex)
+    until_s, now_s = request.form.get("valid_until_s", 0, type=int), the_portal().ledger().clock()
+    if len(nonce) != NONCE_BYTES or not now_s + PATIENCE_S < until_s <= now_s + MAX_VALIDITY_S:
+        raise FormRefused(gettext("This form is too old. Check below what was done, then start again."))
+    return _transaction(call, signer, nonce, until_s)
+
+
+def signed_by_browser(call: Call, key: BrowserKey) -> SignedTransaction:
+    """Return the transaction with the form's signature; raise `FormRefused` unless the key has signed it."""
+    made = request.form.get("signature", b"", type=bytes.fromhex)
+    try:
+        # WebCrypto returns either s, and the ledger takes the low one.
+        signature = to_wire(encode_dss_signature(int.from_bytes(made[:32]), int.from_bytes(made[32:])))
+        transaction = signed_by_portal(call, BrowserKey(key.chain, signature))
+        key.public_key.verify(signature, transaction.body)
+    except (IdentityRejected, OverflowError):
+        raise FormRefused(gettext("Your home's key has not signed this. Nothing has changed.")) from None
+    return transaction
+
+
+def problem_of(error: ClientError | FormRefused) -> str:
+    """Say in words why a form has not done what it should."""
+    if isinstance(error, FormRefused):
+        return str(error)
+    if isinstance(error, CommitUnknown):
+        return gettext("It is not known yet whether this was done. Look again in a minute.")
+    if isinstance(error, Refused):
+        return gettext("The market refuses this: %(code)s.", code=error.code)
+    return gettext("The market cannot be reached. Nothing has changed; try again in a minute.")
+
+
+def _transaction(call: Call, signer: Signer, nonce: bytes, until_s: int) -> SignedTransaction:
+    return sign(
+        signer,
+        chain_id=the_portal().town.settings.chain_id,
+        function=call.function,
+        arguments=encode(call.argument),
+        valid_until_s=until_s,
+        introduce=True,
+        nonce=nonce,
+    )

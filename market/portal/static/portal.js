@@ -1,0 +1,55 @@
+// Keeps an open page up to date, and lets a finger read its curves. Without scripts every page can still be read.
+import "./keys.js";
+import "./passkeys.js";
+
+const RETRY_MS = 3000;
+const SPREAD_MS = 50000; // after a restart, 1,000 pages come back at 20 a second
+const main = document.getElementById("main");
+document.documentElement.classList.add("scripts");
+
+async function renew() {
+  const answer = await fetch(location.href, { cache: "reload" });
+  if (!answer.ok || answer.redirected) return location.reload();
+  const fresh = new DOMParser().parseFromString(await answer.text(), "text/html").getElementById("main");
+  main.replaceChildren(...fresh.childNodes);
+}
+
+// Browsers give up for good when a proxy answers with an error, so the page connects again by itself.
+function listen() {
+  const offline = document.getElementById("offline");
+  const news = new EventSource("/live");
+  news.addEventListener("news", renew);
+  news.addEventListener("open", () => {
+    if (!offline.hidden) renew();
+    offline.hidden = true;
+  });
+  news.addEventListener("error", () => {
+    offline.hidden = false;
+    news.close();
+    setTimeout(listen, RETRY_MS + SPREAD_MS * Math.random());
+  });
+}
+
+if (main.dataset.live !== undefined) listen();
+
+main.addEventListener("pointermove", read);
+main.addEventListener("pointerdown", read);
+main.addEventListener("pointerout", ({ target }) => {
+  const reading = target.closest("[data-reads]")?.querySelector(".reading");
+  if (reading) reading.hidden = true;
+});
+
+// Shows the row of the chart's table that the finger is on.
+function read(event) {
+  const chart = event.target.closest("[data-reads]");
+  const table = chart && document.getElementById(chart.dataset.reads);
+  if (!table) return;
+  const { left, width } = chart.getBoundingClientRect();
+  const row = table.tBodies[0].rows[Math.floor((table.tBodies[0].rows.length * (event.clientX - left)) / width)];
+  if (!row) return;
+  const names = [...table.tHead.rows[0].cells].map((cell) => cell.textContent);
+  const values = [...row.cells].map((cell, place) => (place ? `${names[place]} ${cell.textContent}` : cell.textContent));
+  const reading = chart.querySelector(".reading");
+  reading.textContent = values.join(" · ");
+  reading.hidden = false;
+}

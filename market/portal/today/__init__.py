@@ -1,0 +1,1 @@
+"""Today: what happens now, what comes next and why, and what yesterday has saved."""

@@ -1,0 +1,45 @@
+"""Why a home's battery does what it does, read from its last slot."""
+
+from enum import StrEnum
+from typing import Final
+
+import msgspec
+
+LEAST_W: Final = 50
+"""Less is the battery's own electronics."""
+
+LEAST_SHARE: Final = 0.03
+"""Of the battery's capacity: with less it is empty."""
+
+
+class Does(StrEnum):
+    """What a battery did in the last slot, and what it was good for."""
+
+    KEEPS_SUN = "keeps-sun"
+    FILLS_CHEAPLY = "fills-cheaply"
+    POWERS_HOME = "powers-home"
+    SELLS = "sells"
+    WAITS = "waits"
+    IS_EMPTY = "is-empty"
+
+
+class Battery(msgspec.Struct, frozen=True, kw_only=True):
+    """What a battery does, what it holds, and what it can hold."""
+
+    does: Does
+    stored_wh: int
+    capacity_wh: int
+
+
+def battery_of(*, capacity_wh: int, stored_wh: int, charge_w: int, sun_w: int, use_w: int) -> Battery:
+    """Return what a battery does now."""
+    does = _does(charge_w, sun_w, use_w, stored_wh, capacity_wh)
+    return Battery(does=does, stored_wh=stored_wh, capacity_wh=capacity_wh)
+
+
+def _does(charge_w: int, sun_w: int, use_w: int, stored_wh: int, capacity_wh: int) -> Does:
+    if charge_w >= LEAST_W:
+        return Does.KEEPS_SUN if sun_w - use_w >= charge_w / 2 else Does.FILLS_CHEAPLY
+    if charge_w <= -LEAST_W:
+        return Does.POWERS_HOME if use_w - sun_w >= -charge_w / 2 else Does.SELLS
+    return Does.IS_EMPTY if stored_wh < LEAST_SHARE * capacity_wh else Does.WAITS

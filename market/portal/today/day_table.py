@@ -1,0 +1,48 @@
+"""The day's curves as a table by hour: for those who cannot see the curves, and for a finger on them."""
+
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from market.portal.formats import clock, percent, power, price
+from market.portal.today.home_day import Curve, HomeDay
+
+
+class Hour(NamedTuple):
+    """An hour as a table shows it; what does not concern a home is empty."""
+
+    time: str
+    sun: str
+    use: str
+    battery: str
+    price: str
+
+
+def day_table(figures: HomeDay) -> list[Hour]:
+    """Return each hour of the day: as measured, and as expected from then on."""
+    curve, capacity_wh = figures.curve, figures.battery.capacity_wh if figures.battery else 0
+    per_hour = 3600 // curve.slot_s
+    sun, use = (
+        [*measured, *expected[len(measured) :]]
+        for measured, expected in ((curve.sun_w, curve.expected_sun_w), (curve.use_w, curve.expected_use_w))
+    )
+    stored = [*curve.stored_wh, *curve.planned_wh]
+    has_sun = any(sun)
+    return [
+        Hour(
+            time=clock(curve.start_s + first * curve.slot_s),
+            sun=_mean(sun, first, per_hour, curve.missing) if has_sun else "",
+            use=_mean(use, first, per_hour, curve.missing),
+            battery=percent(stored[first], capacity_wh) if capacity_wh and first < len(stored) else "",
+            price=price(curve.price_nano_per_wh[first]),
+        )
+        for first in _hours(curve)
+    ]
+
+
+def _hours(curve: Curve) -> range:
+    return range(0, curve.slots, 3600 // curve.slot_s)
+
+
+def _mean(row: Sequence[int], first: int, slots: int, missing: Sequence[int]) -> str:
+    part = [value for place, value in enumerate(row[first : first + slots], first) if place not in missing]
+    return power(sum(part) // len(part)) if part else ""

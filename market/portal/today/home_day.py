@@ -1,0 +1,202 @@
+"""A home's day in figures: what is, what was, what is planned, and what it costs.
+
+Power is in whole watts, the mean of a slot; energy in whole Wh; money in 1e-9 of the currency (nano).
+"""
+
+from collections.abc import Sequence
+from datetime import date, timedelta
+
+import msgspec
+
+from market.agents.consent import Purpose
+from market.agents.forecasts import LOAD_DAYS, SUN_DAYS
+from market.agents.household import Household
+from market.portal.context import Portal
+from market.portal.today.battery import Battery, battery_of
+from market.portal.today.saving import Saving, saving_of
+from market.portal.today.why import Why, why_of
+from market.service.profiles import counted_days
+from market.service.records import Plan, Reading, Source
+from market.units import WH_PER_KWH
+
+
+class Moment(msgspec.Struct, frozen=True, kw_only=True):
+    """The last slot that is over.
+
+    Fields
+    ------
+    charge_w : into the battery; negative: out of it
+    stored_wh : what the battery holds
+    neighbours_w, grid_w : what comes into the home from there; negative: what goes there
+    """
+
+    from_s: int
+    until_s: int
+    sun_w: int
+    use_w: int
+    charge_w: int
+    stored_wh: int
+    neighbours_w: int
+    grid_w: int
+
+
+class Curve(msgspec.Struct, frozen=True, kw_only=True):
+    """The slots of a day; rows that were measured end with the last slot that is over.
+
+    Fields
+    ------
+    expected_sun_w, expected_use_w : the forecast of the whole day, the mean of each hour; use with what
+        car and heat pump are planned to take
+    planned_wh : what the battery will hold at the end of each slot to come
+    price_nano_per_wh : of the utility's energy
+    missing : slots that are over, and of which nothing is known
+    """
+
+    start_s: int
+    slot_s: int
+    slots: int
+    sun_w: list[int]
+    use_w: list[int]
+    stored_wh: list[int]
+    expected_sun_w: list[int]
+    expected_use_w: list[int]
+    planned_wh: list[int]
+    price_nano_per_wh: list[int]
+    missing: list[int]
+
+
+class HomeDay(msgspec.Struct, frozen=True, kw_only=True):
+    """All that the Today page tells.
+
+    Fields
+    ------
+    has_consent : whether its devices may tell what they measure
+    now : None while its devices tell nothing; the curve then expects what its meter has counted
+    heard_s : until when readings have come
+    sun_wh, kept_sun_wh : what its roof has made today, and what of that did not leave the home
+    """
+
+    home: str
+    at_s: int
+    day: date
+    has_consent: bool
+    now: Moment | None
+    heard_s: int | None
+    curve: Curve
+    battery: Battery | None
+    why: Why
+    sun_wh: int
+    kept_sun_wh: int
+    saving: Saving | None
+
+
+def home_day(portal: Portal, household: Household) -> HomeDay:
+    """Return the figures of a home at the market's time."""
+    at_s = int(portal.now_s())
+    day = portal.local(at_s).date()
+    slots = portal.slots_of(day)
+    before = portal.slots_of(day - timedelta(days=LOAD_DAYS)).start
+    found = portal.records.readings(before, slots.start + 1, source=Source.LIVE, home=household.home)
+    known = [found[start_s][household.home] for start_s in sorted(found)]
+    today = known.pop() if slots.start in found else Reading(net_wh=[])
+    plan = portal.records.plans(household.home).get(household.home)
+    now = heard_s = None
+    has_consent = household.allows(Purpose.DEVICES)
+    if found and has_consent:
+        last = found[max(found)][household.home]
+        heard_s = max(found) + len(last.net_wh) * slots.step
+        now = _moment(portal, household, last, heard_s)
+    else:
+        counted = counted_days(portal.town, portal.records, [household], day)
+        known, today = [each[household.home] for each in counted.values()], Reading(net_wh=[])
+    return HomeDay(
+        home=household.home,
+        at_s=at_s,
+        day=day,
+        has_consent=has_consent,
+        now=now,
+        heard_s=heard_s,
+        curve=_curve(portal, plan, slots, today, [each for each in known if not each.missing]),
+        battery=None if now is None else _battery(household, now),
+        why=why_of(household, plan, at_s=at_s, slot_s=slots.step, is_heard=now is not None),
+        sun_wh=sum(today.sun_wh),
+        kept_sun_wh=max(0, sum(today.sun_wh) + sum(min(wh, 0) for wh in today.net_wh)),
+        saving=saving_of(portal, household, day),
+    )
+
+
+def _moment(portal: Portal, household: Household, reading: Reading, heard_s: int) -> Moment:
+    slot_s = portal.town.settings.slot_s
+    slot = range(heard_s - slot_s, heard_s, slot_s)
+    trades = portal.views.trades(portal.town.party(household.home), slot)
+    traded_wh = trades.session.energy_wh[0] + trades.orders.energy_wh[0]
+    net_wh = reading.net_wh[-1]
+    sun_wh, load_wh = (row[-1] if row else 0 for row in (reading.sun_wh, reading.load_wh))
+    # What a home has promised and does not send comes from the grid, so the two may flow against each other.
+    sun_w, load_w, net_w, traded_w = (
+        wh * 3600 // slot_s for wh in (sun_wh, load_wh, net_wh, _kept(traded_wh, net_wh))
+    )
+    return Moment(
+        from_s=slot.start,
+        until_s=heard_s,
+        sun_w=sun_w,
+        use_w=load_w,
+        charge_w=net_w + sun_w - load_w,
+        stored_wh=reading.stored_wh[-1] if reading.stored_wh else 0,
+        neighbours_w=traded_w,
+        grid_w=net_w - traded_w,
+    )
+
+
+def _battery(household: Household, now: Moment) -> Battery | None:
+    if household.battery is None:
+        return None
+    return battery_of(
+        capacity_wh=round(household.battery.capacity_kwh * WH_PER_KWH),
+        stored_wh=now.stored_wh,
+        charge_w=now.charge_w,
+        sun_w=now.sun_w,
+        use_w=now.use_w,
+    )
+
+
+def _kept(traded_wh: int, net_wh: int) -> int:
+    """Return what of a trade has flowed through the meter."""
+    return max(min(traded_wh, net_wh), 0) if net_wh > 0 else min(max(traded_wh, net_wh), 0)
+
+
+def _curve(
+    portal: Portal, plan: Plan | None, slots: range, today: Reading, before: Sequence[Reading]
+) -> Curve:
+    def watts(row: Sequence[int]) -> list[int]:
+        return [wh * 3600 // slots.step for wh in row]
+
+    planned = [] if plan is None else plan.stored_wh[max(0, (slots.start - plan.from_s) // slots.step) :]
+    steered = dict(enumerate(plan.steered_wh, (plan.from_s - slots.start) // slots.step)) if plan else {}
+    usual_wh = _mean([each.unsteered_wh for each in before[-LOAD_DAYS:]], slots)
+    return Curve(
+        start_s=slots.start,
+        slot_s=slots.step,
+        slots=len(slots),
+        sun_w=watts(today.sun_wh),
+        use_w=watts(today.load_wh),
+        stored_wh=today.stored_wh,
+        missing=today.missing,
+        expected_sun_w=watts(_mean([each.sun_wh for each in before[-SUN_DAYS:]], slots)),
+        expected_use_w=watts([wh + steered.get(place, 0) for place, wh in enumerate(usual_wh)]),
+        planned_wh=planned[: len(slots) - len(today.stored_wh)],
+        price_nano_per_wh=portal.prices(slots).utility.tolist(),
+    )
+
+
+def _mean(days: Sequence[Sequence[int]], slots: range) -> list[int]:
+    """Return what whole days had in common: their mean in each hour, for each slot."""
+    whole = [day[: len(slots)] for day in days if len(day) >= len(slots)]
+    if not whole:
+        return []
+    sums, per_hour = list(map(sum, zip(*whole, strict=True))), 3600 // slots.step
+    means: list[int] = []
+    for first in range(0, len(slots), per_hour):
+        hour = sums[first : first + per_hour]
+        means += [round(sum(hour) / (len(hour) * len(whole)))] * len(hour)
+    return means

@@ -1,0 +1,89 @@
+"""Why: what a home's devices do next, each action with a sentence that says what decided it."""
+
+from typing import Final
+
+import msgspec
+
+from market.agents.household import Household
+from market.agents.reasons import Action, DeviceName, Reason
+from market.portal.formats import clock, degrees, price
+from market.portal.language import gettext
+from market.service.records import Plan
+
+LATE_SLOTS: Final = 3
+"""An agent plans in every slot; after so many without a plan it counts as offline."""
+
+
+class Why(msgspec.Struct, frozen=True, kw_only=True):
+    """The agent's last plan.
+
+    Fields
+    ------
+    offline_since_s : when it was made, if a newer one is overdue
+    low_c : the low end of the comfort band
+    unplanned : devices that it leaves out, because they are new or do not answer
+    """
+
+    actions: list[Action]
+    has_devices: bool
+    offline_since_s: int | None
+    low_c: float | None
+    unplanned: list[DeviceName]
+
+
+def why_of(household: Household, plan: Plan | None, *, at_s: int, slot_s: int, is_heard: bool) -> Why:
+    """Return what is still to come of a plan; `is_heard` if the home's devices have told anything lately."""
+    plan = plan or Plan(from_s=at_s, net_wh=[], stored_wh=[])
+    unplanned: list[DeviceName] = []
+    if household.battery and not is_heard:
+        unplanned.append("battery")
+    if household.car and not plan.car_wh:
+        unplanned.append("car")
+    if household.heat_pump and not plan.indoor_c:
+        unplanned.append("heat_pump")
+    return Why(
+        actions=[each for each in plan.actions if each.until_s > at_s and getattr(household, each.device)],
+        has_devices=household.is_flexible,
+        offline_since_s=plan.from_s if at_s - plan.from_s >= LATE_SLOTS * slot_s else None,
+        low_c=household.heat_pump.low_c if household.heat_pump else None,
+        unplanned=unplanned,
+    )
+
+
+def device_name(device: DeviceName) -> str:
+    """Return what people call a device."""
+    if device == "battery":
+        return gettext("Battery")
+    return gettext("Electric car") if device == "car" else gettext("Heat pump")
+
+
+def action_because(action: Action, why: Why) -> str:
+    """Say what a device will do, and what decided it."""
+    if action.energy_wh < 0:
+        sentences = {
+            Reason.NEIGHBOURS: gettext("Mostly delivers energy that you have sold to neighbours."),
+            Reason.PRICE: gettext("Powers your home while a kWh would cost you %(price)s."),
+        }
+    elif action.device == "heat_pump":
+        sentences = {
+            Reason.COMFORT: gettext("Heats because your rooms would otherwise be colder than %(low)s."),
+            Reason.SUN: gettext("Heats ahead with sun that you have to spare."),
+            Reason.NEIGHBOURS: gettext("Heats ahead with a neighbour's surplus."),
+            Reason.PRICE: gettext("Heats ahead at %(price)s a kWh, so that it needs less later."),
+        }
+    else:
+        sentences = {
+            Reason.SUN: gettext("Charges with sun that you have to spare."),
+            Reason.NEIGHBOURS: gettext("Charges with a neighbour's surplus."),
+            Reason.PRICE: gettext("Charges while a kWh costs only %(price)s."),
+            Reason.DEADLINE: gettext("Charges because it must be ready by %(time)s."),
+            Reason.TOO_LITTLE_TIME: gettext(
+                "Charges as fast as it can, but will not have enough by %(time)s."
+            ),
+        }
+    told = {
+        "price": price(action.nano_per_wh),
+        "time": clock(action.leaves_s),
+        "low": degrees(why.low_c or 0),
+    }
+    return sentences[action.reason] % told

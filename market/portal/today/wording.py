@@ -1,0 +1,134 @@
+"""Sentences for people, in their language.
+
+Templates see these functions under their names. New sentences go through `gettext`; see docs/portal.md.
+"""
+
+from collections.abc import Sequence
+from typing import Final
+
+from babel.lists import format_list
+from flask import Flask
+
+from market.portal import charts, formats
+from market.portal.context import the_portal
+from market.portal.formats import clock, energy, power, weekday
+from market.portal.language import gettext, language, locale
+from market.portal.today.battery import LEAST_W, Battery, Does
+from market.portal.today.home_day import Curve, HomeDay, Moment
+from market.portal.today.saving import Saving
+from market.portal.today.why import action_because, device_name
+
+LEAST_WH: Final = 100
+"""Less energy is not worth a sentence."""
+
+SILENT_S: Final = 2 * 3600
+"""So long a home may be silent before the page says so."""
+
+CHEAP: Final = 0.25
+"""An hour is cheap if its price is in this part of the way from the day's lowest to its highest."""
+
+
+def speak(app: Flask) -> None:
+    """Let templates use these words, in the language that the browser asks for."""
+    sentences = (
+        saving_because,
+        battery_does,
+        action_because,
+        device_name,
+        flow_sentence,
+        silence,
+        cheap_hours,
+    )
+    app.jinja_env.globals.update({word.__name__: word for word in (*formats.WORDS, *sentences)})
+    app.jinja_env.globals.update(charts=charts, language=language, locale=locale, _=gettext)
+
+
+def saving_because(saving: Saving) -> str:
+    """Say what a day's saving comes from."""
+    bought, sold = energy(saving.bought_wh), energy(saving.sold_wh)
+    less = saving.bought_less_nano if saving.bought_wh >= LEAST_WH else 0
+    more = saving.sold_more_nano if saving.sold_wh >= LEAST_WH else 0
+    if saving.saved_nano <= 0:
+        return gettext("The day went otherwise than planned, and trades that were agreed on had to be kept.")
+    if less > 0 and more > 0:
+        return gettext(
+            "Neighbours bought %(sold)s from you in advance for more than your utility pays, "
+            "and sold you %(bought)s for less than it asks.",
+            sold=sold,
+            bought=bought,
+        )
+    if more > 0:
+        return gettext(
+            "Neighbours bought %(sold)s from you in advance, and paid more than your utility does.", sold=sold
+        )
+    if less > 0:
+        return gettext(
+            "Neighbours sold you %(bought)s in advance, for less than your utility asks.", bought=bought
+        )
+    return gettext("Neighbours shared energy with you that was left over.")
+
+
+def silence(figures: HomeDay) -> str:
+    """Say since when nothing has come from a home; empty while all is well."""
+    if figures.heard_s is None or figures.at_s - figures.heard_s < SILENT_S:
+        return ""
+    heard = the_portal().local(figures.heard_s)
+    return gettext(
+        "Nothing has come from your home since %(day)s, %(time)s. Check its internet connection.",
+        day=weekday(heard.date()),
+        time=clock(figures.heard_s),
+    )
+
+
+def flow_sentence(now: Moment) -> str:
+    """Say in words what the picture of the energy's flow shows."""
+    ways = (
+        (now.sun_w, gettext("%(power)s from the sun"), ""),
+        (-now.charge_w, gettext("%(power)s from the battery"), gettext("%(power)s into the battery")),
+        (now.neighbours_w, gettext("%(power)s from neighbours"), gettext("%(power)s to neighbours")),
+        (now.grid_w, gettext("%(power)s from the grid"), gettext("%(power)s to the grid")),
+    )
+    come = [words % {"power": power(watts)} for watts, words, _ in ways if watts >= LEAST_W]
+    go = [words % {"power": power(watts)} for watts, _, words in ways if watts <= -LEAST_W]
+    sentences = [gettext("Your home uses %(power)s.", power=power(now.use_w))]
+    if come:
+        sentences.append(gettext("It gets %(ways)s.", ways=_all_of(come)))
+    if go:
+        sentences.append(gettext("What it doesn't need goes on: %(ways)s.", ways=_all_of(go)))
+    return " ".join(sentences)
+
+
+def _all_of(words: Sequence[str]) -> str:
+    return str(format_list(words, locale=locale()))
+
+
+def battery_does(battery: Battery) -> str:
+    """Say what the battery does now, and why."""
+    sentences = {
+        Does.KEEPS_SUN: gettext("It is keeping sun that you don't need right now."),
+        Does.FILLS_CHEAPLY: gettext("It is charging while energy is cheap."),
+        Does.POWERS_HOME: gettext("It is powering your home, so you buy less."),
+        Does.SELLS: gettext("It is selling energy that you won't need."),
+        Does.WAITS: gettext("It is waiting for a better time."),
+        Does.IS_EMPTY: gettext("It is empty."),
+    }
+    return sentences[battery.does]
+
+
+def cheap_hours(figures: HomeDay) -> list[tuple[int, int, int]]:
+    """Return the rest of the day's cheap times: beginning, end, and price; none where all cost the same."""
+    curve = figures.curve
+    low, high = min(curve.price_nano_per_wh), max(curve.price_nano_per_wh)
+    found: list[tuple[int, int, int]] = []
+    for start_s, nano in zip(_starts(curve), curve.price_nano_per_wh, strict=True):
+        if high == low or nano > low + CHEAP * (high - low) or start_s + curve.slot_s <= figures.at_s:
+            continue
+        if found and found[-1][1] == start_s and found[-1][2] == nano:
+            found[-1] = found[-1][0], start_s + curve.slot_s, nano
+        else:
+            found.append((start_s, start_s + curve.slot_s, nano))
+    return found
+
+
+def _starts(curve: Curve) -> range:
+    return range(curve.start_s, curve.start_s + curve.slots * curve.slot_s, curve.slot_s)

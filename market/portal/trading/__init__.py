@@ -1,0 +1,1 @@
+"""Market: what homes have agreed on, their own orders, and private trades."""

@@ -1,0 +1,124 @@
+"""Market: what neighbours trade today and tomorrow, at which prices, and what the home trades with them."""
+
+from collections.abc import Iterator, Sequence
+from datetime import date, timedelta
+from itertools import groupby
+from typing import Final
+
+import msgspec
+from flask import Blueprint
+
+from market.agents.household import Household
+from market.portal.answers import Answer, own_household, show
+from market.portal.context import Portal, the_portal
+from market.store.records import Book, Session, Trades
+
+bp = Blueprint("trading", __name__)
+
+BOOKS_S: Final = 3 * 3_600
+"""So far back order books are shown."""
+
+SETTLED: Final = "settled"
+
+
+class Trade(msgspec.Struct, frozen=True, kw_only=True):
+    """Energy that the home buys (positive) or sells in slots that follow each other, and what it pays."""
+
+    from_s: int
+    until_s: int
+    energy_wh: int
+    paid_nano: int
+
+    @property
+    def nano_per_wh(self) -> int:
+        """The mean price."""
+        return round(self.paid_nano / self.energy_wh)
+
+
+class TradingDay(msgspec.Struct, frozen=True, kw_only=True):
+    """What homes have agreed on for a day.
+
+    Fields
+    ------
+    session : in which they did; None if there was none yet
+    utility_nano_per_wh, feed_in_nano_per_wh : the utility's prices in each slot
+    trades : the home's own, those from order books too
+    """
+
+    day: date
+    start_s: int
+    slot_s: int
+    slots: int
+    session: Session | None
+    utility_nano_per_wh: list[int]
+    feed_in_nano_per_wh: list[int]
+    trades: list[Trade]
+
+
+class MarketDays(msgspec.Struct, frozen=True, kw_only=True):
+    """All that the Market page tells.
+
+    Fields
+    ------
+    books : those of the last hours, the latest first
+    cleared_wh : what the home has bought in each of them; negative: sold
+    """
+
+    at_s: int
+    today: TradingDay
+    tomorrow: TradingDay
+    books: list[Book]
+    cleared_wh: list[int]
+
+
+@bp.get("/market", endpoint="show")
+@bp.get("/market.json", endpoint="as_json")
+def market() -> Answer[MarketDays]:
+    """Show what neighbours trade."""
+    portal, household = the_portal(), own_household()
+    at_s = int(portal.now_s())
+    day = portal.local(at_s).date()
+    today, tomorrow = (_day(portal, household, day + timedelta(days=number)) for number in (0, 1))
+    books = [each for each in portal.views.books(at_s - BOOKS_S, at_s + BOOKS_S) if each.volume_wh][::-1]
+    party = portal.town.party(household.home)
+    slots = (range(each.slot_start_s, each.slot_start_s + each.slot_s, each.slot_s) for each in books)
+    cleared_wh = [portal.views.trades(party, slot).orders.energy_wh[0] for slot in slots]
+    return show(
+        "market.html",
+        MarketDays(at_s=at_s, today=today, tomorrow=tomorrow, books=books, cleared_wh=cleared_wh),
+    )
+
+
+def _day(portal: Portal, household: Household, day: date) -> TradingDay:
+    slots = portal.slots_of(day)
+    sessions = portal.views.sessions(slots.start, slots.stop)
+    prices = portal.prices(slots)
+    trades = portal.views.trades(portal.town.party(household.home), slots)
+    return TradingDay(
+        day=day,
+        start_s=slots.start,
+        slot_s=slots.step,
+        slots=len(slots),
+        session=next((each for each in sessions if each.phase == SETTLED), None),
+        utility_nano_per_wh=prices.utility.tolist(),
+        feed_in_nano_per_wh=prices.feed_in.tolist(),
+        trades=list(_stretches(slots, [trades.session, trades.orders])),
+    )
+
+
+def _stretches(slots: range, both: Sequence[Trades]) -> Iterator[Trade]:
+    """Yield slots in which a home buys, or sells, without a break as one trade."""
+    energy_wh, paid_nano = (
+        [sum(slot) for slot in zip(*rows, strict=True)]
+        for rows in ([each.energy_wh for each in both], [each.paid_nano for each in both])
+    )
+    rows = zip(slots, energy_wh, paid_nano, strict=True)
+    for direction, found in groupby(rows, key=lambda row: (row[1] > 0) - (row[1] < 0)):
+        stretch = list(found)
+        if direction:
+            yield Trade(
+                from_s=stretch[0][0],
+                until_s=stretch[-1][0] + slots.step,
+                energy_wh=sum(energy for _, energy, _ in stretch),
+                paid_nano=sum(paid for _, _, paid in stretch),
+            )

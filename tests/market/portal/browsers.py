@@ -1,0 +1,48 @@
+"""A real Chromium for tests: Debian's, found on PATH."""
+
+import os
+import shutil
+import threading
+from contextlib import contextmanager
+
+import pytest
+from playwright.sync_api import sync_playwright
+
+from market.portal.app import create_app
+from market.portal.server import serve
+
+PHONE = {"viewport": {"width": 390, "height": 844}, "has_touch": True, "is_mobile": True, "locale": "en-GB"}
+DESKTOP = {"viewport": {"width": 1280, "height": 900}, "locale": "en-GB"}
+
+
+@contextmanager
+def running_chromium():
+    program = shutil.which("chromium")
+    if program is None:
+        assert "CI" not in os.environ, "no chromium; run `make services`"
+        pytest.skip("no chromium; run `make services`")
+    with sync_playwright() as playwright:
+        yield playwright.chromium.launch(executable_path=program, args=["--no-sandbox", "--disable-gpu"])
+
+
+@contextmanager
+def running_portal(portal, news):
+    """Serve a portal on loopback, and return its address."""
+    server = serve(create_app(portal), news, host="127.0.0.1", port=0)
+    started = threading.Event()
+    startup = server.startup
+
+    async def start(sockets=None):
+        await startup(sockets)
+        started.set()
+
+    server.startup = start
+    thread = threading.Thread(target=server.run)
+    thread.start()
+    assert started.wait(60)
+    port = server.servers[0].sockets[0].getsockname()[1]
+    try:
+        yield f"http://localhost:{port}"
+    finally:
+        server.should_exit = True
+        thread.join()

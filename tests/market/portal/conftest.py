@@ -1,0 +1,109 @@
+import asyncio
+import gc
+import re
+import shutil
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import AsyncExitStack, contextmanager
+from dataclasses import replace
+from unittest.mock import patch
+
+import pytest
+
+from market.day.trading import Endpoint
+from market.portal.app import create_app
+from market.portal.context import Portal
+from market.portal.people.accounts import Accounts, Role
+from market.replay.run import replay
+from market.replay.town import open_town
+from market.service.clock import ReplayClock
+from market.service.ledger import running_ledger
+from market.service.town import Town
+from market.service.views import open_views
+from market.store.views import Views
+from tests.market.replay.days import write_days
+
+PASSWORD = "three plain words"
+
+
+def patient_portal():
+    """Let the portal wait for a ledger on a slow machine."""
+    return patch("market.portal.signing.PATIENCE_S", 30.0)
+
+
+def hidden_fields(answer):
+    """Return what a page's form sends back unseen."""
+    return dict(re.findall(r'type="hidden" name="(\w+)" value="([^"]*)"', answer.text))
+
+
+def copy_of(town, folder):
+    """Return a town that a test may change."""
+    gc.collect()  # a forgotten connection would delete its database's log in the middle of the copy
+    return Town(shutil.copytree(town.path, folder / "town"))
+
+
+@contextmanager
+def with_ledger(portal):
+    """Give the portal a running ledger, at the market's time; Playwright needs this thread's event loop."""
+    running, stack = running_ledger(portal.town, ReplayClock(int(portal.now_s()))), AsyncExitStack()
+    with ThreadPoolExecutor(1) as thread, patient_portal():
+        runner = asyncio.Runner()
+        endpoint = thread.submit(runner.run, stack.enter_async_context(running)).result()
+        try:
+            yield replace(portal, ledger=lambda: endpoint)
+        finally:
+            thread.submit(runner.run, stack.aclose()).result()
+            thread.submit(runner.close).result()
+
+
+@pytest.fixture(scope="package")
+def town(tmp_path_factory):
+    """A town whose first day was traded and billed by the market's own service."""
+    data = write_days(tmp_path_factory.mktemp("data"), days=10)
+    tariff = str(data / "tariff.yaml")
+    replayed = open_town(tmp_path_factory.mktemp("made") / "town", data, days=1, tariff=tariff, most_homes=10)
+    with ThreadPoolExecutor(1) as thread:  # Playwright may have this thread's event loop
+        thread.submit(asyncio.run, replay(replayed, speed=0, told=lambda *_: None)).result()
+    return replayed.town
+
+
+@pytest.fixture
+def portal(town, tmp_path, monkeypatch):
+    """The town's portal, with accounts of its own; its ledger is away."""
+    monkeypatch.setattr("market.portal.signing.PATIENCE_S", 0.2)
+    records, views = town.records(), open_views(town)
+    accounts = Accounts(f"sqlite:///{tmp_path / 'accounts.db'}")
+    yield Portal(
+        town=town,
+        records=records,
+        views=Views(views),
+        accounts=accounts,
+        now_s=lambda: records.last_entry().at_s,
+        ledger=lambda: Endpoint(["127.0.0.1:9"], (town.ledger().tls_path / "tls-ca.pem").read_bytes()),
+    )
+    for each in (records, views, accounts):
+        each.close()
+
+
+@pytest.fixture
+def app(portal):
+    return create_app(portal)
+
+
+@pytest.fixture
+def browser(app):
+    """A browser in which nobody is signed in."""
+    return app.test_client()
+
+
+@pytest.fixture
+def sign_in(app, portal):
+    """Return a function that gives a browser in which somebody of a home is signed in."""
+
+    def sign_in(home, role=Role.HOME):
+        name = f"{role}@{home}"
+        portal.accounts.accept(portal.accounts.invite(role, home, now_s=0), name, PASSWORD, now_s=0)
+        browser = app.test_client()
+        assert browser.post("/sign-in", data={"name": name, "password": PASSWORD}).status_code == 303
+        return browser
+
+    return sign_in

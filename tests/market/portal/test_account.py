@@ -1,0 +1,110 @@
+import re
+import time
+from base64 import b32decode
+
+import pytest
+from cryptography.hazmat.primitives.hashes import SHA1
+from cryptography.hazmat.primitives.twofactor.totp import TOTP
+
+from market.portal.people import account, codes
+from market.portal.people.accounts import Role
+from tests.market.portal.conftest import PASSWORD
+
+
+@pytest.fixture
+def phone(monkeypatch):
+    """An authenticator app: it knows the key that the portal shows, and tells codes."""
+    key = codes.new_key()
+    monkeypatch.setattr(account.codes, "new_key", lambda: key)
+    secret = b32decode(re.search("secret=([A-Z2-7]+)", codes.link(key, "ann")).group(1))
+    return lambda steps=0: TOTP(secret, 6, SHA1(), 30).generate(time.time() + 30 * steps).decode()
+
+
+def test_with_codes_a_password_alone_does_not_do(app, sign_in, phone):
+    browser = sign_in("home0001")
+    page = browser.get("/account/codes").text
+    assert '<div class="scan"><svg' in page
+    assert 'href="otpauth://totp/' in page
+    assert browser.post("/account/codes", data={"password": PASSWORD, "code": "000 00"}).status_code == 400
+    assert browser.post("/account/codes", data={"password": PASSWORD, "code": phone()}).status_code == 303
+    other = app.test_client()
+    answer = other.post("/sign-in", data={"name": "home@home0001", "password": PASSWORD})
+    assert answer.location.startswith("/sign-in/code")
+    assert other.get("/today").status_code == 303
+    assert other.post("/sign-in/code", data={"code": "123"}).status_code == 401
+    code = phone()
+    assert other.post("/sign-in/code", data={"code": code}).location == "/today"
+    assert other.get("/today").status_code == 200
+    third = app.test_client()
+    third.post("/sign-in", data={"name": "home@home0001", "password": PASSWORD})
+    assert third.post("/sign-in/code", data={"code": code}).status_code == 401
+
+
+def test_a_new_password_signs_other_devices_out(app, sign_in):
+    browser, other = sign_in("home0001"), app.test_client()
+    other.post("/sign-in", data={"name": "home@home0001", "password": PASSWORD})
+    refused = browser.post("/account/password", data={"old": "wrong", "new": "four more plain words"})
+    assert "Your old password is wrong." in refused.text
+    browser.post("/account/password", data={"old": PASSWORD, "new": "four more plain words"})
+    assert browser.get("/today").status_code == 200
+    assert other.get("/today").status_code == 303
+
+
+def test_a_home_invites_a_guest_who_cannot_invite_others(app, sign_in):
+    page = sign_in("home0001").post("/account/guests", data={"password": PASSWORD}).text
+    link = re.search("http://localhost(/welcome/[^<]+)<", page).group(1)
+    guest = app.test_client()
+    guest.post(link, data={"name": "grandma", "password": PASSWORD})
+    assert guest.get("/today.json").json["home"] == "home0001"
+    assert guest.post("/account/guests", data={"password": PASSWORD}).status_code == 403
+
+
+def test_a_home_removes_a_guest_whose_session_does_not_come_back_with_the_name(app, portal, sign_in):
+    home, guest = sign_in("home0001"), sign_in("home0001", Role.GUEST)
+    name = "guest@home0001"
+    guest.post("/account/guests/remove", data={"name": name})
+    sign_in("home0002").post("/account/guests/remove", data={"name": name})
+    home.post("/account/guests/remove", data={"name": "home@home0001"})
+    assert guest.get("/today").status_code == home.get("/today").status_code == 200
+    home.post("/account/guests/remove", data={"name": name})
+    assert guest.get("/today").status_code == 303
+    portal.accounts.accept(portal.accounts.invite(Role.HOME, "home0002", now_s=0), name, PASSWORD, now_s=0)
+    assert guest.get("/today").status_code == 303
+
+
+def test_who_has_lost_a_phone_gets_in_with_a_link(app, portal, sign_in, phone):
+    browser = sign_in("home0001")
+    browser.get("/account/codes")
+    browser.post("/account/codes", data={"password": PASSWORD, "code": phone()})
+    name = "home@home0001"
+    code = portal.accounts.invite(Role.HOME, "home0001", now_s=int(time.time()), account=name)
+    assert name in app.test_client().get(f"/welcome/{code}").text
+    app.test_client().post(f"/welcome/{code}", data={"password": "four more plain words"})
+    assert browser.get("/today").status_code == 303
+    assert (
+        browser.post("/sign-in", data={"name": name, "password": "four more plain words"}).location
+        == "/today"
+    )
+
+
+def test_a_made_up_passkey_is_refused(browser):
+    assert browser.post("/sign-in/passkey?id=x", data="{}").status_code == 401
+    assert browser.post("/sign-in/passkey/begin").json["userVerification"] == "required"
+    assert browser.post("/sign-in/passkey?id=x", data="nonsense").status_code == 401
+
+
+def test_staff_see_the_home_that_they_choose_and_change_nothing(sign_in):
+    staff = sign_in("", Role.STAFF)
+    assert staff.get("/today").location == staff.get("/money").location == "/homes"
+    assert "home0002" in staff.get("/homes").text
+    assert staff.post("/homes", data={"home": "home0099"}).status_code == 404
+    staff.post("/homes", data={"home": "home0002"})
+    assert staff.get("/today.json").json["home"] == "home0002"
+    assert staff.post("/account/guests", data={"password": PASSWORD}).status_code == 403
+
+
+def test_homes_do_not_see_each_other(sign_in):
+    browser = sign_in("home0001")
+    assert browser.get("/homes").status_code == 404
+    browser.post("/homes", data={"home": "home0002"})
+    assert browser.get("/today.json").json["home"] == "home0001"

@@ -1,0 +1,73 @@
+import re
+import signal
+import subprocess
+import sys
+from urllib.request import urlopen
+
+import pytest
+
+from market.service.town import Town
+from network.consortium.checks import free_ports
+
+
+def wattloom(*arguments):
+    program = [sys.executable, "-m", "wattloom", "market", *map(str, arguments)]
+    return subprocess.run(program, capture_output=True, text=True, check=False)
+
+
+def test_an_invitation_is_a_link_that_the_portal_takes(town, app, portal):
+    link = wattloom("invite", town.path, "home0001", "--url", "https://energy.example").stdout.strip()
+    code = re.fullmatch("https://energy.example/welcome/(.+)", link).group(1)
+    accounts = type(portal.accounts)(Town(town.path).accounts_url)
+    assert accounts.invitation(code, now_s=0).home == "home0001"
+    accounts.close()
+
+
+def test_an_invitation_leads_to_where_the_portal_is_served(town):
+    [port] = free_ports(1)
+    program = [
+        sys.executable,
+        "-m",
+        "wattloom",
+        "market",
+        "portal",
+        town.path,
+        "--address",
+        f"127.0.0.1:{port}",
+    ]
+    with subprocess.Popen(program, stderr=subprocess.PIPE, text=True) as served:
+        try:
+            assert any("is at" in line for line in served.stderr)
+        finally:
+            served.kill()
+    assert wattloom("invite", town.path, "home0001").stdout.startswith(f"http://localhost:{port}/welcome/")
+
+
+def test_nobody_is_invited_to_a_home_that_does_not_exist(town):
+    refused = wattloom("invite", town.path, "home0099")
+    assert (refused.returncode, refused.stdout) == (2, "")
+    assert "home0099: is no home of this market" in refused.stderr
+
+
+@pytest.mark.long
+def test_the_demo_prints_where_to_sign_in_and_ends_when_interrupted():
+    program = [
+        sys.executable,
+        "-m",
+        "wattloom",
+        "market",
+        "demo",
+        "--address",
+        "127.0.0.1:8479",
+        "--homes",
+        "3",
+    ]
+    with subprocess.Popen(program, stderr=subprocess.PIPE, text=True) as demo:
+        try:
+            assert any("sign in as anna" in line for line in demo.stderr)
+            with urlopen("http://localhost:8479/sign-in") as page:
+                assert "Sign in" in page.read().decode()
+            demo.send_signal(signal.SIGINT)
+            assert "Traceback" not in demo.stderr.read()
+        finally:
+            demo.kill()

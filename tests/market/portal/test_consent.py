@@ -1,0 +1,62 @@
+from datetime import timedelta
+
+import pytest
+
+from market.portal.people.accounts import Role
+from market.service.records import Source
+from tests.market.portal.test_living import SUNDAY, go_on, living, portal  # noqa: F401 - fixtures
+
+
+def withdraw(browser, *purposes):
+    given = {"devices", "trading", "support"} - set(purposes)
+    return browser.post("/home/consent", data={"purpose": list(given)}, follow_redirects=True)
+
+
+def test_without_consent_devices_are_neither_read_nor_steered_until_it_is_given_again(sign_in, portal, go_on):  # noqa: F811
+    browser, midnight = sign_in("home0001"), portal.slots_of(SUNDAY - timedelta(days=1)).start
+
+    def told():
+        return portal.records.readings(midnight, midnight + 1, source=Source.LIVE)[midnight]
+
+    before = told()
+    assert withdraw(browser, "devices").text.count("Withdrawn on 8 June 2024") == 1
+    go_on(2)
+    assert told()["home0001"] == before["home0001"]
+    assert len(told()["home0002"].net_wh) == 12
+    plan = portal.records.plans()["home0001"]
+    assert not plan.actions
+    assert not any(plan.net_wh)  # what devices told before makes no forecast either
+    page = browser.get("/today").text
+    assert "you have withdrawn your consent" in page
+    assert "not in the plan" not in page
+
+    assert withdraw(browser).text.count("Given on 8 June 2024") == 1
+    go_on(1)
+    assert told()["home0001"].missing[-2:] == [10, 11]
+    assert portal.records.plans()["home0001"].actions
+
+
+def test_without_consent_an_agent_trades_nothing_and_the_others_go_on(sign_in, portal, go_on):  # noqa: F811
+    assert withdraw(sign_in("home0003", Role.GUEST), "trading").status_code == 403
+    assert "It does not trade" in withdraw(sign_in("home0002"), "trading").text
+    go_on(2)
+    trades = [portal.views.trades(f"town.home000{each}", portal.slots_of(SUNDAY)) for each in (2, 3)]
+    assert [any(each.session.energy_wh) for each in trades] == [False, True]
+
+
+@pytest.mark.parametrize("role", [Role.STAFF, Role.AUDITOR])
+def test_without_consent_people_of_the_utility_open_bills_alone(app, sign_in, role):
+    home, office = sign_in("home0001"), sign_in("", role)
+    sign_in("home0001", Role.GUEST)
+    office.post("/homes", data={"home": "home0001"})
+    assert office.get("/today").status_code == 200
+    withdraw(home, "support")
+    assert withdraw(office).status_code == 403
+    assert "keeps its pages to itself" in office.get("/today").text
+    paths = [rule.rule for rule in app.url_map.iter_rules() if "GET" in rule.methods and not rule.arguments]
+    opened = {
+        path.split("/")[1].removesuffix(".json") for path in paths if office.get(path).status_code == 200
+    }
+    assert opened == {"money", "homes", "account", "openapi"}
+    assert "guest@" not in office.get("/account.json").text
+    assert home.get("/today").status_code == 200

@@ -1,0 +1,33 @@
+import inspect
+from typing import get_origin
+
+from jsonschema import Draft202012Validator
+
+from market.portal.answers import Answer
+from market.portal.people.accounts import Role
+
+
+def test_every_page_has_its_figures_as_json_and_all_json_is_described(app, browser):
+    shown, told = set(), set()
+    for rule in app.url_map.iter_rules():
+        address = rule.rule.replace("<", "{").replace(">", "}")
+        if get_origin(inspect.signature(app.view_functions[rule.endpoint]).return_annotation) is Answer:
+            shown.add(f"{address.removesuffix('.json')}.json")
+        if address.endswith(".json"):
+            told.add(address)
+    described = set(browser.get("/openapi.json").json["paths"])
+    assert described == shown == told - {"/openapi.json"}
+
+
+def test_figures_are_as_described(sign_in, portal):
+    day = portal.local(portal.views.bills(portal.town.party("home0001"), 0, 2**40)[0].slot_start_s).date()
+    home, staff = sign_in("home0001"), sign_in("", Role.STAFF)
+    description = home.get("/openapi.json").json
+    for path, operations in description["paths"].items():
+        asked = staff if path == "/homes.json" else home
+        answer = asked.get(path.format(day=day, month=f"{day:%Y-%m}"))
+        assert answer.status_code == 200, path
+        [content] = operations["get"]["responses"]["200"]["content"].values()
+        Draft202012Validator({**content["schema"], "components": description["components"]}).validate(
+            answer.json
+        )

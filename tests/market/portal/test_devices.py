@@ -1,0 +1,51 @@
+import pytest
+
+from market.agents.household import Household
+
+FORMS = {
+    "battery": {"capacity_kwh": "7,5", "power_kw": "3.1", "reserve_percent": "20"},
+    "car": {
+        "need_kwh": "6",
+        "power_kw": "11",
+        "returns": "18:00",
+        "leaves": "6:30",
+        "leaves_at_weekends": "03:00",
+    },
+    "heat_pump": {"low_c": "22", "high_c": "23,5", "power_kw": "3"},
+    "boldness": {"boldness": "careful"},
+}
+BARE = Household(home="bare", meter="bare")
+
+
+@pytest.fixture
+def browser(sign_in, portal):
+    portal.records.put_households([BARE])
+    return sign_in("bare")
+
+
+def test_devices_are_added_and_removed(browser, portal):
+    for name, form in FORMS.items():
+        assert "Saved." in browser.post(f"/home/devices/{name}", data=form, follow_redirects=True).text
+    home = portal.records.household("bare")
+    assert (home.battery.capacity_kwh, home.battery.power_kw, home.battery.reserve_share) == (7.5, 3.1, 0.2)
+    assert (str(home.car.leaves), home.heat_pump.high_c, home.boldness) == ("06:30:00", 23.5, "careful")
+    assert "Electric car: not in the plan" in browser.get("/today").text
+    for name in FORMS:
+        browser.post(f"/home/devices/{name}", data={"remove": "1", "boldness": "bold"})
+    assert portal.records.household("bare") == BARE
+
+
+def test_nonsense_in_any_field_changes_nothing_and_is_explained(browser, portal):
+    nonsense = ("", "much", "nan", "-1", "1e9", "25:00")
+    wrong = [(name, field, value) for name, form in FORMS.items() for field in form for value in nonsense]
+    for name, field, value in [*wrong, ("heat_pump", "high_c", "21")]:
+        answer = browser.post(f"/home/devices/{name}", data=FORMS[name] | {field: value})
+        assert (answer.status_code, answer.text.count('role="alert"')) == (422, 1), (field, value)
+    assert browser.post("/home/devices/until", data={"remove": "1"}).status_code == 404
+    assert portal.records.household("bare") == BARE
+
+
+def test_the_tariff_is_told_by_time_of_day(browser):
+    prices = browser.get("/home/devices.json").json["prices"]
+    told = [((each["until_s"] - each["from_s"]) // 3600, each["utility_nano_per_wh"]) for each in prices]
+    assert told == [(16, 200_000), (5, 350_000), (3, 200_000)]

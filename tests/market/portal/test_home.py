@@ -1,0 +1,52 @@
+import io
+import zipfile
+
+import msgspec
+import pytest
+
+from market.agents.household import HomeBattery, Household
+from market.portal.people.accounts import Role
+from market.service.records import Reading, Source
+
+
+@pytest.fixture
+def household(portal):
+    """A home that nothing else uses."""
+    home = Household(home="own", meter="AT1", battery=HomeBattery(capacity_kwh=5, power_kw=2.5))
+    portal.records.put_households([home])
+    return home
+
+
+def test_an_agent_pauses_until_its_people_are_back(sign_in, portal, household):
+    browser, today = sign_in("own"), portal.local(portal.now_s()).date()
+    back = today.replace(year=today.year + 1)
+    assert browser.post("/home/away", data={"until": str(back)}).status_code == 303
+    paused = portal.records.household("own")
+    assert (paused.trades_on(today), paused.trades_on(back), paused.takes_part(today)) == (False, True, True)
+    assert browser.get("/home.json").json["household"]["trades_from"] == str(back)
+    assert "It pauses" in browser.get("/home").text
+    browser.post("/home/away", data={"back": "1"})
+    assert portal.records.household("own") == household
+    for day in (str(today), "", "soon", "9999-01-01"):
+        assert browser.post("/home/away", data={"until": day}).status_code == 422
+
+
+def test_guests_look_and_change_nothing(sign_in, portal, household):
+    browser = sign_in("own", Role.GUEST)
+    assert browser.get("/home").status_code == 200
+    assert browser.post("/home/devices/battery", data={"power_kw": "9"}).status_code == 403
+    assert portal.records.household("own") == household
+
+
+def test_a_home_takes_along_all_that_is_kept_of_it_and_nothing_of_others(sign_in, portal):
+    invoices = portal.town.path / "invoices" / "2024-06"
+    invoices.mkdir(parents=True, exist_ok=True)
+    for name in ("home0001-8", "home0001-8-9", "home0002-9"):
+        (invoices / f"{name}.pdf").write_bytes(b"%PDF-")
+    archive = zipfile.ZipFile(io.BytesIO(sign_in("home0001").get("/home/data.zip").data))
+    assert "invoices/home0001-8.pdf" in archive.namelist()
+    assert "invoices/home0001-8-9.pdf" not in archive.namelist()
+    kept = msgspec.json.decode(archive.read("readings.json"), type=dict[Source, dict[str, Reading]])
+    assert len(kept[Source.LIVE]) == len(portal.records.readings(0, 2**40, source=Source.LIVE))
+    assert msgspec.json.decode(archive.read("bills.json"))[0]["party_id"] == "town.home0001"
+    assert all(b"home0002" not in archive.read(name) for name in archive.namelist())

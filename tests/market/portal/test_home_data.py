@@ -1,0 +1,116 @@
+import asyncio
+import io
+import json
+import subprocess
+import zipfile
+from contextlib import closing
+from datetime import date, timedelta
+
+import pytest
+import yaml
+
+from market.agents.household import Household
+from market.portal.people.accounts import Role
+from market.replay.run import replay
+from market.replay.town import open_town
+from market.service.erasure import erase_due, erasure_day
+from market.service.records import Source
+from market.service.settings import SettingsError
+from tests.market.portal.conftest import PASSWORD, copy_of
+from tests.market.replay.days import write_days
+from tests.market.service.town import write_readings
+
+ERASE = {"home": "home0001", "password": PASSWORD}
+LEAVES = "  home0001:\n    name: First Customer\n\n    address: [First Street]\n"
+CUSTOMERS = f"""# Kept by hand.
+utility: {{name: Utility, address: [], iban: AT611904300234573201}}
+homes:
+{LEAVES}  home0002: {{name: Second Customer}}
+"""
+
+
+@pytest.fixture
+def town(town, tmp_path):
+    town = copy_of(town, tmp_path)
+    (town.path / "customers.yaml").write_text(CUSTOMERS)
+    return town
+
+
+def exported(browser):
+    archive = zipfile.ZipFile(io.BytesIO(browser.get("/home/data.zip").data))
+    return {name: archive.read(name).decode() for name in archive.namelist()}
+
+
+def files_with(folder, text):
+    """Search in another process: closing a database's file here would drop SQLite's locks on it."""
+    return subprocess.run(["grep", "-rlF", text, folder], capture_output=True, check=False).stdout.split()
+
+
+def test_the_export_has_trades_and_people_but_no_secrets(sign_in):
+    guest, found = sign_in("home0001", Role.GUEST), exported(sign_in("home0001"))
+    assert any(json.loads(found["trades.json"])["2024-06-09"]["session"]["energy_wh"])
+    assert "First Street" in found["customer.json"]
+    assert "guest@home0001" in found["accounts.json"]
+    assert "scrypt" not in str(found)
+    assert "Second Customer" not in str(found)
+    assert found.keys() - exported(guest).keys() == {"customer.json", "accounts.json"}
+
+
+def test_erasure_needs_the_home_its_password_and_its_name(sign_in, portal):
+    home = sign_in("home0001")
+    assert sign_in("home0001", Role.GUEST).post("/home/erasure", data=ERASE).status_code == 403
+    assert home.post("/home/erasure", data=ERASE | {"password": "wrong"}).status_code == 403
+    assert home.post("/home/erasure", data=ERASE | {"home": "home0002"}).status_code == 422
+    assert not portal.records.household("home0001").wants_erasure
+    assert len(portal.accounts.of_home("home0001")) == 2
+
+
+def test_accounts_go_at_once_and_records_on_the_day_that_the_page_names(sign_in, portal, town, tmp_path):
+    home, guest, neighbour = sign_in("home0001"), sign_in("home0001", Role.GUEST), sign_in("home0002")
+    portal.records.change_household("home0001", meter="AT-METER-ONE")
+    code, before = portal.accounts.invite(Role.GUEST, "home0001", now_s=0), exported(neighbour)
+    due = date.fromisoformat(home.get("/home/erasure.json").json["erased_on"])
+    assert "What must stay" in home.post("/home/erasure", data=ERASE).text
+    assert home.get("/today").status_code == guest.get("/today").status_code == 303
+    assert portal.accounts.invitation(code, now_s=0) is None
+    assert files_with(tmp_path, "home@home0001") == files_with(tmp_path, "guest@home0001") == []
+
+    assert erase_due(town, portal.records, due - timedelta(days=1)) == []
+    assert files_with(tmp_path, "AT-METER-ONE")
+    assert erase_due(town, portal.records, due) == ["home0001 is erased"]
+    assert files_with(tmp_path, "AT-METER-ONE") == []
+    assert (town.path / "customers.yaml").read_text() == CUSTOMERS.replace(LEAVES, "")
+    assert portal.records.readings(0, 2**40, source=Source.LIVE, home="home0001") == {}
+    assert list((town.keys / "home0001").iterdir()) == []
+    assert exported(neighbour) == before
+
+
+def test_erasure_waits_for_a_file_of_customers_that_can_be_read_in_any_layout(sign_in, portal, town):
+    sign_in("home0001").post("/home/erasure", data=ERASE)
+    file = town.path / "customers.yaml"
+    file.write_text("homes: [")
+    assert "not erased yet" in erase_due(town, portal.records, date.max)[0]
+    file.write_text(json.dumps(yaml.safe_load(CUSTOMERS)))
+    erase_due(town, portal.records, date.max)
+    assert list(yaml.safe_load(file.read_text())["homes"]) == ["home0002"]
+
+
+def test_records_outlast_the_last_invoice_that_can_be_corrected():
+    assert erasure_day(date(2026, 8, 31)) == date(2026, 12, 1)
+    assert erasure_day(date(2026, 9, 1)) == date(2027, 1, 1)
+
+
+def test_the_service_erases_a_home_bills_the_others_and_keeps_the_pseudonym_taken(town, tmp_path):
+    data, notes = write_days(tmp_path / "data", days=10), []
+    with closing(town.records()) as records:
+        for each in records.households():
+            if not each.home.startswith("home"):  # added by another test
+                records.erase(each.home)
+        records.change_household("home0003", until=date(2024, 1, 31), wants_erasure=True)
+    # Devices were silent that night, when the first replay had run out of days.
+    write_readings(town.inbox / "day.csv", date(2024, 6, 10), meters=("h0", "h1"))
+    replayed = open_town(town.path, data, days=2, tariff="", most_homes=10)
+    asyncio.run(replay(replayed, speed=0, told=lambda _, note: notes.append(note)))
+    assert any("2 homes billed" in note and "home0003 is erased" in note for note in notes)
+    with pytest.raises(SettingsError, match="is taken"):
+        town.add_homes([Household(home="home0003", meter="new")], now_s=0)

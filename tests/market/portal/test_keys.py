@@ -1,0 +1,116 @@
+import re
+
+import pytest
+
+from identity.credentials import SigningKey
+from identity.digests import P256_ORDER
+from market.portal.people.accounts import Role
+from tests.market.portal.conftest import PASSWORD, copy_of, hidden_fields
+from tests.market.portal.test_orders import form, own, portal  # noqa: F401 - fixtures
+
+KNOWN = {"password": PASSWORD}
+LIMITS = {"limit_kwh": "2", "highest": "0,10", "lowest": "0.05"}
+
+
+@pytest.fixture
+def town(town, tmp_path):
+    return copy_of(town, tmp_path)
+
+
+@pytest.fixture
+def home(sign_in):
+    return sign_in("home0002")
+
+
+@pytest.fixture
+def order(form):  # noqa: F811
+    return form
+
+
+def keys(browser):
+    return browser.get("/home/keys.json").json
+
+
+def confirm(browser, path, fields, *, key=None, **more):
+    """Send a form and confirm it; a key signs with the high s, as WebCrypto does every other time."""
+    asked = browser.post(path, data=fields)
+    if key is not None:
+        made = key.sign(bytes.fromhex(re.search(r'data-body="(\w+)"', asked.text)[1]))
+        more["signature"] = (made[:32] + (P256_ORDER - int.from_bytes(made[32:])).to_bytes(32)).hex()
+    return browser.post(path, data=hidden_fields(asked) | more)
+
+
+def revoke(browser, **how):
+    return confirm(browser, "/home/keys/revoke", {"key": keys(browser)["agents"][0]["client_id"]}, **how)
+
+
+def take_over(browser):
+    key = SigningKey.generate()
+    taken = confirm(browser, "/home/keys/take", KNOWN | {"public_key": key.public_key.spki.hex()}, key=key)
+    assert taken.status_code == 303
+    return key
+
+
+def test_the_ledger_holds_an_agent_to_the_limits_that_its_home_sets(home, order):
+    for wrong in ({"limit_kwh": "0"}, {"highest": "1e300"}, {"lowest": "cheap"}):
+        assert "Give the" in home.post("/home/keys/limits", data=LIMITS | wrong).text
+    assert confirm(home, "/home/keys/limits", LIMITS).status_code == 403
+    confirm(home, "/home/keys/limits", LIMITS, **KNOWN)
+    assert "for at most €0.10" in home.get("/home/keys").text
+    assert "This price is beyond" in confirm(home, "/market/orders", order).text
+
+
+@pytest.mark.parametrize("keeper", ["utility", "browser"])
+def test_a_revoked_agent_places_no_order_and_the_home_withdraws_its_last(home, order, keeper):
+    how = KNOWN if keeper == "utility" else {"key": take_over(home)}
+    assert confirm(home, "/market/orders", order).status_code == 303
+    revoke(home, **how)
+    assert (keys(home)["keeper"], keys(home)["agents"]) == (keeper, [])
+    assert "key is revoked" in confirm(home, "/market/orders", order).text
+    confirm(
+        home, "/market/orders/withdraw", {"slot": order["slot"], "order": own(home)[0]["order_id"]}, **how
+    )
+    assert own(home) == []
+    confirm(home, "/home/keys/limits", LIMITS | {"highest": "1"}, **how)
+    assert confirm(home, "/market/orders", order).status_code == 303
+
+
+def test_with_the_key_in_a_browser_only_its_signature_of_the_same_limits_counts(home):
+    key = take_over(home)
+    before = keys(home)
+    for how in (
+        KNOWN,
+        {"signature": "ff" * 99},
+        {"key": SigningKey.generate()},
+        {"key": key, "highest": "9"},
+    ):
+        assert "has not signed this" in confirm(home, "/home/keys/limits", LIMITS, **how).text
+    assert keys(home) == before
+
+
+def test_a_key_is_taken_over_only_with_the_password_and_its_signature(home):
+    offer = {"public_key": SigningKey.generate().public_key.spki.hex()}
+    assert home.post("/home/keys/take", data=offer).status_code == 403
+    assert "cannot keep a key" in home.post("/home/keys/take", data=KNOWN).text
+    assert confirm(home, "/home/keys/take", offer | KNOWN, key=SigningKey.generate()).status_code == 422
+    assert keys(home)["keeper"] == "utility"
+
+
+@pytest.mark.parametrize("is_revoked", [False, True])
+def test_a_lost_key_is_handed_back_and_the_agent_stays_as_it_was(home, order, is_revoked):
+    if is_revoked:
+        revoke(home, **KNOWN)
+    take_over(home)
+    lost = keys(home)["client_id"]
+    assert home.post("/home/keys/hand-back").status_code == 403
+    home.post("/home/keys/hand-back", data=KNOWN)
+    assert keys(home)["keeper"] == "utility"
+    assert home.post("/home/keys/take", data={"confirmed": "1", "key": lost}).status_code == 404
+    assert confirm(home, "/market/orders", order).status_code == (422 if is_revoked else 303)
+
+
+def test_neither_guests_nor_neighbours_revoke_a_key(sign_in):
+    guest = sign_in("home0002", Role.GUEST)
+    asked = KNOWN | {"key": keys(guest)["agents"][0]["client_id"]}
+    assert guest.post("/home/keys/revoke", data=asked).status_code == 403
+    assert sign_in("home0001").post("/home/keys/revoke", data=asked).status_code == 404

@@ -1,0 +1,24 @@
+import re
+from pathlib import Path
+
+from babel.messages.extract import extract_from_dir
+
+import market.portal
+from market.portal.language import LOCALES, catalogue
+
+WORDS = {"gettext": None, "_": None, "AccountError": None}
+VALUE = r"%\(\w+\)s"
+READERS = [("**.py", "python"), ("**.html", "jinja2")]
+
+
+def test_every_sentence_has_a_translation_and_no_translation_is_left_over():
+    folder = Path(market.portal.__file__).parent
+    sentences = {found[2] for found in extract_from_dir(folder, READERS, keywords=WORDS)}
+    assert len(sentences) > 50
+    for language in LOCALES.keys() - {"en"}:
+        assert catalogue(language).keys() == sentences
+
+
+def test_translations_keep_their_values():
+    for english, german in catalogue("de").items():
+        assert set(re.findall(VALUE, german)) == set(re.findall(VALUE, english))

@@ -1,0 +1,139 @@
+"""Pages beside a market that goes on."""
+
+from contextlib import closing
+from dataclasses import replace
+from datetime import date
+
+import pytest
+from msgspec import structs
+
+from market.holds.database import DeclaredTrades
+from market.holds.declarations import PrivateTrade
+from market.holds.folder import HoldFolder, Settings
+from market.service.erasure import erase_due
+from market.service.records import Source
+from tests.market.portal.living import living_town
+from tests.market.portal.test_devices import FORMS
+from tests.market.portal.test_home_data import ERASE, exported, files_with
+
+SUNDAY = date(2024, 6, 9)
+
+
+@pytest.fixture
+def living(tmp_path):
+    with living_town(tmp_path) as living:
+        yield living
+
+
+@pytest.fixture
+def portal(living):
+    return living[0]
+
+
+@pytest.fixture
+def go_on(living):
+    return living[1]
+
+
+def test_the_home_lives_by_the_departure_and_the_comfort_band_that_its_people_set(sign_in, portal, go_on):
+    browser = sign_in("home0002")
+    for name in ("car", "heat_pump"):
+        browser.post(f"/home/devices/{name}", data=FORMS[name])
+    go_on(1)
+    page = browser.get("/today").text
+    assert "would otherwise be colder than 22.0 °C" in page
+    assert "Charges while a kWh costs only €0.16" in page
+    assert "kälter als 22,0 °C" in browser.get("/today", headers={"Accept-Language": "de"}).text
+    assert browser.get("/today.json").json["curve"]["expected_use_w"][23] > 1_000  # 430 W without them
+    go_on(18)
+    midnight = portal.slots_of(SUNDAY).start
+    night = portal.records.readings(midnight, midnight + 1, source=Source.LIVE)[midnight]["home0002"]
+    assert night.car_wh[2:] == [6_000, 0, 0]
+    assert 22 <= min(night.indoor_c) <= max(night.indoor_c) <= 23.5
+    assert night.net_wh == pytest.approx(night.load_wh, abs=1)
+
+
+def test_a_careful_agent_agrees_on_less(tmp_path):
+    bought_wh = {}
+    for boldness in ("bold", "careful"):
+        with living_town(tmp_path / boldness) as (portal, go_on):
+            portal.records.change_household("home0001", car=None, heat_pump=None)
+            portal.records.change_household("home0002", boldness=boldness)
+            go_on(2)
+            bought_wh[boldness] = portal.views.trades(
+                "town.home0002", portal.slots_of(SUNDAY)
+            ).session.energy_wh[12]
+    assert 0 < bought_wh["careful"] == pytest.approx(bought_wh["bold"] / 2, abs=2)
+
+
+def declare(portal, home, energy_wh):
+    """Give the utility a hold node that has taken a home's word on the same trade, on Sunday at noon."""
+    town, noon = portal.town, portal.slots_of(SUNDAY)[12]
+    if not town.settings.trading.hold_node:
+        access = Settings(chain_id="town", gateways=["h:1"], gateway_ca="-", member="-", address="h:2")
+        HoldFolder.create(town.path / "node", access)
+        town.settings = structs.replace(
+            town.settings, trading=structs.replace(town.settings.trading, hold_node="node")
+        )
+    trade = PrivateTrade(
+        party_id=town.party(home),
+        commitment_id="ab" * 32,
+        purse=f"town.purse-{energy_wh}",
+        partner="town",
+        term=1,
+        energy_wh=energy_wh,
+        starts_at_s=noon,
+        ends_at_s=noon + 3600,
+    )
+    with closing(HoldFolder(town.path / "node").database()) as database:
+        DeclaredTrades(database).add(trade)
+
+
+@pytest.mark.long
+def test_a_private_trade_leaves_the_bill_once_both_have_declared_it_and_names_no_partner(
+    sign_in, portal, go_on
+):
+    buyer = sign_in("home0002")
+    declare(portal, "home0002", 300)
+    go_on(46)
+    before = buyer.get(f"/money/day/{SUNDAY}.json").json
+    assert "until the other side declares it" in buyer.get("/market/private").text
+    declare(portal, "home0001", -300)
+    go_on(24)
+    after = buyer.get(f"/money/day/{SUNDAY}.json").json
+    assert "Your bill leaves this energy out" in buyer.get("/market/private").text
+    assert {"way": "private", "energy_wh": 300, "amount_nano": 0} in after["lines"]
+    assert sum(each["amount_nano"] for each in after["lines"]) == after["total_nano"] < before["total_nano"]
+    assert not any(word in buyer.get("/market/private.json").text for word in ("home0001", "purse", "abab"))
+    assert sign_in("home0003").get("/market/private.json").json["trades"] == []
+
+
+def test_a_homes_private_trades_are_exported_and_erased_and_its_partners_stay(sign_in, portal):
+    declare(portal, "home0001", -300)
+    declare(portal, "home0002", 300)
+    browser = sign_in("home0001")
+    found = exported(browser)
+    assert "-300" in found["private_trades.json"]
+    assert "leaves_at_weekends" in found["home.json"]
+    browser.post("/home/erasure", data=ERASE)
+    assert erase_due(portal.town, portal.records, date(2025, 1, 1)) == ["home0001 is erased"]
+    assert files_with(portal.town.path / "node", "home0001") == []
+    assert sign_in("home0002").get("/market/private.json").json["trades"][0]["is_complete"]
+
+
+def test_pages_say_what_is_missing_and_since_when(sign_in, portal, app):
+    browser, tariff = sign_in("home0001"), portal.town.path / "tariff.yaml"
+    assert "so your utility vouches for its readings" in browser.get("/home/meter").text
+    assert "Readings are missing between 00:00 and 09:00" in browser.get("/today").text
+    assert "has made no plan" not in browser.get("/today").text
+    replace(portal, now_s=lambda: portal.now_s() + 4 * 3600).attach(app)
+    assert "has made no plan since Saturday, 8 June, 10:00" in browser.get("/today").text
+    prices = tariff.read_text()
+    tariff.write_text(f"{prices}valid_until: 2024-06-07\n")
+    assert "The last day of your tariff is 7 June 2024" in browser.get("/today").text
+    assert [browser.get(path).status_code for path in ("/today.json", "/money")] == [503, 200]
+    tariff.unlink()
+    replace(portal).attach(app)
+    assert "Prices are missing" in browser.get("/today").text
+    tariff.write_text(prices)
+    assert browser.get("/today").status_code == 200

@@ -1,0 +1,81 @@
+import re
+from concurrent.futures import ThreadPoolExecutor
+from datetime import date
+
+import pytest
+
+from market.agents.household import Household
+from tests.market.portal.conftest import hidden_fields, with_ledger
+
+
+@pytest.fixture
+def portal(portal):
+    with with_ledger(portal) as beside_ledger:
+        yield beside_ledger
+
+
+@pytest.fixture
+def form(sign_in):
+    """An order that buys half a kWh as soon as possible, for a price that may be asked."""
+    book = sign_in("home0003").get("/market/orders.json").json["books"][0]
+    price = book["utility_nano_per_wh"] / 1e6 - 0.01
+    return {"slot": book["slot_start_s"], "side": "buy", "energy_kwh": "0,5", "price": f"{price:.3f}"}
+
+
+def own(browser):
+    return browser.get("/market/orders.json").json["books"][0]["own"]
+
+
+def test_an_order_is_placed_once_its_worst_case_is_confirmed_and_can_be_withdrawn(sign_in, form):
+    browser = sign_in("home0002")
+    asked = browser.post("/market/orders", data=form)
+    assert "At worst it costs you" in asked.text
+    assert own(browser) == []
+    assert browser.post("/market/orders", data=hidden_fields(asked)).status_code == 303
+    [order] = own(browser)
+    assert order["terms"]["energy_wh"] == 500
+    withdrawn = {"slot": form["slot"], "order": order["order_id"]}
+    assert sign_in("home0001").post("/market/orders/withdraw", data=withdrawn).status_code == 422
+    assert browser.post("/market/orders/withdraw", data=withdrawn).status_code == 303
+    assert own(browser) == []
+
+
+def test_a_form_that_is_sent_again_places_one_order_and_a_new_form_another(sign_in, form):
+    browser = sign_in("home0002")
+    first, second = (hidden_fields(browser.post("/market/orders", data=form)) for _ in range(2))
+    with ThreadPoolExecutor(2) as clicks:
+        assert set(
+            clicks.map(lambda _: browser.post("/market/orders", data=first).status_code, range(4))
+        ) == {303}
+    assert len(own(browser)) == 1
+    browser.post("/market/orders", data=second)
+    assert len(own(browser)) == 2
+    for order in own(browser):
+        browser.post("/market/orders/withdraw", data={"slot": form["slot"], "order": order["order_id"]})
+
+
+def test_an_order_that_cannot_be_is_refused_in_words(sign_in, form):
+    browser = sign_in("home0002")
+    for wrong, sentence in (
+        ({"price": "9"}, "Choose a price between"),
+        ({"price": "cheap"}, "Give the price"),
+        ({"energy_kwh": "-1"}, "Give the energy"),
+        ({"energy_kwh": "1e308"}, "Give the energy"),
+        ({"energy_kwh": "900"}, "more than your connection carries"),
+        ({"nonce": "zz"}, "too old"),
+        ({"valid_until_s": "1"}, "too old"),
+        ({"slot": "0"}, "no more orders"),
+        ({"side": "steal"}, "no more orders"),
+    ):
+        answer = browser.post(
+            "/market/orders", data=hidden_fields(browser.post("/market/orders", data=form)) | wrong
+        )
+        assert answer.status_code == 422
+        assert sentence in re.search(r'role="alert">(.*?)</p>', answer.text)[1]
+    assert own(browser) == []
+
+
+def test_a_home_orders_nothing_for_days_on_which_it_is_not_billed(sign_in, portal, form):
+    portal.records.put_households([Household(home="later", meter="later", since=date.max)])
+    answer = sign_in("later").post("/market/orders", data=form)
+    assert (answer.status_code, "does not take part" in answer.text) == (422, True)

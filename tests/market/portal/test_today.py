@@ -1,0 +1,73 @@
+from dataclasses import replace
+
+from msgspec import structs
+
+from market.agents.household import Household
+from market.data.quality import Quality
+from market.service.records import Reading, Source
+from wattloom import DAY_S
+
+
+def test_today_tells_what_the_billed_day_has_saved(sign_in, portal):
+    browser = sign_in("home0001")
+    saving = browser.get("/today.json").json["saving"]
+    party = portal.town.party("home0001")
+    day = portal.slots_of(portal.local(portal.views.bills(party, 0, 2**40)[-1].slot_start_s).date())
+    trades = portal.views.trades(party, day)
+    paid = sum(trades.session.paid_nano) + sum(trades.orders.paid_nano)
+    assert saving["paid_nano"] == paid + portal.views.bills(party, 0, 2**40)[-1].amount_nano
+    assert saving["alone_nano"] > saving["paid_nano"]
+    assert "You saved" in browser.get("/today").text
+
+
+def test_what_flows_into_the_home_also_flows_out(sign_in):
+    now = sign_in("home0001").get("/today.json").json["now"]
+    assert now["sun_w"] + now["neighbours_w"] + now["grid_w"] == now["use_w"] + now["charge_w"]
+
+
+def test_a_home_that_nobody_has_heard_of_yet_has_a_page(sign_in, portal):
+    portal.records.put_households([Household(home="new", meter="new")])
+    browser = sign_in("new")
+    assert browser.get("/today.json").json["now"] is None
+    assert "Nothing has come from your home" in browser.get("/today").text
+
+
+def test_a_home_without_devices_sees_its_usual_day_by_its_meter(sign_in, portal):
+    portal.records.put_households([Household(home="plain", meter="plain")])
+    browser, midnight = sign_in("plain"), portal.slots_of(portal.local(portal.now_s()).date()).start
+    assert "Sun and use" not in browser.get("/today").text
+    counted = Reading(net_wh=[400] * 12 + [-900] * 12, quality=[Quality.MEASURED] * 24)
+    portal.records.put_readings(midnight - DAY_S, {"plain": counted}, source=Source.METER)
+    curve = browser.get("/today.json").json["curve"]
+    assert (curve["expected_use_w"][11:13], curve["expected_sun_w"][11:13]) == ([400, 0], [0, 900])
+    assert "a usual day by your meter" in browser.get("/today").text
+
+
+def test_pages_speak_german(sign_in):
+    text = sign_in("home0001").get("/today", headers={"Accept-Language": "de-AT,de;q=0.9"}).text
+    assert '<html lang="de">' in text
+    assert "Akku" in text
+
+
+def test_the_page_says_since_when_a_home_is_silent(sign_in, portal, app):
+    browser = sign_in("home0001")
+    assert "00:00. Check its internet connection." in browser.get("/today").text
+    heard_s = browser.get("/today.json").json["heard_s"]
+    replace(portal, now_s=lambda: heard_s).attach(app)
+    assert "Check its internet connection" not in browser.get("/today").text
+
+
+def test_the_page_tells_the_co2_that_was_avoided_once_the_utility_says_what_the_grid_emits(
+    sign_in, portal, monkeypatch
+):
+    browser = sign_in("home0001")
+    assert browser.get("/today.json").json["saving"]["co2_avoided_g"] is None
+    assert "CO₂" not in browser.get("/today").text
+    monkeypatch.setattr(portal.town, "settings", structs.replace(portal.town.settings, co2_g_per_kwh=1_000))
+    saving = browser.get("/today.json").json["saving"]
+    day = browser.get(f"/money/day/{saving['day']}.json").json
+    start_s = day["slots"][0]["start_s"]
+    reading = portal.records.readings(start_s, start_s + 1, source=Source.LIVE)[start_s]["home0001"]
+    from_grid_wh = sum(max(0, wh) for wh in reading.net_wh)
+    assert 0 < saving["co2_avoided_g"] <= sum(reading.sun_wh) + from_grid_wh
+    assert "of CO₂" in browser.get("/today").text
