@@ -3,7 +3,7 @@
 import json
 import os
 import platform
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Annotated, Any
 
@@ -21,22 +21,27 @@ from benchmarks import (
     in_process,
     ledger_session,
     network,
+    portal,
     second_order,
     simulation,
     snapshots,
     spb,
     state_cost,
     storage,
-    trades,
 )
+from loadtest.runs.trades import PUBLISHED, TRADES, compare_trades
 from market.day.ledgers import EngineName
-from market.studies.reporting import whole_numbers
 from wattloom.processes import end_children_with_this_process
-from wattloom.terminal import progress_of, show_table
+from wattloom.terminal import progress_of, show_table, whole_numbers
 
 BUILD = Path("build")
 
 Measurement = Callable[[], list[dict[str, Any]]]
+
+
+def _trades(count: int = TRADES, validators: Sequence[int] = (1,)) -> list[dict[str, Any]]:
+    return [*(row for size in validators for row in compare_trades(count, size)), *PUBLISHED]
+
 
 MEASUREMENTS: dict[str, tuple[str, Measurement]] = {
     "bench": ("signed transfers through the gateway, over TLS", gateway.run),
@@ -47,7 +52,7 @@ MEASUREMENTS: dict[str, tuple[str, Measurement]] = {
     "snapshots": ("taking a snapshot of the state, and taking one over", snapshots.run),
     "existence": ("certificates of existence: verifying, spending, and a meter's part", existence.run),
     "spb": ("negotiated trades: until a quorum of hold nodes holds the money", spb.run),
-    "trades": ("negotiated trades in one transaction, beside a plain escrow in three", trades.run),
+    "trades": ("negotiated trades in one transaction, beside a plain escrow in three", _trades),
     "homes": ("one home's solve", homes.run),
     "identity": ("enrolments into log and ledger", identity.run),
     "bids": ("signed offers and orders through the gateway, over TLS", bids.run),
@@ -56,31 +61,39 @@ MEASUREMENTS: dict[str, tuple[str, Measurement]] = {
     "convergence": ("relaxed ADMM to 1e-6: iterations, and percent of the surplus lost", convergence.run),
     "second_order": ("second-order coordination: rounds, and percent of the surplus lost", second_order.run),
     "session": ("a session on a solo ledger: seconds and bytes of one iteration", ledger_session.run),
+    "portal": ("Today of 1,000 homes with a year of data, and 1,000 open pages", portal.run),
     "network": ("signed transfers on a network of validators on this machine", network.run),
 }
 """File below `build/`, title, and what measures."""
 
-USUAL = [name for name in MEASUREMENTS if name not in ("network", "session", "simulation", "trades")]
+USUAL = [
+    name for name in MEASUREMENTS if name not in ("network", "portal", "session", "simulation", "trades")
+]
 """What is measured without being named: networks (`ENGINE=cometbft`), long sessions and months are slow."""
 
 
 def main(
     only: Annotated[list[str] | None, typer.Argument(help=f"Which: {', '.join(MEASUREMENTS)}.")] = None,
     validators: Annotated[
-        str, typer.Option(metavar="N,N,...", help="Sizes of the networks that `network` measures.")
-    ] = ",".join(map(str, network.VALIDATORS)),
+        str | None,
+        typer.Option(
+            envvar="VALIDATORS",
+            metavar="N,N,...",
+            help="Sizes of the networks that `network` and `trades` measure; usually 4,5,10,20, and 4.",
+        ),
+    ] = None,
     count: Annotated[
         int, typer.Option("--trades", min=50, max=16_000, help="How many trades `trades` makes each way.")
-    ] = trades.TRADES,
+    ] = TRADES,
     engine: Annotated[
-        EngineName, typer.Option(envvar="ENGINE", help="The ledger of `trades`; cometbft: four validators.")
+        EngineName, typer.Option(envvar="ENGINE", help="The ledger of `trades`.")
     ] = EngineName.SOLO,
 ) -> None:
     """Measure, print and write."""
     unknown = sorted(set(only or ()) - set(MEASUREMENTS))
     if unknown:
         raise typer.BadParameter(f"{', '.join(unknown)}: choose from {', '.join(MEASUREMENTS)}")
-    sizes = whole_numbers("--validators", validators, low=1, high=99)
+    sizes = whole_numbers("--validators", validators, low=4, high=99) if validators else None
     end_children_with_this_process()
     BUILD.mkdir(exist_ok=True)
     typer.echo(f"{platform.machine()}, {os.cpu_count()} cores, Python {platform.python_version()}")
@@ -88,9 +101,9 @@ def main(
         title, measure = MEASUREMENTS[name]
         with progress_of(f"measuring: {title}"):
             if name == "network":
-                figures = network.run(sizes)
+                figures = network.run(sizes or network.VALIDATORS)
             elif name == "trades":
-                figures = trades.run(count, engine)
+                figures = _trades(count, (sizes or [4]) if engine is EngineName.COMETBFT else [1])
             else:
                 figures = measure()
         names = list(dict.fromkeys(name for figure in figures for name in figure))

@@ -18,13 +18,13 @@ from chaincode.auction.messages import PlaceOffer, PlaceOrder, RequestEnergy
 from chaincode.auction.records import MAX_OFFERS, MAX_ORDERS_OF_HOME, OrderTerms, Request, Side
 from identity.certificates import BACKDATE_S, Authority
 from identity.tls import TlsAuthority
-from loadtest.community import Community, serving
+from loadtest.testbed.community import SLOT_S, Community
+from loadtest.testbed.servers import serving
 from network.client import AsyncClient
 from network.solo.start import create_ledger
 
 CLIENTS = (16, 64)
 SECONDS = 6.0
-SLOT_S = 3_600
 PRICE = 300_000
 DAYS = 4
 OFFERS_S = 7_200
@@ -51,7 +51,7 @@ def _figure(kind: str, count: int, seconds: float) -> dict[str, Any]:
         folder = create_ledger(Path(scratch, "ledger"), chain_id=CHAIN_ID, organisations=[authority])
         ca_pem = TlsAuthority.load(folder.tls_path).ca_pem
         with serving(folder) as (address, process):
-            community = Community(address, ca_pem=ca_pem, authority=authority)
+            community = Community([address], ca_pem=ca_pem, authority=authority)
             street = Street(community, homes=count, requests=REQUESTS if kind == "place_offer" else 0)
             act = street.order if kind == "place_order" else street.offer
             return asyncio.run(
@@ -63,9 +63,9 @@ class Street:
     """Homes of a community, and its market with open requests for energy in its first slot."""
 
     def __init__(self, community: Community, *, homes: int, requests: int) -> None:
-        self.homes = [community.add_home().identity for _ in range(homes)]
+        self.homes = [community.add_home(scale=100).identity for _ in range(homes)]
         self._first = community.open_market(days=DAYS)
-        asking = community.add_home().client
+        asking = community.add_home(scale=100).client
         need = RequestEnergy(
             market_id=self._first.market_id,
             start_s=self._first.slot_start_s,

@@ -13,11 +13,11 @@ from contextlib import AsyncExitStack
 from pathlib import Path
 from typing import Any
 
-from benchmarks.load import Act, cpu_s, introduce, keep_busy, latencies_ms, transfer
+from benchmarks.load import Act, cpu_s, in_verifications, introduce, keep_busy, latencies_ms, transfer
 from benchmarks.members import Bench
 from identity.credentials import ClientIdentity, SigningKey
 from identity.tls import TlsAuthority
-from loadtest.community import serving
+from loadtest.testbed.servers import serving
 from network.client import AsyncClient
 from network.state.store import Store
 
@@ -75,6 +75,7 @@ async def measure(
         "floor_tps": round(floor_tps, 1),
         "ratio_to_floor": round(tps / floor_tps, 3),
         "cpu_us_per_tx": round(used_s / len(times_s) * 1e6, 1),
+        **in_verifications(used_s / len(times_s)),
     }
 
 

@@ -13,10 +13,16 @@ import piqp
 
 from market.homes.checks import FloatArray
 from market.homes.community_solver import CommunitySolver, solve_central
+from market.homes.devices.loads_and_renewables import MustRun, Renewable
+from market.homes.devices.storage import Battery
+from market.homes.home import Home, SlotTariff
+from market.homes.program import CompiledModel
 from market.homes.solver import HomeSolver, set_up_piqp
 from market.studies.papers.models import MODELS, random_community
 
 HOMES, SEED = 10, 1
+STREET = 100
+"""How many homes with batteries are planned at once."""
 ROUNDS, REPEATS = 60, 30
 EVERY = 4
 """Every so many rounds are also answered by the engines that begin from nowhere."""
@@ -28,7 +34,29 @@ Answer = Callable[[FloatArray, FloatArray, float], object]
 
 def run() -> list[dict[str, object]]:
     """Return the CPU milliseconds of answers by engine, of keeping a trade, set-up, a central solve."""
-    return [figure for model in MODELS for slots in (24, 168) for figure in _figures(model, slots)]
+    figures = [figure for model in MODELS for slots in (24, 168) for figure in _figures(model, slots)]
+    ms = [_ms(partial(_plan_street, seed), repeats=1) for seed in range(10)]
+    return [*figures, _figure("batteries", 24, f"plan {STREET} new homes", ms)]
+
+
+def _plan_street(seed: int) -> None:
+    """Plan homes with sun and batteries, all of whose numbers are new."""
+    random, sun = np.random.default_rng(seed), np.maximum(0.0, np.sin((np.arange(24) - 6) / 12 * np.pi))
+    homes = [
+        Home(
+            f"home{number}",
+            24,
+            3600,
+            SlotTariff(random.uniform(0.1, 0.4, 24), 0.5, 0.08),
+            (
+                MustRun(random.gamma(2.0, 0.3, 24)),
+                Renewable("pv", random.uniform(0.0, 5.0) * sun),
+                Battery(random.uniform(5.0, 12.0), 3.0, start_share=random.uniform(0.1, 0.9), end_share=0.1),
+            ),
+        )
+        for number in range(STREET)
+    ]
+    assert all(CommunitySolver.of(homes).keep(random.uniform(-0.05, 0.05, (STREET, 24))))
 
 
 def _figures(model: str, slots: int) -> Iterator[dict[str, object]]:
@@ -44,16 +72,21 @@ def _figures(model: str, slots: int) -> Iterator[dict[str, object]]:
         **_answers(engines, asked[::EVERY]),
         "keep a trade": [_ms(partial(s.solve_fixed, np.zeros(slots))) for s in solvers],
         "set up": [_ms(partial(HomeSolver, home), repeats=1) for home in homes],
+        "set up, first of its form": [_ms(partial(CompiledModel, home), repeats=1) for home in homes],
         "central": [_ms(partial(solve_central, homes), repeats=3)],
     }
     for what, ms in milliseconds.items():
-        yield {
-            "model": model,
-            "slots": slots,
-            "what": what,
-            "cpu_ms": statistics.median(ms),
-            "slowest_cpu_ms": max(ms),
-        }
+        yield _figure(model, slots, what, ms)
+
+
+def _figure(model: str, slots: int, what: str, ms: list[float]) -> dict[str, object]:
+    return {
+        "model": model,
+        "slots": slots,
+        "what": what,
+        "cpu_ms": statistics.median(ms),
+        "slowest_cpu_ms": max(ms),
+    }
 
 
 def _iterate(batch: CommunitySolver, slots: int) -> tuple[list[float], list[Question]]:

@@ -30,7 +30,7 @@ from identity.credentials import ClientIdentity, MeterIdentity, SigningKey
 from identity.service.folder import LedgerSettings, ServiceFolder, Settings
 from identity.wire import identity_pb2 as wire
 from identity.wire.identity_pb2_grpc import IdentityStub
-from loadtest.community import serving
+from loadtest.testbed.servers import serving
 from network.client import AsyncClient
 from network.solo.folder import LedgerFolder
 from network.solo.start import create_ledger

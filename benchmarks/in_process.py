@@ -6,6 +6,7 @@ import time
 from pathlib import Path
 from typing import Any
 
+from benchmarks.load import in_verifications
 from benchmarks.members import Bench
 from network.engine import NewBlock
 from network.solo.sequencer import SoloEngine
@@ -32,6 +33,7 @@ def run(transactions: int = TRANSACTIONS) -> list[dict[str, Any]]:
             "in_flight": IN_FLIGHT,
             "tps": round(transactions / took_s, 1),
             "cpu_us_per_tx": round(used_s / transactions * 1e6, 1),
+            **in_verifications(used_s / transactions),
             "transactions_per_block": round(transactions / blocks, 1),
         }
     ]

@@ -8,6 +8,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from pathlib import Path
 
 from benchmarks.members import to_next
+from loadtest.testbed.speed import verification_us
 from network.client import AsyncClient
 
 TICKS_PER_S = os.sysconf("SC_CLK_TCK")
@@ -45,6 +46,12 @@ def latencies_ms(times_s: Sequence[float]) -> dict[str, float]:
     """Return the usual quantiles of confirmation times."""
     cuts = statistics.quantiles(times_s, n=100)
     return {f"p{share}_ms": round(cuts[share - 1] * 1e3, 2) for share in (50, 95, 99)}
+
+
+def in_verifications(cpu_per_tx_s: float) -> dict[str, float]:
+    """Return a transaction's CPU in units of one verification, and the unit."""
+    unit_us = verification_us()
+    return {"verifications_per_tx": round(cpu_per_tx_s * 1e6 / unit_us, 1), "verification_us": unit_us}
 
 
 def cpu_s(pid: int) -> float:

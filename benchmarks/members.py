@@ -8,10 +8,11 @@ from chaincode.api.records import encode
 from chaincode.genesis import GenesisAccount
 from identity.certificates import BACKDATE_S, Authority
 from identity.credentials import ClientIdentity
+from loadtest.testbed.servers import HOMES_OF
 from network.solo.start import create_ledger
 from network.transactions import sign
 
-CHAIN_ID = ORGANISATION = "bench"
+CHAIN_ID, ORGANISATION = "bench", HOMES_OF
 WEALTH_NANO = 10**12
 
 

@@ -3,14 +3,15 @@
 from locust import task
 
 from chaincode.accounts.records import Transfer
-from loadtest.ledger_user import LedgerUser
+from loadtest.generator.ledger_user import LedgerUser
+from loadtest.testbed.community import MONEY_NANO
 
 
 class Spender(LedgerUser):
     @task
     def pay_more_than_it_has(self):
         payee = self.community.utility.party_id
-        with self.submit("accounts:transfer", Transfer(payee=payee, amount_nano=self.home.money_nano + 1)):
+        with self.submit("accounts:transfer", Transfer(payee=payee, amount_nano=MONEY_NANO + 1)):
             raise AssertionError("the ledger has let it pass")
 
 

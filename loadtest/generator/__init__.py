@@ -1,0 +1,1 @@
+"""What runs inside Locust: open arrivals, exact percentiles, and the base classes of users."""

@@ -1,0 +1,115 @@
+"""The base of users who call a ledger, and the options that tell Locust where the ledger is."""
+
+import sys
+from argparse import ArgumentParser
+from contextlib import AbstractContextManager
+from pathlib import Path
+from typing import Any, ClassVar, TypeVar, overload
+
+import gevent
+from grpc.experimental.gevent import init_gevent
+from locust import events
+from locust.env import Environment
+from locust.runners import MasterRunner
+
+from chaincode.api.records import Record
+from identity.certificates import Authority
+from identity.credentials import load_pem, to_pem
+from identity.errors import KeyFileError
+from loadtest.generator.measured_user import MeasuredUser
+from loadtest.testbed.community import Community, Member
+from network.client import ClientError, connect
+
+T = TypeVar("T")
+
+CALL = "ledger"
+"""Locust's request type."""
+
+ANSWER_S = 10.0
+"""How long the first answer of a gateway may take."""
+
+MAX_CALLS = 10_000
+"""Each call under way waits in a thread of gevent's pool. With its usual ten, answers would lie unread."""
+
+
+class LedgerUser(MeasuredUser):
+    """A new member of the ledger, usually a home with money; subclasses add tasks.
+
+    A task writes `with self.submit(function, arguments, type) as result:` and checks the result in the block.
+    """
+
+    abstract = True
+    community: ClassVar[Community]
+    member: Member
+    """Signs this user's calls."""
+
+    def prepare(self) -> None:
+        """Bring a new home onto the ledger."""
+        self.member = self.community.add_home()
+
+    @overload
+    def submit(self, function: str, arguments: Record) -> AbstractContextManager[None]: ...
+    @overload
+    def submit(self, function: str, arguments: Record, result_type: type[T]) -> AbstractContextManager[T]: ...
+    def submit(
+        self, function: str, arguments: Record, result_type: type[Any] | None = None
+    ) -> AbstractContextManager[Any]:
+        """Sign a transaction, send it, and measure until a durable block holds it."""
+        client = self.member.client
+        if result_type is None:
+            return self.measure(CALL, function, lambda: client.submit(function, arguments).result)
+        return self.measure(CALL, function, lambda: client.submit(function, arguments, result_type).result)
+
+    def evaluate(self, function: str, arguments: Record, result_type: type[T]) -> AbstractContextManager[T]:
+        """Sign a query and measure until it is answered."""
+        client = self.member.client
+        return self.measure(CALL, function, lambda: client.evaluate(function, arguments, result_type))
+
+
+def _add_options(parser: ArgumentParser) -> None:
+    ours = parser.add_argument_group("Wattloom's ledger; --host names its gateways, with commas between")
+    ours.add_argument("--ledger", help="Folder of the ledger or network, for tls/tls-ca.pem in it.")
+    ours.add_argument("--organisation", help="Folder of a member organisation's CA, for new homes.")
+    parser.set_defaults(host="127.0.0.1:7460")
+
+
+def _check_settings(environment: Environment, **_: object) -> None:
+    """Let gRPC wait by gevent, and end with one sentence where the settings are of no use."""
+    gevent.get_hub().threadpool.maxsize = MAX_CALLS
+    init_gevent()  # here and not on import: Locust forks its workers in between, and gRPC does not survive it
+    ca_pem, _authority = _read_folders(environment)
+    for address in str(environment.host).split(","):
+        try:
+            connect([address], ca_certificate=ca_pem, patience_s=ANSWER_S).close()
+        except ClientError as error:
+            sys.exit(f"loadtest: no gateway answers at {address}, start it or set --host: {error}")
+
+
+def _prepare(environment: Environment, **_: object) -> None:
+    """Bring a community onto the ledger for the users of this process."""
+    if isinstance(environment.runner, MasterRunner):
+        return
+    if hasattr(LedgerUser, "community"):  # of the test before, on Locust's page
+        LedgerUser.community.close()
+    ca_pem, authority = _read_folders(environment)
+    try:
+        LedgerUser.community = Community(str(environment.host).split(","), ca_pem=ca_pem, authority=authority)
+    except ClientError as error:
+        sys.exit(f"loadtest: the ledger at {environment.host} takes no new community: {error}")
+
+
+def _read_folders(environment: Environment) -> tuple[bytes, Authority]:
+    """Return the root that gateways' certificates lead to, and the CA of the users' organisation."""
+    options = environment.parsed_options
+    if options is None or options.ledger is None or options.organisation is None:
+        sys.exit("loadtest: name the ledger's folder with --ledger and a CA's with --organisation")
+    try:
+        ca_pem = to_pem(load_pem(Path(options.ledger, "tls", "tls-ca.pem")))
+        return ca_pem, Authority.load(Path(options.organisation))
+    except KeyFileError as error:
+        sys.exit(f"loadtest: {error}")
+
+
+events.init_command_line_parser.add_listener(_add_options)
+events.init.add_listener(_check_settings)
+events.test_start.add_listener(_prepare)

@@ -1,0 +1,104 @@
+"""The base of all our Locust users: it follows open arrivals, and measures from when an action was due."""
+
+import sys
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from typing import TypeVar
+
+from locust import User
+from locust.exception import RescheduleTask
+
+from chaincode.api.execution import INTERNAL
+from loadtest.generator.plugin import pace, tally
+from loadtest.generator.tally import ACTION
+from loadtest.testbed.community import PATIENCE_S
+from network.client import ClientError, CommitUnknown, Refused
+
+T = TypeVar("T")
+
+REFUSAL = "refused"
+"""Locust's request type for a call that the rules refused."""
+
+
+class MeasuredUser(User):
+    """Subclasses add tasks, and override `prepare` in place of `on_start`."""
+
+    abstract = True
+    _due_s: float | None = None
+    _answered_s: float | None = None
+    """When the current action got its last good answer; None before the first, and after a bad one."""
+
+    def prepare(self) -> None:
+        """Get ready for the first task; this is not measured."""
+
+    def on_start(self) -> None:
+        """Prepare, and wait for the first arrival."""
+        try:
+            self.prepare()
+        except Exception as error:  # noqa: BLE001 - Locust would go on with fewer users
+            sys.exit(f"loadtest: a {type(self).__name__} cannot begin: {type(error).__name__}: {error}")
+        if pace.is_on:
+            self.wait_time = self._wait_for_arrival  # type: ignore[method-assign]
+            User.wait(self)
+
+    def on_stop(self) -> None:
+        """Count the last action."""
+        self._end_action()
+
+    @contextmanager
+    def measure(self, kind: str, name: str, call: Callable[[], T]) -> Iterator[T]:
+        """Measure a call, and give its result to the block, which checks it.
+
+        An exception in the call or the block is a failure. After a failure or a refusal the task ends, and
+        the user goes on with its next one. An action's first request counts from when the action was due.
+        """
+        failure: Exception | None = None
+        began_s = self._due_s if self._due_s and self._answered_s is None else time.perf_counter()
+        try:
+            yield call()
+        except Refused as refusal:
+            if refusal.code == INTERNAL:
+                failure = refusal
+            else:
+                kind, name = REFUSAL, f"{name} {refusal.code}"
+        except CommitUnknown as error:  # told without the id, because equal sentences are counted together
+            failure = ClientError(str(error).replace(error.tx_id, "a transaction"))
+        except Exception as error:  # noqa: BLE001 - it is reported
+            failure = error
+        self._count(kind, name, began_s, failure)
+        if self._answered_s is None:
+            raise RescheduleTask
+
+    def _count(self, kind: str, name: str, began_s: float, failure: Exception | None) -> None:
+        now_s, self._answered_s = time.perf_counter(), None
+        if failure:
+            tally.fail(f"{name}: {failure}")
+        elif kind == REFUSAL:
+            tally.refusals[name] += 1
+        else:
+            tally.record(name, now_s - began_s)
+            self._answered_s = now_s
+        self.environment.events.request.fire(
+            request_type=kind,
+            name=name,
+            response_time=(now_s - began_s) * 1e3,
+            response_length=0,
+            exception=failure,
+            context={},
+        )
+
+    def _wait_for_arrival(self) -> float:
+        self._end_action()
+        while (due_s := pace.take()) < time.perf_counter() - PATIENCE_S:
+            self._count("arrival", "dropped", due_s, TimeoutError(f"no user was free for {PATIENCE_S:g} s"))
+            pace.release()
+        self._due_s = due_s
+        return 0.0
+
+    def _end_action(self) -> None:
+        if self._due_s is not None:
+            if self._answered_s is not None:
+                tally.record(ACTION, self._answered_s - self._due_s)
+            pace.release()
+        self._due_s = self._answered_s = None

@@ -1,0 +1,167 @@
+"""What Wattloom adds to each Locust run: options for open arrivals, and exact percentiles at the end."""
+
+import logging
+import sys
+import time
+from argparse import ArgumentParser
+from itertools import islice
+from pathlib import Path
+from typing import Any
+
+import gevent
+from gevent.pool import Group
+from locust import events
+from locust.env import Environment
+from locust.rpc.protocol import Message
+from locust.runners import MasterRunner, Runner, WorkerRunner
+
+from loadtest.generator.arrivals import Arrivals, LoadError, Pattern, check_rate
+from loadtest.generator.pace import Pace
+from loadtest.generator.tally import ACTION, Tally
+from loadtest.testbed.community import PATIENCE_S
+from wattloom.errors import WattloomError
+
+LEAD_S = 0.05
+"""Users have so long to take their first due times."""
+
+tally = Tally()
+pace = Pace(tally)
+log = logging.getLogger("loadtest")
+console = logging.getLogger("locust.stats_logger")
+
+
+def wait_for_users(runner: Runner) -> None:
+    """Return once each user of this process is ready for its first action."""
+    while pace.users < runner.user_count:
+        gevent.sleep(0.05)
+
+
+class Plugin:
+    """Listens to the events of one Locust process: alone, master or worker."""
+
+    def __init__(self, environment: Environment, **_: object) -> None:
+        assert environment.runner is not None
+        assert environment.parsed_options is not None
+        self._runner, self._options = environment.runner, environment.parsed_options
+        self._place, self._workers = 0, 1
+        self._cores: list[float] = []
+        self._playing = Group()
+        try:
+            self._arrivals()
+        except WattloomError as error:
+            sys.exit(f"loadtest: {error}")
+        self._runner.register_message("share", self._take_share)
+        events.test_start.add_listener(self._start)
+        events.spawning_complete.add_listener(self._spawned)
+        events.test_stopping.add_listener(self._stop)
+        events.reset_stats.add_listener(tally.clear)
+        events.report_to_master.add_listener(lambda data, **_: data.update(tally=tally.hand_over()))
+        events.worker_report.add_listener(self._add_worker)
+        if isinstance(self._runner, WorkerRunner):
+            events.test_stop.add_listener(self._get_ready)
+        else:
+            events.quit.add_listener(self._print)
+
+    def _arrivals(self) -> Arrivals:
+        options = self._options
+        if options.rate:
+            check_rate(options.rate)
+        elif options.arrivals != Pattern.POISSON:
+            raise LoadError(f"--arrivals {options.arrivals}: also give --rate, the actions in a second")
+        if not 1 <= options.period <= 86_400:
+            raise LoadError(f"--period {options.period:g}: choose from 1 to 86,400 seconds")
+        return Arrivals.of(Pattern(options.arrivals), Path(options.day) if options.day else None)
+
+    def _start(self, **_: object) -> None:
+        tally.clear()
+        self._cores.clear()
+        pace.is_on = bool(self._options.rate)
+        if isinstance(self._runner, MasterRunner):
+            workers = self._runner.clients.ready
+            for place, worker in enumerate(workers):
+                self._runner.send_message("share", {"place": place, "workers": len(workers)}, worker.id)
+
+    def _take_share(self, msg: Message, **_: object) -> None:
+        self._place, self._workers = msg.data["place"], msg.data["workers"]
+
+    def _spawned(self, user_count: int, **_: object) -> None:
+        """Begin the arrivals; again when somebody has edited the test on Locust's page."""
+        self._playing.kill()
+        self._playing.spawn(self._watch_cpu)
+        if not self._options.rate:
+            return
+        if not isinstance(self._runner, MasterRunner):
+            self._playing.spawn(self._play)
+        elif user_count < self._runner.worker_count:
+            self._refuse(LoadError(f"--users {user_count}: with --rate, each worker needs a user"))
+
+    def _refuse(self, error: WattloomError) -> None:
+        """Show a wrong setting among Locust's failures: its page does not open the log."""
+        log.error("%s", error)
+        self._runner.stats.log_error("settings", "arrivals", str(error))
+
+    def _play(self) -> None:
+        try:
+            times_s = self._arrivals().times_s(self._options.rate, self._options.period)
+        except WattloomError as error:  # Locust's page changes options after the first check
+            self._refuse(error)
+            pace.stop()
+            return
+        wait_for_users(self._runner)
+        start_s = time.perf_counter() + LEAD_S
+        pace.play(start_s + each for each in islice(times_s, self._place, None, self._workers))
+
+    def _watch_cpu(self) -> None:
+        """Note the share of a core that the busiest process uses, as Locust measures it."""
+        while True:
+            gevent.sleep(1)
+            workers = self._runner.clients.values() if isinstance(self._runner, MasterRunner) else ()
+            percent = max((each.cpu_usage for each in workers), default=self._runner.current_cpu_usage)
+            self._cores.append(percent / 100)
+
+    def _stop(self, **_: object) -> None:
+        self._playing.kill()
+        pace.stop()
+
+    def _get_ready(self, **_: object) -> None:
+        """Keep a stopped worker from sleeping for the stop timeout; the master sends it with each start."""
+        self._runner.environment.stop_timeout = 0
+
+    def _add_worker(self, data: dict[str, Any], **_: object) -> None:
+        tally.add(data["tally"])
+
+    def _print(self, **_: object) -> None:
+        counts = tally.counts()
+        console.info(
+            f"{'Exact percentiles, ms':<40}{'count':>10}{'p50':>10}{'p95':>10}{'p99':>10}{'max':>10}"
+        )
+        for name, each in {**counts.requests, ACTION: counts.actions}.items():
+            times = "".join(f"{ms:>10.2f}" for ms in (each.p50_ms, each.p95_ms, each.p99_ms, each.max_ms))
+            if each.count:
+                console.info(f"{name:<40}{each.count:>10}{times}")
+        if limit := counts.generator_limit(max(self._cores, default=0.0)):
+            console.info(f"The generator may have been the limit: {limit}. Try more --users or --processes.")
+
+
+def _add_options(parser: ArgumentParser) -> None:
+    """Add ours to Locust's; a run ends when the requests in hand have ended, so that late ones count."""
+    ours = parser.add_argument_group("Open arrivals")
+    ours.add_argument(
+        "--rate",
+        type=float,
+        default=0.0,
+        help="Actions a second, of all users together. With 0 each user acts when it has its last answer.",
+    )
+    ours.add_argument(
+        "--arrivals",
+        choices=[each.value for each in Pattern],
+        default=Pattern.POISSON.value,
+        help="Evenly, at random, in a burst before a gate closure, or as on a measured day.",
+    )
+    ours.add_argument("--period", type=float, default=60.0, help="Seconds between gates, or for one day.")
+    ours.add_argument("--day", default="", help="A meter file, for `--arrivals day`.")
+    parser.set_defaults(stop_timeout=PATIENCE_S + 10)
+
+
+events.init_command_line_parser.add_listener(_add_options)
+events.init.add_listener(Plugin)

@@ -1,0 +1,120 @@
+"""Counts of actions and requests, and their times in HdrHistograms: exact to three digits at any length."""
+
+from collections import Counter, defaultdict
+from typing import Any
+
+from hdrh.histogram import HdrHistogram
+from msgspec import Struct
+
+LONGEST_US = 3_600_000_000
+ACTION, LATE = "whole action", "generator's delay"
+"""Two histograms beside those of requests: from when an action was due until it ended, and until it began."""
+
+BUSY_CORES = 0.85
+"""A Python process that uses more has no time left."""
+LATE_MS, LATE_SHARE, QUEUED_SHARE = 5.0, 0.25, 0.05
+MAX_REASONS = 100
+
+
+class Latency(Struct, frozen=True, kw_only=True):
+    """How many times were measured, and their percentiles; all are 0 if none was."""
+
+    count: int
+    p50_ms: float
+    p95_ms: float
+    p99_ms: float
+    max_ms: float
+
+
+class Counts(Struct, frozen=True, kw_only=True):
+    """What the generator saw. An action is one task of a user, with one request or more.
+
+    Attributes
+    ----------
+    actions : those that succeeded, from when they were due
+    requests : the same for each kind of request
+    late : how long after its due time a free user began an action
+    queued : actions that found no free user when they were due
+    refusals, failures : how often the rules said no, and how often an answer was missing or wrong; by reason
+    """
+
+    actions: Latency
+    requests: dict[str, Latency]
+    late: Latency
+    queued: int
+    refusals: dict[str, int]
+    failures: dict[str, int]
+
+    @property
+    def is_served(self) -> bool:
+        """Whether the times speak for the load: nothing failed, and less than a hundredth was refused."""
+        return not self.failures and 100 * sum(self.refusals.values()) < self.actions.count
+
+    def generator_limit(self, cores: float) -> str:
+        """Return how a generator that used so many cores limited the result; empty if it did not."""
+        if cores > BUSY_CORES:
+            return f"the generator used {cores:.0%} of a core"
+        if self.late.p95_ms > max(LATE_MS, LATE_SHARE * self.actions.p95_ms):
+            return f"the generator began actions {self.late.p95_ms:.0f} ms late (p95)"
+        if self.queued > QUEUED_SHARE * (due := self.queued + self.late.count):
+            return f"{self.queued / due:.0%} of the actions waited for a free user"
+        return ""
+
+
+class Tally:
+    """The counts of one process, to which it can add those of others."""
+
+    def __init__(self) -> None:
+        self.clear()
+
+    def clear(self) -> None:
+        """Forget everything."""
+        self._times: dict[str, HdrHistogram] = defaultdict(lambda: HdrHistogram(1, LONGEST_US, 3))
+        self._failures: Counter[str] = Counter()
+        self.refusals: Counter[str] = Counter()
+        self.queued = 0
+
+    def record(self, name: str, seconds: float) -> None:
+        """Count one time."""
+        self._times[name].record_value(min(max(round(seconds * 1e6), 0), LONGEST_US))
+
+    def fail(self, reason: str) -> None:
+        """Count one failure."""
+        has_room = reason in self._failures or len(self._failures) < MAX_REASONS
+        self._failures[reason if has_room else "other reasons"] += 1
+
+    def hand_over(self) -> dict[str, Any]:
+        """Return everything in the form that `add` takes, and forget it."""
+        part = {
+            "times": {name: times.encode() for name, times in self._times.items()},
+            "refusals": dict(self.refusals),
+            "failures": dict(self._failures),
+            "queued": self.queued,
+        }
+        self.clear()
+        return part
+
+    def add(self, part: dict[str, Any]) -> None:
+        """Add what another process has handed over."""
+        for name, times in part["times"].items():
+            self._times[name].decode_and_add(times)
+        self.refusals.update(part["refusals"])
+        self._failures.update(part["failures"])
+        self.queued += part["queued"]
+
+    def counts(self) -> Counts:
+        """Return what was counted."""
+        return Counts(
+            actions=self._latency(ACTION),
+            requests={name: self._latency(name) for name in sorted(set(self._times) - {ACTION, LATE})},
+            late=self._latency(LATE),
+            queued=self.queued,
+            refusals=dict(self.refusals),
+            failures=dict(self._failures),
+        )
+
+    def _latency(self, name: str) -> Latency:
+        times, shares = self._times[name], [50, 95, 99, 100]
+        found_us = times.get_percentile_to_value_dict(shares)
+        p50, p95, p99, longest = (found_us.get(share, 0) / 1e3 for share in shares)
+        return Latency(count=times.get_total_count(), p50_ms=p50, p95_ms=p95, p99_ms=p99, max_ms=longest)

@@ -1,0 +1,81 @@
+"""Holds runs against stated targets, and against an earlier report."""
+
+from collections import Counter
+from collections.abc import Callable, Iterator, Sequence
+from typing import NamedTuple
+
+from loadtest.report.records import SERVERS, Check, Kind, Run
+
+AGAINST = "against the earlier run"
+TOLERANCE_PERCENT = 20
+SMALLEST_CORES = 0.02
+"""The system counts CPU time in ticks; a process that uses less has too few for a comparison."""
+
+
+class Figure(NamedTuple):
+    """Something that two runs are compared by; `read` returns None where a run does not have it."""
+
+    name: str
+    read: Callable[[Run], float | None]
+    more_is_better: bool = False
+
+
+def _cpu_of(kind: Kind) -> Figure:
+    return Figure(
+        f"{kind}'s CPU for an action, in verifications",
+        lambda run: run.verifications(kind) if run.full.usage.cores(kind) > SMALLEST_CORES else None,
+    )
+
+
+FIGURES = (
+    Figure("actions a second at full load", lambda run: run.full.per_s, more_is_better=True),
+    Figure("actions a second at the knee", lambda run: run.knee_per_s or 0.0, more_is_better=True),
+    Figure("one user's median, ms", lambda run: run.lone.counts.actions.p50_ms),
+    *map(_cpu_of, SERVERS),
+    Figure("a node's memory, MB", lambda run: run.full.usage.memory_mb()),
+    Figure("chain bytes for an action", lambda run: run.full.chain_bytes_each),
+)
+
+
+def check_targets(run: Run, *, min_rate: float | None = None, max_p95_ms: float | None = None) -> list[Check]:
+    """Return whether a run had no failures, and meets the targets that are given."""
+    failures: Counter[str] = Counter()
+    for step in run.steps:
+        failures.update(step.counts.failures)
+    worst = "; ".join(f"{count} times {reason}" for reason, count in failures.most_common(3))
+    found = [Check(name=str(run.setup), holds=not failures, detail=worst or "no request failed")]
+    if min_rate is not None:
+        knee = run.knee_per_s or 0.0
+        detail = f"{knee:,.1f} actions a second at the knee, wanted {min_rate:g}"
+        found.append(Check(name="--min-rate", holds=knee >= min_rate, detail=detail))
+    if max_p95_ms is not None and run.asked:
+        counts = run.asked.counts
+        holds = counts.is_served and counts.actions.p95_ms <= max_p95_ms
+        detail = f"{counts.actions.p95_ms:,.1f} ms over {counts.actions.count} actions, wanted {max_p95_ms:g}"
+        detail += "" if counts.is_served else "; others were refused or failed"
+        found.append(Check(name="--max-p95-ms", holds=holds, detail=detail))
+    return found
+
+
+def compare_runs(earlier: Sequence[Run], later: Sequence[Run], tolerance_percent: float) -> list[Check]:
+    """Return a check for each setup that both have; it names figures that are worse beyond a tolerance."""
+    known, found = {run.setup: run for run in earlier}, []
+    for run in later:
+        if before := known.get(run.setup):
+            worse = list(_worse(before, run, tolerance_percent / 100))
+            detail = "; ".join(worse) or f"no figure is more than {tolerance_percent:g} % worse"
+            old_us, new_us = before.full.verification_us, run.full.verification_us
+            if worse and new_us > 1.1 * old_us:
+                detail += f" (the machine was slower, too: a verification took {new_us:g} µs, not {old_us:g})"
+            found.append(Check(name=f"{run.setup}, {AGAINST}", holds=not worse, detail=detail))
+    nothing = "it has no run with the same scenario, validators and users"
+    return found or [Check(name="the earlier report", holds=False, detail=nothing)]
+
+
+def _worse(before: Run, after: Run, tolerance: float) -> Iterator[str]:
+    for figure in FIGURES:
+        old, new = figure.read(before), figure.read(after)
+        if old and new is not None:
+            change = new / old - 1
+            if (-change if figure.more_is_better else change) > tolerance:
+                yield f"{figure.name}: {old:,.1f} -> {new:,.1f} ({change:+.0%})"

@@ -1,0 +1,230 @@
+"""What load tests have measured; the JSON beside a report's page is one `Report`."""
+
+from enum import StrEnum
+from pathlib import Path
+from statistics import mean
+from typing import Annotated, Any
+
+import msgspec
+from msgspec import Meta, Struct, field
+
+from loadtest.generator.arrivals import LoadError
+from loadtest.generator.tally import Counts
+
+Positive = Annotated[float, Meta(gt=0)]
+
+MAX_REPORT_BYTES = 50_000_000
+QUIET_CORES, EVEN_SPEED = 0.2, 1.2
+"""A machine is not quiet if other work takes more cores, or if its speed varies by a larger factor."""
+
+
+class Kind(StrEnum):
+    """What a process does; a validator is an application with its engine."""
+
+    APPLICATION = "application"
+    ENGINE = "engine"
+    HOLD_NODE = "hold node"
+    PORTAL = "portal"
+    GENERATOR = "generator"
+
+
+SERVERS = tuple(kind for kind in Kind if kind is not Kind.GENERATOR)
+
+
+class ProcessUsage(Struct, frozen=True, kw_only=True):
+    """A process's CPU time, and its resident memory at the end."""
+
+    node: str
+    kind: Kind
+    cpu_s: float
+    memory_mb: int
+
+
+class Usage(Struct, frozen=True, kw_only=True):
+    """What was used in some seconds.
+
+    Attributes
+    ----------
+    other_cpu_s : of the machine's other work
+    chain_bytes : of whole blocks, with headers and the validators' signatures
+    peer_bytes, disk_bytes : what one validator, an archive, has sent to its peers and added to its stores
+    """
+
+    seconds: Positive
+    processes: list[ProcessUsage]
+    other_cpu_s: float
+    blocks: int
+    transactions: int
+    transaction_bytes: int
+    chain_bytes: int
+    peer_bytes: int
+    disk_bytes: int
+
+    def cpu_s(self, *kinds: Kind) -> float:
+        """Return the CPU seconds of one mean process of each kind; of a whole node if none is named."""
+        return sum(each.cpu_s / self._count(each.kind) for each in self._of(kinds))
+
+    def cores(self, *kinds: Kind) -> float:
+        """Return the same as a share of one core."""
+        return self.cpu_s(*kinds) / self.seconds
+
+    def memory_mb(self) -> float:
+        """Return the resident memory of a mean node."""
+        return sum(each.memory_mb / self._count(each.kind) for each in self._of(()))
+
+    def _of(self, kinds: tuple[Kind, ...]) -> list[ProcessUsage]:
+        return [each for each in self.processes if each.kind in (kinds or SERVERS)]
+
+    def _count(self, kind: Kind) -> int:
+        return len(self._of((kind,)))
+
+
+class Step(Struct, frozen=True, kw_only=True):
+    """One load and what came of it; `due_per_s` is None where users act as soon as they have an answer."""
+
+    name: str
+    due_per_s: float | None
+    counts: Counts
+    usage: Usage
+    verification_us: Positive
+
+    @property
+    def per_s(self) -> float:
+        """Actions that succeeded in a second, from the start until the last one had ended."""
+        return self.counts.actions.count / self.usage.seconds
+
+    @property
+    def generator_limit(self) -> str:
+        """How the generator limited this step; empty if it did not."""
+        return self.counts.generator_limit(self.usage.cores(Kind.GENERATOR))
+
+    @property
+    def chain_bytes_each(self) -> float | None:
+        """Bytes of blocks for one action; None if most actions write nothing."""
+        return self.each(self.usage.chain_bytes) if self.each(self.usage.transactions) > 0.5 else None
+
+    def each(self, total: float) -> float:
+        """Return one action's share of a total."""
+        return total / max(self.counts.actions.count, 1)
+
+    def verifications(self, *kinds: Kind) -> float:
+        """Return a node's CPU time for one action, in ECDSA verifications during this step."""
+        return self.each(self.usage.cpu_s(*kinds)) * 1e6 / self.verification_us
+
+
+class Setup(Struct, frozen=True, kw_only=True):
+    """What runs where; `small` keeps each validator within a quarter of a core and 1 GB."""
+
+    scenario: str
+    validators: int
+    users: int
+    small: bool = False
+
+    @property
+    def ledger(self) -> str:
+        """The ledger in words."""
+        small = "small " * self.small
+        return f"{small}solo" if self.validators == 1 else f"{self.validators} {small}validators"
+
+    def __str__(self) -> str:
+        return f"{self.scenario} on {self.ledger}"
+
+
+class QuarterHour(Struct, frozen=True, kw_only=True):
+    """So many homes have placed one order each, then the gate has closed and the book was cleared."""
+
+    homes: Annotated[int, Meta(gt=0)]
+    ordering: Usage
+    clearing: Usage
+
+
+class Run(Struct, frozen=True, kw_only=True):
+    """One scenario on one ledger.
+
+    Attributes
+    ----------
+    lone : one user, who never pauses
+    rounds : all users, who never pause, again and again until the rate is steady; the first warms up
+    ladder : open arrivals at rising rates, up to the first beyond the knee
+    knee_per_s : None if even the lowest rate was beyond it
+    asked : open arrivals at a stated rate
+    """
+
+    setup: Setup
+    arrivals: str
+    idle: Usage
+    lone: Step
+    rounds: Annotated[list[Step], Meta(min_length=3)]
+    is_steady: bool
+    ladder: list[Step]
+    knee_per_s: float | None
+    asked: Step | None = None
+    quarter_hour: QuarterHour | None = None
+
+    @property
+    def full(self) -> Step:
+        """The steady state with all users."""
+        return median_round(self.rounds)
+
+    @property
+    def steps(self) -> list[Step]:
+        """All steps."""
+        return [*self.rounds, self.lone, *self.ladder, *([self.asked] if self.asked else [])]
+
+    def verifications(self, *kinds: Kind) -> float:
+        """Return a node's CPU for one action, over all rounds after the warm-up: one alone varies more."""
+        return mean(step.verifications(*kinds) for step in self.rounds[1:])
+
+    @property
+    def doubts(self) -> list[str]:
+        """Reasons to read the figures with care."""
+        used = [step.usage for step in self.steps]
+        others = sum(each.other_cpu_s for each in used) / sum(each.seconds for each in used)
+        refused = sum(sum(step.counts.refusals.values()) for step in self.steps)
+        units_us = sorted(step.verification_us for step in self.steps)
+        limit = self.full.generator_limit
+        found = {
+            f"at full load {limit}, so the servers may carry more": limit,
+            "the rate at full load did not become steady": not self.is_steady,
+            f"the machine's speed varied: a verification took {units_us[0]:.0f} to {units_us[-1]:.0f} µs": (
+                units_us[-1] > EVEN_SPEED * units_us[0]
+            ),
+            f"other work took {others:.1f} cores of the machine": others > QUIET_CORES,
+            f"the rules refused {refused} requests, which count for no rate or time": refused,
+        }
+        if self.asked:
+            found[f"at the stated rate {self.asked.generator_limit}"] = self.asked.generator_limit
+        return [doubt for doubt, holds in found.items() if holds]
+
+
+def median_round(rounds: list[Step]) -> Step:
+    """Return the one of the last three rounds whose rate is in the middle."""
+    return sorted(rounds[-3:], key=lambda step: step.per_s)[1]
+
+
+class Check(Struct, frozen=True, kw_only=True):
+    """A target, and whether it was met."""
+
+    name: str
+    holds: bool
+    detail: str
+
+
+class Report(Struct, frozen=True, kw_only=True):
+    """All runs of one command; `trades` has the rows of `loadtest.runs.trades.compare_trades`."""
+
+    began: str
+    minutes: float
+    machine: str
+    runs: list[Run]
+    trades: list[dict[str, Any]] = field(default_factory=list)
+    checks: list[Check] = field(default_factory=list)
+
+
+def read_report(path: Path) -> Report:
+    """Return the report in a JSON file, or beside a page; raise `LoadError` or `OSError`."""
+    with (path.with_suffix(".json") if path.suffix == ".html" else path).open("rb") as file:
+        try:
+            return msgspec.json.decode(file.read(MAX_REPORT_BYTES), type=Report)
+        except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
+            raise LoadError(f"{path}: is no report ({error}); name one of `wattloom loadtest run`") from error

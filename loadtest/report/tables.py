@@ -1,0 +1,137 @@
+"""The tables of a report, for the terminal and the page alike."""
+
+from collections.abc import Iterable, Sequence
+from typing import Any, NamedTuple
+
+from msgspec.structs import astuple
+
+from loadtest.report.records import Kind, Run
+from loadtest.report.sizing import Prediction, Size
+
+PAPER_PER_S, PAPER_MS = 150, 76.6
+PAPER_CPU_PERCENT, PAPER_MEMORY_MB, PAPER_BLOCK_BYTES = 1.2, 565, 157e6 / 33_846
+"""Source: Q. Yang, H. Wang et al., ACM e-Energy 2021, sections 5 and A.1."""
+
+Cell = str | float | None
+
+
+class Table(NamedTuple):
+    """Names of columns, and rows of texts."""
+
+    columns: Sequence[str]
+    rows: list[list[str]]
+
+
+def overview(runs: Sequence[Run]) -> Table:
+    """Return a row for each run."""
+    return _table(
+        {
+            "run": str(run.setup),
+            "one user, p50 ms": run.lone.counts.actions.p50_ms,
+            "knee, actions/s": run.knee_per_s,
+            "full load, actions/s": run.full.per_s,
+            "p95 ms": run.full.counts.actions.p95_ms,
+            "CPU, units": run.verifications(),
+            "memory, MB": run.full.usage.memory_mb(),
+            "chain, bytes": run.full.chain_bytes_each,
+        }
+        for run in runs
+    )
+
+
+def steps(run: Run) -> Table:
+    """Return a row for each step."""
+    return _table(
+        {
+            "step": step.name + " *" * bool(step.generator_limit),
+            "due/s": step.due_per_s,
+            "done/s": step.per_s,
+            "p50 ms": step.counts.actions.p50_ms,
+            "p95 ms": step.counts.actions.p95_ms,
+            "p99 ms": step.counts.actions.p99_ms,
+            "refused": sum(step.counts.refusals.values()),
+            "failed": sum(step.counts.failures.values()),
+            "node, cores": step.usage.cores(),
+            "Locust, cores": step.usage.cores(Kind.GENERATOR),
+        }
+        for step in run.steps
+    )
+
+
+def requests(run: Run) -> Table:
+    """Return a row for each kind of request at full load."""
+    names = ("request", "count", "p50 ms", "p95 ms", "p99 ms", "max ms")
+    times = run.full.counts.requests.items()
+    return _table(dict(zip(names, (name, *astuple(each)), strict=True)) for name, each in times)
+
+
+def processes(run: Run) -> Table:
+    """Return a row for each process."""
+    full = run.full.usage
+    return _table(
+        {
+            "process": f"{busy.node} {busy.kind}",
+            "idle, cores": idle.cpu_s / run.idle.seconds,
+            "full load, cores": busy.cpu_s / full.seconds,
+            "memory, MB": busy.memory_mb,
+        }
+        for idle, busy in zip(run.idle.processes, full.processes, strict=True)
+    )
+
+
+def beside_paper(runs: Sequence[Run]) -> Table:
+    """Return a row for each run of transfers, and the paper's below them."""
+    ours: list[dict[str, Cell]] = [
+        {
+            "ledger": run.setup.ledger,
+            "transactions/s": run.full.per_s,
+            "confirmation, ms": run.lone.counts.actions.p50_ms,
+            "CPU, %": 100 * run.idle.cores(),
+            "memory, MB": run.idle.memory_mb(),
+            "bytes a block": run.lone.usage.chain_bytes / max(run.lone.usage.blocks, 1),
+            "own core: transactions/s": run.full.per_s / max(run.full.usage.cores(), 1e-3),
+            "own core: CPU ms a confirmation": 1e3 * run.lone.each(run.lone.usage.cpu_s()),
+        }
+        for run in runs
+        if run.setup.scenario == "transfers"
+    ]
+    paper = ("paper: 5, 10, 20", PAPER_PER_S, PAPER_MS, PAPER_CPU_PERCENT, PAPER_MEMORY_MB, PAPER_BLOCK_BYTES)
+    return _table([*ours, dict(zip(ours[0], paper, strict=False))] if ours else [])
+
+
+def trades(rows: Sequence[dict[str, Any]]) -> Table:
+    """Return a row for each way to trade."""
+    names = {
+        "way": "way",
+        "trades": "trades",
+        "held_ms": "money is held, ms",
+        "paid_ms": "seller is paid, ms",
+        "per_minute": "trades a minute",
+        "txs": "transactions",
+        "chain_bytes": "chain, bytes",
+    }
+    return _table({name: row.get(key) for key, name in names.items()} for row in rows)
+
+
+def sizes(found: Sequence[Size]) -> Table:
+    """Return a row for each number of homes."""
+    names = "homes|ledgers|books|orders/s|cores|Mbit/s|clearing, s|blocks, GB a year|archive, GB a year"
+    return _table(dict(zip(names.split("|"), astuple(size), strict=True)) for size in found)
+
+
+def predictions(found: Sequence[Prediction]) -> Table:
+    """Return a row for each load that checks the model."""
+    names = ("load", "orders/s", "CPU", "chain bytes", "bytes to peers")
+    return _table(dict(zip(names, astuple(each), strict=True)) for each in found)
+
+
+def _table(rows: Iterable[dict[str, Cell]]) -> Table:
+    listed = list(rows)
+    columns = list(listed[0]) if listed else []
+    return Table(columns, [[_text(row.get(column)) for column in columns] for row in listed])
+
+
+def _text(cell: Cell) -> str:
+    if isinstance(cell, float):
+        return f"{cell:.{0 if cell >= 100 else 1 if cell >= 10 else 2}f}"
+    return "-" if cell is None else str(cell)

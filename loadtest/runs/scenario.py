@@ -1,0 +1,216 @@
+"""One scenario on new servers: all users until the rate is steady, none, one, then up to the knee."""
+
+import math
+import time
+from collections.abc import Callable, Sequence
+from contextlib import ExitStack
+from dataclasses import dataclass
+from itertools import takewhile
+from pathlib import Path
+
+from loadtest.generator.arrivals import Arrivals, LoadError
+from loadtest.generator.process import Generator, Load, RunFailed, running_locust
+from loadtest.report.records import Kind, Run, Setup, Step, Usage, median_round
+from loadtest.runs.quarter_hour import trade_quarter_hour
+from loadtest.testbed.quota import within_quota
+from loadtest.testbed.servers import Servers
+from loadtest.testbed.speed import with_verification_us
+from loadtest.testbed.usage import UsageMeter
+from network.consortium.layout import SAFE_VALIDATORS
+
+USERS = {"transfers": 200, "orders": 200, "sessions": 64, "readings": 16, "holds": 16, "portal": 16}
+"""Our scenarios, each a file in `loadtest/users`, and how many users keep a ledger busy."""
+
+CROWDED = 10
+"""More validators on one machine are so slow that a quarter of the users keeps them busy."""
+
+READINGS_SPEED = 30
+"""Meter agents wait for a period of a minute, so their ledger's clock runs fast."""
+
+STEADY, MAX_ROUNDS = 0.10, 6
+LADDER = (0.2, 0.4, 0.6, 0.8, 1.0)
+"""Rates of open arrivals, as shares of the rate at full load."""
+
+KNEE_FACTOR, KNEE_MS = 4, 50.0
+ANSWERS_IN_STEP = 4
+"""A step is longer than asked for where a user would get fewer answers in it."""
+HOMES_PER_USER = 4
+
+Tell = Callable[[str], None]
+
+
+def setup_of(scenario: str, validators: int, *, users: int | None = None, small: bool = False) -> Setup:
+    """Return a setup that can run; the scenario is one of ours or a Locust file. Raise `LoadError`."""
+    if scenario not in USERS and not (scenario.endswith(".py") and Path(scenario).is_file()):
+        raise LoadError(f"{scenario}: choose one of {', '.join(USERS)}, or name a Locust file")
+    if 1 < validators < SAFE_VALIDATORS:
+        raise LoadError(
+            f"--validators {validators}: choose 1 for a solo ledger, or {SAFE_VALIDATORS} and more"
+        )
+    if scenario == "portal" and (validators > 1 or small):
+        raise LoadError("portal: pages read a database and no validator; leave out --validators and --small")
+    usual = USERS.get(scenario, 64) // (4 if validators > CROWDED else 1)
+    return Setup(scenario=scenario, validators=validators, users=users or usual, small=small)
+
+
+def run_scenario(setup: Setup, arrivals: Arrivals, *, seconds: float, per_s: float | None, tell: Tell) -> Run:
+    """Start servers and Locust, and measure steps of so many seconds; with `per_s` also one at this rate.
+
+    Raises
+    ------
+    RunFailed, NodeFailed, ClientError : a process does not start, or ends
+    """
+    with ExitStack() as stack:
+        tell("servers start")
+        servers = stack.enter_context(Servers())
+        _start(servers, setup)
+        tell(f"{setup.users} users get ready")
+        ours = Path(__file__).parents[1] / "users" / f"{setup.scenario}.py"
+        file, log = ours if setup.scenario in USERS else Path(setup.scenario), servers.path / "locust.log"
+        generator = stack.enter_context(
+            running_locust(file, servers.locust_options, users=setup.users, log=log)
+        )
+        if setup.small:
+            stack.enter_context(within_quota(_validator_pids(servers)))
+        steps = Steps(servers, generator, arrivals, setup.users, seconds, tell)
+        rounds, idle, lone = steps.until_steady(), steps.idle(), steps.lone()
+        full_per_s = median_round(rounds).per_s
+        ladder = steps.climb(full_per_s, knee_ms(lone))
+        knee = find_knee(ladder, knee_ms(lone))
+        asked = steps.arriving("stated rate", per_s) if per_s else None
+        quarter_hour = None
+        if setup.scenario == "orders":
+            homes = HOMES_PER_USER * setup.users
+            tell(f"{homes} homes trade a quarter hour")
+            quarter_hour = trade_quarter_hour(servers, homes, per_s=full_per_s / 4)
+    return Run(
+        setup=setup,
+        arrivals=arrivals.pattern,
+        idle=idle,
+        lone=lone,
+        rounds=rounds,
+        is_steady=is_steady(rounds),
+        ladder=ladder,
+        knee_per_s=knee and min(knee, round(full_per_s, 1)),  # a short step can hide an overload
+        asked=asked,
+        quarter_hour=quarter_hour,
+    )
+
+
+def is_steady(rounds: Sequence[Step]) -> bool:
+    """Tell whether the rates of the last three rounds agree; the very first round only warms up."""
+    rates = [step.per_s for step in rounds[1:][-3:]]
+    return len(rates) == 3 and max(rates) <= (1 + STEADY) * min(rates)
+
+
+def knee_ms(lone: Step) -> float:
+    """Return the median latency at the knee: four times a lone user's, and at least 50 ms.
+
+    A queue with one server takes four times as long when it is busy three quarters of the time.
+    """
+    return max(KNEE_FACTOR * lone.counts.actions.p50_ms, KNEE_MS)
+
+
+def find_knee(ladder: Sequence[Step], limit_ms: float) -> float | None:
+    """Return the rate at which the median passes a limit, between the two steps around it.
+
+    It is the last good step's rate if the next was not served or is missing, and None without a good step.
+    """
+    good = list(takewhile(lambda step: _is_good(step, limit_ms), ladder))
+    if not good:
+        return None
+    if len(good) == len(ladder) or not ladder[len(good)].counts.is_served:
+        return good[-1].due_per_s
+    (low, low_ms), (high, high_ms) = (
+        (step.due_per_s or 0.0, max(step.counts.actions.p50_ms, 0.001))
+        for step in (good[-1], ladder[len(good)])
+    )
+    return round(low + (high - low) * math.log(limit_ms / low_ms) / math.log(high_ms / low_ms), 1)
+
+
+def _is_good(step: Step, limit_ms: float) -> bool:
+    return step.counts.is_served and step.counts.actions.p50_ms <= limit_ms
+
+
+@dataclass
+class Steps:
+    """Plays loads on running servers, and measures each."""
+
+    servers: Servers
+    generator: Generator
+    arrivals: Arrivals
+    users: int
+    seconds: float
+    tell: Tell
+
+    def idle(self) -> Usage:
+        """Measure the servers without load."""
+        self.tell("idle")
+        time.sleep(self.seconds / 4)  # slower validators still work on the last blocks
+        meter = UsageMeter(self.servers, self.generator.pid)
+        time.sleep(self.seconds)
+        return meter.read()
+
+    def lone(self) -> Step:
+        """Measure one user; raise `RunFailed` if it gets nothing done."""
+        return self._busy("one user", 1)
+
+    def until_steady(self) -> list[Step]:
+        """Keep all users busy, round after round, until the rate is steady or the rounds are used up."""
+        rounds = [self._busy("warm-up", self.users)]
+        self.seconds = max(self.seconds, ANSWERS_IN_STEP * rounds[0].counts.actions.p50_ms / 1e3)
+        while not is_steady(rounds) and len(rounds) < MAX_ROUNDS:
+            rounds.append(self._busy(f"full load {len(rounds)}", self.users))
+        return rounds
+
+    def climb(self, full_per_s: float, limit_ms: float) -> list[Step]:
+        """Raise the rate of open arrivals until the median passes a limit."""
+        ladder = []
+        for share in LADDER:
+            ladder.append(self.arriving(f"{share:.0%} of full load", share * full_per_s))
+            if not _is_good(ladder[-1], limit_ms):
+                break
+        return ladder
+
+    def arriving(self, name: str, per_s: float) -> Step:
+        """Measure open arrivals at a mean rate; a gate's burst, or a day, takes one step."""
+        due_s = self.arrivals.within(self.seconds, math.ceil(per_s * self.seconds))
+        return self._play(name, Load(users=self.users, seconds=self.seconds, due_s=due_s))
+
+    def _busy(self, name: str, users: int) -> Step:
+        step = self._play(name, Load(users=users, seconds=self.seconds))
+        if not step.counts.actions.count:
+            reasons = [*step.counts.failures, *step.counts.refusals, "its tasks measure no request"]
+            raise RunFailed(f"{name}: no action succeeded: {reasons[0]}")
+        return step
+
+    def _play(self, name: str, load: Load) -> Step:
+        self.tell(name)
+        meter = UsageMeter(self.servers, self.generator.pid)
+        until_s = time.perf_counter() + load.seconds
+        counts, unit_us = with_verification_us(lambda: self.generator.play(load))
+        time.sleep(max(0.0, until_s - time.perf_counter()))  # the last arrival may come well before the end
+        return Step(
+            name=name,
+            due_per_s=None if load.due_s is None else round(len(load.due_s) / load.seconds, 2),
+            counts=counts,
+            usage=meter.read(),
+            verification_us=unit_us,
+        )
+
+
+def _start(servers: Servers, setup: Setup) -> None:
+    if setup.scenario == "portal":
+        servers.start_portal()
+        return
+    servers.start_ledger(setup.validators, speed=READINGS_SPEED if setup.scenario == "readings" else 1)
+    if setup.scenario == "holds":
+        servers.start_hold_nodes()
+
+
+def _validator_pids(servers: Servers) -> list[list[int]]:
+    pids: dict[str, list[int]] = {}
+    for (node, kind), process in servers.processes.items():
+        if kind in (Kind.APPLICATION, Kind.ENGINE):
+            pids.setdefault(node, []).append(process.pid)
+    return list(pids.values())

@@ -1,0 +1,147 @@
+"""New members of an organisation on a running ledger: homes with money, and a market that takes orders."""
+
+import random
+import secrets
+import threading
+import time
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from itertools import count, cycle
+from typing import Any, Final, TypeVar, cast
+
+from chaincode.accounts.records import Amount, Party
+from chaincode.api import Int64Array
+from chaincode.auction.messages import OpenMarket, PlaceOrder, SetTariff, SlotRef
+from chaincode.auction.records import OrderTerms, Side
+from chaincode.registry.records import Home
+from identity.certificates import BACKDATE_S, Authority
+from identity.credentials import ClientIdentity
+from network.client import Client
+from wattloom import DAY_S
+
+T = TypeVar("T")
+
+PATIENCE_S = 30.0
+"""How long a request is tried before it counts as failed."""
+
+MONEY_NANO = 10**11
+LIMIT_WH = 4_000
+SLOT_S: Final = 900
+GATE_CLOSURE_S = 600
+GRID_NANO_PER_WH, FEED_IN_NANO_PER_WH = 500_000, 100_000
+
+
+@dataclass(frozen=True)
+class Member:
+    """A party with the client by which it acts."""
+
+    party_id: str
+    identity: ClientIdentity
+    client: Client
+
+
+class Community:
+    """An organisation's utility, registrar and bank, all new, which bring homes onto the ledger.
+
+    Names are drawn at random, so that many processes can load one ledger at a time.
+
+    Parameters
+    ----------
+    addresses : host:port of gateways; members spread over them
+    ca_pem : PEM of the root that vouches for their TLS certificates
+    authority : the organisation's CA
+
+    Raises
+    ------
+    ClientError : a gateway does not answer, or the ledger refuses the organisation
+    """
+
+    def __init__(self, addresses: Sequence[str], *, ca_pem: bytes, authority: Authority) -> None:
+        self._addresses, self._ca_pem, self._authority = cycle(addresses), ca_pem, authority
+        self._label, self._numbers = f"load-{secrets.token_hex(4)}", count(1)
+        self._clients: list[Client] = []
+        self._shared: dict[object, Any] = {}
+        self._turn = threading.Lock()
+        self.organisation = authority.organisation
+        self._registrar = self.add_member("registrar")
+        self._bank = self.add_member("settlement-agent")
+        self.utility = self.add_member("utility")
+        self.utility.client.submit("accounts:open", Party(party_id=self.utility.party_id))
+        self.ledger = self.utility.client.describe()
+
+    def close(self) -> None:
+        """Close the connections of all members."""
+        for client in self._clients:
+            client.close()
+
+    def shared(self, make: Callable[["Community"], T]) -> T:
+        """Return what a function makes of this community; it runs for the first caller alone."""
+        with self._turn:
+            if make not in self._shared:
+                self._shared[make] = make(self)
+            return cast("T", self._shared[make])
+
+    def new_name(self) -> str:
+        """Return a name that the ledger does not know."""
+        return f"{self._label}-{next(self._numbers)}"
+
+    def market_s(self, machine_s: float) -> int:
+        """Return the contracts' time at a Unix time of the machines; they differ on a test ledger."""
+        clock = self.ledger.market_clock
+        return int(machine_s) if clock is None else clock.market_s(int(machine_s))
+
+    def open_day_s(self) -> int:
+        """Return a midnight (UTC) that is at least a day away."""
+        return (self.market_s(time.time()) // DAY_S + 2) * DAY_S
+
+    def add_member(self, role: str) -> Member:
+        """Return a new member with a connection of its own."""
+        name = self.new_name()
+        identity = self._authority.issue_client(name, role=role, not_before_s=int(time.time()) - BACKDATE_S)
+        client = Client(
+            [next(self._addresses)], ca_certificate=self._ca_pem, identity=identity, patience_s=PATIENCE_S
+        )
+        self._clients.append(client)
+        return Member(f"{self.organisation}.{name}", identity, client)
+
+    def add_home(self, *, scale: int = 1) -> Member:
+        """Return a new home with an account, and `MONEY_NANO` and `LIMIT_WH` times the scale."""
+        home = self.add_member("home")
+        self._registrar.client.submit(
+            "registry:register_home", Home(party_id=home.party_id, limit_wh=scale * LIMIT_WH)
+        )
+        home.client.submit("accounts:open", Party(party_id=home.party_id))
+        self._bank.client.submit(
+            "accounts:mint", Amount(party_id=home.party_id, amount_nano=scale * MONEY_NANO)
+        )
+        return home
+
+    def open_market(self, *, days: int = 1, closes_at_s: int | None = None) -> SlotRef:
+        """Open a market of quarter hours with a tariff for so many days (UTC).
+
+        Returns its first slot, which takes orders until `closes_at_s`, or for about a day at least.
+        """
+        grid, market_id, first_s = self.utility.client, self.new_name(), self.open_day_s()
+        gate_s = GATE_CLOSURE_S if closes_at_s is None else first_s - closes_at_s
+        grid.submit(
+            "auction:open_market", OpenMarket(market_id=market_id, slot_s=SLOT_S, gate_closure_s=gate_s)
+        )
+        for day_start_s in range(first_s, first_s + days * DAY_S, DAY_S):
+            tariff = SetTariff(
+                market_id=market_id,
+                day_start_s=day_start_s,
+                grid_nano_per_wh=Int64Array([GRID_NANO_PER_WH]),
+                feed_in_nano_per_wh=Int64Array([FEED_IN_NANO_PER_WH]),
+            )
+            grid.submit("auction:set_tariff", tariff)
+        return SlotRef(market_id=market_id, slot_start_s=first_s)
+
+
+def random_order(slot: SlotRef, side: Side, *, slots_later: int = 0) -> PlaceOrder:
+    """Return an order of 50 Wh at a price between those of the grid."""
+    price_nano_per_wh = random.randint(FEED_IN_NANO_PER_WH, GRID_NANO_PER_WH)
+    return PlaceOrder(
+        market_id=slot.market_id,
+        slot_start_s=slot.slot_start_s + slots_later * SLOT_S,
+        terms=OrderTerms(side=side, energy_wh=50, price_nano_per_wh=price_nano_per_wh),
+    )

@@ -1,0 +1,226 @@
+"""Servers for one load test, as processes of this machine: a ledger, hold nodes, the portal."""
+
+import socket
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack, contextmanager
+from datetime import UTC, datetime
+from pathlib import Path
+
+import psutil
+
+from chaincode.api.context import MarketClock
+from chaincode.escrow.records import Term
+from chaincode.genesis import GenesisAccount
+from identity.certificates import BACKDATE_S, Authority
+from identity.credentials import ClientIdentity
+from identity.tls import TlsAuthority
+from loadtest.generator.process import RunFailed
+from loadtest.report.records import Kind
+from loadtest.testbed.community import Community
+from market.holds.folder import HoldFolder, Settings
+from network.client import AsyncClient, Client, connect
+from network.consortium import processes
+from network.consortium.checks import with_free_ports
+from network.consortium.create import create_network
+from network.consortium.layout import NodeFolder
+from network.consortium.spec import ClockSpec, NetworkSpec, OrganisationSpec
+from network.engine_binary import find_engine
+from network.solo.folder import LedgerFolder
+from network.solo.start import create_ledger
+from wattloom.processes import end_children_with_this_process
+
+CHAIN_ID = "loadtest"
+ORGANISATIONS = ("east", "north", "south", "west")
+HOMES_OF = "north"
+"""This organisation has the homes, and signs their purses."""
+
+PURSE_NANO = 10**9
+START_S = 600.0
+"""How long a server may take to start."""
+
+
+class Servers:
+    """Servers in a scratch folder; they end, and the folder is removed, when the context ends.
+
+    Attributes
+    ----------
+    processes : by the name of their node, and their kind
+    gateways : a client of each gateway
+    locust_options : tell Locust's users where the servers are
+    """
+
+    def __init__(self) -> None:
+        self._stack = ExitStack()
+        self.path = Path(self._stack.enter_context(tempfile.TemporaryDirectory(prefix="wattloom-load-")))
+        self.ledger_path = self.path / "ledger"
+        self.processes: dict[tuple[str, Kind], psutil.Process] = {}
+        self.nodes: Sequence[NodeFolder] = ()
+        self.gateways: list[Client] = []
+        self.locust_options: list[str] = []
+        end_children_with_this_process()
+
+    def __enter__(self) -> "Servers":
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._stack.close()
+
+    def start_ledger(
+        self, validators: int, *, accounts: Sequence[GenesisAccount] = (), speed: int = 1
+    ) -> None:
+        """Start a ledger of four organisations; one validator is a solo ledger.
+
+        With a `speed` its contracts live so much faster than the machine.
+        """
+        if validators == 1:
+            self._start_solo(accounts, speed)
+        else:
+            self._start_network(validators, accounts, speed)
+        self.ca_pem = TlsAuthority.load(self.ledger_path / "tls").ca_pem
+        auditor = self.member(HOMES_OF, "load-auditor", "auditor")
+        self.gateways = [
+            self._stack.enter_context(Client([address], ca_certificate=self.ca_pem, identity=auditor))
+            for address in self.addresses
+        ]
+        self.authorities[HOMES_OF].save(self.path / "ca")
+        self.locust_options += [
+            f"--host={','.join(self.addresses)}",
+            f"--ledger={self.ledger_path}",
+            f"--organisation={self.path / 'ca'}",
+        ]
+
+    def start_hold_nodes(self) -> None:
+        """Start a hold node for each organisation, and open their term."""
+        for name in ORGANISATIONS:
+            self._start(name, Kind.HOLD_NODE, "hold", "serve", str(self._make_hold_node(name)))
+        for name in ORGANISATIONS:
+            self._wait_for(name, Kind.HOLD_NODE, "holding money at")
+        with self.client(self.member(HOMES_OF, "clerk", "participant")) as clerk:
+            opened = clerk.submit("escrow:open_term", None, Term)
+            next(clerk.events(opened.height, contract="escrow", name="series_opened"))
+
+    def start_portal(self) -> None:
+        """Start the town of `make serve`, at life's speed, with its own ledger."""
+        address, town = free_address(), self.path / "town"
+        self._start(
+            "town", Kind.PORTAL, "market", "demo", f"--address={address}", f"--to={town}", "--speed=1"
+        )
+        self._wait_for("town", Kind.PORTAL, "sign in as")
+        self.locust_options.append(f"--portal=http://{address}")
+
+    def member(self, organisation: str, name: str, role: str) -> ClientIdentity:
+        """Return a new member."""
+        start_s = int(time.time()) - BACKDATE_S
+        return self.authorities[organisation].issue_client(name, role=role, not_before_s=start_s)
+
+    def client(self, identity: ClientIdentity) -> Client:
+        """Return a member's client of the ledger."""
+        return Client(self.addresses, ca_certificate=self.ca_pem, identity=identity, chain_id=CHAIN_ID)
+
+    def async_client(self, identity: ClientIdentity) -> AsyncClient:
+        """Return the same for one event loop."""
+        return AsyncClient(self.addresses, ca_certificate=self.ca_pem, identity=identity, chain_id=CHAIN_ID)
+
+    def community(self) -> Community:
+        """Return a new community on the ledger."""
+        made = Community(self.addresses, ca_pem=self.ca_pem, authority=self.authorities[HOMES_OF])
+        self._stack.callback(made.close)
+        return made
+
+    def _start_solo(self, accounts: Sequence[GenesisAccount], speed: int) -> None:
+        now_s = int(time.time())
+        self.authorities = {
+            name: Authority.create(f"{name} CA", organisation=name, not_before_s=now_s - BACKDATE_S)
+            for name in ORGANISATIONS
+        }
+        folder = create_ledger(
+            self.ledger_path,
+            chain_id=CHAIN_ID,
+            organisations=list(self.authorities.values()),
+            accounts=accounts,
+            market_clock=MarketClock(start_s=now_s, speed=speed, since_s=now_s) if speed > 1 else None,
+        )
+        address, process = self._stack.enter_context(serving(folder))
+        self.addresses = [address]
+        self.processes["solo", Kind.APPLICATION] = psutil.Process(process.pid)
+
+    def _start_network(self, validators: int, accounts: Sequence[GenesisAccount], speed: int) -> None:
+        find_engine()
+        members: list[str | OrganisationSpec] = [
+            OrganisationSpec(name=name, validators=len(range(place, validators, len(ORGANISATIONS))))
+            for place, name in enumerate(ORGANISATIONS)
+        ]
+        clock = ClockSpec(start=datetime.now(UTC), speed=speed) if speed > 1 else None
+        spec = NetworkSpec(chain_id=CHAIN_ID, organisations=members, accounts=[*accounts], market_clock=clock)
+        folder = create_network(with_free_ports(spec), self.ledger_path)
+        self.authorities = {name: Authority.load(folder.organisation_path(name)) for name in ORGANISATIONS}
+        self.nodes = folder.nodes()
+        self.addresses = [node.settings().gateway_address for node in self.nodes]
+        self._stack.callback(processes.stop, self.nodes)
+        processes.start(self.nodes, ready_s=START_S)
+        for node in self.nodes:
+            running = processes.process_of(node)
+            assert running is not None
+            self.processes[node.name, Kind.APPLICATION] = application = psutil.Process(running.pid)
+            self.processes[node.name, Kind.ENGINE] = application.children()[0]
+
+    def _make_hold_node(self, organisation: str) -> Path:
+        folder, member = self.path / organisation, self.path / f"{organisation}-member"
+        signs = organisation == HOMES_OF
+        self.member(organisation, "holds", "settlement-agent" if signs else "relayer").save(member)
+        settings = Settings(
+            chain_id=CHAIN_ID,
+            gateways=self.addresses,
+            gateway_ca=str(self.ledger_path / "tls" / "tls-ca.pem"),
+            member=str(member),
+            address=free_address(),
+            amounts_nano=(PURSE_NANO,) if signs else (),
+            calls_per_second=10_000.0,  # all homes have one address here
+        )
+        with self.client(self.member(organisation, "chair", "consortium-admin")) as admin:
+            admin.submit("escrow:register_hold_node", HoldFolder.create(folder, settings).registration())
+        return folder
+
+    def _start(self, name: str, kind: Kind, *arguments: str) -> None:
+        process = self._stack.enter_context(_running(*arguments, log=self.path / f"{name}.log"))
+        self.processes[name, kind] = psutil.Process(process.pid)
+
+    def _wait_for(self, name: str, kind: Kind, words: str) -> None:
+        log, until_s = self.path / f"{name}.log", time.monotonic() + START_S
+        while words.encode() not in log.read_bytes():
+            if self.processes[name, kind].status() == psutil.STATUS_ZOMBIE or time.monotonic() > until_s:
+                raise RunFailed(
+                    f"the {kind} of {name} does not start: {' '.join(processes.last_lines(log, 1))}"
+                )
+            time.sleep(0.05)
+
+
+def free_address() -> str:
+    """Return host:port on loopback at which nothing listens now."""
+    with socket.socket() as free:
+        free.bind(("127.0.0.1", 0))
+        return f"127.0.0.1:{free.getsockname()[1]}"
+
+
+@contextmanager
+def serving(folder: LedgerFolder) -> Iterator[tuple[str, subprocess.Popen[bytes]]]:
+    """Run `wattloom ledger serve`, and yield its address and process once it answers."""
+    address, log = free_address(), folder.path.with_suffix(".log")
+    with _running("ledger", "serve", str(folder.path), "--address", address, log=log) as process:
+        connect([address], ca_certificate=TlsAuthority.load(folder.tls_path).ca_pem, patience_s=60).close()
+        yield address, process
+
+
+@contextmanager
+def _running(*arguments: str, log: Path) -> Iterator[subprocess.Popen[bytes]]:
+    """Run a `wattloom` command whose files nobody needs afterwards."""
+    command = [sys.executable, "-m", "wattloom", *arguments]
+    with log.open("wb") as output, subprocess.Popen(command, stdout=output, stderr=output) as process:
+        try:
+            yield process
+        finally:
+            process.kill()

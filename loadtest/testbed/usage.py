@@ -1,0 +1,104 @@
+"""Measures what servers use: CPU and memory of each process, and bytes on chain, disk and network."""
+
+import os
+import time
+from contextlib import closing, suppress
+from http.client import HTTPConnection
+from pathlib import Path
+
+import psutil
+from msgspec.structs import replace
+
+from loadtest.generator.process import RunFailed
+from loadtest.report.records import Kind, ProcessUsage, Usage
+from loadtest.testbed.quota import cpu_s
+from loadtest.testbed.servers import Servers
+from network.chain.block import Block
+
+SENT = b"cometbft_p2p_message_send_bytes_total"
+BOUNDED = {"cs.wal", "run", "snapshots"}
+"""Folders of a node that do not grow with its chain."""
+
+
+class UsageMeter:
+    """Counts from now on. The generator is another process, or this one; raises `RunFailed` if one ends."""
+
+    def __init__(self, servers: Servers, generator_pid: int | None = None) -> None:
+        self._servers = servers
+        self._processes = {**servers.processes, ("load", Kind.GENERATOR): psutil.Process(generator_pid)}
+        self._peer_bytes, self._disk_bytes = _peer_bytes(servers), _disk_bytes(servers)
+        self._height = self._read_height()
+        self._before, self._machine_s, self._began_s = (
+            self._read_processes(),
+            _machine_s(),
+            time.perf_counter(),
+        )
+
+    def read(self) -> Usage:
+        """Return what was used so far. Blocks are fetched last, so that this work is not counted."""
+        seconds, machine_s = time.perf_counter() - self._began_s, _machine_s() - self._machine_s
+        used = [
+            replace(now, cpu_s=round(now.cpu_s - before.cpu_s, 3))
+            for before, now in zip(self._before, self._read_processes(), strict=True)
+        ]
+        height, servers = self._read_height(), self._servers
+        peer_bytes, disk_bytes = _peer_bytes(servers), _disk_bytes(servers)
+        transactions = transaction_bytes = chain_bytes = 0
+        if height > self._height:
+            for block in servers.gateways[0].blocks(self._height + 1, to_height=height):
+                txs = Block.decode(block.block).txs
+                transactions += len(txs)
+                transaction_bytes += sum(map(len, txs))
+                chain_bytes += len(block.block)
+        return Usage(
+            seconds=round(seconds, 3),
+            processes=used,
+            other_cpu_s=round(max(0.0, machine_s - sum(each.cpu_s for each in used)), 3),
+            blocks=height - self._height,
+            transactions=transactions,
+            transaction_bytes=transaction_bytes,
+            chain_bytes=chain_bytes,
+            peer_bytes=peer_bytes - self._peer_bytes,
+            disk_bytes=disk_bytes - self._disk_bytes,
+        )
+
+    def _read_height(self) -> int:
+        return max((gateway.describe().height for gateway in self._servers.gateways), default=0)
+
+    def _read_processes(self) -> list[ProcessUsage]:
+        return [_so_far(node, kind, process) for (node, kind), process in self._processes.items()]
+
+
+def _so_far(node: str, kind: Kind, process: psutil.Process) -> ProcessUsage:
+    with suppress(psutil.NoSuchProcess):
+        if process.status() != psutil.STATUS_ZOMBIE:
+            memory_mb = round(process.memory_info().rss / 1e6)
+            return ProcessUsage(node=node, kind=kind, cpu_s=cpu_s(process), memory_mb=memory_mb)
+    raise RunFailed(f"the {kind} of {node} has ended; it may have run out of memory or disk")
+
+
+def _machine_s() -> float:
+    """Return the CPU seconds that all processes have used, or a hypervisor has taken away."""
+    times = psutil.cpu_times()
+    return times.user + times.nice + times.system + getattr(times, "steal", 0.0)
+
+
+def _peer_bytes(servers: Servers) -> int:
+    """Return the bytes of the messages that the first validator has sent to its peers."""
+    if not servers.nodes:
+        return 0
+    with closing(HTTPConnection("127.0.0.1", servers.nodes[0].settings().ports.engine_metrics, 60)) as engine:
+        engine.request("GET", "/metrics")
+        lines = engine.getresponse().read().splitlines()
+    return round(sum(float(line.split()[-1]) for line in lines if line.startswith(SENT)))
+
+
+def _disk_bytes(servers: Servers) -> int:
+    """Return what the stores of the first validator, an archive, take on the disk."""
+    total = 0
+    for folder, below, names in os.walk(servers.nodes[0].path if servers.nodes else servers.ledger_path):
+        below[:] = set(below) - BOUNDED
+        for name in names:
+            with suppress(FileNotFoundError):  # the engine merges its tables
+                total += Path(folder, name).stat().st_blocks * 512
+    return total

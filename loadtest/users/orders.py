@@ -1,0 +1,32 @@
+"""Homes that place orders in the books of a day's quarter hours."""
+
+import random
+
+from locust import task
+
+from chaincode.auction.records import MAX_ORDERS_OF_HOME, Order, Side
+from loadtest.generator.ledger_user import LedgerUser
+from loadtest.testbed.community import SLOT_S, Community, random_order
+from wattloom import DAY_S
+
+SLOTS = DAY_S // SLOT_S
+
+
+class Bidder(LedgerUser):
+    """Buys or sells in one slot after the other. The day is far enough away that no book is cleared."""
+
+    def prepare(self) -> None:
+        """Choose a side: a home has only one in a slot."""
+        super().prepare()
+        self.first = self.community.shared(Community.open_market)
+        self.side, self.placed = random.choice(list(Side)), 0
+
+    @task
+    def place_order(self) -> None:
+        """Place an order; go on as a new home once this one has all the orders that it may have."""
+        wanted = random_order(self.first, self.side, slots_later=self.placed % SLOTS)
+        with self.submit("auction:place_order", wanted, Order) as order:
+            assert order.terms == wanted.terms, "the ledger has recorded other terms"
+        self.placed += 1
+        if self.placed == SLOTS * MAX_ORDERS_OF_HOME:
+            self.prepare()

@@ -1,0 +1,74 @@
+"""People who read the portal; the defaults fit `make serve`."""
+
+import os
+import sys
+from argparse import ArgumentParser
+
+import requests
+from locust import events, task
+from locust.env import Environment
+
+from loadtest.generator.measured_user import MeasuredUser
+from loadtest.testbed.community import PATIENCE_S
+
+cookies = requests.cookies.RequestsCookieJar()
+"""All visitors share one session, because the portal limits how often an address may sign in."""
+
+
+class Visitor(MeasuredUser):
+    """Mostly looks at Today, sometimes at the market or the bills."""
+
+    def prepare(self) -> None:
+        """Open a connection of its own."""
+        self.browser = _browser()
+
+    @task(8)
+    def today(self) -> None:
+        """Read Today."""
+        self._read("/today")
+
+    @task
+    def market(self) -> None:
+        """Read Market."""
+        self._read("/market")
+
+    @task
+    def money(self) -> None:
+        """Read Money."""
+        self._read("/money")
+
+    def _read(self, path: str) -> None:
+        get, url = self.browser.get, self.environment.parsed_options.portal + path
+        with self.measure("GET", path, lambda: get(url, allow_redirects=False, timeout=PATIENCE_S)) as page:
+            assert page.status_code == 200, f"the portal answers {page.status_code}"
+            assert b"</main>" in page.content, "the page is cut off"
+
+
+def _browser() -> requests.Session:
+    browser = requests.Session()
+    browser.cookies, browser.trust_env = cookies, False  # a proxy would be measured, too
+    browser.headers["Cache-Control"] = "no-cache"  # all visit one home, whose page would always be cached
+    return browser
+
+
+def _add_options(parser: ArgumentParser) -> None:
+    ours = parser.add_argument_group("Wattloom's portal; WATTLOOM_PORTAL_PASSWORD holds the password")
+    ours.add_argument("--portal", default="http://localhost:8470", help="The portal's address.")
+    ours.add_argument("--account", default="anna", help="A home's account that needs no second factor.")
+
+
+def _sign_in(environment: Environment, **_: object) -> None:
+    options = environment.parsed_options
+    assert options is not None
+    form = {
+        "name": options.account,
+        "password": os.environ.get("WATTLOOM_PORTAL_PASSWORD", "three plain words"),
+    }
+    try:
+        _browser().post(f"{options.portal}/sign-in", form, timeout=PATIENCE_S).raise_for_status()
+    except requests.RequestException as error:
+        sys.exit(f"loadtest: cannot sign in; check --portal, --account and WATTLOOM_PORTAL_PASSWORD: {error}")
+
+
+events.init_command_line_parser.add_listener(_add_options)
+events.test_start.add_listener(_sign_in)

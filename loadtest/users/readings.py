@@ -1,0 +1,69 @@
+"""Meter agents that put the hashes of a day's readings on the ledger."""
+
+import random
+import secrets
+import time
+
+from gevent.pool import Group
+from locust import task
+
+from chaincode.api import Int64Array, Page
+from chaincode.metering.errors import PeriodOverlaps
+from chaincode.metering.records import CommitReadings, OpenPeriod, PageOfPeriods, Period, Vouched
+from identity.existence.receipts import reading_digest
+from loadtest.generator.ledger_user import LedgerUser
+from loadtest.testbed.community import FEED_IN_NANO_PER_WH, GRID_NANO_PER_WH, Community
+from network.client import Refused
+from wattloom import DAY_S
+
+HOMES, SLOTS = 50, 96
+OPENING_S = 5
+
+
+class MeterAgent(LedgerUser):
+    """Vouches for 96 quarter hours of 50 homes in one transaction, again and again, as for corrections."""
+
+    def prepare(self) -> None:
+        """Hash the readings of a street, and wait until its metering period is over."""
+        self.member = self.community.add_member("meter-agent")
+        self.homes, self.period = self.community.shared(street), self.community.shared(past_period)
+        days_wh = (random.choices(range(-500, 500), k=SLOTS) for _ in self.homes)
+        self.digests = [reading_digest(day_wh, secrets.token_hex(16)) for day_wh in days_wh]
+
+    @task
+    def commit_readings(self) -> None:
+        """Give each home another reading than before."""
+        random.shuffle(self.digests)
+        pairs = zip(self.homes, self.digests, strict=True)
+        readings = [Vouched(party_id=home, digest=digest) for home, digest in pairs]
+        day = CommitReadings(slot_start_s=self.period.slot_start_s, readings=readings)
+        with self.submit("metering:commit_readings", day):
+            pass
+
+
+def street(community: Community) -> list[str]:
+    """Return the party ids of new homes."""
+    return list(Group().imap(lambda _: community.add_home().party_id, range(HOMES)))
+
+
+def past_period(community: Community) -> Period:
+    """Return a period once it is over. It lasts a minute: a hash costs the same for any number of slots."""
+    grid = community.utility.client
+    wanted = OpenPeriod(
+        slot_start_s=community.market_s(time.time() + OPENING_S),
+        slot_s=60,
+        slots=1,
+        shortfall_nano_per_wh=Int64Array([GRID_NANO_PER_WH]),
+        surplus_nano_per_wh=Int64Array([FEED_IN_NANO_PER_WH]),
+        wait_s=3_600,
+        correct_s=90 * DAY_S,
+    )
+    try:
+        period = grid.submit("metering:open_period", wanted, Period).result
+    except Refused as refusal:
+        if refusal.code != PeriodOverlaps.code:  # else another worker has opened one
+            raise
+        first = PageOfPeriods(organisation=community.organisation)
+        period = grid.evaluate("metering:list_periods", first, Page[Period]).items[0]
+    next(block for block in grid.blocks() if community.market_s(block.block_time_s) >= period.end_s)
+    return period

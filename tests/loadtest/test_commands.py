@@ -1,0 +1,105 @@
+import json
+import subprocess
+import sys
+
+import pytest
+from typer.testing import CliRunner
+
+from loadtest.commands import app
+from loadtest.report.records import Kind, read_report
+from loadtest.runs.matrix import plan_matrix
+from loadtest.runs.scenario import USERS
+from loadtest.runs.trades import compare_trades
+from tests.docs.pages import ROOT
+
+
+def load(tmp_path, *arguments, code=0):
+    """Return the run of a short load test, and what the command has printed."""
+    command = [sys.executable, "-m", "wattloom", "loadtest", "run", "--seconds=1", "--users=4", *arguments]
+    ended = subprocess.run(command, capture_output=True, text=True, cwd=tmp_path)
+    assert (ended.returncode, "Traceback" in ended.stderr) == (code, False), ended.stdout + ended.stderr
+    (run,) = read_report(tmp_path / "loadtest.json").runs
+    assert not any(step.counts.refusals or step.counts.failures for step in run.steps)
+    return run, ended.stdout
+
+
+@pytest.mark.parametrize(
+    ("arguments", "sentence"),
+    [
+        ("run transfer", "choose one of transfers, orders"),
+        ("run transfers --validators 3", "choose 1 for a solo ledger"),
+        ("run portal --validators 4", "leave out --validators"),
+        ("run transfers --rate nan", "--rate nan: choose from"),
+        ("run transfers --max-p95-ms 50", "also give --rate"),
+        ("run transfers --arrivals day", "give both or neither"),
+        ("run transfers --out report.json", "ends with .html"),
+        ("run transfers --against loadtest.json", "would replace it"),
+        ("matrix --against missing.json", "missing.json: No such file"),
+        ("compare other.json other.json", "other.json: is no report"),
+    ],
+)
+def test_a_mistake_is_named_before_any_server_starts(arguments, sentence, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "other.json").write_text("{}")
+    ended = CliRunner().invoke(app, arguments.split())
+    assert (ended.exit_code, ended.output.count("\n")) == (2, 1)
+    assert sentence in ended.output
+
+
+def test_the_guide_shows_what_the_calculator_says():
+    guide = (ROOT / "docs/operations/capacity.md").read_text()
+    for size in json.loads(CliRunner().invoke(app, ["size", "--json"]).stdout)["sizes"]:
+        assert f"| {' | '.join(f'{each:,}' for each in size.values())} |" in guide
+
+
+def test_the_matrix_has_every_scenario_and_every_size():
+    setups = plan_matrix([1, 5, 10])
+    assert {each.scenario for each in setups} == set(USERS)
+    assert {each.ledger for each in setups} == {"solo", "5 validators", "10 validators", "5 small validators"}
+
+
+@pytest.mark.long
+def test_a_run_counts_what_the_chain_holds_and_fails_by_a_missed_target(tmp_path):
+    run, told = load(tmp_path, "orders", "--rate=5", "--arrivals=constant", "--min-rate=99999", code=1)
+    assert "FAILS  --min-rate" in told
+    assert all(step.counts.actions.count == step.usage.transactions for step in run.steps)
+    assert run.asked.counts.actions.count >= 5
+    assert run.quarter_hour.ordering.transactions == run.quarter_hour.homes == 16
+
+
+def test_a_run_on_small_validators_measures_each_process(tmp_path, engine_program):
+    run, _ = load(tmp_path, "transfers", "--validators=4", "--small")
+    used = run.full.usage
+    assert [each.kind for each in used.processes] == [Kind.APPLICATION, Kind.ENGINE] * 4 + [Kind.GENERATOR]
+    assert used.transactions == run.full.counts.actions.count
+    assert used.chain_bytes > used.transaction_bytes > 0
+    assert used.cpu_s(Kind.ENGINE) > 0
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("scenario", "request_name"),
+    [
+        ("sessions", "transactive:submit_decision"),
+        ("readings", "metering:commit_readings"),
+        ("holds", "hold certificate"),
+        ("portal", "/today"),
+    ],
+)
+def test_each_kind_of_user_is_served(scenario, request_name, tmp_path):
+    run, _ = load(tmp_path, scenario)
+    assert any(request_name in step.counts.requests for step in run.steps)
+
+
+@pytest.mark.long
+def test_the_user_of_the_guide_runs(tmp_path):
+    guide = (ROOT / "docs/operations/load-tests.md").read_text()
+    (tmp_path / "saver.py").write_text(guide.split("```python file=saver.py\n")[1].split("```")[0])
+    run, _ = load(tmp_path, "saver.py")
+    assert list(run.full.counts.requests) == ["accounts:statement"]
+
+
+@pytest.mark.soak
+def test_a_negotiated_trade_takes_one_transaction_for_the_escrows_three():
+    found = {row["way"]: round(row["txs"]) for row in compare_trades(50, 1)}
+    assert (found["SPB"], found["baseline"]) == (1, 3)

@@ -1,0 +1,112 @@
+"""Steady state, knee, targets, comparisons and sizes, on results whose answers are known."""
+
+import pytest
+from msgspec.structs import replace
+
+from loadtest.generator.arrivals import LoadError
+from loadtest.report.checks import check_targets, compare_runs
+from loadtest.report.page import write_report
+from loadtest.report.records import read_report
+from loadtest.report.sizing import fit_costs, size_for
+from loadtest.runs.matrix import make_report
+from loadtest.runs.scenario import find_knee, is_steady
+from tests.loadtest.results import BLOCK_BYTES, BLOCK_S, ORDER_BYTES, ORDER_S, run, step
+
+
+@pytest.mark.parametrize(
+    ("rates", "steady"), [([100, 100, 100], False), ([50, 100, 105, 96], True), ([100, 100, 90, 80], False)]
+)
+def test_the_rate_is_steady_when_three_rounds_after_the_warm_up_agree(rates, steady):
+    assert is_steady([step(each, seconds=1) for each in rates]) is steady
+
+
+@pytest.mark.parametrize(
+    ("second", "knee"),
+    [({"ms": 200}, 150), ({"ms": 60}, 200), ({"failure": "late"}, 100), ({"refused": 50}, 100)],
+)
+def test_the_knee_is_where_the_median_passes_its_limit_or_before_failures(second, knee):
+    assert find_knee([step(due=100, ms=50), step(due=200, **second)], 100) == pytest.approx(knee, abs=0.2)
+
+
+def test_there_is_no_knee_if_the_lowest_rate_is_too_much():
+    assert find_knee([step(due=100, ms=500)], 100) is None
+
+
+@pytest.mark.parametrize(
+    ("changes", "missed"),
+    [
+        ({}, []),
+        ({"knee_per_s": 99.0}, ["--min-rate"]),
+        ({"knee_per_s": None}, ["--min-rate"]),
+        ({"asked": step(ms=60)}, ["--max-p95-ms"]),
+        ({"asked": step(refused=50)}, ["--max-p95-ms"]),
+        ({"asked": step(0)}, ["--max-p95-ms"]),
+        ({"asked": step(failure="late")}, ["orders on 4 validators", "--max-p95-ms"]),
+    ],
+)
+def test_each_missed_target_is_named(changes, missed):
+    checks = check_targets(replace(run(), **{"asked": step(), **changes}), min_rate=100, max_p95_ms=50)
+    assert [check.name for check in checks if not check.holds] == missed
+
+
+def test_a_comparison_names_the_process_that_became_slower_and_nothing_else():
+    (check,) = compare_runs([run()], [run(engine=1.5)], 20)
+    assert (check.holds, check.detail) == (
+        False,
+        "engine's CPU for an action, in verifications: 1.0 -> 1.5 (+50%)",
+    )
+
+
+@pytest.mark.parametrize("later", [{"engine": 0.5}, {"engine": 1.1}, {"engine": 2.0, "unit_us": 200.0}])
+def test_cpu_is_no_worse_if_it_is_less_within_the_tolerance_or_on_a_slower_machine(later):
+    assert compare_runs([run()], [run(**later)], 20)[0].holds
+
+
+def test_one_round_that_took_a_third_more_cpu_raises_no_alarm():
+    usual, odd = step(1_000, seconds=4), step(1_000, seconds=4, engine=1.33)
+    earlier, later = (replace(run(), rounds=[usual, usual, each, usual]) for each in (usual, odd))
+    assert compare_runs([earlier], [later], 20)[0].holds
+    assert not compare_runs([earlier], [replace(later, rounds=[odd] * 4)], 20)[0].holds
+
+
+def test_a_comparison_of_nothing_fails():
+    other = replace(run(), setup=replace(run().setup, validators=5))
+    assert not compare_runs([run()], [other], 20)[0].holds
+
+
+def test_the_model_finds_what_a_block_and_an_order_cost():
+    costs = fit_costs(run())
+    assert (costs.cpu_s.block, costs.cpu_s.order, costs.clearing_s) == pytest.approx(
+        (BLOCK_S, ORDER_S, 0.0005)
+    )
+    assert (costs.chain_bytes.block, costs.chain_bytes.order) == pytest.approx((BLOCK_BYTES, ORDER_BYTES))
+    assert costs.disk_factor == 2
+
+
+def test_a_run_that_never_fills_a_block_gives_no_model():
+    with pytest.raises(LoadError, match="more --users"):
+        fit_costs(run(blocks=900))
+
+
+def test_a_second_ledger_begins_where_orders_and_clearing_take_half_a_core():
+    costs = fit_costs(run())
+    sizes = [size_for(homes, costs, 60) for homes in (10_000, 20_000, 20_001)]
+    assert [(size.ledgers, size.markets) for size in sizes] == [(1, 1), (1, 2), (2, 2)]
+
+
+def test_the_calculator_promises_no_more_than_the_knee():
+    assert fit_costs(replace(run(), knee_per_s=50.0)).most_homes(60) == 3_000
+
+
+def test_a_ledger_of_one_home_stores_little_more_than_its_empty_blocks():
+    assert size_for(1, fit_costs(run())).chain_gb_a_year == round(365 * 86_400 * BLOCK_BYTES / 2e9)
+
+
+def test_the_page_escapes_what_servers_said_and_its_json_reads_back(tmp_path):
+    failed = run(failure="<script>")
+    report, page = make_report(0, [failed], check_targets(failed)), tmp_path / "report.html"
+    write_report(report, page)
+    text = page.read_text()
+    assert read_report(page) == report
+    assert all(words in text for words in ("1 of 1 checks failed", "&lt;script&gt;", "20,000 homes", "<svg"))
+    assert not any(outside in text for outside in ("<script", "<link", " src="))
