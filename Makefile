@@ -4,7 +4,7 @@ VENV := .venv
 BIN := $(VENV)/bin
 STAMP := $(VENV)/.locked
 
-.PHONY: help engine services demo reproduce test test-long soak check bench loadtest generate lock clean
+.PHONY: help engine services demo serve reproduce test test-long soak check bench loadtest generate lock clean
 
 help:  ## show this list
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:[^#]*## /\t/' | expand -t 12
@@ -21,13 +21,16 @@ $(STAMP): requirements.lock pyproject.toml
 demo: $(STAMP) $(if $(filter cometbft,$(ENGINE)),engine)  ## one market day (DATA=FOLDER real data, KEEP=FOLDER keeps the ledger, ENGINE=cometbft a network)
 	$(BIN)/wattloom demo $(if $(ENGINE),--engine $(ENGINE)) $(if $(DATA),--data "$(DATA)") $(if $(KEEP),--keep "$(KEEP)")
 
+serve: $(STAMP)  ## ten homes trade a little faster than life, and you see one of them in the portal (DATA=FOLDER measured days, KEEP=FOLDER keeps them)
+	$(BIN)/wattloom market demo $(if $(DATA),--data "$(DATA)") $(if $(KEEP),--to "$(KEEP)")
+
 reproduce: $(STAMP)  ## the papers' figures, our numbers beside theirs (DATA=FOLDER real weeks, QUICK=1 one day, OUT=FOLDER)
 	$(BIN)/wattloom reproduce $(if $(DATA),--data "$(DATA)") $(if $(OUT),--out "$(OUT)") $(if $(QUICK),--quick)
 
 engine: $(STAMP)  ## find CometBFT, or build it into the user's cache (needs Go or the package registries once)
 	@$(BIN)/python -c "from network.engine_binary import install_engine; print(install_engine(print))"
 
-services:  ## install PostgreSQL and SoftHSM from the system's packages, for tests
+services:  ## install PostgreSQL, SoftHSM and Chromium from the system's packages, for tests
 	@bash tools/install_services.sh
 
 test: $(STAMP)  ## the usual tests, some minutes
@@ -50,8 +53,8 @@ check: $(STAMP)  ## format, lint, types, import directions, chaincode rules, fre
 bench: $(STAMP) $(if $(filter cometbft,$(ENGINE)),engine)  ## figures also in build/*.json (ENGINE=cometbft VALIDATORS=4,10 measures networks)
 	$(BIN)/python -m benchmarks $(if $(filter cometbft,$(ENGINE)),network $(if $(VALIDATORS),--validators $(VALIDATORS)))
 
-loadtest: $(STAMP)  ## homes that pay and trade on a solo ledger for 20 seconds, by Locust (LOCUST_ARGS="--users 100 ...")
-	$(BIN)/python -m loadtest $(LOCUST_ARGS)
+loadtest: $(STAMP)  ## how many homes a solo ledger carries on this machine; report in build/loadtest.html
+	$(BIN)/wattloom loadtest run orders --out build/loadtest.html
 
 generate: $(STAMP)  ## write the protobuf code and the generated reference pages
 	$(BIN)/python tools/generate.py

@@ -105,6 +105,7 @@ def test_the_wheel_holds_every_file_of_the_rooms_and_nothing_else(wheel):
     assert held == files
 
 
+@pytest.mark.long
 def test_a_market_day_runs_from_the_wheel(installed, tmp_path):
     # On a very busy machine homes miss the session's deadlines; the day then costs more, and the code is 1.
     shown = run([installed.parent / "wattloom", "demo", "--homes", 2], tmp_path, codes=(0, 1))

@@ -11,7 +11,7 @@ from wattloom.cli import LazyCommand, app
 PAGES = pages()
 
 MACHINE = re.compile(
-    r"(?<![\w.~-])/(?:work|root|home|Users|mnt|media|private)/"
+    r"(?<![\w.~-])/(?:(?:work|root|Users|mnt|media|private)/|home/(?!devices/|keys/)[\w.-]+/)"  # not pages
     r"|(?:[\w-]+\.)*(?:pypi\.org|pythonhosted\.org|npmjs\.\w+|crates\.io|goproxy\.\w+|proxy\.golang\.org)"
 )
 ADDRESS = re.compile(r"(?<![\w.])(?:\d{1,3}\.){3}\d{1,3}(?![\w.])")

@@ -27,7 +27,13 @@ LIMIT_S = 840
 """For a whole page; a busy machine takes minutes for the longest."""
 
 MARK = "--- block"
-PRELUDE = "set -euo pipefail\ntrap 'kill $(jobs -p) 2> /dev/null || true' EXIT\nexec 2>&1\n"
+PRELUDE = """\
+set -euo pipefail
+trap 'kill $(jobs -p) 2> /dev/null || true' EXIT
+exec 2>&1
+export WATTLOOM_LEDGER=127.0.0.1:7460
+"""
+"""The last line names the usual address, because its port is another here."""
 
 
 def walk(page: Page, folder: Path) -> list[tuple[Block, str]]:
