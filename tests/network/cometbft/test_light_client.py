@@ -64,6 +64,14 @@ def _wait(process, address, log):
     wait_for(listens, f"the proxy listens: {log}")
 
 
+@pytest.fixture(scope="module", autouse=True)
+def _all_can_be_proven(day):
+    """Wait until each node has the block after the last transaction: its header holds the state root."""
+    after = day.town.height + 1
+    for gateway in range(len(day.ledger.addresses)):
+        list(day.town.client(first=gateway).blocks(after, to_height=after))
+
+
 @pytest.fixture(scope="module")
 def light(day, engine_program, tmp_path_factory):
     """Return a client of the proxy in front of an honest validator."""
