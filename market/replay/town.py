@@ -14,7 +14,7 @@ import yaml
 from market.agents.forecasts import LOAD_DAYS
 from market.agents.household import HomeBattery, Household
 from market.data.measurements import MeasuredDays, read_homes, read_weather
-from market.data.table import DataError
+from market.data.table import DataError, NotMeasured
 from market.homes.checks import FloatArray
 from market.local_time import day_start_s
 from market.replay.houses import MeasuredHouses
@@ -81,9 +81,8 @@ def open_town(
     whole = read_homes(file, days=LOAD_DAYS + 1 + days, leave_out_gaps=True)
     homes = whole.homes[:most_homes]
     if len(homes) < 2:
-        raise SettingsError(
-            f"{file}: fewer than two homes are complete from {whole.day} on; ask for fewer days"
-        )
+        problem = f"fewer than two homes are complete from {whole.day} on"
+        raise NotMeasured(file=file, problem=problem, remedy="ask for fewer days")
     first = whole.day + timedelta(days=LOAD_DAYS + 1)
     houses = MeasuredHouses(whole, _outdoor_c(whole))
     if (path / SETTINGS).exists():

@@ -43,12 +43,20 @@ def expected_of(town: Town, records: Records, homes: Sequence[Household], day: d
         for home, reading in told.items():
             heard_s[home] += (len(reading.load_wh) - len(reading.missing)) * town.settings.slot_s
     silent = [each for each in homes if heard_s[each.home] < DAY_S or not each.allows(Purpose.DEVICES)]
-    names, counted = frozenset(each.home for each in silent), counted_days(town, records, silent, day)
-    days = []
-    for start_s in sorted({*live, *counted}):
-        told = {home: each for home, each in live.get(start_s, {}).items() if home not in names}
-        days.append(_energy(homes, told | counted.get(start_s, {}), _slots(town, start_s)))
-    return Expected(profile_of(days) if days else None, names)
+    names, days = frozenset(each.home for each in silent), counted_days(town, records, silent, day)
+    for start_s, told in live.items():
+        heard = {home: each for home, each in told.items() if home not in names}
+        days[start_s] = heard | days.get(start_s, {})
+    return Expected(profile_from(town, homes, days), names)
+
+
+def profile_from(
+    town: Town, homes: Sequence[Household], days: Mapping[int, Mapping[str, Reading]]
+) -> Profile | None:
+    """Return the profile that readings make, which stand by midnight and home; None if there are none."""
+    spans = (_slots(town, start_s) for start_s in sorted(days))
+    energy = {slots: _energy(homes, days[slots.start], len(slots)) for slots in spans}
+    return profile_of(energy, town.settings.zone) if energy else None
 
 
 def counted_days(
@@ -64,7 +72,7 @@ def counted_days(
     )
     found: dict[int, dict[str, Reading]] = {}
     for start_s in sorted(drawn):
-        slots = _slots(town, start_s)
+        slots = len(_slots(town, start_s))
         for each in homes:
             reading = metered(each, drawn[start_s], fed_in.get(start_s, {}), slots)
             limit_wh = int(each.connection_kw * WH_PER_KWH) * town.settings.slot_s // 3_600
@@ -84,8 +92,8 @@ def _week_before(town: Town, day: date) -> tuple[int, int]:
     return town.settings.slots_of(day - timedelta(days=LOAD_DAYS)).start, town.settings.slots_of(day).start
 
 
-def _slots(town: Town, midnight_s: int) -> int:
-    return len(town.settings.slots_of(local_time(midnight_s, town.settings.zone).date()))
+def _slots(town: Town, midnight_s: int) -> range:
+    return town.settings.slots_of(local_time(midnight_s, town.settings.zone).date())
 
 
 def _as_use_and_sun(counted: Reading, *, limit_wh: int) -> Reading:

@@ -94,7 +94,7 @@ def _homes(
     market: Market, rows: list[int], profile: Profile, silent: frozenset[str], slots: range, *, at_s: int
 ) -> list[Home]:
     """Return the problems of some homes over a day, which they begin as their last plans leave them."""
-    load_kwh, sun_kwh = profile.at(np.arange(len(slots)))
+    load_kwh, sun_kwh = profile.at(slots)
     plans, tariffs, outlook = market.records.plans(), market.tariffs(slots), market.outlook(slots, at_s=at_s)
     found = []
     for row in rows:

@@ -119,17 +119,16 @@ def _forecast(market: Market, profile: Profile | None, starts: range) -> tuple[F
     if profile is None:
         nothing = np.zeros((len(market.homes), len(starts)))
         return nothing, nothing.copy()
-    places = np.array([market.place(start_s)[1] for start_s in starts])
-    return profile.at(places)
+    return profile.at(starts)
 
 
 async def _trades(market: Market, starts: range) -> Ints:
-    """Return firm trades in slots that may reach into the next day, (N, H) Wh."""
-    first = market.day(starts[0])
-    days = [first, first + timedelta(days=1)]
-    both = np.concatenate([await market.trades(day) for day in days], axis=1)
+    """Return firm trades in slots that may reach into the next days, (N, H) Wh."""
+    first, last = market.day(starts[0]), market.day(starts[-1])  # a day of 23 hours fits between them
+    days = [first + timedelta(days=more) for more in range((last - first).days + 1)]
+    whole = np.concatenate([await market.trades(day) for day in days], axis=1)
     place = market.place(starts[0])[1]
-    return both[:, place : place + len(starts)]
+    return whole[:, place : place + len(starts)]
 
 
 async def _order(market: Market, slot_start_s: int, orders_wh: list[int], *, due_s: int) -> None:

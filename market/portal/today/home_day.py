@@ -7,17 +7,19 @@ from collections.abc import Sequence
 from datetime import date, timedelta
 
 import msgspec
+import numpy as np
 
 from market.agents.consent import Purpose
-from market.agents.forecasts import LOAD_DAYS, SUN_DAYS
+from market.agents.forecasts import LOAD_DAYS, Profile
 from market.agents.household import Household
+from market.homes.checks import FloatArray
 from market.portal.context import Portal
 from market.portal.today.battery import Battery, battery_of
 from market.portal.today.saving import Saving, saving_of
 from market.portal.today.why import Why, why_of
-from market.service.profiles import counted_days
+from market.service.profiles import counted_days, profile_from
 from market.service.records import Plan, Reading, Source
-from market.units import WH_PER_KWH
+from market.units import WH_PER_KWH, to_wh
 
 
 class Moment(msgspec.Struct, frozen=True, kw_only=True):
@@ -97,8 +99,7 @@ def home_day(portal: Portal, household: Household) -> HomeDay:
     slots = portal.slots_of(day)
     before = portal.slots_of(day - timedelta(days=LOAD_DAYS)).start
     found = portal.records.readings(before, slots.start + 1, source=Source.LIVE, home=household.home)
-    known = [found[start_s][household.home] for start_s in sorted(found)]
-    today = known.pop() if slots.start in found else Reading(net_wh=[])
+    today = Reading(net_wh=[])
     plan = portal.records.plans(household.home).get(household.home)
     now = heard_s = None
     has_consent = household.allows(Purpose.DEVICES)
@@ -106,9 +107,9 @@ def home_day(portal: Portal, household: Household) -> HomeDay:
         last = found[max(found)][household.home]
         heard_s = max(found) + len(last.net_wh) * slots.step
         now = _moment(portal, household, last, heard_s)
+        today = found.pop(slots.start, {}).get(household.home, today)
     else:
-        counted = counted_days(portal.town, portal.records, [household], day)
-        known, today = [each[household.home] for each in counted.values()], Reading(net_wh=[])
+        found = counted_days(portal.town, portal.records, [household], day)
     return HomeDay(
         home=household.home,
         at_s=at_s,
@@ -116,7 +117,7 @@ def home_day(portal: Portal, household: Household) -> HomeDay:
         has_consent=has_consent,
         now=now,
         heard_s=heard_s,
-        curve=_curve(portal, plan, slots, today, [each for each in known if not each.missing]),
+        curve=_curve(portal, plan, slots, today, profile_from(portal.town, [household], found)),
         battery=None if now is None else _battery(household, now),
         why=why_of(household, plan, at_s=at_s, slot_s=slots.step, is_heard=now is not None),
         sun_wh=sum(today.sun_wh),
@@ -165,15 +166,16 @@ def _kept(traded_wh: int, net_wh: int) -> int:
     return max(min(traded_wh, net_wh), 0) if net_wh > 0 else min(max(traded_wh, net_wh), 0)
 
 
-def _curve(
-    portal: Portal, plan: Plan | None, slots: range, today: Reading, before: Sequence[Reading]
-) -> Curve:
+def _curve(portal: Portal, plan: Plan | None, slots: range, today: Reading, profile: Profile | None) -> Curve:
     def watts(row: Sequence[int]) -> list[int]:
         return [wh * 3600 // slots.step for wh in row]
 
     planned = [] if plan is None else plan.stored_wh[max(0, (slots.start - plan.from_s) // slots.step) :]
     steered = dict(enumerate(plan.steered_wh, (plan.from_s - slots.start) // slots.step)) if plan else {}
-    usual_wh = _mean([each.unsteered_wh for each in before[-LOAD_DAYS:]], slots)
+    usual_wh: list[int] = []
+    sun_wh: list[int] = []
+    if profile is not None and (profile.load_kwh.any() or profile.sun_kwh.any()):
+        usual_wh, sun_wh = (_hourly_wh(kwh[0], slots.step) for kwh in profile.at(slots))
     return Curve(
         start_s=slots.start,
         slot_s=slots.step,
@@ -182,21 +184,14 @@ def _curve(
         use_w=watts(today.load_wh),
         stored_wh=today.stored_wh,
         missing=today.missing,
-        expected_sun_w=watts(_mean([each.sun_wh for each in before[-SUN_DAYS:]], slots)),
+        expected_sun_w=watts(sun_wh),
         expected_use_w=watts([wh + steered.get(place, 0) for place, wh in enumerate(usual_wh)]),
         planned_wh=planned[: len(slots) - len(today.stored_wh)],
         price_nano_per_wh=portal.prices(slots).utility.tolist(),
     )
 
 
-def _mean(days: Sequence[Sequence[int]], slots: range) -> list[int]:
-    """Return what whole days had in common: their mean in each hour, for each slot."""
-    whole = [day[: len(slots)] for day in days if len(day) >= len(slots)]
-    if not whole:
-        return []
-    sums, per_hour = list(map(sum, zip(*whole, strict=True))), 3600 // slots.step
-    means: list[int] = []
-    for first in range(0, len(slots), per_hour):
-        hour = sums[first : first + per_hour]
-        means += [round(sum(hour) / (len(hour) * len(whole)))] * len(hour)
-    return means
+def _hourly_wh(energy_kwh: FloatArray, slot_s: int) -> list[int]:
+    """Return for each slot of a day the mean of its hour."""
+    hours = np.arange(len(energy_kwh)) * slot_s // 3600
+    return list(to_wh(np.bincount(hours, energy_kwh) / np.bincount(hours))[hours].tolist())

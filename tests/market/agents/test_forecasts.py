@@ -1,24 +1,38 @@
+from datetime import UTC, date, timedelta
+
 import numpy as np
+import pytest
 
 from market.agents.forecasts import profile_of, with_surprise
+from market.local_time import day_after, day_start_s, local_hours, time_zone
+
+VIENNA = time_zone("Europe/Vienna")
+
+
+def hours_of(day):
+    start_s = day_start_s(day, VIENNA)
+    return range(start_s, day_after(start_s, VIENNA), 3600)
 
 
 def test_a_profile_is_the_mean_of_the_days_on_which_a_home_was_there():
-    missing = np.full((1, 24), np.nan)
-    days = [
-        (missing, missing),
-        (np.full((1, 24), 2.0), np.zeros((1, 24))),
-        (np.full((1, 24), 4.0), np.ones((1, 24))),
-    ]
-    load, sun = profile_of(days).at(np.array([0, 23]))
+    days = {
+        hours_of(date(2026, 6, day)): (np.full((1, 24), load), np.full((1, 24), sun))
+        for day, load, sun in ((1, np.nan, np.nan), (2, 2.0, 0.0), (3, 4.0, 1.0))
+    }
+    load, sun = profile_of(days, VIENNA).at(hours_of(date(2026, 6, 4))[:2])
     assert load.tolist() == [[3.0, 3.0]]
     assert sun.tolist() == [[0.5, 0.5]]
 
 
-def test_a_day_of_25_hours_ends_like_any_other():
-    day = np.arange(24.0)[None, :]
-    load, _ = profile_of([(day, day)]).at(np.array([23, 24]))
-    assert load.tolist() == [[23.0, 23.0]]
+@pytest.mark.parametrize("sunday", [date(2026, 3, 29), date(2026, 10, 25)])
+@pytest.mark.parametrize("days_after", [0, 1, 2])
+def test_people_follow_a_change_of_clocks_and_the_sun_does_not(sunday, days_after):
+    def lived(starts):
+        return local_hours(starts, VIENNA)[None, :], local_hours(starts, UTC)[None, :]
+
+    *week, day = (hours_of(sunday + timedelta(days=days_after + more)) for more in range(-7, 1))
+    profile = profile_of({starts: lived(starts) for starts in week}, VIENNA)
+    assert np.array_equal(profile.at(day), lived(day))
 
 
 def test_a_cloud_stays_for_a_while_and_an_oven_is_soon_off():

@@ -18,9 +18,12 @@ from tests.market.replay.days import write_days
 
 
 @contextmanager
-def living_town(path):
-    """Yield a portal at 10:00 on Saturday, 8 June 2024, and a function that lets so many hours pass."""
-    example = open_example(path / "town", homes=3, data=write_days(path / "data", days=10))
+def living_town(path, **days):
+    """Yield a portal at 10:00 on Saturday, 8 June 2024, and a function that lets so many hours pass.
+
+    `days` are arguments of `write_days` for other days; the town opens a week after their start.
+    """
+    example = open_example(path / "town", homes=3, data=write_days(path / "data", **{"days": 10, **days}))
     town, clock, stack = example.town, ReplayClock(example.start_s), AsyncExitStack()
     records, views, accounts = (
         stack.enter_context(closing(each))
