@@ -9,7 +9,6 @@ inside the timed interval. `on_ledger_per_s` ends when the ledger's events have 
 import asyncio
 import os
 import signal
-import socket
 import subprocess
 import sys
 import tempfile
@@ -34,6 +33,7 @@ from loadtest.testbed.servers import serving
 from network.client import AsyncClient
 from network.solo.folder import LedgerFolder
 from network.solo.start import create_ledger
+from wattloom.ports import free_address
 
 METERS: Final = 2_000
 IN_FLIGHT: Final = (1, 64)
@@ -111,9 +111,7 @@ class _Town:
             self._scratch / "identity", self.utility, [self.maker.certificate], settings=settings
         )
         self.root_pem = (folder.tls_path / "tls-ca.pem").read_bytes()
-        with socket.socket() as free:
-            free.bind(("127.0.0.1", 0))
-            address = f"127.0.0.1:{free.getsockname()[1]}"
+        address = free_address()
         command = [sys.executable, "-m", "wattloom", "identity", "serve", str(folder.path)]
         process = subprocess.Popen(
             [*command, "--address", address], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL

@@ -24,7 +24,6 @@ from sqlalchemy import delete, insert, update
 
 from benchmarks.load import cpu_s, latencies_ms
 from benchmarks.portal_town import large_town, traded_town
-from loadtest.testbed.servers import free_address
 from market.portal.database import MIGRATIONS, accounts
 from market.service import records
 from market.service.town import Town
@@ -32,6 +31,7 @@ from market.service.views import open_views
 from market.store.database import bills
 from wattloom import DAY_S
 from wattloom.databases import Database
+from wattloom.ports import free_address
 from wattloom.rpc.server import allow_many_connections
 
 HOMES, DAYS, VISITS_PER_S = 1_000, 365, 100

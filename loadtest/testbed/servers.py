@@ -1,6 +1,5 @@
 """Servers for one load test, as processes of this machine: a ledger, hold nodes, the portal."""
 
-import socket
 import subprocess
 import sys
 import tempfile
@@ -31,6 +30,7 @@ from network.consortium.spec import ClockSpec, NetworkSpec, OrganisationSpec
 from network.engine_binary import find_engine
 from network.solo.folder import LedgerFolder
 from network.solo.start import create_ledger
+from wattloom.ports import free_address
 from wattloom.processes import end_children_with_this_process
 
 CHAIN_ID = "loadtest"
@@ -197,13 +197,6 @@ class Servers:
                     f"the {kind} of {name} does not start: {' '.join(processes.last_lines(log, 1))}"
                 )
             time.sleep(0.05)
-
-
-def free_address() -> str:
-    """Return host:port on loopback at which nothing listens now."""
-    with socket.socket() as free:
-        free.bind(("127.0.0.1", 0))
-        return f"127.0.0.1:{free.getsockname()[1]}"
 
 
 @contextmanager

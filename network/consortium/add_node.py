@@ -17,7 +17,6 @@ from identity.certificates import BACKDATE_S
 from identity.tls import TlsAuthority
 from network.cometbft.rpc import RpcClient, RpcError
 from network.consortium import topology
-from network.consortium.checks import is_free
 from network.consortium.create import ANYWHERE, sync_tree
 from network.consortium.errors import FolderError
 from network.consortium.layout import (
@@ -31,7 +30,8 @@ from network.consortium.layout import (
 )
 from network.consortium.new_node import NodeKey, NodeKeys, write_node
 from network.consortium.probe import TIMEOUT_S, probe_node
-from network.consortium.spec import LOOPBACK, PORTS_PER_NODE, check_host, check_name
+from network.consortium.spec import PORTS_PER_NODE, check_host, check_name
+from wattloom.ports import LOOPBACK, is_free
 from wattloom.yaml_form import FieldError
 
 MIN_RPC_SERVERS = 2
@@ -162,7 +162,7 @@ def _ports(others: Sequence[NodeSettings], host: str, first_port: int | None) ->
 
 
 def _all_free(first: int) -> bool:
-    return all(is_free(LOOPBACK, port) for port in msgspec.structs.astuple(Ports.from_base(first)))
+    return all(is_free(port) for port in msgspec.structs.astuple(Ports.from_base(first)))
 
 
 def _peers(network: NetworkFolder, others: Sequence[NodeSettings]) -> tuple[str, ...]:

@@ -1,13 +1,9 @@
 """What must hold before nodes are started, checked for all of them first; and ports that are free."""
 
 import errno
-import os
-import random
-import socket
 import time
 from collections.abc import Iterator, Sequence
 from datetime import UTC, datetime
-from itertools import islice
 
 from msgspec.structs import replace
 
@@ -20,10 +16,11 @@ from network.chain.validator_key import ValidatorKey
 from network.consortium.errors import FolderError, NotReady
 from network.consortium.layout import NodeFolder, NodeSettings, Ports, read_signing_state
 from network.consortium.new_node import NodeKey
-from network.consortium.spec import LOOPBACK, NetworkSpec, SomePorts
+from network.consortium.spec import NetworkSpec, SomePorts
 from network.engine_binary import EngineMissing, find_engine
 from network.state.store import Store
 from wattloom.errors import MachineFault
+from wattloom.ports import LOOPBACK, free_ports, try_port
 
 
 def require_ready(nodes: Sequence[NodeFolder]) -> None:
@@ -101,37 +98,18 @@ def listened(settings: NodeSettings) -> Iterator[tuple[str, str, int]]:
         yield use, hosts.get(use, LOOPBACK), getattr(settings.ports, use)
 
 
-def is_free(host: str, port: int) -> bool:
-    """Tell whether a port of this machine can be listened on now."""
-    try:
-        _require_free("", host, port)
-    except NotReady:
-        return False
-    return True
-
-
 def _require_free(place: str, host: str, port: int) -> None:
-    with socket.socket(socket.AF_INET, socket.SOCK_STREAM) as probe:
-        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)  # one that was just closed is free
-        try:
-            probe.bind((host, port))
-        except OSError as error:
-            taken = error.errno == errno.EADDRINUSE
-            why = "is in use by another program" if taken else f"cannot be listened on ({error.strerror})"
-            raise NotReady(
-                f"{place}: {host}:{port} {why}; stop that, or choose another in node.json"
-            ) from error
+    try:
+        try_port(host, port)
+    except OSError as error:
+        taken = error.errno == errno.EADDRINUSE
+        why = "is in use by another program" if taken else f"cannot be listened on ({error.strerror})"
+        raise NotReady(f"{place}: {host}:{port} {why}; stop that, or choose another in node.json") from error
 
 
 def _day(at_s: int) -> str:
     return datetime.fromtimestamp(at_s, UTC).strftime("%Y-%m-%d %H:%M UTC")
 
-
-LOWEST_PORT, HIGHEST_PORT = 10_000, 32_000
-"""Below what systems give to connections on their way out: one of these could take a stopped node's port."""
-
-PORT_RANGES = 8
-"""A process draws from one of so many stretches, so that it seldom takes ports of another's stopped nodes."""
 
 PORT_USES = Ports.__struct_fields__
 
@@ -142,11 +120,3 @@ def with_free_ports(spec: NetworkSpec) -> NetworkSpec:
     found = iter(free_ports(len(PORT_USES) * len(nodes)))
     ports = {node.name: SomePorts(**{use: next(found) for use in PORT_USES}) for node in nodes}
     return replace(spec, ports=ports)
-
-
-def free_ports(count: int) -> list[int]:
-    """Return so many different ports of loopback that are free now."""
-    length = (HIGHEST_PORT - LOWEST_PORT) // PORT_RANGES
-    first = LOWEST_PORT + length * (os.getpid() % PORT_RANGES)
-    drawn = random.SystemRandom().sample(range(first, first + length), length)
-    return list(islice((port for port in drawn if is_free(LOOPBACK, port)), count))

@@ -28,7 +28,8 @@ from network.consortium import topology
 from network.consortium.errors import FolderError
 from network.consortium.layout import NetworkFolder, NodeKind, NodeSettings
 from network.consortium.new_node import NodeKeys, write_node
-from network.consortium.spec import LOOPBACK, NetworkSpec, PlannedNode
+from network.consortium.spec import NetworkSpec, PlannedNode
+from wattloom.ports import LOOPBACK
 
 ADMIN_NAME = "admin"
 ADMIN_ROLE = "consortium-admin"

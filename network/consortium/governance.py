@@ -27,7 +27,7 @@ from network.client import Client, Refused
 from network.consortium.create import ANYWHERE
 from network.consortium.errors import FolderError, ProposalMalformed
 from network.consortium.layout import NetworkFolder, NodeFolder
-from network.consortium.spec import LOOPBACK
+from wattloom.ports import LOOPBACK
 
 PATIENCE_S = 20.0
 """How long the gateways are tried in turn: some rounds of a network that has lost a validator or two."""

@@ -16,9 +16,9 @@ from chaincode.genesis import GenesisAccount
 from chaincode.governance.records import Admission
 from identity.digests import CHAIN_ID, CHAIN_ID_RULE
 from network.consortium.layout import MAX_PORT, SAFE_VALIDATORS, NodeKind, Port, Ports
+from wattloom.ports import LOOPBACK
 from wattloom.yaml_form import FieldError, as_record, parse_yaml, read_yaml
 
-LOOPBACK = "127.0.0.1"
 DEFAULT_ORGANISATIONS = ("north", "east", "south", "west")
 PORTS_PER_NODE = 10
 MAX_NODES = 100

@@ -21,11 +21,12 @@ from network.chain.genesis import Genesis
 from network.chain.validators import ValidatorSet
 from network.client import Client, connect
 from network.consortium import processes
-from network.consortium.checks import free_ports, with_free_ports
+from network.consortium.checks import with_free_ports
 from network.consortium.create import create_network
 from network.consortium.spec import NetworkSpec, Parameters
 from network.solo.sequencer import HEARTBEAT_S
 from network.solo.start import create_ledger
+from wattloom.ports import free_address
 
 CHAIN_ID = "conformance"
 ORGANISATIONS = ("east", "north", "south", "west")
@@ -105,7 +106,7 @@ class _Served:
 
     def __init__(self, folder: Path, ca_pem: bytes) -> None:
         self._folder, self._ca_pem = folder, ca_pem
-        self.address = f"127.0.0.1:{free_ports(1)[0]}"
+        self.address = free_address()
 
     def start(self) -> None:
         command = [sys.executable, "-m", "wattloom", "ledger", "serve", str(self._folder)]

@@ -1,7 +1,6 @@
 """Runs a tutorial as its reader would: all of its blocks, in order, in one shell and one folder."""
 
 import os
-import random
 import re
 import shlex
 import subprocess
@@ -10,10 +9,9 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from network.consortium import processes
-from network.consortium.checks import HIGHEST_PORT, LOWEST_PORT, free_ports, is_free
 from network.consortium.layout import NetworkFolder
-from network.consortium.spec import LOOPBACK
 from tests.docs.pages import Block, Page
+from wattloom.ports import free_ports, reserve_hundred
 
 PORTS = ("7460", "9460", "7470", "9470")
 """The ports of the pages, gateway and metrics; each run takes free ones in their place."""
@@ -91,12 +89,5 @@ def _expected(blocks: list[Block], said: list[str]) -> Iterator[tuple[Block, str
 def _with_free_ports(script: str) -> str:
     for port, free in zip(PORTS, free_ports(len(PORTS)), strict=True):
         script = re.sub(rf"\b{port}\b", str(free), script)
-    base = _free_hundred()
+    base = reserve_hundred().start
     return NETWORK_PORTS.sub(lambda port: str(base + int(port[1])), script)
-
-
-def _free_hundred() -> int:
-    """Return the first of a hundred ports in a row that are free."""
-    firsts = range(LOWEST_PORT, HIGHEST_PORT, 100)
-    drawn = random.sample(firsts, len(firsts))
-    return next(first for first in drawn if all(is_free(LOOPBACK, first + port) for port in range(100)))

@@ -3,7 +3,6 @@
 import itertools
 import os
 import shutil
-import socket
 import subprocess
 import tempfile
 from collections.abc import Iterator
@@ -14,6 +13,7 @@ import psycopg
 import pytest
 
 from tests.needs import missing
+from wattloom.ports import free_ports
 
 _numbers = itertools.count(1)
 
@@ -39,7 +39,7 @@ def running_postgres() -> Iterator[Postgres]:
     with tempfile.TemporaryDirectory(prefix="wattloom-postgres-") as folder:
         if user:
             shutil.chown(folder, user)
-        data, port = Path(folder) / "data", _free_port()
+        data, port = Path(folder) / "data", free_ports(1)[0]
         settings = (
             f"-p {port} -c listen_addresses=127.0.0.1 -c unix_socket_directories={folder} -c fsync=off"
             " -c max_connections=60"
@@ -78,9 +78,3 @@ def _run(user: str | None, *command: object) -> None:
     done = subprocess.run(words, cwd="/", stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
     if done.returncode:
         pytest.fail(f"PostgreSQL: {' '.join(words)}: {done.stdout[-2_000:]}")
-
-
-def _free_port() -> int:
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return int(probe.getsockname()[1])

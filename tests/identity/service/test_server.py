@@ -1,7 +1,6 @@
 """The service as operators meet it: keys, health, metrics, TLS, databases, mistakes."""
 
 import asyncio
-import socket
 import threading
 import time
 import urllib.request
@@ -27,6 +26,7 @@ from identity.service.folder import ServiceFolder, Settings
 from identity.service.server import IdentityServer, IdentityThread
 from identity.tls import TlsAuthority, renew_tls
 from identity.wire import identity_pb2 as wire
+from wattloom.ports import free_ports
 from wattloom.rpc.server import ServerNotStarted
 
 from .conftest import START_S, connected
@@ -68,9 +68,7 @@ def test_a_request_above_the_limit_is_refused(channel):
 
 
 async def test_metrics_tell_what_was_issued_and_refused(folder, new_meter):
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        port = probe.getsockname()[1]
+    [port] = free_ports(1)
     server = IdentityServer(folder, metrics_port=port)
     await server.start()
 

@@ -28,10 +28,11 @@ from market.meter.meter import Meter
 from network.client import AsyncClient, Client
 from tests.chaincode.escrow.world import key
 from tests.market.holds.test_commands import UNIT, vouched_meter
-from tests.market.holds.town import NodeProcess, free_address
+from tests.market.holds.town import NodeProcess
 from tests.market.meter.town import START_S, running_town
 from tests.network.community import CHAIN_ID, Community
 from tests.network.waiting import wait_for
+from wattloom.ports import free_address
 
 HOUR_S = 3_600
 LIMIT_WH = 200_000

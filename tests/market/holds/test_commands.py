@@ -10,11 +10,11 @@ from chaincode.existence.records import Epoch
 from market.holds import commands, node_commands
 from market.holds.folder import HoldFolder
 from market.holds.server import HoldThread
-from tests.market.holds.town import free_address
 from tests.market.meter import town as meters
 from tests.market.meter.town import running_town, wait_for, wait_until
 from tests.network.community import CHAIN_ID
 from tests.network.waiting import wait_for as patiently
+from wattloom.ports import free_address
 
 UNIT, SMALL = 10**9, 10**8
 

@@ -16,11 +16,12 @@ from market.holds import commands, node_commands
 from market.holds.folder import HoldFolder
 from network.client import Client, connect
 from tests.market.holds.test_commands import UNIT, make_node, make_wallet, run, vouched_meter
-from tests.market.holds.town import NodeProcess, free_address
+from tests.market.holds.town import NodeProcess
 from tests.market.meter import town as meters
 from tests.market.meter.town import running_town, wait_until
 from tests.network.community import WEALTH_NANO
 from tests.network.waiting import PATIENCE_S, wait_for
+from wattloom.ports import free_address
 from wattloom.processes import end_children_with_this_process
 
 PRICE_NANO, ENERGY_WH, TRADES, KILLS = 1_000, 10, 10, 3

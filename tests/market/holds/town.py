@@ -2,7 +2,6 @@
 
 import asyncio
 import signal
-import socket
 import subprocess
 import sys
 import time
@@ -23,6 +22,7 @@ from network.client import AsyncClient, Client
 from network.gateway import GatewayThread
 from network.solo.start import create_ledger
 from tests.network.community import running
+from wattloom.ports import free_address
 
 CHAIN = "holds-test"
 UNIT = 10**9
@@ -39,12 +39,6 @@ def authority(organisation):
 def member(party, role):
     organisation, _, name = party.partition(".")
     return authority(organisation).issue_client(name, role=role, not_before_s=START_S)
-
-
-def free_address():
-    with socket.socket() as free:
-        free.bind(("127.0.0.1", 0))
-        return f"127.0.0.1:{free.getsockname()[1]}"
 
 
 class Town:

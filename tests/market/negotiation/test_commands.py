@@ -9,8 +9,8 @@ import pytest
 from typer.testing import CliRunner
 
 from market.negotiation.routing import Backbone
-from tests.market.negotiation.town import free_ports
 from wattloom.cli import app
+from wattloom.ports import free_ports
 
 NAMES = ("east", "north", "west")
 

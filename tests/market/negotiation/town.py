@@ -1,7 +1,6 @@
 """Real servers of a backbone on free ports, and homes that negotiate over them."""
 
 import asyncio
-import socket
 import time
 from contextlib import AsyncExitStack, asynccontextmanager
 
@@ -11,6 +10,7 @@ from market.negotiation.routing import Backbone
 from market.negotiation.sealing import NegotiationKey
 from market.negotiation.server import BackboneServer
 from market.negotiation.terms import Terms
+from wattloom.ports import free_ports
 
 START_S = int(time.time()) - 3_600
 TLS = TlsAuthority.create("test TLS", not_before_s=START_S)
@@ -21,16 +21,6 @@ def terms(price=250, **changes):
     now_s = int(time.time())
     usual = {"energy_wh": 1_000, "starts_at_s": now_s + 600, "expires_at_s": now_s + 4_200}
     return Terms(price_nano_per_wh=price, **{**usual, **changes})
-
-
-def free_ports(count):
-    sockets = [socket.socket() for _ in range(count)]
-    for each in sockets:
-        each.bind(("127.0.0.1", 0))
-    ports = [each.getsockname()[1] for each in sockets]
-    for each in sockets:
-        each.close()
-    return ports
 
 
 def backbone_of(count):

@@ -7,7 +7,7 @@ from urllib.request import urlopen
 import pytest
 
 from market.service.town import Town
-from network.consortium.checks import free_ports
+from wattloom.ports import free_ports
 
 
 def wattloom(*arguments):

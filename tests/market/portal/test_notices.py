@@ -22,12 +22,12 @@ from market.portal.notices.sending import send_due
 from market.portal.people.accounts import Role
 from market.service.records import Reading, Source
 from market.service.settings import MailSettings, SettingsError, parse_settings
-from network.consortium.checks import free_ports
 from tests.market.portal.conftest import PASSWORD
 from tests.market.portal.test_home_data import exported, files_with
 from tests.market.service.test_invoices import CUSTOMERS, invoices_of
 from tests.market.service.town import FIRST, HOMES, make_town, morning_after, opened, write_readings
 from wattloom import DAY_S
+from wattloom.ports import free_ports
 
 PAGE = "/account/notices"
 KNOWN = {"password": PASSWORD}

@@ -18,10 +18,10 @@ from network.chain.merkle import key_path
 from network.client import ProofRefused
 from network.cometbft.chain_reader import ChainReader
 from network.cometbft.rpc import RpcClient, RpcRefused
-from network.consortium.checks import free_ports
 from network.state.buckets import state_path
 from tests.network.cometbft.lying import lying
 from tests.network.waiting import wait_for
+from wattloom.ports import free_ports
 
 
 @contextmanager

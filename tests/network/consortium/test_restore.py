@@ -9,11 +9,11 @@ from network.chain.validator_key import ValidatorKey
 from network.cometbft.rpc import RpcClient
 from network.consortium import processes
 from network.consortium.backup import back_up, read_manifest
-from network.consortium.checks import free_ports
 from network.consortium.errors import FolderError, RestoreRefused
 from network.consortium.layout import NodeKind, read_signing_state
 from network.consortium.restore import HEIGHTS_ABSTAINED, REPLACED, last_vote, newest_height, restore
 from tests.network.consortium.conftest import until
+from wattloom.ports import free_ports
 
 
 def sign(node, height):

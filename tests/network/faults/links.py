@@ -10,8 +10,8 @@ import threading
 
 from msgspec.structs import replace
 
-from network.consortium.checks import free_ports
 from tests.network.faults.nodes import Node
+from wattloom.ports import free_ports
 
 READ_BYTES = 64 << 10
 

@@ -8,12 +8,13 @@ from msgspec.structs import replace
 from chaincode.api import Page
 from chaincode.governance.messages import PageRequest
 from chaincode.governance.records import Admission, Incident, Offence, Seat, SeatStatus
-from network.consortium.checks import PORT_USES, free_ports
+from network.consortium.checks import PORT_USES
 from network.consortium.layout import NodeFolder, Ports
 from network.consortium.new_node import NodeKey
 from tests.network.faults.examination import Examiner
 from tests.network.faults.load import Load
 from tests.network.faults.nodes import Node
+from wattloom.ports import free_ports
 
 
 @pytest.fixture
