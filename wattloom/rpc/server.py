@@ -17,12 +17,12 @@ from grpc_reflection.v1alpha import reflection_pb2
 from prometheus_client import CollectorRegistry, Counter, start_http_server
 
 from wattloom.errors import WattloomError
+from wattloom.ports import LOOPBACK
 from wattloom.rpc import probes
 from wattloom.rpc.border import Border
 from wattloom.rpc.calls import STALL_S, IdleCalls
 
 ANY_PORT: Final = "127.0.0.1:0"
-LOOPBACK: Final = "127.0.0.1"
 MAX_PORT: Final = 65_535
 
 OPTIONS: Final = (

@@ -35,11 +35,17 @@ def choose() -> ResponseReturnValue:
     return redirect(url_for("home.show", saved="consent", _anchor="consent"), code=303)
 
 
+@bp.app_template_global()
+def lacks_consent() -> bool:
+    """Tell whether somebody of the utility looks at a home that shows them its bills alone."""
+    account = g.get("account")
+    if account is None or account.role not in OFFICE:
+        return False
+    household = the_portal().records.household(account.home)
+    return household is not None and not household.allows(Purpose.SUPPORT)
+
+
 @bp.before_app_request
 def _require_consent() -> None:
-    account = g.get("account")
-    if account is None or account.role not in OFFICE or request.blueprint in NEED_NO_CONSENT:
-        return
-    household = the_portal().records.household(account.home)
-    if household is not None and not household.allows(Purpose.SUPPORT):
+    if request.blueprint not in NEED_NO_CONSENT and lacks_consent():
         raise NoConsent

@@ -14,6 +14,7 @@ from market.billing.customers import read_customers
 from market.portal.answers import Answer, download, own_household, show
 from market.portal.context import Portal, the_account, the_portal
 from market.portal.language import gettext
+from market.portal.people.access import guests_too
 from market.portal.people.accounts import Role
 from market.portal.people.passwords import DEVICE_COOKIE, require_password
 from market.portal.trading.private_trades import declared_by
@@ -44,10 +45,12 @@ class Erasure(msgspec.Struct, frozen=True, kw_only=True):
     erased_on: date
 
 
-@bp.get("/home/data.zip")
+@bp.post("/home/data.zip")
+@guests_too
 def export() -> Response:
     """Return all that is kept of the home; what is kept of its people only to those who may change it."""
     portal, household = the_portal(), own_household()
+    require_password()
     name, data = household.home, _of_home(portal, household)
     if the_account().role is Role.HOME:
         data |= _of_people(portal, name)

@@ -24,10 +24,17 @@ function listen() {
     offline.hidden = true;
   });
   news.addEventListener("error", () => {
+    if (news.readyState === EventSource.CLOSED) leaveIfSignedOut();
     offline.hidden = false;
     news.close();
     setTimeout(listen, RETRY_MS + SPREAD_MS * Math.random());
   });
+}
+
+// A stream does not tell why it was refused.
+async function leaveIfSignedOut() {
+  const answer = await fetch("/account.json", { method: "HEAD" }).catch(() => null);
+  if (answer?.status === 401) location.reload();
 }
 
 if (main.dataset.live !== undefined) listen();

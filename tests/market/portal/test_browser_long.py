@@ -94,6 +94,16 @@ def test_a_page_says_that_it_has_no_connection_and_catches_up_afterwards(chromiu
     page.get_by_text("has lost its connection").wait_for(state="hidden")
 
 
+def test_an_open_page_whose_session_has_ended_asks_to_sign_in(chromium, address):  # noqa: F811
+    page = open_page(chromium, address, **PHONE)
+    page.add_init_script("Math.random = () => 0")
+    page.route("**/live", lambda route: route.abort())
+    page.reload()
+    page.context.clear_cookies()
+    page.unroute("**/live")
+    page.get_by_role("button", name="Sign in with a passkey").wait_for()
+
+
 def test_pages_can_be_read_without_scripts(chromium, address):  # noqa: F811
     page = open_page(chromium, address, **PHONE, java_script_enabled=False)
     page.get_by_text("The day in numbers").click()

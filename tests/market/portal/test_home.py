@@ -7,6 +7,7 @@ import pytest
 from market.agents.household import HomeBattery, Household
 from market.portal.people.accounts import Role
 from market.service.records import Reading, Source
+from tests.market.portal.conftest import PASSWORD
 
 
 @pytest.fixture
@@ -43,7 +44,9 @@ def test_a_home_takes_along_all_that_is_kept_of_it_and_nothing_of_others(sign_in
     invoices.mkdir(parents=True, exist_ok=True)
     for name in ("home0001-8", "home0001-8-9", "home0002-9"):
         (invoices / f"{name}.pdf").write_bytes(b"%PDF-")
-    archive = zipfile.ZipFile(io.BytesIO(sign_in("home0001").get("/home/data.zip").data))
+    archive = zipfile.ZipFile(
+        io.BytesIO(sign_in("home0001").post("/home/data.zip", data={"password": PASSWORD}).data)
+    )
     assert "invoices/home0001-8.pdf" in archive.namelist()
     assert "invoices/home0001-8-9.pdf" not in archive.namelist()
     kept = msgspec.json.decode(archive.read("readings.json"), type=dict[Source, dict[str, Reading]])

@@ -37,7 +37,7 @@ def town(town, tmp_path):
 
 
 def exported(browser):
-    archive = zipfile.ZipFile(io.BytesIO(browser.get("/home/data.zip").data))
+    archive = zipfile.ZipFile(io.BytesIO(browser.post("/home/data.zip", data={"password": PASSWORD}).data))
     return {name: archive.read(name).decode() for name in archive.namelist()}
 
 
@@ -114,3 +114,18 @@ def test_the_service_erases_a_home_bills_the_others_and_keeps_the_pseudonym_take
     assert any("2 homes billed" in note and "home0003 is erased" in note for note in notes)
     with pytest.raises(SettingsError, match="is taken"):
         town.add_homes([Household(home="home0003", meter="new")], now_s=0)
+
+
+def test_a_copied_cookie_is_not_enough_to_download_all_of_a_home(sign_in):
+    browser = sign_in("home0001")
+    assert browser.get("/home/data.zip").status_code == 405
+    assert browser.post("/home/data.zip", data={"password": "a guess"}).status_code == 403
+
+
+def test_without_consent_staff_get_no_download_and_no_link_to_the_history(sign_in):
+    office = sign_in("", Role.STAFF)
+    office.post("/homes", data={"home": "home0001"})
+    assert "/history" in office.get("/money").text
+    sign_in("home0001").post("/home/consent", data={"purpose": ["devices", "trading"]})
+    assert "/history" not in office.get("/money").text
+    assert office.post("/home/data.zip", data={"password": PASSWORD}).status_code == 403

@@ -51,6 +51,10 @@ def test_a_market_on_postgresql_shows_the_same_saving_and_outlives_lost_connecti
             "SELECT pg_terminate_backend(pid, 60000) FROM pg_stat_activity"
             " WHERE datname IS NOT NULL AND pid <> pg_backend_pid()"
         )
-    assert home.get("/today").status_code == home.get("/home/data.zip").status_code == 200
+    assert (
+        home.get("/today").status_code
+        == home.post("/home/data.zip", data={"password": PASSWORD}).status_code
+        == 200
+    )
     home.post("/home/erasure", data={"home": "home0001", "password": PASSWORD})
     assert on_postgres.accounts.of_home("home0001") == []
