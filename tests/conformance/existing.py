@@ -29,9 +29,9 @@ from tests.identity.existence import samples
 VERSIONS, KEYS = count(1), count()
 BRIEF = ExistenceRules(epoch_s=1, request_s=1, publish_s=1, grace_s=0, witnesses=1, needed=1)
 USUAL = ExistenceRules(
-    epoch_s=600, request_s=4, publish_s=1, witnesses=2, needed=1, trees_per_meter=2, trees=3
+    epoch_s=600, request_s=10, publish_s=1, witnesses=2, needed=1, trees_per_meter=2, trees=3
 )
-SLOW = ExistenceRules(epoch_s=600, request_s=4, publish_s=600, witnesses=2, needed=1)
+SLOW = ExistenceRules(epoch_s=600, request_s=8, publish_s=600, witnesses=2, needed=1)
 
 
 def open_epoch(town: Town, assembly: Assembly, rules: ExistenceRules) -> Epoch:

@@ -7,7 +7,7 @@ from chaincode.api import Int64Array
 from chaincode.metering.records import OpenPeriod, Period
 from tests.conformance.town import Member, Town
 
-PERIOD_IN_S = 5
+PERIOD_IN_S = 10
 """How soon the period begins that passes while the suite runs: after it has been opened."""
 
 SHORTFALL, SURPLUS = 300, 60

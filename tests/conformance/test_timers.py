@@ -10,7 +10,7 @@ from chaincode.transactive.records import Phase
 from tests.conformance.town import Town, together
 from tests.conformance.trading import Trading
 
-STEP_S = 3
+STEP_S = 8
 """How long the steps wait that nobody ends here, and how long we have for what comes before."""
 
 

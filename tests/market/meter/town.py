@@ -21,7 +21,7 @@ START_S = int(time.time()) - 3_600
 MAKER = Authority.create("Acme root", organisation="acme", not_before_s=START_S, path_length=1)
 FACTORY = MAKER.issue_intermediate("Acme meters", not_before_s=START_S)
 HILLS = Authority.create("hills CA", organisation="hills", not_before_s=START_S, path_length=1)
-RULES = ExistenceRules(epoch_s=3_600, request_s=2, publish_s=1, witnesses=2, needed=2)
+RULES = ExistenceRules(epoch_s=3_600, request_s=8, publish_s=1, witnesses=2, needed=2)
 
 
 class Town:

@@ -51,6 +51,7 @@ def test_nobody_is_invited_to_a_home_that_does_not_exist(town):
 
 @pytest.mark.long
 def test_the_demo_prints_where_to_sign_in_and_ends_when_interrupted():
+    [port] = free_ports(1)
     program = [
         sys.executable,
         "-m",
@@ -58,14 +59,14 @@ def test_the_demo_prints_where_to_sign_in_and_ends_when_interrupted():
         "market",
         "demo",
         "--address",
-        "127.0.0.1:8479",
+        f"127.0.0.1:{port}",
         "--homes",
         "3",
     ]
     with subprocess.Popen(program, stderr=subprocess.PIPE, text=True) as demo:
         try:
             assert any("sign in as anna" in line for line in demo.stderr)
-            with urlopen("http://localhost:8479/sign-in") as page:
+            with urlopen(f"http://localhost:{port}/sign-in") as page:
                 assert "Sign in" in page.read().decode()
             demo.send_signal(signal.SIGINT)
             assert "Traceback" not in demo.stderr.read()

@@ -2,7 +2,7 @@
 
 import asyncio
 import time
-from contextlib import AsyncExitStack, contextmanager
+from contextlib import AsyncExitStack, aclosing, contextmanager
 from datetime import timedelta
 
 import pytest
@@ -26,10 +26,10 @@ from tests.market.replay.days import TARIFF
 from tests.market.service.town import FIRST, start_s
 from wattloom.rpc.server import ANY_PORT
 
-SPEED = 900
-"""An hour for contracts takes four seconds: time for a block between an order book's gate and its slot."""
+SPEED = 300
+"""An hour for contracts takes twelve seconds: time for blocks between an order book's gate and its slot."""
 
-PLACE = 3
+PLACE = 2
 """The slot of the next day that is traded."""
 
 
@@ -41,7 +41,7 @@ def towns(path):
         Authority.create(f"{name} CA", organisation=name, not_before_s=now_s - 3_600)
         for name in ("north", "east")
     ]
-    clock = MarketClock(start_s=start_s(FIRST) - 4 * 3_600, speed=SPEED, since_s=now_s)
+    clock = MarketClock(start_s=start_s(FIRST) - 2 * 3_600, speed=SPEED, since_s=now_s)
     folder = create_ledger(path / "ledger", chain_id="valley", organisations=authorities, market_clock=clock)
     tls = TlsFolder(folder.tls_path)
     with SoloEngine(folder) as engine, GatewayThread(engine, tls=tls, address=ANY_PORT) as gateway:
@@ -67,6 +67,7 @@ def make_town(path, place):
         address="",
     )
     text = text.replace('# market = "north"', 'market = "north"')
+    text = text.replace("gate_closure_minutes = 5 ", "gate_closure_minutes = 60 ")
     town = Town.create(path, text, now_s=int(time.time()), membership=place)
     (path / "tariff.yaml").write_text(TARIFF)
     town.add_homes([Household(home="ann", meter="AT1")], now_s=int(time.time()))
@@ -90,7 +91,8 @@ async def trade(both, energies_wh):
         for market, energy_wh in zip(markets, energies_wh, strict=True):
             await gather(market, day)
             await _order(market, slot_start_s, [energy_wh], due_s=now_s)
-        await clock.wait_until(slot_start_s)
+        async with aclosing(markets[0].utility.events(1, contract="auction", name="book_settled")) as settled:
+            await anext(settled)
         return [(await market.trades(day))[0, PLACE] for market in markets]
 
 

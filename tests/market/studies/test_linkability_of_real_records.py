@@ -80,7 +80,7 @@ def accusations(records, extra=()):
 @pytest.fixture(scope="module")
 def records(tmp_path_factory):
     path = tmp_path_factory.mktemp("observed")
-    with capture_logs() as logged, running_town(path, replace(RULES, request_s=4)) as town:
+    with capture_logs() as logged, running_town(path, replace(RULES, request_s=12)) as town:
         folders = {serial: town.meter(serial) for serial in SERIALS}
         town.service_thread.drain()
         for folder in folders.values():

@@ -41,6 +41,10 @@ class Node:
         with self._news:
             assert self._news.wait_for(lambda: len(self.offered) >= count, 10)
 
+    def wait_for(self, tx):
+        with self._news:
+            assert self._news.wait_for(lambda: tx.raw in self.offered, 10)
+
 
 @pytest.fixture
 def node():
@@ -79,7 +83,7 @@ def test_what_the_mempool_does_not_take_now_is_offered_again(node, transactions,
         node.wait_offered(3)
         node.answer = TAKEN
         it.put(transactions[1])
-        node.wait_offered(len(node.offered) + 1)
+        node.wait_for(transactions[1])
     assert node.offered[-1] in (transactions[0].raw, transactions[1].raw)
     assert {transactions[0].raw, transactions[1].raw} == set(node.offered)
 
