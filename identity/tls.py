@@ -14,11 +14,13 @@ from cryptography.x509.oid import ExtendedKeyUsageOID
 from identity import certificates, files
 from identity.credentials import Credential, SigningKey, to_pem
 from identity.errors import InvalidRequest, KeyFileError
-from identity.parsing import describe, load_certificate
+from identity.parsing import describe, load_certificate, to_seconds
+from wattloom import DAY_S
 
 LOOPBACK: Final = ("localhost", "127.0.0.1", "::1")
 TLS_AUTHORITY_DAYS: Final = 3_650
 TLS_DAYS: Final = 365
+EXTEND_WITHIN_S: Final = 30 * DAY_S
 MAX_DNS_NAME: Final = 253
 _DNS_NAME = re.compile(r"[A-Za-z0-9_]([A-Za-z0-9_.-]*[A-Za-z0-9_])?")
 
@@ -99,14 +101,19 @@ class TlsAuthority(Credential):
         return to_pem(self.chain)
 
     def issue_server(
-        self, hosts: Sequence[str] = LOOPBACK, *, not_before_s: int, days: int = TLS_DAYS
+        self,
+        hosts: Sequence[str] = LOOPBACK,
+        *,
+        not_before_s: int,
+        days: int = TLS_DAYS,
+        key: SigningKey | None = None,
     ) -> TlsIdentity:
-        """Make a server's key and certificate for these DNS names and IP addresses."""
+        """Make a server's certificate for these DNS names and IP addresses, by default with a new key."""
         if not hosts:
             raise InvalidRequest("hosts: name at least one DNS name or IP address that clients will use")
         names = x509.SubjectAlternativeName([_general_name(host) for host in hosts])
         extensions = [*certificates.leaf_extensions(ExtendedKeyUsageOID.SERVER_AUTH), (names, False)]
-        return self._issue("server", extensions, not_before_s, days)
+        return self._issue("server", extensions, not_before_s, days, key)
 
     def issue_client(self, common_name: str, *, not_before_s: int, days: int = TLS_DAYS) -> TlsIdentity:
         """Make a client's key and certificate, for servers that ask for one."""
@@ -115,9 +122,14 @@ class TlsAuthority(Credential):
         )
 
     def _issue(
-        self, common_name: str, extensions: certificates.Draft, not_before_s: int, days: int
+        self,
+        common_name: str,
+        extensions: certificates.Draft,
+        not_before_s: int,
+        days: int,
+        key: SigningKey | None = None,
     ) -> TlsIdentity:
-        key = SigningKey.generate()
+        key = key or SigningKey.generate()
         certificate = certificates.issue_certificate(
             _subject(common_name),
             key.public_key,
@@ -162,13 +174,31 @@ def renew_tls(
     KeyFileError : a file cannot be used
     """
     present = TlsIdentity.load(folder)
-    if authority.certificate != present.chain[-1]:
-        raise InvalidRequest(
-            f"authority: is not the one that issued {folder / 'tls.pem'}, whose clients would not trust it"
-        )
+    _require_issuer(authority, present, folder)
     names = tuple(dict.fromkeys((*describe(present.certificate).hosts, *hosts)))
     renewed = authority.issue_server(names, not_before_s=not_before_s, days=days)
     # The key first: until the certificate follows, the two do not match, and a server keeps what it has.
     files.replace(folder / "tls.key", renewed.key_pem, mode=files.PRIVATE)
     files.replace(folder / "tls.pem", to_pem(renewed.chain), mode=files.PUBLIC)
     return names
+
+
+def extend_tls(folder: Path, *, now_s: int) -> None:
+    """Give a server's certificate another year once it ends within a month, by the authority beside it.
+
+    The key stays, so one file changes, and no kill leaves two that do not match. Raises as `renew_tls` does.
+    """
+    present = TlsIdentity.load(folder)
+    if to_seconds(load_certificate(present.certificate).not_valid_after_utc) > now_s + EXTEND_WITHIN_S:
+        return
+    authority, hosts = TlsAuthority.load(folder), describe(present.certificate).hosts
+    _require_issuer(authority, present, folder)
+    extended = authority.issue_server(hosts, not_before_s=now_s - certificates.BACKDATE_S, key=present.key)
+    files.replace(folder / "tls.pem", to_pem(extended.chain), mode=files.PUBLIC)
+
+
+def _require_issuer(authority: TlsAuthority, present: TlsIdentity, folder: Path) -> None:
+    if authority.certificate != present.chain[-1]:
+        raise InvalidRequest(
+            f"authority: is not the one that issued {folder / 'tls.pem'}, whose clients would not trust it"
+        )

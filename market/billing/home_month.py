@@ -5,7 +5,7 @@ The ledger's amounts lack VAT, fixed charges, and the charges on energy that nei
 """
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import date
 from fractions import Fraction
 
@@ -78,7 +78,7 @@ class HomeMonth:
 def bill_month(tariff: Tariff, billed: Sequence[BilledPeriod]) -> HomeMonth:
     """Return a home's month from its periods.
 
-    They follow each other, have slots of one length, and fit their statements; see `BilledPeriod.mismatch`.
+    They are in order, have slots of one length, and fit their statements; see `BilledPeriod.mismatch`.
 
     Raises
     ------
@@ -87,7 +87,9 @@ def bill_month(tariff: Tariff, billed: Sequence[BilledPeriod]) -> HomeMonth:
     figures = [slot_figures(each.period, each.sums, each.statement.energy(each.trades)) for each in billed]
     metered, agreed, paid, shared_wh, cost, _, _, inside, _ = np.concatenate(figures, axis=1)
     first = billed[0].period
-    starts = first.slot_start_s + first.slot_s * np.arange(metered.size)
+    starts = np.concatenate(
+        [np.arange(each.period.slot_start_s, each.period.end_s, first.slot_s) for each in billed]
+    )
     prices = tariff.prices(starts)
     neighbours_wh = agreed + shared_wh
     plain = Delivered(
@@ -96,6 +98,7 @@ def bill_month(tariff: Tariff, billed: Sequence[BilledPeriod]) -> HomeMonth:
         metered_wh=metered,
         neighbours_wh=neighbours_wh,
         neighbours_nano=np.where(neighbours_wh == 0, 0, paid + shared_wh * inside),
+        places=(starts - first.slot_start_s) // first.slot_s,
     )
     bought_wh = np.maximum(neighbours_wh, 0)
     on_trades = prices.neighbours * (bought_wh - np.maximum(shared_wh, 0))
@@ -169,11 +172,8 @@ def _with_losses(plain: Delivered, missing_nano: Ints, unkept_wh: Ints) -> Deliv
     paid_nano = plain.neighbours_nano.copy()
     if plain.neighbours_wh.any():
         paid_nano[np.abs(plain.neighbours_wh).argmax()] += rest_nano
-    return Delivered(
-        slot_start_s=plain.slot_start_s,
-        slot_s=plain.slot_s,
-        metered_wh=plain.metered_wh,
-        neighbours_wh=plain.neighbours_wh,
+    return replace(
+        plain,
         neighbours_nano=paid_nano,
         unkept_wh=int(unkept_wh.sum()) if is_told else 0,
         unkept_nano=lost_nano if is_told else 0,

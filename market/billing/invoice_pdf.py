@@ -121,6 +121,8 @@ class _Page(FPDF):
         elif saved_cents > 0:
             saving = {"alone": words.money(abs(issued.alone_cents)), "saved": words.money(saved_cents)}
             self._text(words.say("saved" if issued.alone_cents >= 0 else "gained", **saving), size=9.5)
+        if issued.left_out:
+            self._text(words.say("left_out", days=", ".join(map(words.day, issued.left_out))), size=9.5)
         self.ln(3)
 
     def flows(self) -> None:

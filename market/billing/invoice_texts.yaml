@@ -7,6 +7,9 @@ date: {en: "{day} {month} {year}", de: "{day}. {month} {year}"}
 invoice: {en: "Invoice {number}", de: "Rechnung {number}"}
 correction: {en: "Invoice {number}, corrects {corrects}", de: "Rechnung {number}, berichtigt {corrects}"}
 title: {en: "Your energy in {month}", de: "Ihre Energie im {month}"}
+left_out:
+  en: "The market was closed on these days, so this invoice leaves them out: {days}."
+  de: "An diesen Tagen war der Markt geschlossen, daher enthält diese Rechnung sie nicht: {days}."
 issued_on: {en: Date, de: Datum}
 period: {en: Period, de: Zeitraum}
 home: {en: Home, de: Haushalt}

@@ -4,8 +4,8 @@ A number is used once, and none is left out. A correction is a new document with
 asks for the difference to the version before.
 """
 
-from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Container, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
 from datetime import date, timedelta
 
 from chaincode.accounts.records import Account
@@ -15,7 +15,7 @@ from market.billing.balance import Balance, find_imbalances, sum_up
 from market.billing.billed import BilledPeriod
 from market.billing.customers import Customer, Customers, Utility
 from market.billing.home_month import DayFigures, HomeMonth, Reconciliation, bill_month
-from market.local_time import day_start_s, local_time
+from market.local_time import day_after, day_start_s, local_time
 from market.tariffs.invoice import Delivered, Invoice, make_invoice, to_cents
 from market.tariffs.tariff import Tariff
 
@@ -82,6 +82,12 @@ class IssuedInvoice(Record, frozen=True, kw_only=True):
         """Names the invoice's payment at the bank and on the ledger."""
         return f"invoice-{self.number}"
 
+    @property
+    def left_out(self) -> list[date]:
+        """The days between its first and last on which the market was closed."""
+        days = (self.first + timedelta(days=more) for more in range((self.last - self.first).days))
+        return sorted(set(days) - {each.day for each in self.days})
+
     def differs_from(self, month: HomeMonth) -> bool:
         """Tell whether the total, or what the home's meter has counted on a day, is another now.
 
@@ -134,6 +140,7 @@ def make_month(
     accounts: Mapping[str, Account],
     issued: Sequence[IssuedInvoice],
     today: date,
+    closed: Container[date] = (),
 ) -> MonthOfInvoices:
     """Return the invoices of a month that are new, or correct what was sent; nothing if all is as it was.
 
@@ -145,6 +152,7 @@ def make_month(
     billed : the periods of the month, of all homes; see `read_billed`
     accounts : by party id, as they stand now; what homes have locked or spent is not paid out
     issued : every invoice that was sent for this month, and the latest one of each home
+    closed : days that were never opened on the ledger; it cannot bill them, so invoices leave them out
 
     Raises
     ------
@@ -156,7 +164,7 @@ def make_month(
     months: dict[str, HomeMonth] = {}
     wrong: dict[str, list[str]] = {}
     for name, periods in sorted(by_home.items()):
-        found = _bill_home(first, tariff, customers.homes.get(name), periods)
+        found = _bill_home(first, tariff, customers.homes.get(name), periods, closed)
         if isinstance(found, HomeMonth):
             months[name] = found
         elif found:
@@ -195,16 +203,20 @@ def make_month(
 
 
 def _bill_home(
-    first: date, tariff: Tariff, customer: Customer | None, periods: Sequence[BilledPeriod]
+    first: date,
+    tariff: Tariff,
+    customer: Customer | None,
+    periods: Sequence[BilledPeriod],
+    closed: Container[date],
 ) -> HomeMonth | list[str]:
     """Return a home's month, or why there is none; nothing if the home was not there."""
     if customer is None:
         return ["is billed on the ledger, but is not in the file of customers; add it"]
-    if not (days := _days_of(first, customer)):
+    if not (days := [day for day in _days_of(first, customer) if day not in closed]):
         return []
     start_s, end_s = (day_start_s(day, tariff.zone) for day in (days[0], days[-1] + timedelta(days=1)))
     periods = [each for each in periods if start_s <= each.period.slot_start_s < end_s]
-    if obstacles := list(_obstacles(tariff, start_s, end_s, periods)):
+    if obstacles := list(_obstacles(tariff, start_s, end_s, periods, closed)):
         return obstacles
     month = bill_month(tariff, periods)
     return list(month.wrong) or month
@@ -279,9 +291,13 @@ def _days_of(first: date, customer: Customer) -> list[date]:
     return [day for day in days if customer.is_there(day)]
 
 
-def _obstacles(tariff: Tariff, at_s: int, end_s: int, periods: Sequence[BilledPeriod]) -> Iterator[str]:
+def _obstacles(
+    tariff: Tariff, at_s: int, end_s: int, periods: Sequence[BilledPeriod], closed: Container[date]
+) -> Iterator[str]:
     """Yield each stretch of days that the ledger has not billed, and what makes a period unusable."""
     for each in periods:
+        while _day(tariff, at_s) in closed:
+            at_s = day_after(at_s, tariff.zone)
         if each.period.slot_start_s > at_s:
             yield _gap(tariff, at_s, each.period.slot_start_s)
         at_s = each.period.end_s
@@ -304,4 +320,5 @@ def _day(tariff: Tariff, at_s: int) -> date:
 
 
 def _alone(delivered: Delivered) -> Delivered:
-    return Delivered.alone(delivered.slot_start_s, delivered.slot_s, delivered.metered_wh)
+    alone = Delivered.alone(delivered.slot_start_s, delivered.slot_s, delivered.metered_wh)
+    return replace(alone, places=delivered.places)

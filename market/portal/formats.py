@@ -87,7 +87,10 @@ def _percent(share: float, of: str) -> str:
 
 @lru_cache(CACHED)
 def _time(at_s: int, zone: tzinfo, of: str) -> str:
-    return str(format_time(local_time(at_s, zone).time(), "short", locale=of))
+    local = local_time(at_s, zone)
+    shown = str(format_time(local.time(), "short", locale=of))
+    comes_twice = local.replace(fold=0).utcoffset() != local.replace(fold=1).utcoffset()
+    return f"{shown} {local.tzname()}" if comes_twice else shown
 
 
 @lru_cache(CACHED)

@@ -1,4 +1,4 @@
-"""The tariff changes, ends or is missing: pages follow its file, or say what is wrong."""
+"""The tariff changes, ends or is missing: pages follow the service, or say what is wrong."""
 
 from flask import Flask, jsonify, render_template, request
 from flask.typing import ResponseReturnValue
@@ -9,19 +9,19 @@ from wattloom.logs import log
 
 
 def follow_tariff(app: Flask) -> None:
-    """Read the tariff again when its file changes; like the service, keep the old one while it is wrong."""
-    read_ns = 0
+    """Read the tariff again when the service has taken a new one."""
+    read: set[tuple[str, int]] = set()
 
     @app.before_request
     def look() -> None:
-        nonlocal read_ns
+        nonlocal read
         portal = the_portal()
         try:
-            changed_ns = (portal.town.path / portal.town.settings.tariff).stat().st_mtime_ns
-            if changed_ns != read_ns:
-                read_ns = changed_ns
+            kept = {(file.name, file.stat().st_mtime_ns) for file in portal.town.tariffs.path.iterdir()}
+            if kept != read:
+                read = kept
                 portal.read_tariff()
-        except (OSError, TariffError):  # a published tariff has no such file
+        except (OSError, TariffError):  # the service has opened no day yet
             return
 
     app.register_error_handler(TariffError, _explain)

@@ -11,6 +11,7 @@ import typer
 
 from market.agents.household import HomeBattery, Household
 from market.local_time import local_time
+from market.local_time import time_zone as zone_named
 from market.portal import commands as portal_commands
 from market.replay.commands import replay
 from market.replay.town import EXAMPLE_TARIFF, assume_tariff
@@ -19,6 +20,7 @@ from market.service.membership import membership, remote_membership
 from market.service.settings import TEMPLATE
 from market.service.status_commands import bills, status
 from market.service.town import Town
+from market.tariffs.history import require_clock
 from market.tariffs.tariff import published_names, read_tariff
 from network.client import ClientError
 from wattloom import logs
@@ -71,7 +73,7 @@ def init(
         organisation = place.authority.organisation
     own_tariff = tariff is None or tariff not in published_names()
     if tariff is not None:
-        read_tariff(tariff)  # before anything is written
+        require_clock(read_tariff(tariff), zone_named(time_zone))  # before anything is written
     text = TEMPLATE.substitute(
         organisation=organisation,
         chain_id=organisation if place is None else place.chain_id,

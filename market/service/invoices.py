@@ -43,22 +43,29 @@ async def _write_month(market: Market, first: date, *, today: date) -> str:
     if not statements:
         return ""
     folder, bank = market.town.path / "invoices", market.member("bank")
+    tariff, customers = market.town.tariff(before=end), _customers(market)
+    told = {market.day(each.period.slot_start_s) for each in statements}
+    days = (first + timedelta(days=more) for more in range((end - first).days))
+    closed = [day for day in days if day not in told and await market.period(day) is None]
     made = make_month(
         first,
-        tariff=market.tariff,
-        customers=_customers(market),
+        tariff=tariff,
+        customers=customers,
         billed=await read_billed(market.utility, statements),
         accounts=await read_accounts(bank, sorted({each.party_id for each in statements})),
         issued=read_issued(folder),
         today=today,
+        closed=closed,
     )
     for new in made.new:
-        await asyncio.to_thread(write_invoice, folder, new, market.tariff)
+        await asyncio.to_thread(write_invoice, folder, new, tariff)
     await write_bank_files(folder, bank)  # before the next month: payouts leave the accounts
     corrections = sum(new.issued.version > 1 for new in made.new)
     notes = (
         [f"{first:%Y-%m}: {len(made.new)} invoices, {corrections} of them corrections"] if made.new else []
     )
+    if lost := [day for day in closed if any(new.issued.customer.is_there(day) for new in made.new)]:
+        notes.append(f"the market was closed on {', '.join(map(str, lost))}: bill these days by hand")
     notes += [f"{first:%Y-%m}, {home}: {sentences[0]}" for home, sentences in made.wrong.items()]
     notes += [f"{day}: {sentences[0]}" for day, sentences in made.imbalances.items()]
     return "; ".join(notes)

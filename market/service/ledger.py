@@ -1,15 +1,18 @@
 """The ledger that a market runs on: its own, inside this process, or that of a network."""
 
+import time
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
 from identity.credentials import load_roots
-from identity.tls import TlsFolder
+from identity.errors import IdentityError
+from identity.tls import TlsFolder, extend_tls
 from market.day.trading import Endpoint
 from market.service.clock import Clock, LedgerClock, LiveClock, ReplayClock
 from market.service.town import Town
 from network.gateway.server import GatewayThread
 from network.solo.sequencer import SoloEngine, present_ns
+from wattloom.logs import log
 from wattloom.rpc.server import ANY_PORT
 
 
@@ -20,6 +23,7 @@ async def running_ledger(town: Town, clock: Clock) -> AsyncIterator[Endpoint]:
     if settings.gateways:
         yield Endpoint(settings.gateways, load_roots(town.path / settings.gateway_ca))
         return
+    extend_certificate(town)
     folder = town.ledger()
     replayed = clock if isinstance(clock, ReplayClock) else None
     with SoloEngine(folder, clock=present_ns if replayed is None else replayed.ns) as engine:
@@ -29,6 +33,16 @@ async def running_ledger(town: Town, clock: Clock) -> AsyncIterator[Endpoint]:
         address = settings.address if replayed is None else ANY_PORT
         with GatewayThread(engine, tls=tls, address=address) as gateway:
             yield Endpoint([gateway.address], load_roots(folder.tls_path / "tls-ca.pem"), clock=clock.seconds)
+
+
+def extend_certificate(town: Town) -> None:
+    """Keep the TLS certificate of the town's own ledger from ending; a running gateway takes the new one."""
+    if town.settings.ledger.gateways:
+        return
+    try:
+        extend_tls(town.ledger().tls_path, now_s=int(time.time()))
+    except IdentityError as error:
+        log.error("renew the ledger's certificate with `wattloom identity renew-tls`", reason=str(error))
 
 
 def endpoint_of(town: Town) -> Endpoint:

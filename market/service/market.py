@@ -20,10 +20,8 @@ from market.service.profiles import Expected, expected_of
 from market.service.records import Records
 from market.service.town import Town
 from market.tariffs.planning import lay_over
-from market.tariffs.tariff import TariffError
 from network.client import AsyncClient, Refused
 from wattloom import DAY_S
-from wattloom.logs import log
 
 
 class Houses(Protocol):
@@ -57,6 +55,7 @@ class Market:
     ----------
     homes : those that take part on the day that is worked on, in the order of all arrays
     on_ledger : names of the homes that the ledger knows
+    lacks_days : whether one of the days to come could not be opened
     """
 
     def __init__(
@@ -69,19 +68,13 @@ class Market:
         self.houses: Final = houses
         self.homes: Sequence[Household] = records.households()
         self.on_ledger: set[str] = set()
+        self.lacks_days = False
         self.tariff = town.tariff()
         self.key: Final = _key(town)
         self.utility: Final = endpoint.client(town.member("utility"))
         self._members: dict[str, AsyncClient] = {}
         self._basis: tuple[date, Sequence[Household]] | None = None
         self._expected = Expected(None, frozenset())
-
-    def read_tariff(self) -> None:
-        """Take over new prices; while the file is wrong, go on with the old ones."""
-        try:
-            self.tariff = self.town.tariff()
-        except TariffError as error:
-            log.error("the old tariff stays", reason=str(error))
 
     async def close(self) -> None:
         """Let the connection go."""
@@ -115,7 +108,7 @@ class Market:
 
     def tariffs(self, starts: range) -> list[SlotTariff]:
         """Return what energy costs each home in slots to come."""
-        calendar = self.tariff.calendar(starts)
+        calendar = self.tariff.nearest(starts)
         by_limit = {
             kw: lay_over(self.tariff, calendar, grid_limit_kw=kw)
             for kw in {each.connection_kw for each in self.homes}

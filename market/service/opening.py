@@ -5,20 +5,19 @@ from collections.abc import Awaitable, Sequence
 from datetime import date, timedelta
 from typing import Final
 
-import numpy as np
-
 from chaincode.accounts.records import CreditLimit, Party
 from chaincode.api import Int64Array, Page
 from chaincode.api.context import Mandate
 from chaincode.auction.matching import Pricing
 from chaincode.auction.messages import OpenMarket, SetTariff
+from chaincode.metering.records import OpenPeriod
 from chaincode.registry.errors import PartyBound
 from chaincode.registry.records import AgentKey, Home, HomeId, PageOfHomes
 from market.agents.household import Household
-from market.billing.key import make_period
+from market.billing.key import BillingError, make_period
 from market.service.market import Market, submit_once
 from market.service.town import KEY_DAYS
-from market.tariffs.tariff import NoPrice, Tariff
+from market.tariffs.tariff import NoPrice, Tariff, TariffError
 from market.units import NANO, WH_PER_KWH
 from network.client import Refused
 from wattloom import DAY_S
@@ -50,29 +49,48 @@ async def gather(market: Market, day: date) -> None:
     market.homes = [each for each in households if each.takes_part(day)]
 
 
-async def open_days(market: Market) -> None:
-    """Put the prices and the sharing key of the days to come on the ledger, as far as the tariff goes."""
-    market.read_tariff()
-    today = market.day(int(market.clock.seconds()))
-    for ahead in range(1, AHEAD + 1):
-        day = today + timedelta(days=ahead)
-        if await market.period(day) is None:
-            try:
-                await _open_day(market, day)
-            except NoPrice as error:
-                log.error("the market closes soon", day=str(day), reason=str(error))
-                return
+async def open_days(market: Market) -> list[str]:
+    """Put the prices and the sharing key of the days to come on the ledger, as far as the tariff goes.
+
+    Returns what the utility should know of that, in words.
+    """
+    notes: list[str] = []
+    kept, today = market.town.tariffs.newest(), market.day(int(market.clock.seconds()))
+    try:
+        stated = market.town.stated_tariff()
+    except TariffError as error:
+        stated = kept or market.tariff
+        notes.append(f"the old tariff stays: {error}")
+    market.lacks_days = True
+    for day in (today + timedelta(days=ahead) for ahead in range(1, AHEAD + 1)):
+        if await market.period(day) is not None:
+            continue
+        tariff = kept if kept is not None and day < stated.valid_from else stated
+        try:
+            period = _period(market, tariff, day)
+            if tariff != kept:  # first, so that no stop leaves a day without its tariff
+                market.town.tariffs.add(tariff, day)
+                notes += [f"the changed tariff holds from {day} on"] if kept else []
+                kept, market.tariff = tariff, market.town.tariff()
+            await _open_day(market, day, period)
+        except (NoPrice, BillingError, Refused) as error:
+            notes.append(f"the market is closed from {day} on: {error}")
+            break  # the ledger takes days in their order, so to go on would lose this one for good
+    else:
+        market.lacks_days = False
+    for note in notes:
+        log.warning(note)
+    return notes
 
 
-async def _open_day(market: Market, day: date) -> None:
-    period = make_period(
-        market.tariff,
-        market.key,
-        first=day,
-        days=1,
-        slot_s=market.settings.slot_s,
-        organisation=market.settings.organisation,
+def _period(market: Market, tariff: Tariff, day: date) -> OpenPeriod:
+    settings = market.settings
+    return make_period(
+        tariff, market.key, first=day, days=1, slot_s=settings.slot_s, organisation=settings.organisation
     )
+
+
+async def _open_day(market: Market, day: date, period: OpenPeriod) -> None:
     slots = market.slots_of(day)
     prices = market.tariff.prices(slots)
     tariff = SetTariff(
@@ -132,7 +150,7 @@ def usual_mandate(household: Household, tariff: Tariff, *, now_s: int) -> Mandat
     """Return a new agent's limits: what the connection carries, at up to ten times the utility's price."""
     return Mandate(
         limit_wh=int(household.connection_kw * WH_PER_KWH),
-        highest_nano_per_wh=int(np.max(tariff.prices([now_s]).utility)) * 10,
+        highest_nano_per_wh=int(tariff.prices_at(tariff.nearest([now_s])).utility[0]) * 10,
         lowest_nano_per_wh=0,
     )
 

@@ -6,6 +6,7 @@ from typing import Final
 from market.service.agenda import Duty, Event, agenda, events_of
 from market.service.bills import bill_days
 from market.service.invoices import write_invoices
+from market.service.ledger import extend_certificate
 from market.service.market import Market
 from market.service.opening import gather, open_days, prepare
 from market.service.sessions import agree_on_day
@@ -89,12 +90,19 @@ async def _perform(market: Market, event: Event, *, until_s: int) -> str:
 
 
 async def _agree(market: Market, event: Event) -> str:
-    await open_days(market)
-    return await agree_on_day(market, event)
+    extend_certificate(market.town)
+    notes = await open_days(market)
+    return "; ".join([await agree_on_day(market, event), *notes])
+
+
+async def _live(market: Market, event: Event) -> None:
+    if market.lacks_days:  # a tariff that comes on the last evening is still in time
+        await open_days(market)
+    await live_slot(market, event)
 
 
 DUTIES: Final[dict[Duty, Callable[[Market, Event], Awaitable[str | None]]]] = {
-    Duty.SLOT: live_slot,
+    Duty.SLOT: _live,
     Duty.SESSION: _agree,
     Duty.BILL: bill_days,
     Duty.INVOICES: write_invoices,

@@ -8,10 +8,12 @@ from typing import Annotated, Any
 
 import typer
 
+from identity.parsing import describe
 from market.local_time import day_start_s, local_time
 from market.service.agenda import Duty
 from market.service.town import Town
 from market.store.records import HomeTrades
+from market.tariffs.tariff import TariffError
 from market.units import NANO, WH_PER_KWH
 from wattloom.terminal import AsJson, fail, show_facts, show_table
 
@@ -38,6 +40,8 @@ def status(folder: Folder, as_json: AsJson = False) -> None:
         "service": "runs" if town.is_served() else f"stopped; start it: wattloom market serve {folder}",
         "network": _network(town),
         "homes": len(records.households()),
+        "tariff": _tariff(town),
+        "keys_end": describe(town.member("utility").chain[-1]).not_after[:10],
         "last_slot": None if newest is None else _moment(town, newest.at_s),
         "ledger_height": None if standing is None else standing.height,
         "journal": [
@@ -59,6 +63,17 @@ def status(folder: Folder, as_json: AsJson = False) -> None:
     show_facts({name: value for name, value in facts.items() if value is not None}, as_json=False)
     if journal:
         show_table(("due", "duty", "outcome", "note"), [tuple(entry.values()) for entry in journal])
+
+
+def _tariff(town: Town) -> str:
+    """Say from when and how long the stated tariff holds, or what is wrong with it."""
+    try:
+        stated = town.stated_tariff()
+        is_taken = stated == town.tariffs.newest()
+    except TariffError as error:
+        return f"cannot be used: {error}"
+    since = f"from {town.tariffs.first_days()[-1]}" if is_taken else "not in force yet,"
+    return f"{stated.name}, {since} until {stated.valid_until or 'further notice'}"
 
 
 def _network(town: Town) -> str | None:

@@ -18,7 +18,8 @@ from market.agents.household import Household
 from market.service.membership import GATEWAY_CA, Membership
 from market.service.records import Records
 from market.service.settings import SettingsError, parse_settings, read_settings
-from market.tariffs.tariff import Tariff, published_names, read_tariff
+from market.tariffs.history import TariffHistory, require_clock
+from market.tariffs.tariff import Tariff, TariffError, published_names, read_tariff
 from network.solo.folder import LedgerFolder
 from network.solo.start import create_ledger
 
@@ -137,10 +138,23 @@ class Town:
         """Where the portal's accounts are; keep and back them up like the records."""
         return self.settings.databases.accounts or f"sqlite:///{self.path.resolve() / 'accounts.db'}"
 
-    def tariff(self) -> Tariff:
-        """Read the tariff: a file of the town, or a published one."""
+    @property
+    def tariffs(self) -> TariffHistory:
+        """The tariffs under which days were opened."""
+        return TariffHistory(self.path / "tariffs")
+
+    def tariff(self, *, before: date = date.max) -> Tariff:
+        """Return the tariff in force, without changes from `before` on; raise `TariffError`."""
+        return self.tariffs.joined(before=before) or self.stated_tariff()
+
+    def stated_tariff(self) -> Tariff:
+        """Read the tariff for days to come: a file of the town, or a published one; raise `TariffError`."""
         beside = self.path / self.settings.tariff
-        return read_tariff(self.settings.tariff if self.settings.tariff in published_names() else beside)
+        found = read_tariff(self.settings.tariff if self.settings.tariff in published_names() else beside)
+        require_clock(found, self.settings.zone)
+        if found.currency != (currency := (self.tariffs.newest() or found).currency):
+            raise TariffError(f"{found.name}, currency: the market's accounts are in {currency}; write that")
+        return found
 
     def party(self, name: str) -> str:
         """Return the party id of one of the organisation's members."""

@@ -24,7 +24,7 @@ NANO_PER_CENT = 10_000_000
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Delivered:
-    """What one home's energy did in a billing period, (T,) each, whole Wh; its slots follow each other.
+    """What one home's energy did in a billing period, (T,) each, whole Wh.
 
     Attributes
     ----------
@@ -33,6 +33,7 @@ class Delivered:
     neighbours_wh : bought from neighbours (positive) or sold to them, by trades and sharing together
     neighbours_nano : what the home pays neighbours for that; negative: is paid
     unkept_wh, unkept_nano : energy that it traded, and then did not use or deliver, and what it loses by that
+    places : which slot each is, counted from the first; None: they follow each other
     """
 
     slot_start_s: int
@@ -42,6 +43,7 @@ class Delivered:
     neighbours_nano: Ints
     unkept_wh: int = 0
     unkept_nano: int = 0
+    places: Ints | None = None
 
     @classmethod
     def alone(cls, slot_start_s: int, slot_s: int, metered_wh: Ints) -> "Delivered":
@@ -52,7 +54,8 @@ class Delivered:
     @property
     def starts_s(self) -> Ints:
         """When each slot begins."""
-        return np.asarray(self.slot_start_s + self.slot_s * np.arange(self.metered_wh.size))
+        places = np.arange(self.metered_wh.size) if self.places is None else self.places
+        return np.asarray(self.slot_start_s + self.slot_s * places)
 
     @property
     def from_utility_wh(self) -> Ints:

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Annotated
 
 import numpy as np
-from msgspec import Meta, structs
+from msgspec import Meta
 
 from market.local_time import Ints, UnknownTimeZone, time_zone
 from market.tariffs.charges import (
@@ -107,6 +107,11 @@ class Tariff(Span, frozen=True, kw_only=True, forbid_unknown_fields=True):
             raise NoPrice(f"{self.name} holds from {self.valid_from}{until}, not on {day}; {remedy}")
         return found
 
+    def nearest(self, starts_s: Sequence[int] | Ints) -> Calendar:
+        """Return the local time of slots for plans, which assume the nearest day that the tariff covers."""
+        found = Calendar.of(starts_s, self.zone)
+        return replace(found, day=np.clip(found.day, self.first, self.end - 1))
+
     def assumed_on(self, calendar: Calendar) -> Calendar:
         """Return the calendar of other dates or places as if the tariff's newest lines held there."""
         return replace(calendar, day=np.full_like(calendar.day, self.changes()[-1]))
@@ -140,9 +145,7 @@ class Tariff(Span, frozen=True, kw_only=True, forbid_unknown_fields=True):
     def lines_on(self, day: int) -> tuple[object, ...]:
         """Return all that a day is billed by."""
         lines = (line for part in (self.charges, self.feed_in, self.peak, self.fixed) for line in part)
-        current = {
-            structs.replace(line, valid_from=None, valid_until=None) for line in lines if line.covers(day)
-        }
+        current = {line.undated() for line in lines if line.covers(day)}
         return self.time_zone, self.currency, self.vat_percent, current
 
     def changes(self, spans: Iterable[Span] | None = None) -> list[int]:

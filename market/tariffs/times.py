@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import date, tzinfo
 from functools import cache, lru_cache
-from typing import Literal
+from typing import Literal, Self
 
 import msgspec
 import numpy as np
@@ -75,6 +75,10 @@ class Span(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True
     def covers(self, day: int) -> bool:
         """Tell whether it holds on a day."""
         return self.first <= day < self.end
+
+    def undated(self) -> Self:
+        """Return the same without its first and last day."""
+        return msgspec.structs.replace(self, valid_from=None, valid_until=None)
 
 
 class Window(Span, frozen=True, kw_only=True, forbid_unknown_fields=True):

@@ -44,4 +44,6 @@ def test_a_day_on_which_clocks_change_is_traded_shown_and_billed(living, sign_in
     assert len(slots) == 4 * hours
     assert any(portal.views.trades("town.home0002", slots).session.energy_wh)
     assert len(portal.records.statements(slots.start, slots.stop)) == 3
-    assert browser.get(f"/money/day/{sunday}").status_code == 200
+    bill = browser.get(f"/money/day/{sunday}")
+    assert bill.status_code == 200
+    assert ("02:00 CEST" in bill.text) == ("02:00 CET" in bill.text) == (hours == 25)

@@ -1,0 +1,92 @@
+"""The tariffs that a market has had. A day keeps the one under which it was opened, whatever comes later."""
+
+import time
+from collections.abc import Sequence
+from dataclasses import dataclass
+from datetime import date, timedelta, tzinfo
+from pathlib import Path
+from typing import Final
+
+import msgspec
+import yaml
+from msgspec.structs import replace
+
+from identity import files
+from market.local_time import local_time
+from market.tariffs.tariff import LINES, Tariff, TariffError, read_tariff
+from market.tariffs.times import Span
+from wattloom import DAY_S
+
+DAY: Final = timedelta(days=1)
+
+
+@dataclass(frozen=True, slots=True)
+class TariffHistory:
+    """A folder with a copy of each tariff, named by its first day; readers raise `TariffError`."""
+
+    path: Path
+
+    def first_days(self) -> list[date]:
+        """Return from when each tariff has held, in order."""
+        try:
+            return sorted(date.fromisoformat(file.stem) for file in self.path.glob("????-??-??.yaml"))
+        except ValueError as error:
+            raise TariffError(f"{self.path}: a file's name is no day ({error}); take it away") from error
+
+    def newest(self) -> Tariff | None:
+        """Return the tariff that was added last, as it was stated."""
+        days = self.first_days()
+        return read_tariff(self._file(days[-1])) if days else None
+
+    def add(self, tariff: Tariff, first: date) -> None:
+        """Let a tariff hold from one of its days on."""
+        text = yaml.safe_dump(msgspec.to_builtins(tariff), sort_keys=False, allow_unicode=True)
+        files.make_folder(self.path)
+        files.replace(self._file(first), text.encode(), mode=files.PUBLIC)
+
+    def joined(self, *, before: date = date.max) -> Tariff | None:
+        """Return all tariffs that began before a day as one, with the name and the VAT of the last."""
+        whole = None
+        for first in self.first_days():
+            if whole is None:
+                whole = read_tariff(self._file(first))
+            elif first < before:
+                whole = followed_by(whole, read_tariff(self._file(first)), first)
+        return whole
+
+    def _file(self, first: date) -> Path:
+        return self.path / f"{first}.yaml"
+
+
+def followed_by(earlier: Tariff, later: Tariff, first: date) -> Tariff:
+    """Return the later tariff with the earlier one's lines before a day; their last ones fill a gap."""
+    last = min(first.toordinal(), earlier.end) - 1
+    lines = {part: _join(getattr(earlier, part), getattr(later, part), last, first) for part in LINES}
+    return replace(later, valid_from=earlier.valid_from, **lines)
+
+
+def _join(earlier: Sequence[Span], later: Sequence[Span], last: int, first: date) -> tuple[Span, ...]:
+    """Return earlier lines up to the day `last`, and later ones from `first` on.
+
+    A line that stays the same stays one line, or invoices would show it twice.
+    """
+    ending = [replace(line, valid_until=first - DAY) for line in earlier if line.covers(last)]
+    coming = []
+    for line in later:
+        if line.covers(first.toordinal()):
+            same = next((each for each in ending if each.undated() == line.undated()), None)
+            coming.append(replace(line, valid_from=first if same is None else same.valid_from))
+            if same is not None:
+                ending.remove(same)
+        elif line.first > first.toordinal():
+            coming.append(line)
+    return (*(line for line in earlier if line.end <= last), *ending, *coming)
+
+
+def require_clock(tariff: Tariff, zone: tzinfo) -> None:
+    """Raise `TariffError` unless a tariff's days are those of a market's zone all year round."""
+    now_s = int(time.time())
+    for at_s in range(now_s, now_s + 366 * DAY_S, DAY_S):
+        if local_time(at_s, zone).utcoffset() != local_time(at_s, tariff.zone).utcoffset():
+            problem = f"goes by the clock of {tariff.time_zone}, and the market by that of {zone}"
+            raise TariffError(f"{tariff.name} {problem}; give both the same time_zone")

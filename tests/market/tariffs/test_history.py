@@ -1,0 +1,56 @@
+from datetime import date, timedelta
+from itertools import pairwise
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from market.local_time import time_zone
+from market.tariffs.history import TariffHistory, followed_by, require_clock
+from market.tariffs.tariff import TariffError, published_names, read_tariff
+from tests.market.tariffs.samples import ENERGY, tariff
+
+DAYS = [date(2026, 5, 1) + timedelta(days=more) for more in range(10)]
+
+
+@st.composite
+def tariffs(draw):
+    """Draw a tariff whose price may change on some of the days."""
+    changes = [0, *sorted(draw(st.sets(st.integers(1, 9), max_size=3))), 10]
+    lines = [
+        ENERGY
+        | {"valid_from": DAYS[first], "valid_until": DAYS[end - 1], "cents_per_kwh": draw(st.integers(1, 2))}
+        for first, end in pairwise(changes)
+    ]
+    return tariff(energy=lines, valid_from=DAYS[0], valid_until=DAYS[-1])
+
+
+@settings(deadline=None)
+@given(tariffs(), st.dictionaries(st.sampled_from(DAYS[1:]), tariffs(), max_size=3))
+def test_each_day_has_the_lines_of_the_tariff_that_held_on_it(oldest, changes):
+    whole = held = oldest
+    for first in sorted(changes):
+        whole = followed_by(whole, changes[first], first)
+    for day in DAYS:
+        held = changes.get(day, held)
+        assert whole.lines_on(day.toordinal()) == held.lines_on(day.toordinal())
+        assert sum(line.covers(day.toordinal()) for line in whole.charges) == 1
+
+
+def test_a_line_that_stays_the_same_stays_one_line_also_over_a_gap():
+    ended = tariff(energy=[ENERGY | {"valid_until": DAYS[2]}], valid_until=DAYS[2])
+    assert followed_by(ended, tariff(valid_from=DAYS[5]), DAYS[5]) == tariff()
+
+
+@pytest.mark.parametrize("name", published_names())
+def test_a_tariff_is_kept_as_it_was_stated(tmp_path, name):
+    history, stated = TariffHistory(tmp_path / "tariffs"), read_tariff(name)
+    history.add(stated, stated.valid_from)
+    assert history.newest() == history.joined() == stated
+
+
+def test_a_tariff_needs_the_markets_clock_all_year_round():
+    require_clock(tariff(time_zone="Europe/Berlin"), time_zone("Europe/Vienna"))
+    for offset in ("+01:00", "+02:00"):
+        with pytest.raises(TariffError, match="give both the same time_zone"):
+            require_clock(tariff(time_zone=offset), time_zone("Europe/Vienna"))
