@@ -31,6 +31,11 @@ async def write_invoices(market: Market, event: Event) -> str:
     while len(months) < MONTHS:
         months.append((months[-1] - timedelta(days=1)).replace(day=1))
     notes = [await _write_month(market, first, today=market.day(event.at_s)) for first in reversed(months)]
+    homes, closed = market.records.households(), await _closed_days(market, months[0])
+    if lost := [str(day.day) for day in closed if any(each.takes_part(day) for each in homes)]:
+        notes.append(
+            f"{months[0]:%Y-%m}: bill by hand the days on which the market was closed: {', '.join(lost)}"
+        )
     return "; ".join(filter(None, notes)) or "no invoices: nothing is new"
 
 
@@ -43,19 +48,16 @@ async def _write_month(market: Market, first: date, *, today: date) -> str:
     if not statements:
         return ""
     folder, bank = market.town.path / "invoices", market.member("bank")
-    tariff, customers = market.town.tariff(before=end), _customers(market)
-    told = {market.day(each.period.slot_start_s) for each in statements}
-    days = (first + timedelta(days=more) for more in range((end - first).days))
-    closed = [day for day in days if day not in told and await market.period(day) is None]
+    tariff = market.town.tariff(before=end)
     made = make_month(
         first,
         tariff=tariff,
-        customers=customers,
+        customers=_customers(market),
         billed=await read_billed(market.utility, statements),
         accounts=await read_accounts(bank, sorted({each.party_id for each in statements})),
         issued=read_issued(folder),
         today=today,
-        closed=closed,
+        closed=await _closed_days(market, first),
     )
     for new in made.new:
         await asyncio.to_thread(write_invoice, folder, new, tariff)
@@ -64,11 +66,17 @@ async def _write_month(market: Market, first: date, *, today: date) -> str:
     notes = (
         [f"{first:%Y-%m}: {len(made.new)} invoices, {corrections} of them corrections"] if made.new else []
     )
-    if lost := [day for day in closed if any(new.issued.customer.is_there(day) for new in made.new)]:
-        notes.append(f"the market was closed on {', '.join(map(str, lost))}: bill these days by hand")
     notes += [f"{first:%Y-%m}, {home}: {sentences[0]}" for home, sentences in made.wrong.items()]
     notes += [f"{day}: {sentences[0]}" for day, sentences in made.imbalances.items()]
     return "; ".join(notes)
+
+
+async def _closed_days(market: Market, first: date) -> list[date]:
+    """Return the days of a month that were never opened: they have neither a period nor statements."""
+    days = (first + timedelta(days=more) for more in range(31))
+    unknown = [day for day in days if day.month == first.month and await market.period(day) is None]
+    spans = ((day, market.slots_of(day)) for day in unknown)
+    return [day for day, slots in spans if not market.records.statements(slots.start, slots.stop)]
 
 
 def _customers(market: Market) -> Customers:

@@ -10,7 +10,6 @@ from chaincode.api import Page, Record
 from chaincode.metering.records import HomeTrades, PageOfPeriod, Period, PeriodRef
 from market.agents.devices import Outlook
 from market.agents.household import Household
-from market.billing.key import SharingKey, read_key
 from market.day.trading import Endpoint
 from market.homes.checks import FloatArray
 from market.homes.home import SlotTariff
@@ -70,7 +69,6 @@ class Market:
         self.on_ledger: set[str] = set()
         self.lacks_days = False
         self.tariff = town.tariff()
-        self.key: Final = _key(town)
         self.utility: Final = endpoint.client(town.member("utility"))
         self._members: dict[str, AsyncClient] = {}
         self._basis: tuple[date, Sequence[Household]] | None = None
@@ -163,10 +161,6 @@ class Market:
             if refusal.code != "NOT_FOUND":
                 raise
             return None
-
-
-def _key(town: Town) -> SharingKey:
-    return read_key(town.path / town.settings.sharing) if town.settings.sharing else SharingKey()
 
 
 async def submit_once(client: AsyncClient, function: str, argument: Record) -> bool:

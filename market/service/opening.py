@@ -17,7 +17,7 @@ from market.agents.household import Household
 from market.billing.key import BillingError, make_period
 from market.service.market import Market, submit_once
 from market.service.town import KEY_DAYS
-from market.tariffs.tariff import NoPrice, Tariff, TariffError
+from market.tariffs.tariff import Tariff, TariffError
 from market.units import NANO, WH_PER_KWH
 from network.client import Refused
 from wattloom import DAY_S
@@ -55,25 +55,17 @@ async def open_days(market: Market) -> list[str]:
     Returns what the utility should know of that, in words.
     """
     notes: list[str] = []
-    kept, today = market.town.tariffs.newest(), market.day(int(market.clock.seconds()))
     try:
         stated = market.town.stated_tariff()
     except TariffError as error:
-        stated = kept or market.tariff
+        stated = None
         notes.append(f"the old tariff stays: {error}")
-    market.lacks_days = True
+    market.lacks_days, today = True, market.day(int(market.clock.seconds()))
     for day in (today + timedelta(days=ahead) for ahead in range(1, AHEAD + 1)):
-        if await market.period(day) is not None:
-            continue
-        tariff = kept if kept is not None and day < stated.valid_from else stated
         try:
-            period = _period(market, tariff, day)
-            if tariff != kept:  # first, so that no stop leaves a day without its tariff
-                market.town.tariffs.add(tariff, day)
-                notes += [f"the changed tariff holds from {day} on"] if kept else []
-                kept, market.tariff = tariff, market.town.tariff()
-            await _open_day(market, day, period)
-        except (NoPrice, BillingError, Refused) as error:
+            if await market.period(day) is None and await _open_day(market, day, stated):
+                notes.append(f"the changed tariff holds from {day} on")
+        except (TariffError, BillingError, Refused) as error:
             notes.append(f"the market is closed from {day} on: {error}")
             break  # the ledger takes days in their order, so to go on would lose this one for good
     else:
@@ -83,14 +75,33 @@ async def open_days(market: Market) -> list[str]:
     return notes
 
 
-def _period(market: Market, tariff: Tariff, day: date) -> OpenPeriod:
-    settings = market.settings
-    return make_period(
-        tariff, market.key, first=day, days=1, slot_s=settings.slot_s, organisation=settings.organisation
+async def _open_day(market: Market, day: date, stated: Tariff | None) -> bool:
+    """Open a day by the stated tariff once that has begun, else by the last; tell whether it is new."""
+    town, settings = market.town, market.settings
+    kept = town.tariffs.newest()
+    tariff = stated if stated and stated.valid_from <= day else kept or town.stated_tariff()
+    period = make_period(
+        tariff,
+        town.sharing_key(),
+        first=day,
+        days=1,
+        slot_s=settings.slot_s,
+        organisation=settings.organisation,
     )
+    if tariff != kept:
+        town.tariffs.add(tariff, day)  # first, so that no stop leaves a day without its tariff
+    market.tariff = town.tariff()
+    try:
+        await _submit_prices(market, day, period)
+    except Refused:
+        if await market.period(day) is None:  # else an earlier attempt has come through
+            town.tariffs.take_back(day)
+            market.tariff = town.tariff()
+            raise
+    return kept not in (None, tariff)
 
 
-async def _open_day(market: Market, day: date, period: OpenPeriod) -> None:
+async def _submit_prices(market: Market, day: date, period: OpenPeriod) -> None:
     slots = market.slots_of(day)
     prices = market.tariff.prices(slots)
     tariff = SetTariff(

@@ -68,6 +68,7 @@ def status(folder: Folder, as_json: AsJson = False) -> None:
 def _tariff(town: Town) -> str:
     """Say from when and how long the stated tariff holds, or what is wrong with it."""
     try:
+        town.tariff()  # reads each copy
         stated = town.stated_tariff()
         is_taken = stated == town.tariffs.newest()
     except TariffError as error:

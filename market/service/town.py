@@ -15,11 +15,12 @@ from identity import files
 from identity.certificates import AUTHORITY_DAYS, BACKDATE_S, Authority
 from identity.credentials import AgentIdentity, ClientIdentity, SigningKey
 from market.agents.household import Household
+from market.billing.key import SharingKey, read_key
 from market.service.membership import GATEWAY_CA, Membership
 from market.service.records import Records
 from market.service.settings import SettingsError, parse_settings, read_settings
 from market.tariffs.history import TariffHistory, require_clock
-from market.tariffs.tariff import Tariff, TariffError, published_names, read_tariff
+from market.tariffs.tariff import Tariff, published_names, read_tariff
 from network.solo.folder import LedgerFolder
 from network.solo.start import create_ledger
 
@@ -152,9 +153,12 @@ class Town:
         beside = self.path / self.settings.tariff
         found = read_tariff(self.settings.tariff if self.settings.tariff in published_names() else beside)
         require_clock(found, self.settings.zone)
-        if found.currency != (currency := (self.tariffs.newest() or found).currency):
-            raise TariffError(f"{found.name}, currency: the market's accounts are in {currency}; write that")
+        self.tariffs.require_fit(found)
         return found
+
+    def sharing_key(self) -> SharingKey:
+        """Read how the community shares on days to come; raise `BillingError`."""
+        return read_key(self.path / self.settings.sharing) if self.settings.sharing else SharingKey()
 
     def party(self, name: str) -> str:
         """Return the party id of one of the organisation's members."""

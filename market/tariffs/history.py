@@ -38,11 +38,25 @@ class TariffHistory:
         days = self.first_days()
         return read_tariff(self._file(days[-1])) if days else None
 
+    def require_fit(self, tariff: Tariff) -> None:
+        """Raise `TariffError` if a tariff has another currency, or another VAT without a month for it."""
+        kept = self.newest() or tariff
+        if tariff.currency != kept.currency:
+            raise TariffError(f"{tariff.name}, currency: the accounts are in {kept.currency}; write that")
+        names_month = tariff.valid_from > kept.valid_from and tariff.valid_from.day == 1
+        if tariff.vat_percent != kept.vat_percent and not names_month:
+            remedy = "set valid_from to the first day of the month from which the new rate holds"
+            raise TariffError(f"{tariff.name}, vat_percent: is {kept.vat_percent} so far; {remedy}")
+
     def add(self, tariff: Tariff, first: date) -> None:
         """Let a tariff hold from one of its days on."""
         text = yaml.safe_dump(msgspec.to_builtins(tariff), sort_keys=False, allow_unicode=True)
         files.make_folder(self.path)
         files.replace(self._file(first), text.encode(), mode=files.PUBLIC)
+
+    def take_back(self, first: date) -> None:
+        """Forget the tariff that was to begin on a day, if there is one."""
+        self._file(first).unlink(missing_ok=True)
 
     def joined(self, *, before: date = date.max) -> Tariff | None:
         """Return all tariffs that began before a day as one, with the name and the VAT of the last."""

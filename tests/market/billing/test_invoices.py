@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from chaincode.accounts.records import Account
-from market.billing.invoices import split_payment
+from market.billing.payment import split_payment
 from market.tariffs.invoice import NANO_PER_CENT
 from tests.market.billing.hamlet import CUSTOMERS, DAYS, HOMES, Hamlet
 

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from identity.tls import TlsAuthority, TlsIdentity, renew_tls
 from market.service.opening import open_days
 from market.service.run import WAITS, run
+from market.service.town import SETTINGS, Town
 from tests.market.replay.days import TARIFF
 from tests.market.service.test_invoices import CUSTOMERS, invoices_of
 from tests.market.service.town import (
@@ -83,10 +84,11 @@ async def test_invoices_leave_out_a_day_that_was_never_opened_and_wait_for_one_t
         await bill(market, 8, 9, 11)
         note, issued = await invoices_of(market, date(2024, 7, 5))
         assert "ann: 2024-06-10: the ledger has no bill" in note
+        assert note.endswith("bill by hand the days on which the market was closed: 9")
         assert not issued
         await bill(market, 10)
         note, issued = await invoices_of(market, date(2024, 8, 5))
-    assert "the market was closed on 2024-06-09: bill these days by hand" in note
+    assert "by hand" not in note
     assert [each.left_out for each in issued] == [[june(9)]] * 2
     assert issued[0].invoice.net_cents == 3 * (DAY_CENTS + 100) + 0.5
 
@@ -101,7 +103,10 @@ async def test_a_tariff_that_is_extended_on_its_last_evening_loses_no_day(tmp_pa
         assert await market.period(FIRST) is not None
 
 
-@pytest.mark.parametrize(("old", "new"), [("EUR", "USD"), ('"+01:00"', "Europe/Vienna"), ("charges", "[")])
+@pytest.mark.parametrize(
+    ("old", "new"),
+    [("EUR", "USD"), ('"+01:00"', "Europe/Vienna"), ("percent: 20", "percent: 10"), ("charges", "[")],
+)
 async def test_while_its_file_is_wrong_the_old_tariff_stays_also_after_a_stop(tmp_path, old, new):
     town = town_of(tmp_path)
     async with opened(town):
@@ -117,6 +122,37 @@ async def test_a_market_starts_although_it_cannot_open_tomorrow(tmp_path, old, n
     async with opened(town_of(tmp_path, tariff=TARIFF.replace(old, new))) as market:
         [note] = await open_days(market)
         assert note.startswith(f"the market is closed from {FIRST} on: ")
+
+
+async def test_a_tariff_that_the_ledger_refuses_is_not_kept(tmp_path):
+    async with opened(town_of(tmp_path)) as market:
+        state(market.town, TARIFF.replace("kwh: 6}", "kwh: -1}"))
+        assert "closed from 2024-06-09 on" in (await open_on(market, 2))[0]
+        state(market.town, DEARER.replace("2024-01-01", "2024-07-01"))
+        assert await open_days(market) == []
+
+
+async def test_a_damaged_copy_holds_up_new_days_until_it_is_mended(tmp_path):
+    async with opened(town_of(tmp_path)) as market:
+        [copy] = market.town.tariffs.path.iterdir()
+        state(market.town, DEARER)
+        await open_on(market, 2)
+        copy.write_text("[")
+        state(market.town, TARIFF)
+        assert copy.name in (await open_on(market, 3))[0]
+        copy.write_text(TARIFF)
+        assert await open_days(market) == []
+        assert market.tariff.prices([start_s(june(10))]).utility.tolist() == [200_000]
+
+
+async def test_a_sharing_key_is_mended_while_the_market_runs(tmp_path):
+    path = town_of(tmp_path).path
+    (path / SETTINGS).write_text((path / SETTINGS).read_text().replace("# sharing", "sharing"))
+    (path / "sharing.yaml").write_text("inside_cents_per_kwh: 5")
+    async with opened(Town(path)) as market:
+        assert "choose inside_cents_per_kwh" in (await open_days(market))[0]
+        (path / "sharing.yaml").write_text("inside_cents_per_kwh: 10")
+        assert await open_days(market) == []
 
 
 async def test_the_ledgers_certificate_is_extended_at_the_start_and_at_noon(tmp_path):
