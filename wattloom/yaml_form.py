@@ -44,6 +44,13 @@ class FieldError(WattloomError):
 class _Loader(yaml.SafeLoader):
     """Refuses a key that is written twice; YAML would silently take the last."""
 
+    def construct_object(self, node: yaml.Node, deep: bool = False) -> Any:  # noqa: ANN401 - YAML
+        """Build one value; name the line of one that cannot be, such as 30 February."""
+        try:
+            return super().construct_object(node, deep)
+        except ValueError as error:
+            raise yaml.MarkedYAMLError(problem=str(error), problem_mark=node.start_mark) from error
+
     def construct_mapping(self, node: yaml.MappingNode, deep: bool = False) -> dict[Any, Any]:
         """Build one mapping."""
         seen: set[str] = set()

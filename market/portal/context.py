@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from datetime import date, datetime, tzinfo
+from datetime import date, datetime, timedelta, tzinfo
 from functools import cached_property, lru_cache
 from typing import Final, cast
 
@@ -53,6 +53,12 @@ class Portal:
     def prices(self) -> Callable[[range], SlotPrices]:
         """Return what energy costs in slots, of which all homes ask for the same."""
         return lru_cache(64)(self.tariff.prices)
+
+    def tariff_name(self) -> str:
+        """Return what today's tariff is called; `tariff` has the next one's name a week early."""
+        tomorrow = self.local(int(self.now_s())).date() + timedelta(days=1)
+        will_change = any(first >= tomorrow for first in self.town.tariffs.first_days())
+        return (self.town.tariff(before=tomorrow) if will_change else self.tariff).name
 
     def read_tariff(self) -> None:
         """Take over new prices; raise `TariffError`, and keep the old ones, if their file is wrong."""

@@ -24,7 +24,7 @@ from market.service.membership import Membership, membership
 from market.service.records import Reading, Source
 from market.service.settings import TEMPLATE, SettingsError
 from market.service.town import SETTINGS, Town
-from market.tariffs.tariff import PUBLISHED, published_names, read_tariff
+from market.tariffs.tariff import read_tariff, tariff_file
 from wattloom.logs import log
 
 START_HOUR: Final = 9
@@ -168,8 +168,7 @@ def _make(path: Path, measured: MeasuredDays, tariff: str, first: date, place: M
 
 def assume_tariff(name: str, to: Path, first: date, time_zone: str) -> None:
     """Copy a tariff, and let it hold where and when homes were measured."""
-    source = PUBLISHED / f"{name}.yaml" if name in published_names() else Path(name)
-    lines = yaml.safe_load(source.read_text(encoding="utf-8"))
+    lines = yaml.safe_load(tariff_file(name).read_text(encoding="utf-8"))
     if lines["valid_from"] > first - timedelta(days=2):
         lines["valid_from"] = first - timedelta(days=2)
     lines.pop("valid_until", None)

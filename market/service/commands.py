@@ -21,7 +21,7 @@ from market.service.settings import TEMPLATE
 from market.service.status_commands import bills, status
 from market.service.town import Town
 from market.tariffs.history import require_clock
-from market.tariffs.tariff import published_names, read_tariff
+from market.tariffs.tariff import read_tariff, tariff_file
 from network.client import ClientError
 from wattloom import logs
 from wattloom.terminal import Commands, fail, tell, warn
@@ -71,14 +71,13 @@ def init(
         except ClientError as error:
             fail(f"--gateway: {error}", exit_code=1)
         organisation = place.authority.organisation
-    own_tariff = tariff is None or tariff not in published_names()
     if tariff is not None:
         require_clock(read_tariff(tariff), zone_named(time_zone))  # before anything is written
     text = TEMPLATE.substitute(
         organisation=organisation,
         chain_id=organisation if place is None else place.chain_id,
         time_zone=time_zone,
-        tariff="tariff.yaml" if own_tariff else tariff,
+        tariff="tariff.yaml",
         slot_minutes=15,
         address="127.0.0.1:7460",
     )
@@ -88,8 +87,9 @@ def init(
         first = date(date.today().year, 1, 1)  # noqa: DTZ011 - any clock's year will do
         assume_tariff(str(EXAMPLE_TARIFF), folder / "tariff.yaml", first, time_zone)
         typer.echo(f"{folder / 'tariff.yaml'}: put your own prices in the place of the example's")
-    elif own_tariff:
-        shutil.copy(tariff, folder / "tariff.yaml")
+    else:
+        shutil.copyfile(tariff_file(tariff), folder / "tariff.yaml")
+        typer.echo(f"{folder / 'tariff.yaml'}: see that it has all your prices, and how long it holds")
     typer.echo(f"add homes:  wattloom market add-home {folder} NAME --meter NAME-IN-METER-FILES")
     typer.echo(f"then start: wattloom market serve {folder}")
 

@@ -175,7 +175,7 @@ TEMPLATE: Final = Template("""\
 
 organisation = "$organisation"         # the utility's name on the ledger
 chain_id = "$chain_id"             # the ledger's name
-time_zone = "$time_zone"   # by whose clock days begin
+time_zone = "$time_zone"   # by whose clock days begin; choose it before the first start
 tariff = "$tariff"   # a published tariff, or a file beside this one; see docs/tariffs.md
 # sharing = "sharing.yaml"   # who gets the community's surplus; by use if left out; see docs/billing.md
 slot_minutes = $slot_minutes             # 15, 30 or 60: as your meters count

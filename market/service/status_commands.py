@@ -66,15 +66,17 @@ def status(folder: Folder, as_json: AsJson = False) -> None:
 
 
 def _tariff(town: Town) -> str:
-    """Say from when and how long the stated tariff holds, or what is wrong with it."""
+    """Say from when the newest tariff holds and when prices end, or what is wrong with it."""
     try:
         town.tariff()  # reads each copy
         stated = town.stated_tariff()
-        is_taken = stated == town.tariffs.newest()
+        kept = town.tariffs.newest() or stated
     except TariffError as error:
         return f"cannot be used: {error}"
-    since = f"from {town.tariffs.first_days()[-1]}" if is_taken else "not in force yet,"
-    return f"{stated.name}, {since} until {stated.valid_until or 'further notice'}"
+    since = max(town.tariffs.first_days(), default=stated.valid_from)
+    told = f"{kept.name} from {since}" + ("" if stated == kept else f"; a change waits: {stated.name}")
+    last = kept.valid_until if kept.end < stated.first else stated.valid_until
+    return told if last is None else f"{told}; without new prices the market closes after {last}"
 
 
 def _network(town: Town) -> str | None:

@@ -192,6 +192,13 @@ def published_names() -> list[str]:
     return sorted(file.stem for file in PUBLISHED.glob("*.yaml"))
 
 
+def tariff_file(name_or_file: str | Path) -> Path:
+    """Return the file of a published tariff's name, or else the file that is named."""
+    return (
+        PUBLISHED / f"{name_or_file}.yaml" if str(name_or_file) in published_names() else Path(name_or_file)
+    )
+
+
 def read_tariff(name_or_file: str | Path) -> Tariff:
     """Return a published tariff by its name, or the one that a file holds.
 
@@ -199,10 +206,8 @@ def read_tariff(name_or_file: str | Path) -> Tariff:
     ------
     TariffError : there is none, or the file cannot be used; names file, field and remedy
     """
-    file = Path(name_or_file)
-    if str(name_or_file) in published_names():
-        file = PUBLISHED / f"{name_or_file}.yaml"
-    elif not file.is_file():
+    file = tariff_file(name_or_file)
+    if not file.is_file():
         known = ", ".join(published_names())
         raise TariffError(f"{name_or_file}: is neither a file nor a published tariff; those are {known}")
     fields = [(name, record.__struct_fields__) for name, record in (*LINES.items(), ("", Tariff))]

@@ -154,6 +154,6 @@ def _devices() -> Devices:
         car=household.car,
         heat_pump=household.heat_pump,
         boldness=household.boldness,
-        tariff=portal.tariff.name,
+        tariff=portal.tariff_name(),
         prices=times,
     )

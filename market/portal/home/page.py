@@ -69,7 +69,7 @@ def long_day(day: date) -> str:
 @bp.app_template_global()
 def tariff_name() -> str:
     """Return what the utility's tariff is called."""
-    return the_portal().tariff.name
+    return the_portal().tariff_name()
 
 
 def _settings(portal: Portal, household: Household) -> HomeSettings:

@@ -105,7 +105,7 @@ async def test_a_tariff_that_is_extended_on_its_last_evening_loses_no_day(tmp_pa
 
 @pytest.mark.parametrize(
     ("old", "new"),
-    [("EUR", "USD"), ('"+01:00"', "Europe/Vienna"), ("percent: 20", "percent: 10"), ("charges", "[")],
+    [("EUR", "USD"), ('"+01:00"', "Europe/Vienna"), ("percent: 20", "percent: 10"), ("01-01", "02-30")],
 )
 async def test_while_its_file_is_wrong_the_old_tariff_stays_also_after_a_stop(tmp_path, old, new):
     town = town_of(tmp_path)
