@@ -36,9 +36,10 @@ class Community:
         self._members: dict[str, ClientIdentity] = {}
 
     def member(self, name: str, role: str = "participant") -> ClientIdentity:
-        """Return a member's identity."""
+        """Return a member's identity, the same to all threads: the ledger binds a party to one certificate."""
         if name not in self._members:
-            self._members[name] = self.authority.issue_client(name, role=role, not_before_s=self.start_s)
+            issued = self.authority.issue_client(name, role=role, not_before_s=self.start_s)
+            self._members.setdefault(name, issued)
         return self._members[name]
 
     def party(self, name: str) -> str:

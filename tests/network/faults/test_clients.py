@@ -33,7 +33,7 @@ def test_many_members_at_full_mempools_wait_and_all_come_through(make_network):
     with Load(network.start(), 1, payers=ACCOUNTS * 6) as load:
         load.wait_acknowledged(100)
     assert any("mempool is full" in node.log() for node in network.nodes), "the mempools were never full"
-    assert {sent.end for sent in load.sent} <= {End.COMMITTED, End.REFUSED}, network.status()
+    assert {sent.end for sent in load.sent} <= {End.COMMITTED, End.REFUSED}
     Examiner(network).examine(load.sent)
 
 
