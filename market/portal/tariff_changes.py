@@ -10,14 +10,15 @@ from wattloom.logs import log
 
 def follow_tariff(app: Flask) -> None:
     """Read the tariff again when the service has taken a new one."""
-    read: set[tuple[str, int]] = set()
+    read: object = None
 
     @app.before_request
     def look() -> None:
         nonlocal read
         portal = the_portal()
         try:
-            kept = {(file.name, file.stat().st_mtime_ns) for file in portal.town.tariffs.path.iterdir()}
+            folder = portal.town.tariffs.path
+            kept = folder.stat().st_mtime_ns, set(folder.iterdir())  # two changes can have the same time
             if kept != read:
                 read = kept
                 portal.read_tariff()

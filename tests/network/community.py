@@ -36,7 +36,7 @@ class Community:
         self._members: dict[str, ClientIdentity] = {}
 
     def member(self, name: str, role: str = "participant") -> ClientIdentity:
-        """Return a member's identity, the same to all threads: the ledger binds a party to one certificate."""
+        """Return a member's identity, the same to all threads: a party has one certificate."""
         if name not in self._members:
             issued = self.authority.issue_client(name, role=role, not_before_s=self.start_s)
             self._members.setdefault(name, issued)
