@@ -1,15 +1,14 @@
 """A real Chromium for tests: Debian's, found on PATH."""
 
-import os
 import shutil
 import threading
 from contextlib import contextmanager
 
-import pytest
 from playwright.sync_api import sync_playwright
 
 from market.portal.app import create_app
 from market.portal.server import serve
+from tests.needs import missing
 
 PHONE = {"viewport": {"width": 390, "height": 844}, "has_touch": True, "is_mobile": True, "locale": "en-GB"}
 DESKTOP = {"viewport": {"width": 1280, "height": 900}, "locale": "en-GB"}
@@ -19,8 +18,7 @@ DESKTOP = {"viewport": {"width": 1280, "height": 900}, "locale": "en-GB"}
 def running_chromium():
     program = shutil.which("chromium")
     if program is None:
-        assert "CI" not in os.environ, "no chromium; run `make services`"
-        pytest.skip("no chromium; run `make services`")
+        missing("no chromium; run `make services`")
     with sync_playwright() as playwright:
         yield playwright.chromium.launch(executable_path=program, args=["--no-sandbox", "--disable-gpu"])
 
