@@ -8,6 +8,7 @@ from datetime import date, timedelta
 
 import pytest
 import yaml
+from msgspec import structs
 
 from market.agents.household import Household
 from market.portal.people.accounts import Role
@@ -129,3 +130,10 @@ def test_without_consent_staff_get_no_download_and_no_link_to_the_history(sign_i
     sign_in("home0001").post("/home/consent", data={"purpose": ["devices", "trading"]})
     assert "/history" not in office.get("/money").text
     assert office.post("/home/data.zip", data={"password": PASSWORD}).status_code == 403
+
+
+def test_a_home_sees_the_name_of_todays_tariff_and_not_of_the_next(sign_in, portal):
+    tariffs, today = portal.town.tariffs, portal.local(int(portal.now_s())).date()
+    for name, first in (("Present prices", today), ("Coming prices", today + timedelta(days=1))):
+        tariffs.add(structs.replace(tariffs.newest(), name=name), first)
+    assert "Present prices" in sign_in("home0001").get("/home").text
