@@ -1,0 +1,81 @@
+"""The devices of one home, as its agent sees them: telemetry comes in, and set points go out.
+
+Power is in W, and positive where it is drawn from the grid or taken by a device.
+"""
+
+from typing import Protocol
+
+import msgspec
+
+from wattloom.errors import WattloomError
+
+
+class DeviceError(WattloomError):
+    """A device cannot be read or steered; the message names the device and the remedy."""
+
+
+class Telemetry(msgspec.Struct, frozen=True, kw_only=True):
+    """What a home's devices report at one moment; None where there is no such device, or no reading.
+
+    Fields
+    ------
+    at_s : time of the reading, Unix seconds
+    grid_w : at the meter; negative while the home feeds in
+    sun_w : generation, never negative
+    battery_w : negative while the battery discharges
+    stored_wh : energy in the battery
+    """
+
+    at_s: int
+    grid_w: float
+    sun_w: float = 0.0
+    battery_w: float | None = None
+    stored_wh: float | None = None
+    car_w: float | None = None
+    car_is_plugged_in: bool | None = None
+    heat_pump_w: float | None = None
+    indoor_c: float | None = None
+    outdoor_c: float | None = None
+
+    @property
+    def load_w(self) -> float:
+        """The use that no agent steers."""
+        steered_w = sum(each or 0.0 for each in (self.battery_w, self.car_w, self.heat_pump_w))
+        return max(self.grid_w + self.sun_w - steered_w, 0.0)
+
+
+class SetPoints(msgspec.Struct, frozen=True, kw_only=True):
+    """What devices are to do; None leaves a device in its normal mode.
+
+    Fields
+    ------
+    until_s : Unix seconds; after this every device returns to its normal mode
+    battery_w : negative to discharge, 0 to hold
+    car_w : charging power
+    heat_pump_c : target temperature of the rooms
+    """
+
+    until_s: int
+    battery_w: float | None = None
+    car_w: float | None = None
+    heat_pump_c: float | None = None
+
+
+class Devices(Protocol):
+    """The link to one home's devices. Each call ends within seconds, or raises `DeviceError`."""
+
+    def read(self, at_s: int) -> Telemetry:
+        """Return the newest telemetry; `at_s` is the agent's time."""
+        ...
+
+    def apply(self, set_points: SetPoints) -> None:
+        """Send set points."""
+        ...
+
+    def release(self) -> None:
+        """Return every device to its normal mode."""
+        ...
+
+    def close(self) -> None:
+        """End the link."""
+        ...
