@@ -1,0 +1,1 @@
+"""The agent at home, `wattloom home`: one household's own process, with its key, devices and plans."""
