@@ -4,10 +4,7 @@ from collections.abc import Callable
 from typing import Generic, TypeVar
 
 import msgspec
-from flask import Response, abort, render_template, request
-
-from market.agents.household import Household
-from market.portal.context import the_account, the_portal
+from flask import Response, render_template, request
 
 Figures = TypeVar("Figures", bound=msgspec.Struct)
 
@@ -29,9 +26,3 @@ def show(template: str, figures: Figures, **words: Callable[..., object]) -> Ans
 def download(data: bytes, name: str, kind: str) -> Response:
     """Return a file to keep."""
     return Response(data, mimetype=kind, headers={"Content-Disposition": f'attachment; filename="{name}"'})
-
-
-def own_household() -> Household:
-    """Return the household of who asks; accounts without a home find nothing here."""
-    household = the_portal().records.household(the_account().home)
-    return household if household is not None else abort(404)

@@ -4,12 +4,14 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import date, datetime, timedelta, tzinfo
 from functools import cached_property, lru_cache
-from typing import Final, cast
+from typing import cast
 
-from flask import Flask, current_app, g
+from flask import Flask, abort, current_app, g
 
+from market.agents.household import Household
 from market.day.trading import Endpoint
 from market.local_time import local_time
+from market.portal.formats import EXTENSION
 from market.portal.people.accounts import Account, Accounts
 from market.portal.people.throttle import Throttle
 from market.portal.today.page_cache import PageCache
@@ -17,8 +19,6 @@ from market.service.records import Records
 from market.service.town import Town
 from market.store.views import Views
 from market.tariffs.tariff import SlotPrices, Tariff
-
-EXTENSION: Final = "portal"
 
 
 @dataclass(frozen=True, eq=False)
@@ -75,6 +75,11 @@ class Portal:
         """The community's time zone."""
         return self.town.settings.zone
 
+    @property
+    def currency(self) -> str:
+        """The tariff's currency."""
+        return self.tariff.currency
+
     def local(self, at_s: int) -> datetime:
         """Return a time in the community's time zone."""
         return local_time(at_s, self.zone)
@@ -96,3 +101,9 @@ def the_portal() -> Portal:
 def the_account() -> Account:
     """Return who asks; pages that are not `public` always have somebody."""
     return cast("Account", g.account)
+
+
+def own_household() -> Household:
+    """Return the household of who asks; accounts without a home find nothing here."""
+    household = the_portal().records.household(the_account().home)
+    return household if household is not None else abort(404)

@@ -3,22 +3,40 @@
 from datetime import date, tzinfo
 from decimal import Decimal
 from functools import lru_cache
-from typing import Final
+from typing import Final, Protocol, cast
 
 from babel.dates import format_date, format_time
 from babel.numbers import format_currency, format_decimal, format_percent
+from flask import current_app
 
 from market.local_time import local_time
-from market.portal.context import the_portal
 from market.portal.language import gettext, locale
 from market.units import NANO, WH_PER_KWH
 
 CACHED: Final = 10_000
+EXTENSION: Final = "portal"
+
+
+class Place(Protocol):
+    """Where pages are read: a town's portal, or one home; an application keeps it under `EXTENSION`."""
+
+    @property
+    def zone(self) -> tzinfo:
+        """The community's time zone."""
+
+    @property
+    def currency(self) -> str:
+        """The tariff's currency, such as EUR."""
+
+
+def the_place() -> Place:
+    """Return the place of the request."""
+    return cast("Place", current_app.extensions[EXTENSION])
 
 
 def money(nano: int) -> str:
     """Return an amount, such as 1.24 €."""
-    return _money(round(nano / NANO, 2) + 0.0, the_portal().tariff.currency, locale())
+    return _money(round(nano / NANO, 2) + 0.0, the_place().currency, locale())
 
 
 def amount(nano: int) -> str:
@@ -38,7 +56,7 @@ def price(nano_per_wh: int) -> str:
 
 def exact_price(nano_per_wh: int) -> str:
     """Return the price of a kWh with all its digits, as a limit needs them."""
-    currency, per_kwh = the_portal().tariff.currency, Decimal(nano_per_wh * WH_PER_KWH) / NANO
+    currency, per_kwh = the_place().currency, Decimal(nano_per_wh * WH_PER_KWH) / NANO
     return str(format_currency(per_kwh, currency, locale=locale(), decimal_quantization=False))
 
 
@@ -70,12 +88,22 @@ def percent(part: int, whole: int) -> str:
 
 def clock(at_s: int) -> str:
     """Return the time of day in the community's time zone."""
-    return _time(at_s, the_portal().zone, locale())
+    return _time(at_s, the_place().zone, locale())
+
+
+def number(value: float) -> str:
+    """Return a number of a device, as people may type it."""
+    return str(format_decimal(value, "0.##", locale=locale()))
+
+
+def date_of(at_s: int) -> date:
+    """Return the local day of a time."""
+    return local_time(at_s, the_place().zone).date()
 
 
 def day_of(at_s: int) -> str:
     """Return the date of a time."""
-    return str(format_date(the_portal().local(at_s), "long", locale=locale()))
+    return str(format_date(date_of(at_s), "long", locale=locale()))
 
 
 def weekday(day: date) -> str:
@@ -95,6 +123,8 @@ WORDS: Final = (
     degrees,
     percent,
     clock,
+    number,
+    date_of,
     day_of,
     weekday,
 )

@@ -8,7 +8,7 @@ from typing import Final
 from babel.numbers import get_currency_symbol
 from flask import request
 
-from market.portal.context import the_portal
+from market.portal.formats import the_place
 from market.portal.language import locale
 
 Units = Mapping[str, int]
@@ -38,7 +38,7 @@ def read_number(name: str, units: Units) -> float | None:
 
 def read_price(name: str) -> float | None:
     """Read the price of a kWh in the tariff's currency, such as 0.20, €0.20 or 20 ct."""
-    currency = the_portal().tariff.currency
+    currency = the_place().currency
     names = dict.fromkeys((currency, get_currency_symbol(currency, locale())), 1)
     names |= dict.fromkeys(("p",) if currency == "GBP" else ("c", "ct", "cent", "cents", "¢"), 100)
     units = {each.casefold() + per: parts for each, parts in names.items() for per in ("", "/kwh")}

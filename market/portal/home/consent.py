@@ -7,8 +7,7 @@ from flask.typing import ResponseReturnValue
 from werkzeug.exceptions import Forbidden
 
 from market.agents.consent import Consent, Purpose
-from market.portal.answers import own_household
-from market.portal.context import the_portal
+from market.portal.context import own_household, the_portal
 from market.portal.people.accounts import OFFICE
 
 bp = Blueprint("consent", __name__)

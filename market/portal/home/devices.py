@@ -12,8 +12,8 @@ from msgspec.structs import replace
 
 from market.agents.devices import HeatPump, HomeCar
 from market.agents.household import Boldness, HomeBattery, Household
-from market.portal.answers import Answer, own_household, show
-from market.portal.context import the_portal
+from market.portal.answers import Answer, show
+from market.portal.context import own_household, the_portal
 from market.portal.language import gettext
 from market.portal.typed import CELSIUS, KW, KWH, PERCENT, Units, read_number
 

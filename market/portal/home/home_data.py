@@ -11,8 +11,8 @@ from flask.typing import ResponseReturnValue
 
 from market.agents.household import Household
 from market.billing.customers import read_customers
-from market.portal.answers import Answer, download, own_household, show
-from market.portal.context import Portal, the_account, the_portal
+from market.portal.answers import Answer, download, show
+from market.portal.context import Portal, own_household, the_account, the_portal
 from market.portal.language import gettext
 from market.portal.people.access import guests_too
 from market.portal.people.accounts import Role

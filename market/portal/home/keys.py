@@ -12,8 +12,8 @@ from chaincode.registry.records import ClientId
 from identity.errors import IdentityRejected
 from identity.signatures import VerifyingKey
 from market.portal import signing
-from market.portal.answers import Answer, own_household, show
-from market.portal.context import the_portal
+from market.portal.answers import Answer, show
+from market.portal.context import own_household, the_portal
 from market.portal.formats import price
 from market.portal.home import custody
 from market.portal.language import gettext

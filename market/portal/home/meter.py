@@ -9,8 +9,8 @@ from flask import Blueprint
 from chaincode.registry.records import HomeId, Installation, Meter, MeterId
 from identity.parsing import parse
 from market.data.quality import Quality
-from market.portal.answers import Answer, own_household, show
-from market.portal.context import Portal, the_portal
+from market.portal.answers import Answer, show
+from market.portal.context import Portal, own_household, the_portal
 from market.portal.home.custody import custody_of
 from market.portal.signing import client_of
 from market.service.records import Source

@@ -5,13 +5,12 @@ from typing import Final
 
 import msgspec
 from babel.dates import format_date
-from babel.numbers import format_decimal
 from flask import Blueprint, redirect, render_template, request, url_for
 from flask.typing import ResponseReturnValue
 
 from market.agents.household import Household
-from market.portal.answers import Answer, own_household, show
-from market.portal.context import Portal, the_portal
+from market.portal.answers import Answer, show
+from market.portal.context import Portal, own_household, the_portal
 from market.portal.language import gettext, locale
 
 bp = Blueprint("home", __name__)
@@ -60,12 +59,6 @@ def choose_orders() -> ResponseReturnValue:
     """Let the agent place orders if the box is ticked, and else none."""
     the_portal().records.change_household(own_household().home, agent_orders="agent_orders" in request.form)
     return redirect(url_for("home.show", saved="orders", _anchor="orders"), code=303)
-
-
-@bp.app_template_global()
-def number(value: float) -> str:
-    """Return a number of a device, as people may type it."""
-    return str(format_decimal(value, "0.##", locale=locale()))
 
 
 @bp.app_template_global()

@@ -4,8 +4,8 @@ from collections.abc import Iterable
 
 from flask import Blueprint, Response, abort
 
-from market.portal.answers import download, own_household
-from market.portal.context import the_portal
+from market.portal.answers import download
+from market.portal.context import own_household, the_portal
 from market.portal.formats import amount, clock, money, price
 from market.portal.language import gettext, language
 from market.portal.money.home_bills import Line, day_bill

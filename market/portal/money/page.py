@@ -16,8 +16,8 @@ from flask import Blueprint, Response, abort
 from flask.typing import ResponseReturnValue
 
 from chaincode.api.records import encode
-from market.portal.answers import Answer, download, own_household, show
-from market.portal.context import the_portal
+from market.portal.answers import Answer, download, show
+from market.portal.context import own_household, the_portal
 from market.portal.language import gettext, locale
 from market.portal.money.home_bills import (
     DayBill,
@@ -180,12 +180,6 @@ def month_bars(months: Sequence[MonthBill]) -> list[tuple[str, int]]:
     counts = range(12 * last.year + last.month - 12, 12 * last.year + last.month)
     firsts = [date(count // 12, count % 12 + 1, 1) for count in counts]
     return [(format_date(each, "LLLLL", locale=locale()), costs.get(each, 0)) for each in firsts]
-
-
-@bp.app_template_global()
-def date_of(at_s: int) -> date:
-    """Return the community's date at a time."""
-    return the_portal().local(at_s).date()
 
 
 @bp.app_template_global()

@@ -1,40 +1,22 @@
-"""Who may see and do what: every page needs an account unless it is `public`.
-
-Forms need no tokens. A browser tells from where a request comes, and what other sites send is refused.
-Source: OWASP, Cross-Site Request Forgery Prevention, "Fetch Metadata headers"; the session's cookie is
-`SameSite=Lax` besides.
-"""
+"""Who may see and do what: every page needs an account unless it is `public`."""
 
 import time
 from collections.abc import Callable
-from typing import Final, TypeVar
-from urllib.parse import urlsplit
+from typing import TypeVar
 
-from flask import Flask, Response, abort, current_app, g, redirect, render_template, request, session, url_for
+from flask import Flask, abort, current_app, g, redirect, render_template, request, session, url_for
 from flask.typing import ResponseReturnValue
 from msgspec.structs import replace
 
 from market.portal.context import the_portal
 from market.portal.language import gettext
+from market.portal.other_sites import READING, keep_other_sites_out
 from market.portal.people.accounts import OFFICE, Account, Role
 from market.portal.people.passwords import remember_device
 from market.portal.people.unsent import clear_session, keep_form
 from wattloom import DAY_S
 
 View = TypeVar("View", bound=Callable[..., ResponseReturnValue])
-
-READING: Final = frozenset({"GET", "HEAD", "OPTIONS"})
-
-HEADERS: Final = {
-    "Content-Security-Policy": (
-        "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; "
-        "manifest-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
-    ),
-    "Referrer-Policy": "same-origin",
-    "X-Content-Type-Options": "nosniff",
-    "Permissions-Policy": "camera=(), geolocation=(), microphone=()",
-    "Cross-Origin-Opener-Policy": "same-origin",
-}
 
 
 def public(view: View) -> View:
@@ -51,9 +33,8 @@ def guests_too(view: View) -> View:
 
 def protect(app: Flask) -> None:
     """Check each request before its view, and add headers to each answer."""
-    app.before_request(_refuse_other_sites)
+    keep_other_sites_out(app)
     app.before_request(_require_account)
-    app.after_request(_add_headers)
 
 
 def start_session(account: Account) -> None:
@@ -79,18 +60,6 @@ def current_account() -> Account | None:
     if account is None or account.sessions != session.get("number"):
         return None
     return replace(account, home=session.get("home", "")) if account.role in OFFICE else account
-
-
-def _refuse_other_sites() -> None:
-    if request.method in READING:
-        return
-    site = request.headers.get("Sec-Fetch-Site")
-    if site is None:  # an old browser, or one without TLS
-        origin = request.headers.get("Origin")
-        if origin is not None and urlsplit(origin).netloc != request.host:
-            abort(403)
-    elif site not in {"same-origin", "none"}:
-        abort(403)
 
 
 def _require_account() -> ResponseReturnValue | None:
@@ -125,10 +94,3 @@ def _ask_to_sign_in() -> ResponseReturnValue:
         "Your sign-in has ended, so nothing was changed. Sign in, and your input is still there."
     )
     return render_template("sign_in.html", problem=problem, next=url_for("unsent.offer")), 401
-
-
-def _add_headers(response: Response) -> Response:
-    response.headers.extend(HEADERS)
-    if request.endpoint != "static":
-        response.headers["Cache-Control"] = "no-store"
-    return response

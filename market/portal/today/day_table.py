@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from market.portal.formats import clock, percent, power, price
-from market.portal.today.home_day import Curve, HomeDay
+from market.portal.today.figures import Curve, HomeDay
 
 
 class Hour(NamedTuple):

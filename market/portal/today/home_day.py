@@ -4,9 +4,8 @@ Power is in whole watts, the mean of a slot; energy in whole Wh; money in 1e-9 o
 """
 
 from collections.abc import Sequence
-from datetime import date, timedelta
+from datetime import timedelta
 
-import msgspec
 import numpy as np
 
 from market.agents.consent import Purpose
@@ -15,81 +14,12 @@ from market.agents.household import Household
 from market.homes.checks import FloatArray
 from market.portal.context import Portal
 from market.portal.today.battery import Battery, battery_of
-from market.portal.today.saving import Saving, saving_of
-from market.portal.today.why import Why, why_of
+from market.portal.today.figures import Curve, HomeDay, Moment
+from market.portal.today.saving import saving_of
+from market.portal.today.why import why_of
 from market.service.profiles import counted_days, profile_from
 from market.service.records import Plan, Reading, Source
 from market.units import WH_PER_KWH, to_wh
-
-
-class Moment(msgspec.Struct, frozen=True, kw_only=True):
-    """The last slot that is over.
-
-    Fields
-    ------
-    charge_w : into the battery; negative: out of it
-    stored_wh : what the battery holds
-    neighbours_w, grid_w : what comes into the home from there; negative: what goes there
-    """
-
-    from_s: int
-    until_s: int
-    sun_w: int
-    use_w: int
-    charge_w: int
-    stored_wh: int
-    neighbours_w: int
-    grid_w: int
-
-
-class Curve(msgspec.Struct, frozen=True, kw_only=True):
-    """The slots of a day; rows that were measured end with the last slot that is over.
-
-    Fields
-    ------
-    expected_sun_w, expected_use_w : the forecast of the whole day, the mean of each hour; use with what
-        car and heat pump are planned to take
-    planned_wh : what the battery will hold at the end of each slot to come
-    price_nano_per_wh : of the utility's energy
-    missing : slots that are over, and of which nothing is known
-    """
-
-    start_s: int
-    slot_s: int
-    slots: int
-    sun_w: list[int]
-    use_w: list[int]
-    stored_wh: list[int]
-    expected_sun_w: list[int]
-    expected_use_w: list[int]
-    planned_wh: list[int]
-    price_nano_per_wh: list[int]
-    missing: list[int]
-
-
-class HomeDay(msgspec.Struct, frozen=True, kw_only=True):
-    """All that the Today page tells.
-
-    Fields
-    ------
-    has_consent : whether its devices may tell what they measure
-    now : None while its devices tell nothing; the curve then expects what its meter has counted
-    heard_s : until when readings have come
-    sun_wh, kept_sun_wh : what its roof has made today, and what of that did not leave the home
-    """
-
-    home: str
-    at_s: int
-    day: date
-    has_consent: bool
-    now: Moment | None
-    heard_s: int | None
-    curve: Curve
-    battery: Battery | None
-    why: Why
-    sun_wh: int
-    kept_sun_wh: int
-    saving: Saving | None
 
 
 def home_day(portal: Portal, household: Household) -> HomeDay:

@@ -3,12 +3,13 @@
 from flask import Blueprint, Response, g, redirect, request, url_for
 from flask.typing import ResponseReturnValue
 
-from market.portal.answers import Answer, own_household, show
-from market.portal.context import the_account, the_portal
+from market.portal.answers import Answer, show
+from market.portal.context import own_household, the_account, the_portal
 from market.portal.language import language
-from market.portal.people.access import READING
+from market.portal.other_sites import READING
 from market.portal.today.day_table import day_table
-from market.portal.today.home_day import HomeDay, home_day
+from market.portal.today.figures import HomeDay
+from market.portal.today.home_day import home_day
 
 bp = Blueprint("today", __name__)
 

@@ -5,43 +5,18 @@ from itertools import zip_longest
 from typing import Final
 from weakref import WeakKeyDictionary
 
-import msgspec
-
 from chaincode.metering.billing import Prices, costs
 from chaincode.metering.firm_trades import Trade
 from market.agents.household import Household
 from market.portal.context import Portal
 from market.portal.money.home_bills import DayBill, day_bill
 from market.portal.today.co2 import avoided_g
+from market.portal.today.figures import Saving
 from market.service.records import Source
 from market.store.records import Bill
 
 LATEST_BILL_DAYS: Final = 7
 """A saving that is older is no news."""
-
-
-class Saving(msgspec.Struct, frozen=True, kw_only=True):
-    """What a billed day cost beside the same energy at the utility's prices; without VAT and fixed charges.
-
-    Fields
-    ------
-    alone_nano : the utility's price of that energy; without the community, devices may have run otherwise
-    tariff_nano, rebate_nano : as on the day's bill; None while that is being corrected
-    bought_wh, sold_wh : traded with neighbours before delivery
-    bought_less_nano, sold_more_nano : what these trades saved and earned beside the utility's prices
-    co2_avoided_g : None unless the utility says what the grid's energy emits
-    """
-
-    day: date
-    paid_nano: int
-    alone_nano: int
-    tariff_nano: int | None
-    rebate_nano: int | None
-    bought_wh: int
-    sold_wh: int
-    bought_less_nano: int
-    sold_more_nano: int
-    co2_avoided_g: int | None
 
 
 def saving_of(portal: Portal, household: Household, today: date) -> Saving | None:

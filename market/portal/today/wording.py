@@ -10,11 +10,10 @@ from babel.lists import format_list
 from flask import Flask
 
 from market.portal import charts, formats
-from market.portal.context import the_portal
-from market.portal.formats import clock, power, weekday
+from market.portal.formats import clock, date_of, power, weekday
 from market.portal.language import gettext, language, locale
 from market.portal.today.battery import LEAST_W, Battery, Does
-from market.portal.today.home_day import Curve, HomeDay, Moment
+from market.portal.today.figures import Curve, HomeDay, Moment
 from market.portal.today.why import action_because, device_name
 
 SILENT_S: Final = 2 * 3600
@@ -42,10 +41,9 @@ def silence(figures: HomeDay) -> str:
     """Say since when nothing has come from a home; empty while all is well."""
     if figures.heard_s is None or figures.at_s - figures.heard_s < SILENT_S:
         return ""
-    heard = the_portal().local(figures.heard_s)
     return gettext(
         "Nothing has come from your home since %(day)s, %(time)s. Check its internet connection.",
-        day=weekday(heard.date()),
+        day=weekday(date_of(figures.heard_s)),
         time=clock(figures.heard_s),
     )
 

@@ -10,8 +10,8 @@ from chaincode.auction.messages import OrderRef, PlaceOrder
 from chaincode.auction.records import Order, OrderTerms, Side
 from market.agents.household import Household
 from market.portal import signing
-from market.portal.answers import Answer, own_household, show
-from market.portal.context import Portal, the_portal
+from market.portal.answers import Answer, show
+from market.portal.context import Portal, own_household, the_portal
 from market.portal.formats import clock, exact_price
 from market.portal.home.custody import custody_of
 from market.portal.language import gettext

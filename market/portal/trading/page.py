@@ -9,8 +9,8 @@ import msgspec
 from flask import Blueprint
 
 from market.agents.household import Household
-from market.portal.answers import Answer, own_household, show
-from market.portal.context import Portal, the_portal
+from market.portal.answers import Answer, show
+from market.portal.context import Portal, own_household, the_portal
 from market.store.records import Book, Session, Trades
 
 bp = Blueprint("trading", __name__)

@@ -11,8 +11,8 @@ from flask import Blueprint
 
 from chaincode.api import Page
 from chaincode.escrow.offers import Offered, PageOfOffers
-from market.portal.answers import Answer, own_household, show
-from market.portal.context import Portal, the_portal
+from market.portal.answers import Answer, show
+from market.portal.context import Portal, own_household, the_portal
 from market.portal.signing import client_of
 from market.service.private_trades import declared_trades
 from network.client import ClientError

@@ -1,0 +1,105 @@
+"""The records that Today is made of, in the portal and at home.
+
+Power is in whole watts, the mean of a slot; energy in whole Wh; money in 1e-9 of the currency (nano).
+"""
+
+from datetime import date
+
+import msgspec
+
+from market.portal.today.battery import Battery
+from market.portal.today.why import Why
+
+
+class Moment(msgspec.Struct, frozen=True, kw_only=True):
+    """The last slot that is over.
+
+    Fields
+    ------
+    charge_w : into the battery; negative: out of it
+    stored_wh : what the battery holds
+    neighbours_w, grid_w : what comes into the home from there; negative: what goes there
+    """
+
+    from_s: int
+    until_s: int
+    sun_w: int
+    use_w: int
+    charge_w: int
+    stored_wh: int
+    neighbours_w: int
+    grid_w: int
+
+
+class Curve(msgspec.Struct, frozen=True, kw_only=True):
+    """The slots of a day; rows that were measured end with the last slot that is over.
+
+    Fields
+    ------
+    expected_sun_w, expected_use_w : the forecast of the whole day, the mean of each hour; use with what
+        car and heat pump are planned to take
+    planned_wh : what the battery will hold at the end of each slot to come
+    price_nano_per_wh : of the utility's energy
+    missing : slots that are over, and of which nothing is known
+    """
+
+    start_s: int
+    slot_s: int
+    slots: int
+    sun_w: list[int]
+    use_w: list[int]
+    stored_wh: list[int]
+    expected_sun_w: list[int]
+    expected_use_w: list[int]
+    planned_wh: list[int]
+    price_nano_per_wh: list[int]
+    missing: list[int]
+
+
+class Saving(msgspec.Struct, frozen=True, kw_only=True):
+    """What a billed day cost beside the same energy at the utility's prices; without VAT and fixed charges.
+
+    Fields
+    ------
+    alone_nano : the utility's price of that energy; without the community, devices may have run otherwise
+    tariff_nano, rebate_nano : as on the day's bill; None while that is being corrected
+    bought_wh, sold_wh : traded with neighbours before delivery
+    bought_less_nano, sold_more_nano : what these trades saved and earned beside the utility's prices
+    co2_avoided_g : None unless the utility says what the grid's energy emits
+    """
+
+    day: date
+    paid_nano: int
+    alone_nano: int
+    tariff_nano: int | None
+    rebate_nano: int | None
+    bought_wh: int
+    sold_wh: int
+    bought_less_nano: int
+    sold_more_nano: int
+    co2_avoided_g: int | None
+
+
+class HomeDay(msgspec.Struct, frozen=True, kw_only=True):
+    """All that the Today page tells.
+
+    Fields
+    ------
+    has_consent : whether its devices may tell what they measure
+    now : None while its devices tell nothing; the curve then expects what its meter has counted
+    heard_s : until when readings have come
+    sun_wh, kept_sun_wh : what its roof has made today, and what of that did not leave the home
+    """
+
+    home: str
+    at_s: int
+    day: date
+    has_consent: bool
+    now: Moment | None
+    heard_s: int | None
+    curve: Curve
+    battery: Battery | None
+    why: Why
+    sun_wh: int
+    kept_sun_wh: int
+    saving: Saving | None
