@@ -37,11 +37,13 @@ class DeviceState(msgspec.Struct, frozen=True, kw_only=True):
     Fields
     ------
     stored_wh : what the battery holds
+    own_sun_wh : the part of it that the home's own panels gave; see `market.homes.own_sun`
     car_wh : what the car has taken since it came home
     indoor_c : None: unknown, so the low end of the comfort band is assumed
     """
 
     stored_wh: int = 0
+    own_sun_wh: int = 0
     car_wh: int = 0
     indoor_c: float | None = None
 

@@ -16,6 +16,7 @@ from market.homes.devices.device import Device
 from market.homes.devices.loads_and_renewables import MustRun, Renewable
 from market.homes.devices.storage import Battery
 from market.homes.home import Home, SlotTariff
+from market.homes.own_sun import OwnSun
 from market.local_time import Ints
 from market.units import WH_PER_KWH
 
@@ -109,12 +110,22 @@ def home_over(
     load_kwh: FloatArray,
     sun_kwh: FloatArray,
     state: DeviceState,
+    trades_wh: Ints | None = None,
+    resale: bool = False,
 ) -> Home:
     """Return the home's own problem over T slots, from what it uses and generates, (T,) each.
 
     What its battery holds at the end is worth nothing, so plan further than you act. A heat pump is left out
     while nobody knows the weather.
+
+    Parameters
+    ----------
+    trades_wh : (T,), what it is to get from neighbours, if that is settled; the problem is of the rest
+    resale : whether its battery may give neighbours energy that it has bought
     """
+    net_kwh = load_kwh - sun_kwh
+    if trades_wh is not None:
+        load_kwh, sun_kwh = beyond_trades(load_kwh, sun_kwh, trades_wh)
     slot_s = outlook.starts.step
     limit_kwh = household.connection_kw * slot_s / 3600
     steered: list[HomeBattery | HomeCar | HeatPump | None] = [
@@ -151,7 +162,19 @@ def home_over(
     if (car := household.car) is not None:
         taken_kwh = state.car_wh / WH_PER_KWH
         devices.append(car.over(outlook, taken_kwh=taken_kwh, free_kwh=free_kwh, dearest_per_kwh=dearest))
-    return Home(household.home, load_kwh.size, slot_s, tariff, tuple(devices), trade_limit_kwh=limit_kwh)
+    own_sun = None
+    if household.battery is not None and not resale and (trades_wh is None or trades_wh.min() < 0):
+        names = tuple(each.name for each in devices if not isinstance(each, MustRun | Renewable))
+        own_sun = OwnSun(net_kwh, state.own_sun_wh / WH_PER_KWH, household.battery.efficiency, steered=names)
+    return Home(
+        household.home,
+        net_kwh.size,
+        slot_s,
+        tariff,
+        tuple(devices),
+        trade_limit_kwh=limit_kwh,
+        own_sun=own_sun,
+    )
 
 
 def beyond_trades(

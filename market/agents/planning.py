@@ -7,7 +7,7 @@ import numpy as np
 from msgspec.structs import replace
 
 from market.agents.devices import DeviceState, Outlook
-from market.agents.household import Household, beyond_trades, home_over
+from market.agents.household import Household, home_over
 from market.agents.reasons import Action, actions_of
 from market.homes.checks import FloatArray
 from market.homes.community_solver import CommunitySolver
@@ -46,22 +46,30 @@ def plan_on(
     sun_kwh: FloatArray,
     trades_wh: Ints,
     states: Sequence[DeviceState],
+    resale: bool = False,
 ) -> list[Planned]:
     """Plan each of N homes by itself; one that cannot keep its trades holds up no other.
 
     Parameters
     ----------
     load_kwh, sun_kwh, trades_wh : (N, H); of the first slot as measured, of the rest as forecast
+    resale : whether batteries may give neighbours energy that they have bought
     """
     spare_kwh, slots = sun_kwh - load_kwh, len(outlook.starts)
-    load_kwh, sun_kwh = beyond_trades(load_kwh, sun_kwh, trades_wh)
     found = [
         Planned(start=state, beyond_wh=beyond_wh, stored_wh=[0] * slots)
-        for state, beyond_wh in zip(states, to_wh(load_kwh - sun_kwh).tolist(), strict=True)
+        for state, beyond_wh in zip(states, (to_wh(-spare_kwh) - trades_wh).tolist(), strict=True)
     ]
     homes = {
         row: home_over(
-            each, tariffs[row], outlook, load_kwh=load_kwh[row], sun_kwh=sun_kwh[row], state=states[row]
+            each,
+            tariffs[row],
+            outlook,
+            load_kwh=load_kwh[row],
+            sun_kwh=sun_kwh[row],
+            state=states[row],
+            trades_wh=trades_wh[row],
+            resale=resale,
         )
         for row, each in enumerate(households)
         if each.is_flexible

@@ -11,6 +11,7 @@ import numpy.typing as npt
 from market.homes import checks
 from market.homes.checks import BadHome
 from market.homes.devices.device import Device, HomeSetting, Series
+from market.homes.own_sun import OwnSun
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -127,6 +128,7 @@ class Home:
     slots, slot_s : how many slots are planned together, and each one's seconds (3600, 1800 or 900)
     trade_limit_kwh : the most that the home may buy from or sell to its neighbours in a slot, |x[t]|
     demand_response : the event that the home takes part in, if any
+    own_sun : limits what its battery gives to neighbours; None: it may resell energy that it bought
     """
 
     home_id: str
@@ -136,6 +138,7 @@ class Home:
     devices: tuple[Device, ...]
     trade_limit_kwh: float = 10.0
     demand_response: DemandResponse | None = None
+    own_sun: OwnSun | None = None
 
     def __post_init__(self) -> None:
         with checks.naming(home=self.home_id):
@@ -150,6 +153,8 @@ class Home:
             self.tariff.check(self.slots)
             if self.demand_response is not None:
                 self.demand_response.check(self.slots)
+            if self.own_sun is not None:
+                checks.length("own_sun.net_kwh", self.own_sun.net_kwh, self.slots)
             for device in self.devices:
                 with checks.naming(device=device.name):
                     device.check(self.setting)

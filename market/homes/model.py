@@ -4,14 +4,15 @@
 """
 
 import warnings
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 import cvxpy as cp
 import numpy as np
 
 from market.homes.checks import FloatArray, SolveFailed
-from market.homes.devices.device import Data, spread
+from market.homes.devices.device import Data, DeviceModel, spread
 from market.homes.home import Home, Schedule
+from market.homes.own_sun import OwnSun
 
 CLARABEL_TIGHT = {"tol_gap_abs": 1e-11, "tol_gap_rel": 1e-11, "tol_feas": 1e-11}
 """Clarabel's default of 1e-8 is too coarse to check another solver to 1e-6."""
@@ -26,7 +27,7 @@ class HomeModel:
                     0 <= g[t] <= m h,  m0 <= m <= P_G            eqs (2), (3): m is the peak in kW
                     r[t] >= 0,  r[t] + g[t] <= B[t]              where demand response is paid for
                     n[t] >= 0,  n[t] >= x[t]                     bought from neighbours, where charged
-                    |x[t]| <= trade limit, and the devices' own constraints
+                    |x[t]| <= trade limit, the devices' own constraints, and those of `OwnSun`
 
     Demand is positive, supply negative; feed-in f never passes through the balance. m0 is the peak so far;
     where the meter's peak counts, g + x takes the place of g under it.
@@ -80,6 +81,7 @@ class HomeModel:
         limits: list[cp.Constraint] = [
             *taking_part,
             *buying,
+            *_no_resale(own, self.parts),
             self.grid_kwh >= 0,
             tariff.peak_draw(self.grid_kwh, self.trade_kwh) <= peak_kw * setting.slot_h,
             peak_kw >= own["peak_so_far_kw"],
@@ -186,6 +188,8 @@ def data_of(home: Home) -> list[Data]:
             "event_slots": tuple(response.event.tolist()),
             "baseline_kwh": response.baseline_kwh[response.event],
         }
+    if home.own_sun is not None:
+        own |= home.own_sun.data()
     setting = home.setting
     return [own, *(device.data(setting) for device in home.devices)]
 
@@ -206,6 +210,15 @@ def _charges_on_trades(own: Data, trade_kwh: cp.Variable) -> tuple[cp.Expression
         return cp.Constant(0.0), []
     bought_kwh = cp.Variable(len(charged), name="bought_kwh")
     return own["charge_per_kwh"] @ bought_kwh, [bought_kwh >= 0, bought_kwh >= trade_kwh[charged]]
+
+
+def _no_resale(own: Data, parts: Mapping[str, DeviceModel]) -> list[cp.Constraint]:
+    """Return the constraints of `OwnSun`, if the home has them."""
+    if "sun_devices" not in own:
+        return []
+    battery, steered = own["sun_devices"]
+    steered_kwh = sum((parts[name].net_demand_kwh for name in steered), start=cp.Constant(0.0))
+    return OwnSun.constraints(own, parts[battery].series["level_kwh"], steered_kwh)
 
 
 def _reduced_draw(own: Data, grid_kwh: cp.Variable) -> tuple[cp.Expression, list[cp.Constraint]]:

@@ -4,14 +4,18 @@ from collections.abc import Mapping
 from typing import TypeVar
 
 from market.agents.devices import DeviceState
+from market.agents.household import HomeBattery
 from market.agents.planning import Planned
 from market.data.quality import Quality
+from market.homes.own_sun import own_sun_wh
 from market.service.records import Reading
 
 Number = TypeVar("Number")
 
 
-def state_before(days: Mapping[int, Reading], slot_start_s: int, slot_s: int) -> DeviceState:
+def state_before(
+    days: Mapping[int, Reading], slot_start_s: int, slot_s: int, battery: HomeBattery | None = None
+) -> DeviceState:
     """Return a home's devices as a slot begins, from its last days by their midnight.
 
     Over a gap a battery keeps its energy; of car and rooms nothing is known then.
@@ -21,10 +25,22 @@ def state_before(days: Mapping[int, Reading], slot_start_s: int, slot_s: int) ->
         if stored_wh := reading.stored_wh[:place]:
             return DeviceState(
                 stored_wh=stored_wh[-1],
+                own_sun_wh=0 if battery is None else _own_sun_wh(days, slot_start_s, slot_s, battery),
                 car_wh=next(iter(reading.car_wh[place - 1 :]), 0),
                 indoor_c=next(iter(reading.indoor_c[place - 1 :]), None),
             )
     return DeviceState()
+
+
+def _own_sun_wh(days: Mapping[int, Reading], until_s: int, slot_s: int, battery: HomeBattery) -> int:
+    """Return how much of the battery's energy its own panels gave; what is older than the days is bought."""
+    slots = (
+        slot
+        for midnight, day in sorted(days.items())
+        for place, slot in enumerate(zip(day.net_wh, day.load_wh, day.sun_wh, day.stored_wh, strict=False))
+        if midnight + place * slot_s < until_s
+    )
+    return own_sun_wh(slots, efficiency=battery.efficiency)
 
 
 def with_slot(

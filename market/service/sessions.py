@@ -107,7 +107,7 @@ def _homes(
     """Return the problems of some homes over a day, which they begin as their last plans leave them."""
     load_kwh, sun_kwh = profile.at(slots)
     plans, tariffs, outlook = market.records.plans(), market.tariffs(slots), market.outlook(slots, at_s=at_s)
-    found = []
+    found, resale = [], market.settings.trading.battery_resale
     for row in rows:
         home = market.homes[row]
         plan = plans.get(home.home)
@@ -115,7 +115,9 @@ def _homes(
         if plan is None or not plan.steered_wh or home.home in silent:
             home = unanswered(home, silent)
         load, sun = home.boldness.counted_on(load_kwh[row], sun_kwh[row])
-        found.append(home_over(home, tariffs[row], outlook, load_kwh=load, sun_kwh=sun, state=state))
+        found.append(
+            home_over(home, tariffs[row], outlook, load_kwh=load, sun_kwh=sun, state=state, resale=resale)
+        )
     return found
 
 

@@ -65,7 +65,11 @@ async def live_slot(market: Market, event: Event) -> None:
         load_kwh=load_kwh,
         sun_kwh=sun_kwh,
         trades_wh=aims_wh,
-        states=[state_before(each, event.subject_s, slot_s) for each in days],
+        states=[
+            state_before(each, event.subject_s, slot_s, home.battery)
+            for each, home in zip(days, homes, strict=True)
+        ],
+        resale=market.settings.trading.battery_resale,
     )
     for plan, unbound_wh in zip(plans, aims_wh - trades_wh, strict=True):
         plan.beyond_wh = (plan.beyond_wh + unbound_wh).tolist()
