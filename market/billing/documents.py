@@ -36,8 +36,9 @@ COLUMNS = (
     "from_utility_kwh",
     "to_utility_kwh",
     "paid_on_ledger",
+    "rebate",
 )
-"""Of the table of slots; the price is of one kWh, and both are without VAT and charges."""
+"""Of the table of slots; the price is of one kWh, without charges. Money is without VAT."""
 
 SPOT_COLUMNS = ("spot_price", "energy_price", "from_utility_price", "to_utility_price")
 """Follow in a month with spot prices, each of one kWh without VAT: the exchange's price, the tariff's
@@ -98,9 +99,10 @@ def slots_table(new: NewInvoice, tariff: Tariff) -> bytes:
         delivered.from_utility_wh.tolist(),
         delivered.fed_in_wh.tolist(),
         new.figures.ledger_nano.tolist(),
+        new.figures.rebates_nano.tolist(),
         strict=True,
     )
-    for start_s, metered, neighbours, paid_nano, drawn, fed_in, ledger_nano in rows:
+    for start_s, metered, neighbours, paid_nano, drawn, fed_in, ledger_nano, rebate_nano in rows:
         price = f"{paid_nano * WH_PER_KWH / neighbours / NANO:.4f}" if neighbours else ""
         table.writerow(
             (
@@ -112,6 +114,7 @@ def slots_table(new: NewInvoice, tariff: Tariff) -> bytes:
                 drawn / WH_PER_KWH,
                 fed_in / WH_PER_KWH,
                 f"{ledger_nano / NANO:.6f}",
+                f"{rebate_nano / NANO:.9f}",
                 *spot_cells.get(start_s, ()),
             )
         )

@@ -5,7 +5,7 @@ The ledger's amounts lack VAT and fixed charges, and under rules 1 the charges o
 """
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from datetime import date
 from fractions import Fraction
 
@@ -64,7 +64,13 @@ class DayFigures(Record, frozen=True, kw_only=True):
 
 @dataclass(frozen=True, slots=True, eq=False)
 class HomeMonth:
-    """A home's month; `ledger_nano` is (T,), what each slot cost on the ledger, and `wrong` has sentences."""
+    """A home's month.
+
+    Attributes
+    ----------
+    ledger_nano, rebates_nano : (T,), what each slot cost on the ledger, and the rebate that this includes
+    wrong : sentences on what does not fit
+    """
 
     party_id: str
     delivered: Delivered
@@ -74,6 +80,7 @@ class HomeMonth:
     days: tuple[DayFigures, ...]
     open_nano: int
     wrong: tuple[str, ...]
+    rebates_nano: Ints = field(default_factory=lambda: np.zeros(0, dtype=np.int64))
 
     @property
     def rebate_nano(self) -> int:
@@ -152,6 +159,7 @@ def bill_month(tariff: Tariff, billed: Sequence[BilledPeriod]) -> HomeMonth:
         days=tuple(_days_of(tariff, delivered, slots)),
         open_nano=sum(each.bill.due_nano for each in billed),
         wrong=tuple(wrong),
+        rebates_nano=slots.rebate_nano,
     )
 
 

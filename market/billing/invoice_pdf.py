@@ -33,6 +33,19 @@ MOST_DAYS = 6
 """Changed days that a correction names."""
 
 
+def rebate_sentences(issued: IssuedInvoice, words: Wording) -> list[str]:
+    """Return the exact rebate, and the tariff's price of the same energy, whether that is more or less."""
+    sentences = []
+    if rebate_cents := ((issued.rebate_nano or 0) + NANO_PER_CENT // 2) // NANO_PER_CENT:
+        sentences.append(words.say("rebate", rebate=words.money(rebate_cents)))
+    if issued.alone_cents != issued.invoice.total_cents:
+        text = "tariff_costs" if issued.alone_cents >= 0 else "tariff_earns"
+        sentences.append(words.say(text, alone=words.money(abs(issued.alone_cents))))
+    if (more_cents := issued.invoice.total_cents - issued.alone_cents) > 0:
+        sentences.append(words.say("worse", more=words.money(more_cents)))
+    return sentences
+
+
 def draw_invoice(issued: IssuedInvoice, table: str) -> bytes:
     """Return the PDF of an invoice; `table` names the file that has its slots."""
     page = _Page(issued)
@@ -115,12 +128,10 @@ class _Page(FPDF):
         self.set_xy(LEFT + 72, top + 5)
         self._text(self._how_to_pay(), width=WIDTH - 77, size=9.5)
         self.set_y(top + 28)
-        saved_cents = issued.alone_cents - issued.invoice.total_cents
         if issued.corrects is not None:
             self._text(self._changes(), size=9)
-        elif saved_cents > 0:
-            saving = {"alone": words.money(abs(issued.alone_cents)), "saved": words.money(saved_cents)}
-            self._text(words.say("saved" if issued.alone_cents >= 0 else "gained", **saving), size=9.5)
+        if sentences := rebate_sentences(issued, words):
+            self._text(" ".join(sentences), size=9.5)
         if issued.left_out:
             self._text(words.say("left_out", days=", ".join(map(words.day, issued.left_out))), size=9.5)
         self.ln(3)

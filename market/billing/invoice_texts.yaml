@@ -30,12 +30,18 @@ no_bank:
   en: Please tell us your bank account, so that we can pay you.
   de: Bitte nennen Sie uns Ihr Bankkonto, damit wir Ihnen das Geld überweisen können.
 nothing: {en: There is nothing to pay., de: Es ist nichts zu zahlen.}
-saved:
-  en: Without your neighbours you would pay {alone}. You save {saved}.
-  de: Ohne Ihre Nachbarn würden Sie {alone} zahlen. Sie sparen {saved}.
-gained:
-  en: Without your neighbours you would get {alone}. With them you get {saved} more.
-  de: Ohne Ihre Nachbarn würden Sie {alone} bekommen. Mit ihnen bekommen Sie {saved} mehr.
+rebate:
+  en: This month includes your community rebate of {rebate}, before VAT.
+  de: Dieser Monat enthält Ihren Gemeinschaftsrabatt von {rebate}, ohne USt.
+tariff_costs:
+  en: At the tariff alone, the same metered energy would cost {alone} in all.
+  de: Zum Tarif allein würde dieselbe gemessene Energie insgesamt {alone} kosten.
+tariff_earns:
+  en: At the tariff alone, the same metered energy would earn {alone} in all.
+  de: Zum Tarif allein würde dieselbe gemessene Energie insgesamt {alone} einbringen.
+worse:
+  en: This invoice is {more} worse for you than that.
+  de: Diese Rechnung ist für Sie um {more} schlechter.
 
 from_neighbours: {en: From neighbours, de: Von Nachbarn}
 from_utility: {en: From us, de: Von uns}

@@ -31,7 +31,8 @@ class IssuedInvoice(Record, frozen=True, kw_only=True):
     number : from 1, without gaps over all homes
     first, last : the days that it is for
     version : from 1; a later one corrects the invoice with the number `corrects`, whose figures are `before`
-    alone_cents : what the home would pay without neighbours
+    alone_cents : the total for the same metered energy at the tariff alone
+    rebate_nano : what shared energy took off the tariff, without VAT; None in invoices of earlier releases
     """
 
     number: int
@@ -49,6 +50,7 @@ class IssuedInvoice(Record, frozen=True, kw_only=True):
     tariff: str
     invoice: Invoice
     alone_cents: int
+    rebate_nano: int | None = None
     reconciliation: Reconciliation
     days: tuple[DayFigures, ...]
     payment: Payment
@@ -180,6 +182,7 @@ def make_month(
             tariff=tariff.name,
             invoice=month.invoice,
             alone_cents=make_invoice(tariff, _alone(month.delivered)).total_cents,
+            rebate_nano=month.rebate_nano,
             reconciliation=month.reconciliation,
             days=month.days,
             payment=_payment_of(month, before, sent, accounts, has_bank=bool(customers.homes[name].iban)),

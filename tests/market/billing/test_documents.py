@@ -1,7 +1,9 @@
 """Invoices as files: what homes read, what the bank gets, and what a crash leaves."""
 
 import csv
+import json
 import xml.etree.ElementTree as ET
+from decimal import Decimal
 
 import pytest
 from msgspec.structs import replace
@@ -14,7 +16,7 @@ from identity.errors import KeyFileError
 from market.billing.collection import Collection, record_received
 from market.billing.customers import Language
 from market.billing.documents import read_issued, write_bank_files, write_invoice
-from market.billing.invoice_pdf import draw_invoice
+from market.billing.invoice_pdf import draw_invoice, rebate_sentences
 from market.billing.wording import CATALOGUE, Wording
 from tests.market.billing.hamlet import CUSTOMERS, DAYS, HOMES, Hamlet
 from wattloom.yaml_form import read_yaml
@@ -56,6 +58,25 @@ async def test_after_collection_and_payout_no_home_owes_or_has_anything(hamlet, 
     assert {each.balance_nano for each in (await hamlet.accounts()).values()} == {0}
     assert await write_bank_files(bills, hamlet.bank) == ([], [])
     assert (await write_month(hamlet, bills)).new == []
+
+
+async def test_the_same_exact_rebate_stands_in_pdf_csv_and_json(hamlet, tmp_path):
+    ann = (await write_month(hamlet, tmp_path)).new[0].issued
+    stored = json.loads((tmp_path / "issued" / "1.json").read_text())
+    with (tmp_path / ann.month / "ann-1.csv").open() as table:
+        rebate = sum(Decimal(row["rebate"]) for row in csv.DictReader(table))
+    drawn_wh, first_s = hamlet.metered_wh[0].ravel(), hamlet.start_s(ann.first)
+    prices = hamlet.tariff.prices(range(first_s, first_s + 3_600 * drawn_wh.size, 3_600))
+    by_tariff_nano = int(drawn_wh @ prices.utility)
+    assert rebate * 10**9 == stored["rebate_nano"] == by_tariff_nano - ann.reconciliation.ledger_nano > 0
+    assert f"rebate of {rebate:.2f} EUR" in rebate_sentences(ann, Wording(Language.ENGLISH, "EUR"))[0]
+
+
+async def test_an_invoice_says_so_when_it_is_above_the_tariff(hamlet):
+    ann = (await hamlet.month()).new[0].issued
+    dearer = replace(ann, rebate_nano=0, alone_cents=ann.invoice.total_cents - 123)
+    sentences = rebate_sentences(dearer, Wording(Language.ENGLISH, "EUR"))
+    assert sentences[1:] == ["This invoice is 1.23 EUR worse for you than that."]
 
 
 async def test_a_home_that_has_spent_its_earnings_is_not_paid_again(hamlet, tmp_path):
