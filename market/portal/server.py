@@ -3,26 +3,19 @@
 import asyncio
 import socket
 import time
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
-from io import BytesIO
-from typing import Any, Final, cast
+from typing import Final, cast
 
 import uvicorn
-from a2wsgi.wsgi import build_environ
 from flask import Flask
 from sqlalchemy.exc import SQLAlchemyError
-from werkzeug.test import run_wsgi_app
 
-from market.portal.app import LONGEST_FORM
+from market.portal.asgi import Message, Receive, Send, refuse, show_page
 from market.portal.people.access import current_account
 from market.portal.today.page_cache import KEPT_S
 from wattloom.logs import log
 from wattloom.rpc.server import allow_many_connections
-
-Message = dict[str, Any]
-Receive = Callable[[], Awaitable[Message]]
-Send = Callable[[Message], Awaitable[None]]
 
 THREADS: Final = 8
 TODAY: Final = frozenset({"/today", "/today.json"})
@@ -33,8 +26,6 @@ TOLD_PER_S: Final = 20
 """Each page that hears of news loads itself again; all at once would keep everybody waiting."""
 CLOSING_S: Final = 10
 """So long a server that ends waits for pages that are being drawn."""
-FORM_S: Final = 10.0
-"""So long a browser may take to send a form."""
 BEAT_S: Final = 25.0
 """Proxies close streams that are silent for longer."""
 
@@ -64,33 +55,14 @@ class Server:
         if scope["type"] == "http" and scope["path"] == LIVE:
             await self._stream(scope["headers"], receive, send)
         elif scope["type"] == "http":
-            await self._show(scope, receive, send)
+            threads = self._today_thread if scope["path"] in TODAY else self._threads
+            await show_page(self._app, threads, scope, receive, send)
 
     def end_streams(self) -> None:
         """Let all open pages go: they never end their streams by themselves."""
         self._is_ending = True
         for gone in self._listeners.values():
             gone.cancel()
-
-    async def _show(self, scope: Message, receive: Receive, send: Send) -> None:
-        """Answer with a page, once the whole request is here: slow senders would keep all threads."""
-        try:
-            async with asyncio.timeout(FORM_S):
-                form = await _whole(receive)
-        except TimeoutError:
-            await _refuse(send, 408)
-            return
-        threads = self._today_thread if scope["path"] in TODAY else self._threads
-        for message in await asyncio.wrap_future(threads.submit(self._answer, scope, form)):
-            await send(message)
-
-    def _answer(self, scope: Message, form: bytes) -> tuple[Message, Message]:
-        """Return a whole answer: to stream it would change threads for each part."""
-        environ = build_environ(cast("Any", scope), cast("Any", BytesIO(form)))
-        parts, status, headers = run_wsgi_app(self._app, dict(environ), buffered=True)
-        lines = [(name.lower().encode("latin-1"), value.encode("latin-1")) for name, value in headers]
-        start = {"type": "http.response.start", "status": int(status[:3]), "headers": lines}
-        return start, {"type": "http.response.body", "body": b"".join(parts)}
 
     async def _stream(self, headers: Iterable[tuple[bytes, bytes]], receive: Receive, send: Send) -> None:
         cookies = [value.decode("latin-1") for name, value in headers if name == b"cookie"]
@@ -100,7 +72,7 @@ class Server:
         elif not await asyncio.to_thread(self._is_signed_in, "; ".join(cookies)):
             status = 401
         if status != 200:
-            await _refuse(send, status)
+            await refuse(send, status)
             return
         kind = [(b"content-type", b"text/event-stream"), (b"cache-control", b"no-store")]
         await send({"type": "http.response.start", "status": status, "headers": kind, "trailers": False})
@@ -146,21 +118,6 @@ class Server:
                     if queue.empty():
                         queue.put_nowait(newest)
                 await asyncio.sleep(1 / TOLD_PER_S)
-
-
-async def _whole(receive: Receive) -> bytes:
-    """Return a request's body; of one that is too long, enough for it to be refused."""
-    body, is_more = b"", True
-    while is_more and len(body) <= LONGEST_FORM:
-        message = await receive()
-        body, is_more = body + message.get("body", b""), message.get("more_body", False)
-    return body
-
-
-async def _refuse(send: Send, status: int) -> None:
-    """Answer without a page."""
-    await send({"type": "http.response.start", "status": status, "headers": [], "trailers": False})
-    await send({"type": "http.response.body", "body": b"", "more_body": False})
 
 
 async def _gone(receive: Receive) -> None:
