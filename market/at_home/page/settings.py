@@ -1,0 +1,63 @@
+"""The table `[page]` of a home's settings: where the page listens, and under which names."""
+
+import re
+from ipaddress import ip_address
+from typing import Final
+
+import msgspec
+
+HOST_NAME: Final = re.compile(r"[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?", re.IGNORECASE | re.ASCII)
+PORT: Final = re.compile(r"[0-9]{1,5}")
+LAST_PORT: Final = 65_535
+
+
+class PageSettings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """Who can reach the page.
+
+    Fields
+    ------
+    listen : IP address and port; 0.0.0.0:8380 opens the page to the home network, port 0 takes a free one
+    names : host names under which browsers may ask for it, besides addresses and this computer's name
+    """
+
+    listen: str = "127.0.0.1:8380"
+    names: tuple[str, ...] = ()
+
+    def __post_init__(self) -> None:
+        port = self.listen.rpartition(":")[2]
+        if not (is_address(self.host) and PORT.fullmatch(port) and int(port) <= LAST_PORT):
+            raise ValueError(
+                f"listen: {self.listen!r} is not an IP address with a port; write 127.0.0.1:8380 for this "
+                "computer alone, or 0.0.0.0:8380 for the home network"
+            )
+        for name in self.names:
+            if not HOST_NAME.fullmatch(name):
+                raise ValueError(
+                    f"names: {name!r} is not a host name; write it without http:// and port, "
+                    "such as wattloom.home.arpa"
+                )
+
+    @property
+    def host(self) -> str:
+        """The address of `listen`, without the brackets of IPv6."""
+        host = self.listen.rpartition(":")[0]
+        return host.strip("[]") if host.startswith("[") or ":" not in host else ""
+
+    @property
+    def port(self) -> int:
+        """The port of `listen`."""
+        return int(self.listen.rpartition(":")[2])
+
+    @property
+    def needs_code(self) -> bool:
+        """Whether other computers may reach the page; with a name they do so through a proxy."""
+        return bool(self.names) or not ip_address(self.host).is_loopback
+
+
+def is_address(host: str) -> bool:
+    """Tell whether a host is an IP address."""
+    try:
+        ip_address(host)
+    except ValueError:
+        return False
+    return True
