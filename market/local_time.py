@@ -1,6 +1,7 @@
 """Local time: a community lives by the clock of its time zone, and its days have 23, 24 or 25 hours."""
 
 from collections.abc import Sequence
+from dataclasses import dataclass
 from datetime import UTC, date, datetime, time, timedelta, timezone, tzinfo
 from functools import lru_cache
 from zoneinfo import ZoneInfo
@@ -55,6 +56,38 @@ def day_after(start_s: int, zone: tzinfo) -> int:
 def local_time(at_s: int, zone: tzinfo) -> datetime:
     """Return what the zone's clock shows at a time."""
     return datetime.fromtimestamp(at_s, tz=UTC).astimezone(zone)
+
+
+@dataclass(frozen=True, slots=True)
+class SlotCalendar:
+    """A market's days, in slots of `slot_s` seconds from each local midnight."""
+
+    zone: tzinfo
+    slot_s: int
+
+    def day(self, at_s: int) -> date:
+        """Return the local day of a time."""
+        return local_time(at_s, self.zone).date()
+
+    def slots_of(self, day: date) -> range:
+        """Return when each slot of a local day begins."""
+        first, end = (day_start_s(day + timedelta(days=more), self.zone) for more in (0, 1))
+        return range(first, end, self.slot_s)
+
+    def place(self, at_s: int) -> tuple[int, int]:
+        """Return when the day of a time begins, and in which of its slots the time is."""
+        return _place(self, at_s)
+
+    def start_of(self, at_s: int) -> int:
+        """Return when the slot of a time begins."""
+        midnight, place = _place(self, at_s)
+        return midnight + place * self.slot_s
+
+
+@lru_cache(64)  # all agents of a batch ask for the same times
+def _place(calendar: SlotCalendar, at_s: int) -> tuple[int, int]:
+    midnight = day_start_s(calendar.day(at_s), calendar.zone)
+    return midnight, (at_s - midnight) // calendar.slot_s
 
 
 def local_hours(starts_s: Sequence[int], zone: tzinfo) -> Ints:

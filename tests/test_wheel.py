@@ -215,7 +215,7 @@ def test_all_lower_bounds_are_releases_that_can_be_installed_together(lowest, tm
 @pytest.mark.long
 def test_every_module_can_be_imported_with_the_lowest_versions(lowest, tmp_path):
     rooms = [room for room in ROOMS if room != "loadtest"]
-    assert "market.portal.commands" in run([lowest, "-c", IMPORT_ALL, *rooms], tmp_path, **own_cache(lowest))
+    assert "market.commands.portal" in run([lowest, "-c", IMPORT_ALL, *rooms], tmp_path, **own_cache(lowest))
     first = "import locust"  # it patches the standard library, before anything else may use that
     assert "loadtest.commands" in run([lowest, "-c", first + IMPORT_ALL, "loadtest"], tmp_path)
 

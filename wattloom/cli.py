@@ -30,7 +30,7 @@ COMMANDS: Final = {
     "ledger": "network.commands:app",
     "lint-chaincode": "chaincode.lint.commands:app",
     "loadtest": "loadtest.commands:app",
-    "market": "market.service.commands:app",
+    "market": "market.commands.town:app",
     "meter": "market.meter.commands:app",
     "negotiate": "market.negotiation.commands:app",
     "network": "network.consortium.commands:app",

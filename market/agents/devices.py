@@ -48,6 +48,25 @@ class DeviceState(msgspec.Struct, frozen=True, kw_only=True):
     indoor_c: float | None = None
 
 
+class CarWish(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """What its people want of the car this once: "ready by" a time, or "charge now".
+
+    Fields
+    ------
+    until_s : when the car is to be ready, Unix seconds; the wish lapses then
+    need_wh : what it is to have taken since it was plugged in
+    at_once : it charges at full power from now on, whatever energy costs
+    """
+
+    until_s: int
+    need_wh: Annotated[int, Meta(gt=0, le=400_000)]
+    at_once: bool = False
+
+    def holds(self, at_s: int) -> bool:
+        """Tell whether it has not lapsed at a time."""
+        return at_s < self.until_s
+
+
 class HomeCar(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """An electric car that comes home each day, and takes `need_kwh` before it leaves again."""
 

@@ -9,7 +9,7 @@ import numpy as np
 from msgspec import Meta
 
 from market.agents.consent import Consent, Purpose
-from market.agents.devices import DeviceState, HeatPump, HomeCar, Outlook
+from market.agents.devices import CarWish, DeviceState, HeatPump, HomeCar, Outlook
 from market.agents.meter_prices import at_one_meter
 from market.homes.checks import FloatArray
 from market.homes.devices.device import Device
@@ -58,6 +58,7 @@ class Household(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
     meter : meter ID in the meter files
     feed_in_meter : the same of a meter that counts what it sends to the grid, if that is another one
     connection_kw : grid connection limit, in either direction
+    car_wish : "charge now" or "ready by"; it goes before the car's usual times
     wants_erasure : its records are erased once its last day is billed for good
     since, until : first and last day on which it takes part; None: no end is known
     trades_from : its agent makes no trades for days before; what is left over is shared all the same
@@ -70,6 +71,7 @@ class Household(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
     connection_kw: Annotated[float, Meta(gt=0, le=1_000)] = 14.0
     battery: HomeBattery | None = None
     car: HomeCar | None = None
+    car_wish: CarWish | None = None
     heat_pump: HeatPump | None = None
     boldness: Boldness = Boldness.BOLD
     since: date | None = None

@@ -24,11 +24,12 @@ from chaincode.auction.messages import (
     Suggestion,
 )
 from chaincode.auction.records import Exposure, Offer, Order, OrderTerms, Request, RequestStatus, Side
-from market.auction.market_feed import TIMEOUT_S, LedgerClient, MarketFeed
+from market.auction.market_feed import TIMEOUT_S, MarketFeed
 from market.auction.strategies import Ints, Situation, Strategy
 from market.auction.terms import OFFERS_S, AuctionTerms
 from market.auction.trades import HomeTrades
 from market.billing.statement import Statement, check_bill
+from market.endpoint import LedgerClient
 from network.client import Refused
 
 T = TypeVar("T")

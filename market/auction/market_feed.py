@@ -1,30 +1,11 @@
-"""How a home's agent follows its market: the ledger client that it needs, and the feed of requests."""
+"""How a home's agent follows its market: the ledger's clock, and the feed of requests."""
 
 import asyncio
-from collections.abc import AsyncIterator, Callable
-from typing import Protocol, TypeVar
+from collections.abc import Callable
+from typing import Protocol
 
-from chaincode.api import Record
 from chaincode.auction.messages import RequestClosed, RequestSummary
-from network.client import Event, Receipt
-
-T = TypeVar("T", bound=Record)
-
-
-class LedgerClient(Protocol):
-    """One member's access to a ledger, such as a gateway's `AsyncClient`."""
-
-    async def submit(self, function: str, arguments: Record, result_type: type[T], /) -> Receipt[T]:
-        """Submit a transaction and return its receipt; raise `Refused` or another `ClientError`."""
-        ...
-
-    async def evaluate(self, function: str, arguments: Record, result_type: type[T], /) -> T:
-        """Run a query on committed state; raise `Refused` or another `ClientError`."""
-        ...
-
-    def events(self, from_height: int, /, *, contract: str, name: str) -> AsyncIterator[Event]:
-        """Yield a contract's events of a name from a height on, without end."""
-        ...
+from market.endpoint import LedgerClient
 
 
 class LedgerClock(Protocol):

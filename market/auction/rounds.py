@@ -8,11 +8,12 @@ import numpy as np
 from chaincode.api.records import organisation_of
 from chaincode.metering.records import PeriodRef
 from market.auction.agent import AuctionAgent
-from market.auction.market_feed import LedgerClient, LedgerClock
+from market.auction.market_feed import LedgerClock
 from market.auction.strategies import Ints
 from market.auction.terms import AuctionTerms
 from market.billing import settlement as billing
 from market.billing.settlement import make_statements
+from market.endpoint import LedgerClient
 from network.client import ClientError
 from wattloom.logs import log
 

@@ -32,7 +32,8 @@ from market.auction.traders import (
 from market.auction.trades import grid_draw_kwh, paid_to_utility
 from market.day.ledgers import AdjustableClock, BlockClock, SoloLedger
 from market.day.result import LedgerDay
-from market.day.trading import ORGANISATION, Endpoint, Members
+from market.day.trading import ORGANISATION, Members
+from market.endpoint import Endpoint
 from market.homes.home import Community, Schedule
 from market.homes.solver import HomeSolver
 from market.local_time import day_start_s, local_time

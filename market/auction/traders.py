@@ -11,10 +11,11 @@ from chaincode.auction.records import Connection, Market, Tariff
 from chaincode.metering.records import Period
 from chaincode.registry.records import Home as RegisteredHome
 from market.auction.agent import AuctionAgent
-from market.auction.market_feed import LedgerClient, MarketFeed
+from market.auction.market_feed import MarketFeed
 from market.auction.strategies import Ints, StrategyName, make_strategy
 from market.auction.terms import AuctionTerms
 from market.auction.trades import expected_wh, metered_wh
+from market.endpoint import LedgerClient
 from market.homes.devices.loads_and_renewables import Renewable
 from market.homes.home import Home, Schedule
 from market.transactive.terms import registered_limit_wh

@@ -17,8 +17,8 @@ from chaincode.metering.records import (
     SumsRef,
     Trades,
 )
-from market.auction.market_feed import LedgerClient
 from market.billing.statement import Statement
+from market.endpoint import LedgerClient
 from network.client import Refused, list_all_async
 
 PAGE_HOMES, PAGE_SLOTS = 1_000, 50_000

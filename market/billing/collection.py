@@ -7,8 +7,8 @@ from chaincode.accounts.errors import InsufficientFunds
 from chaincode.accounts.records import Account, Amount, Party, Reference
 from chaincode.api import AlreadyExists, Record
 from chaincode.api.records import PartyId, PositiveAmountNano
-from market.auction.market_feed import LedgerClient
 from market.billing.invoices import IssuedInvoice
+from market.endpoint import LedgerClient
 from network.client import Refused
 
 

@@ -15,12 +15,12 @@ import numpy as np
 
 from chaincode.api.records import MalformedRecord, decode, encode
 from identity import files
-from market.auction.market_feed import LedgerClient
 from market.billing import sepa
 from market.billing.collection import Collection, take_out
 from market.billing.invoice_pdf import draw_invoice
 from market.billing.invoices import IssuedInvoice, NewInvoice
 from market.billing.key import BillingError
+from market.endpoint import LedgerClient
 from market.local_time import Ints, local_time
 from market.tariffs.charges import by_name, sum_of_rates
 from market.tariffs.tariff import Tariff

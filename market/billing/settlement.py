@@ -14,8 +14,8 @@ from chaincode.metering.records import (
     StateSums,
     Summed,
 )
-from market.auction.market_feed import LedgerClient
 from market.billing.statement import Statement, read_energy
+from market.endpoint import LedgerClient
 from market.local_time import Ints
 
 SALT_BYTES = 16

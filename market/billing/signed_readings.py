@@ -7,8 +7,8 @@ from chaincode.api import Record
 from chaincode.api.records import HexDigest, MalformedRecord, decode
 from chaincode.metering.records import CommitReadings, Vouched
 from identity import files
-from market.auction.market_feed import LedgerClient
 from market.billing.key import BillingError
+from market.endpoint import LedgerClient
 from market.local_time import Ints
 
 BATCH = 200

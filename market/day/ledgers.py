@@ -10,7 +10,8 @@ from typing import Protocol
 
 from identity.certificates import BACKDATE_S, Authority
 from identity.tls import TlsAuthority, TlsIdentity
-from market.day.trading import ORGANISATION, Endpoint
+from market.day.trading import ORGANISATION
+from market.endpoint import Endpoint
 from network.client import AsyncClient
 from network.consortium import processes
 from network.consortium.audit import audit_node

@@ -17,6 +17,7 @@ from identity.tls import TlsAuthority
 from market.coordination.client import CoordinatorEndpoint
 from market.coordination.messages import DEFAULT_BOUNDS, AgreedPrices, Bounds, CoordinatorMethod
 from market.coordination.server import CoordinationServer
+from market.endpoint import Endpoint
 from market.homes.home import Community
 from market.homes.solver import HomeSolver
 from market.transactive.agent import HomeAgent, Outcome
@@ -29,7 +30,7 @@ from market.transactive.sessions import (
     wait_until_open,
 )
 from market.transactive.terms import registered_limit_wh
-from network.client import AsyncClient, Clock
+from network.client import AsyncClient
 
 ORGANISATION = "community"
 
@@ -80,21 +81,6 @@ def _pseudonym(number: int) -> str:
 SESSION = "day-1"
 
 Progress = Callable[[SessionView], None]
-
-
-@dataclass(frozen=True, slots=True)
-class Endpoint:
-    """How to reach a ledger: its gateways' addresses, their TLS root certificate (PEM), and its clock."""
-
-    addresses: Sequence[str]
-    ca_certificate: bytes
-    clock: Clock = time.time
-
-    def client(self, identity: ClientIdentity, *, number: int = 0) -> AsyncClient:
-        """Return a member's client; `number` selects the gateway that it tries first."""
-        first = number % len(self.addresses)
-        turned = [*self.addresses[first:], *self.addresses[:first]]
-        return AsyncClient(turned, ca_certificate=self.ca_certificate, identity=identity, clock=self.clock)
 
 
 @dataclass(frozen=True, slots=True)

@@ -9,7 +9,7 @@ from typing import cast
 from flask import Flask, abort, current_app, g
 
 from market.agents.household import Household
-from market.day.trading import Endpoint
+from market.endpoint import Endpoint
 from market.local_time import local_time
 from market.portal.formats import EXTENSION
 from market.portal.people.accounts import Account, Accounts

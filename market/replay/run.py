@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 
-from market.day.trading import Endpoint
+from market.endpoint import Endpoint
 from market.replay.result import TownResult, result_of
 from market.replay.town import Replayed
 from market.service.clock import Clock, ReplayClock

@@ -15,6 +15,7 @@ from msgspec.structs import replace
 
 from market.agents.forecasts import LOAD_DAYS
 from market.agents.household import HomeBattery, Household
+from market.agents.store import Reading, Source
 from market.data.measurements import MeasuredDays, MeasuredHome, read_homes, read_weather
 from market.data.plausibility import HOUSE_KW, LARGEST_CONNECTION_KW
 from market.data.table import DataError, NotMeasured
@@ -24,7 +25,6 @@ from market.replay.houses import MeasuredHouses
 from market.replay.network import fitting_speed, make_network, network_of
 from market.service.agenda import Duty, events_of
 from market.service.membership import Membership, membership
-from market.service.records import Reading, Source
 from market.service.settings import TEMPLATE, SettingsError
 from market.service.town import SETTINGS, Town
 from market.tariffs.tariff import read_tariff, tariff_file

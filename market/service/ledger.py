@@ -8,7 +8,7 @@ from chaincode.governance.errors import UpgradePlanned
 from identity.credentials import load_roots
 from identity.errors import IdentityError
 from identity.tls import TlsFolder, extend_tls
-from market.day.trading import Endpoint
+from market.endpoint import Endpoint
 from market.service.clock import Clock, LedgerClock, LiveClock, ReplayClock
 from market.service.town import Town
 from network.gateway.server import GatewayThread

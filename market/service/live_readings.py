@@ -6,9 +6,9 @@ from typing import TypeVar
 from market.agents.devices import DeviceState
 from market.agents.household import HomeBattery
 from market.agents.planning import Planned
+from market.agents.store import Reading
 from market.data.quality import Quality
 from market.homes.own_sun import own_sun_wh
-from market.service.records import Reading
 
 Number = TypeVar("Number")
 

@@ -12,7 +12,7 @@ from chaincode.transactive.messages import PageOfRecords
 from chaincode.transactive.records import Trade
 from market.agents.devices import Outlook
 from market.agents.household import Household
-from market.day.trading import Endpoint
+from market.endpoint import Endpoint
 from market.homes.checks import FloatArray
 from market.homes.home import SlotTariff
 from market.local_time import Ints, local_time

@@ -11,11 +11,11 @@ from msgspec.structs import replace
 from market.agents.consent import Purpose
 from market.agents.forecasts import LOAD_DAYS, Profile, profile_of
 from market.agents.household import Household
+from market.agents.store import Reading, Source, metered
 from market.data.quality import Quality
 from market.homes.checks import FloatArray
 from market.local_time import local_time
-from market.service.readings import metered
-from market.service.records import Reading, Records, Source
+from market.service.records import Records
 from market.service.town import Town
 from market.units import WH_PER_KWH
 from wattloom import DAY_S

@@ -17,6 +17,7 @@ import numpy as np
 
 from identity import files
 from market.agents.household import Household
+from market.agents.store import Reading, Source, metered, whole_day
 from market.data.coverage import missing_intervals
 from market.data.meter_days import days_of
 from market.data.meter_file import MeteredHome, MeterFile, read_meter_file
@@ -26,7 +27,7 @@ from market.data.recording import Answers
 from market.data.series import MOST_BRIDGED_S
 from market.data.table import DataError, Unclear
 from market.local_time import local_time
-from market.service.records import Reading, Records, Source
+from market.service.records import Records
 from market.service.town import SETTINGS, Town
 from wattloom.errors import WattloomError
 from wattloom.logs import log
@@ -320,35 +321,12 @@ def readings_of(town: Town, records: Records, day: date) -> DayReadings:
         if household.takes_part(day):
             home = household.home
             counted = metered(household, told[Source.METER], told[Source.FEED_IN_METER], len(slots))
-            best = _whole(told[Source.LIVE].get(home), len(slots)).improved_by(counted)
+            best = whole_day(told[Source.LIVE].get(home), len(slots)).improved_by(counted)
             if Quality.MISSING in best.quality:
                 found.missing.append(household)
             else:
                 found.known[home] = best
     return found
-
-
-def metered(
-    household: Household, drawn: Mapping[str, Reading], fed_in: Mapping[str, Reading], slots: int
-) -> Reading:
-    """Return what a home's one or two meters have counted, out of a day's readings by home."""
-    first, second = (_whole(each.get(household.home), slots) for each in (drawn, fed_in))
-    return _sum(first, second) if household.feed_in_meter else first
-
-
-def _whole(reading: Reading | None, slots: int) -> Reading:
-    """Return a reading of all slots with their quality; what devices tell is an estimate."""
-    if reading is None or len(reading.net_wh) != slots:
-        return Reading(net_wh=[0] * slots, quality=[Quality.MISSING] * slots)
-    return Reading(net_wh=reading.net_wh, quality=reading.quality or [Quality.ESTIMATED] * slots)
-
-
-def _sum(drawn: Reading, fed_in: Reading) -> Reading:
-    """Return what two meters of a home have counted together, as good as the worse of them."""
-    return Reading(
-        net_wh=[sum(both) for both in zip(drawn.net_wh, fed_in.net_wh, strict=True)],
-        quality=[min(both) for both in zip(drawn.quality, fed_in.quality, strict=True)],
-    )
 
 
 def _move(file: Path, folder: Path, sentences: Sequence[str]) -> None:

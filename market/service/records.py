@@ -4,8 +4,6 @@ They exist nowhere else: back them up. Changes of tables need a migration in `mi
 """
 
 from collections.abc import Iterable, Mapping, Sequence
-from enum import StrEnum
-from operator import sub
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -30,11 +28,9 @@ from sqlalchemy import (
 )
 
 from chaincode.api.records import decode, encode
-from market.agents.devices import DeviceState
 from market.agents.household import Household
-from market.agents.reasons import Action
+from market.agents.store import Plan, Reading, Source
 from market.billing.statement import Statement
-from market.data.quality import Quality
 from market.service.agenda import Duty, Event
 from wattloom import databases
 
@@ -86,87 +82,6 @@ journal = Table(
     Column("outcome", String(16), nullable=False),
     Column("note", String(1000), nullable=False),
 )
-
-
-class Source(StrEnum):
-    """Who says what a home has used: its own devices as it happened, or its meters, which are billed."""
-
-    LIVE = "live"
-    METER = "meter"
-    FEED_IN_METER = "feed-in-meter"
-
-
-class Reading(msgspec.Struct, frozen=True, kw_only=True):
-    """One home's energy in the slots of a day so far, whole Wh.
-
-    Fields
-    ------
-    net_wh : import less export at the connection
-    load_wh, sun_wh : what it used and what it could have generated, where its devices tell
-    steered_wh : the part of `load_wh` that car and heat pump took; it ends when the home has neither
-    stored_wh, car_wh, indoor_c : its `DeviceState` at the end of each slot
-    quality : `Quality` of each slot; devices tell it only for a day with slots that are missing
-    """
-
-    net_wh: list[int]
-    load_wh: list[int] = []
-    sun_wh: list[int] = []
-    stored_wh: list[int] = []
-    steered_wh: list[int] = []
-    car_wh: list[int] = []
-    indoor_c: list[float] = []
-    quality: list[int] = []
-
-    @property
-    def unsteered_wh(self) -> list[int]:
-        """The use that forecasts are made of: without car and heat pump."""
-        return [*map(sub, self.load_wh, self.steered_wh), *self.load_wh[len(self.steered_wh) :]]
-
-    @property
-    def missing(self) -> list[int]:
-        """The slots of which nothing is known; their numbers only keep the place."""
-        return [place for place, mark in enumerate(self.quality) if mark == Quality.MISSING]
-
-    def improved_by(self, other: "Reading") -> "Reading":
-        """Return a meter's reading with those slots of another that are as good or better."""
-        if len(other.net_wh) != len(self.net_wh):
-            return other
-        slots = zip(self.quality, self.net_wh, other.quality, other.net_wh, strict=True)
-        best = [(theirs, new) if theirs >= ours else (ours, old) for ours, old, theirs, new in slots]
-        return Reading(net_wh=[net for _, net in best], quality=[mark for mark, _ in best])
-
-
-class Plan(msgspec.Struct, frozen=True, kw_only=True):
-    """What a home means to do from a time on, per slot, whole Wh, as of its last planning.
-
-    Fields
-    ------
-    net_wh : import less export beyond its firm trades
-    stored_wh, car_wh, indoor_c : its `DeviceState` at the end of each slot; empty for what is not planned
-    steered_wh : what car and heat pump will take
-    actions : what its devices will do, and why
-    order_wh : what its agent buys (positive) or sells for the plan's second slot
-    """
-
-    from_s: int
-    net_wh: list[int]
-    stored_wh: list[int]
-    car_wh: list[int] = []
-    indoor_c: list[float] = []
-    steered_wh: list[int] = []
-    actions: list[Action] = []
-    order_wh: int = 0
-
-    def state_at(self, at_s: int, slot_s: int) -> DeviceState:
-        """Return the home's devices at the end of a slot; beyond the plan nothing is known of them."""
-        place = (at_s - self.from_s) // slot_s - 1
-        if not 0 <= place < len(self.stored_wh):
-            return DeviceState()
-        return DeviceState(
-            stored_wh=self.stored_wh[place],
-            car_wh=self.car_wh[place] if self.car_wh else 0,
-            indoor_c=self.indoor_c[place] if self.indoor_c else None,
-        )
 
 
 class Entry(NamedTuple):

@@ -14,7 +14,7 @@ from identity.digests import CHAIN_ID, CHAIN_ID_RULE
 from market.data.columns import Label, Unit
 from market.data.moments import DateOrder
 from market.data.recording import Answers
-from market.local_time import UnknownTimeZone, day_start_s, time_zone
+from market.local_time import SlotCalendar, UnknownTimeZone, time_zone
 from wattloom.errors import WattloomError
 from wattloom.form import FieldError, Place, WrongField, as_text
 from wattloom.logs import log
@@ -178,10 +178,14 @@ class MarketSettings(_Section, frozen=True, kw_only=True):
         """A slot's length in seconds."""
         return 60 * self.slot_minutes
 
+    @property
+    def calendar(self) -> SlotCalendar:
+        """The market's days and slots."""
+        return SlotCalendar(self.zone, self.slot_s)
+
     def slots_of(self, day: date) -> range:
         """Return when each slot of a local day begins."""
-        first, end = (day_start_s(day + timedelta(days=more), self.zone) for more in (0, 1))
-        return range(first, end, self.slot_s)
+        return self.calendar.slots_of(day)
 
 
 TEMPLATE: Final = Template("""\

@@ -15,13 +15,13 @@ from chaincode.metering.billing import prices_of
 from market.agents.consent import Purpose
 from market.agents.forecasts import Profile, with_surprise
 from market.agents.planning import Planned, plan_on
+from market.agents.store import Plan, Reading, Source
 from market.homes.checks import FloatArray
 from market.local_time import Ints
 from market.service.agenda import Event
 from market.service.live_readings import state_before, with_slot
 from market.service.market import Market
 from market.service.profiles import unanswered
-from market.service.records import Plan, Reading, Source
 from market.units import WH_PER_KWH
 from network.client import Refused
 from network.transactions import NONCE_BYTES, sign

@@ -10,6 +10,7 @@ from flask import Blueprint, Response, abort, g, render_template, request, sessi
 from flask.typing import ResponseReturnValue
 
 from market.agents.household import Household
+from market.agents.store import Source
 from market.billing.customers import read_customers
 from market.portal.answers import Answer, download, show
 from market.portal.context import Portal, own_household, the_account, the_portal
@@ -20,7 +21,6 @@ from market.portal.people.passwords import DEVICE_COOKIE, require_password
 from market.portal.trading.private_trades import declared_by
 from market.service.erasure import ask_for_erasure, erasure_day, last_day
 from market.service.invoices import CUSTOMERS
-from market.service.records import Source
 from market.store.records import HomeTrades
 
 bp = Blueprint("home_data", __name__)

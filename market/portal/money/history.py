@@ -14,11 +14,11 @@ from flask import Blueprint, abort, render_template, request
 from werkzeug.exceptions import NotFound
 
 from market.agents.household import Household
+from market.agents.store import Source
 from market.portal.answers import Answer, show
 from market.portal.context import Portal, own_household, the_portal
 from market.portal.money.home_bills import DayBill, Line, day_bill, month_bills, month_end, sum_up
 from market.portal.money.page import SHOWN_DAYS, date_of_address
-from market.service.records import Source
 
 bp = Blueprint("history", __name__)
 

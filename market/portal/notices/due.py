@@ -8,13 +8,13 @@ from typing import Final, NamedTuple
 from flask import url_for
 
 from market.agents.consent import Purpose
+from market.agents.store import Source
 from market.portal.context import Portal
 from market.portal.formats import clock, weekday
 from market.portal.language import gettext
 from market.portal.money.page import month_name
 from market.portal.notices.subscriptions import Subscription, Topic
 from market.portal.today.wording import SILENT_S
-from market.service.records import Source
 from wattloom import DAY_S
 
 FRESH_S: Final = 7 * DAY_S

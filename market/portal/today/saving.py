@@ -8,11 +8,11 @@ from weakref import WeakKeyDictionary
 from chaincode.metering.billing import Prices, costs
 from chaincode.metering.firm_trades import Trade
 from market.agents.household import Household
+from market.agents.store import Source
 from market.portal.context import Portal
 from market.portal.money.home_bills import DayBill, day_bill
 from market.portal.today.co2 import avoided_g
 from market.portal.today.figures import Saving
-from market.service.records import Source
 from market.store.records import Bill
 
 LATEST_BILL_DAYS: Final = 7

@@ -9,7 +9,7 @@ from unittest.mock import patch
 
 import pytest
 
-from market.day.trading import Endpoint
+from market.endpoint import Endpoint
 from market.portal.app import create_app
 from market.portal.context import Portal
 from market.portal.people.accounts import Accounts, Role

@@ -4,8 +4,8 @@ import asyncio
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AsyncExitStack, closing, contextmanager
 
+from market.commands.example import open_example
 from market.portal.context import Portal
-from market.portal.example import open_example
 from market.portal.people.accounts import Accounts
 from market.service.clock import ReplayClock
 from market.service.ledger import running_ledger

@@ -2,8 +2,8 @@ from datetime import timedelta
 
 import pytest
 
+from market.agents.store import Source
 from market.portal.people.accounts import Role
-from market.service.records import Source
 from tests.market.portal.test_living import SUNDAY, go_on, living, portal  # noqa: F401 - fixtures
 
 

@@ -5,8 +5,8 @@ import msgspec
 import pytest
 
 from market.agents.household import HomeBattery, Household
+from market.agents.store import Reading, Source
 from market.portal.people.accounts import Role
-from market.service.records import Reading, Source
 from tests.market.portal.conftest import PASSWORD
 
 

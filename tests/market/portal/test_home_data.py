@@ -11,11 +11,11 @@ import yaml
 from msgspec import structs
 
 from market.agents.household import Household
+from market.agents.store import Source
 from market.portal.people.accounts import Role
 from market.replay.run import replay
 from market.replay.town import open_town
 from market.service.erasure import erase_due, erasure_day
-from market.service.records import Source
 from market.service.settings import SettingsError
 from tests.market.portal.conftest import PASSWORD, copy_of
 from tests.market.replay.days import write_days

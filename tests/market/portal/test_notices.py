@@ -18,9 +18,9 @@ from msgspec import structs
 from identity import files
 from identity.tls import TlsAuthority
 from market.agents.household import Household
+from market.agents.store import Reading, Source
 from market.portal.notices.sending import send_due
 from market.portal.people.accounts import Role
-from market.service.records import Reading, Source
 from market.service.settings import MailSettings, SettingsError, parse_settings
 from tests.market.portal.conftest import PASSWORD
 from tests.market.portal.test_home_data import exported, files_with

@@ -5,7 +5,7 @@ import pytest
 
 from chaincode.escrow.offers import Offer, PlaceOffer
 from chaincode.escrow.statements import offer_statement, purpose_of
-from market.day.trading import Endpoint
+from market.endpoint import Endpoint
 from tests.market.holds.town import CHAIN, fill, member, running_nodes, running_town
 from tests.market.portal.conftest import patient_portal
 

@@ -3,8 +3,8 @@ from dataclasses import replace
 from msgspec import structs
 
 from market.agents.household import Household
+from market.agents.store import Reading, Source
 from market.data.quality import Quality
-from market.service.records import Reading, Source
 from wattloom import DAY_S
 
 

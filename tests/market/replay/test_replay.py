@@ -6,11 +6,11 @@ from random import Random
 import pytest
 from msgspec.structs import replace
 
-from market.portal.example import open_example
+from market.agents.store import Source
+from market.commands.example import open_example
 from market.replay.run import replay
 from market.replay.town import open_town
 from market.service.agenda import Duty
-from market.service.records import Source
 from market.service.run import DUTIES
 from market.service.settings import TEMPLATE, SettingsError
 from market.service.town import Town

@@ -6,10 +6,10 @@ from chaincode.api import Page
 from chaincode.metering.records import Quality
 from chaincode.registry.records import Home, PageOfHomes
 from market.agents.household import Household
+from market.agents.store import Reading, Source
 from market.billing.statement import audit
 from market.service.agenda import Duty, Event
 from market.service.bills import bill_days
-from market.service.records import Reading, Source
 from network.client import AsyncClient, Refused
 from tests.market.service.town import (
     FIRST,

@@ -2,7 +2,7 @@ from datetime import date
 
 from typer.testing import CliRunner
 
-from market.service.commands import app
+from market.commands.town import app
 from market.service.town import Town
 from tests.market.service.town import make_town
 

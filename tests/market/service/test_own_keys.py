@@ -5,9 +5,9 @@ from msgspec.structs import replace
 
 from chaincode.registry.records import AgentKey, Binding, ClientId
 from market.agents.household import Household
+from market.agents.store import Reading, Source
 from market.service.agenda import Duty, events_of
 from market.service.opening import gather, usual_mandate
-from market.service.records import Reading, Source
 from market.service.sessions import agree_on_day
 from tests.market.agents.test_session import HOMES
 from tests.market.replay.days import settled_by

@@ -9,10 +9,10 @@ from msgspec.structs import replace
 from chaincode.auction.messages import SlotRef
 from chaincode.auction.records import Slot
 from market.agents.household import HomeBattery, Household
+from market.agents.store import Reading, Source
 from market.service.agenda import Duty, Event
 from market.service.profiles import expected_of
 from market.service.readings import take_file
-from market.service.records import Reading, Source
 from market.service.run import run
 from market.service.slots import live_slot
 from tests.market.service.town import FIRST, HOMES, OPENS, make_town, opened, start_s, write_readings

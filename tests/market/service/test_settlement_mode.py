@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from chaincode.metering.prices import prices_of
-from market.portal.example import open_example
+from market.commands.example import open_example
 from market.replay.run import replay
 from market.replay.town import open_town
 from market.service.opening import AHEAD, open_days

@@ -5,9 +5,9 @@ import pytest
 
 from market.agents.devices import HeatPump, HomeCar
 from market.agents.household import HomeBattery, Household
+from market.agents.store import Source
 from market.service.agenda import Duty, Event
 from market.service.readings import readings_of
-from market.service.records import Source
 from market.service.slots import live_slot
 from tests.market.service.town import FIRST, make_town, morning_after, opened, start_s, write_readings
 

@@ -10,8 +10,8 @@ from typer.testing import CliRunner
 
 from chaincode.auction.messages import SlotRef
 from chaincode.auction.records import Tariff as BookTariff
+from market.commands.town import app
 from market.service.agenda import Duty
-from market.service.commands import app
 from market.service.opening import usual_mandate
 from market.service.run import WAITS, run
 from market.service.spot_prices import set_prices

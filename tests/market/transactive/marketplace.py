@@ -15,7 +15,8 @@ from identity.certificates import Authority
 from identity.tls import TlsAuthority, TlsIdentity
 from market.data.equipment import Equipment, HeatPumps, Turbines
 from market.data.synthetic import synthetic_community
-from market.day.trading import ORGANISATION, SESSION, Endpoint, Members, enrol
+from market.day.trading import ORGANISATION, SESSION, Members, enrol
+from market.endpoint import Endpoint
 from market.homes.home import Community
 from market.homes.solver import HomeSolver
 from market.transactive.agent import HomeAgent, Outcome

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 import grpc
 
 from identity.tls import TlsIdentity
-from market.day.trading import Endpoint
+from market.endpoint import Endpoint
 
 
 @dataclass(frozen=True)

@@ -10,9 +10,9 @@ from typing import Annotated
 import typer
 
 from market.agents.household import HomeBattery, Household
+from market.commands import portal as portal_commands
 from market.local_time import local_time
 from market.local_time import time_zone as zone_named
-from market.portal import commands as portal_commands
 from market.replay.commands import replay
 from market.replay.town import EXAMPLE_TARIFF, assume_tariff
 from market.service.home_commands import change_home, homes, readings, require_connection

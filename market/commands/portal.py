@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
     from uvicorn import Server
 
-    from market.day.trading import Endpoint
+    from market.endpoint import Endpoint
 
 ADDRESS: Final = "127.0.0.1:8470"
 URL: Final = "http://localhost:8470"
@@ -144,8 +144,8 @@ def demo(
     It prints the portal's URL, a user name and a password, and runs until you press Ctrl-C. Batteries and
     other devices are simulated too: a real market (`wattloom market serve`) controls none.
     """
+    from market.commands import example
     from market.homes.community_solver import compile_solvers
-    from market.portal import example
     from market.replay.run import replay
 
     with tempfile.TemporaryDirectory(prefix="wattloom-") as scratch:

@@ -1,0 +1,137 @@
+"""The market as an agent sees it: what energy costs, and what its home is to exchange with neighbours."""
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from datetime import date, timedelta
+from typing import NamedTuple, Protocol
+
+import numpy as np
+
+from chaincode.metering.records import HomePeriod, Trades
+from market.agents.household import Household
+from market.endpoint import LedgerClient
+from market.homes.home import SlotTariff
+from market.local_time import Ints, SlotCalendar
+from market.tariffs.planning import lay_over
+from market.tariffs.tariff import Tariff
+from network.client import Refused
+
+
+class Ledger(Protocol):
+    """An agent's port to its market. Hosted agents share one, so each call takes N homes."""
+
+    @property
+    def calendar(self) -> SlotCalendar:
+        """The market's days and slots."""
+        ...
+
+    @property
+    def resale(self) -> bool:
+        """Whether batteries may give neighbours energy that they have bought."""
+        ...
+
+    def tariffs(self, homes: Sequence[Household], starts: range, /) -> list[SlotTariff]:
+        """Return what energy costs each home in slots; it needs no network."""
+        ...
+
+    async def trades(self, homes: Sequence[Household], day: date, /) -> Ints:
+        """Return firm trades in the slots of a day, (N, T) Wh; positive is bought."""
+        ...
+
+    async def plans(self, homes: Sequence[Household], day: date, /) -> Ints:
+        """Return what the day's session plans that each home gets from neighbours, (N, T) Wh."""
+        ...
+
+
+class Exchange(NamedTuple):
+    """What N homes get from neighbours in H slots, (N, H) Wh: by firm trades, and by sessions' plans."""
+
+    trades_wh: Ints
+    planned_wh: Ints
+
+    @property
+    def aims_wh(self) -> Ints:
+        """What devices aim at; an order makes a part of the plan firm."""
+        trades_wh, planned_wh = self
+        is_larger = (trades_wh * planned_wh >= 0) & (np.abs(planned_wh) > np.abs(trades_wh))
+        return np.where(is_larger, planned_wh, trades_wh)
+
+
+async def exchange_over(ledger: Ledger, homes: Sequence[Household], starts: range) -> Exchange:
+    """Return trades and plans in slots that may reach into the next days; raises as the ledger does."""
+    first, last = (ledger.calendar.day(starts[at]) for at in (0, -1))  # a day of 23 hours fits between them
+    days = [first + timedelta(days=more) for more in range((last - first).days + 1)]
+    place = ledger.calendar.place(starts[0])[1]
+    trades_wh, planned_wh = [
+        np.concatenate([await read(homes, day) for day in days], axis=1)[:, place : place + len(starts)]
+        for read in (ledger.trades, ledger.plans)
+    ]
+    return Exchange(trades_wh, planned_wh)
+
+
+def tariffs_of(tariff: Tariff, homes: Sequence[Household], starts: range) -> list[SlotTariff]:
+    """Return what energy costs each home in slots; raise `TariffError`."""
+    calendar = tariff.nearest(starts)
+    by_limit = {
+        kw: lay_over(tariff, calendar, grid_limit_kw=kw) for kw in {each.connection_kw for each in homes}
+    }
+    return [by_limit[each.connection_kw] for each in homes]
+
+
+@dataclass(slots=True)
+class Alone:
+    """A `Ledger` that knows a tariff, and no community."""
+
+    calendar: SlotCalendar
+    tariff: Tariff
+    resale: bool = False
+
+    def tariffs(self, homes: Sequence[Household], starts: range, /) -> list[SlotTariff]:
+        """Return what energy costs each home in slots."""
+        return tariffs_of(self.tariff, homes, starts)
+
+    async def trades(self, homes: Sequence[Household], day: date, /) -> Ints:
+        """Return no trades."""
+        return np.zeros((len(homes), len(self.calendar.slots_of(day))), dtype=np.int64)
+
+    plans = trades
+
+
+@dataclass(slots=True)
+class OwnLedger:
+    """The `Ledger` of one home, under the key of its agent.
+
+    Attributes
+    ----------
+    planned : gives the home's plan of a day's session, (T,) Wh; None if it has none
+    """
+
+    calendar: SlotCalendar
+    tariff: Tariff
+    client: LedgerClient
+    party_id: str
+    planned: Callable[[date], Sequence[int] | None]
+    resale: bool = False
+
+    def tariffs(self, homes: Sequence[Household], starts: range, /) -> list[SlotTariff]:
+        """Return what energy costs the home in slots."""
+        return tariffs_of(self.tariff, homes, starts)
+
+    async def trades(self, _homes: Sequence[Household], day: date, /) -> Ints:
+        """Return the home's firm trades on a day, (1, T) Wh; raise `ClientError`."""
+        asked = HomePeriod(party_id=self.party_id, slot_start_s=self.calendar.slots_of(day).start)
+        try:
+            found = await self.client.evaluate("metering:read_trades", asked, Trades)
+        except Refused as refusal:
+            if refusal.code != "NOT_FOUND":
+                raise
+            return self._row(None, day)
+        return self._row(found.energy_wh.values, day)
+
+    async def plans(self, _homes: Sequence[Household], day: date, /) -> Ints:
+        """Return the home's plan of a day, (1, T) Wh."""
+        return self._row(self.planned(day), day)
+
+    def _row(self, energy_wh: Sequence[int] | None, day: date) -> Ints:
+        slots = len(self.calendar.slots_of(day))
+        return np.array([[0] * slots if energy_wh is None else energy_wh], dtype=np.int64)

@@ -1,0 +1,193 @@
+"""An agent's own store: its household, the readings of its days, and its last plan."""
+
+from collections.abc import Iterable, Mapping
+from enum import StrEnum
+from operator import sub
+from typing import Literal, Protocol
+
+import msgspec
+
+from market.agents.devices import DeviceState
+from market.agents.household import Household
+from market.agents.reasons import Action
+from market.data.quality import Quality
+
+
+class Source(StrEnum):
+    """Who says what a home has used: its own devices as it happened, or its meters, which are billed."""
+
+    LIVE = "live"
+    METER = "meter"
+    FEED_IN_METER = "feed-in-meter"
+
+
+class Reading(msgspec.Struct, frozen=True, kw_only=True):
+    """One home's energy in the slots of a day so far, whole Wh.
+
+    Fields
+    ------
+    net_wh : import less export at the connection
+    load_wh, sun_wh : what it used and what it could have generated, where its devices tell
+    steered_wh : the part of `load_wh` that car and heat pump took; it ends when the home has neither
+    heat_pump_wh : the heat pump's part of `steered_wh`
+    stored_wh, car_wh, indoor_c : its `DeviceState` at the end of each slot
+    outdoor_c : the weather, where a heat pump needs it
+    quality : `Quality` of each slot; devices tell it only for a day with slots that are missing
+    """
+
+    net_wh: list[int]
+    load_wh: list[int] = []
+    sun_wh: list[int] = []
+    stored_wh: list[int] = []
+    steered_wh: list[int] = []
+    car_wh: list[int] = []
+    heat_pump_wh: list[int] = []
+    indoor_c: list[float] = []
+    outdoor_c: list[float] = []
+    quality: list[int] = []
+
+    @property
+    def unsteered_wh(self) -> list[int]:
+        """The use that forecasts are made of: without car and heat pump."""
+        return [*map(sub, self.load_wh, self.steered_wh), *self.load_wh[len(self.steered_wh) :]]
+
+    @property
+    def missing(self) -> list[int]:
+        """The slots of which nothing is known; their numbers only keep the place."""
+        return [place for place, mark in enumerate(self.quality) if mark == Quality.MISSING]
+
+    def improved_by(self, other: "Reading") -> "Reading":
+        """Return a meter's reading with those slots of another that are as good or better."""
+        if len(other.net_wh) != len(self.net_wh):
+            return other
+        slots = zip(self.quality, self.net_wh, other.quality, other.net_wh, strict=True)
+        best = [(theirs, new) if theirs >= ours else (ours, old) for ours, old, theirs, new in slots]
+        return Reading(net_wh=[net for _, net in best], quality=[mark for mark, _ in best])
+
+
+class Fault(msgspec.Struct, frozen=True):
+    """What keeps an agent from its best plan: the part that fails, and a sentence that names the cause."""
+
+    kind: Literal["devices", "ledger", "plan"]
+    sentence: str
+
+
+class Plan(msgspec.Struct, frozen=True, kw_only=True):
+    """What a home means to do from a time on, per slot, whole Wh, as of its last planning.
+
+    Fields
+    ------
+    net_wh : import less export beyond its firm trades
+    stored_wh, car_wh, indoor_c : its `DeviceState` at the end of each slot; empty for what is not planned
+    steered_wh, heat_pump_wh : what car and heat pump will take, and the heat pump's part of it
+    actions : what its devices will do, and why
+    order_wh : what its agent buys (positive) or sells for the plan's second slot
+    faults : why it is only a safe plan; empty if nothing was wrong
+    """
+
+    from_s: int
+    net_wh: list[int]
+    stored_wh: list[int]
+    car_wh: list[int] = []
+    indoor_c: list[float] = []
+    steered_wh: list[int] = []
+    heat_pump_wh: list[int] = []
+    actions: list[Action] = []
+    order_wh: int = 0
+    faults: list[Fault] = []
+
+    def state_at(self, at_s: int, slot_s: int) -> DeviceState:
+        """Return the home's devices at the end of a slot; beyond the plan nothing is known of them."""
+        place = (at_s - self.from_s) // slot_s - 1
+        if not 0 <= place < len(self.stored_wh):
+            return DeviceState()
+        return DeviceState(
+            stored_wh=self.stored_wh[place],
+            car_wh=self.car_wh[place] if self.car_wh else 0,
+            indoor_c=self.indoor_c[place] if self.indoor_c else None,
+        )
+
+
+class Store(Protocol):
+    """Keeps what outlasts an agent's process. Hosted agents share one, so each call takes many homes."""
+
+    def household(self, home: str) -> Household | None:
+        """Return a home with its people's wishes; None if there is none of this name."""
+        ...
+
+    def readings(
+        self, first_s: int, end_s: int, *, source: Source, home: str | None = None
+    ) -> dict[int, dict[str, Reading]]:
+        """Return what homes, or one, have used on the days that begin within a time, by day and home."""
+        ...
+
+    def put_readings(self, day_start_s: int, found: Mapping[str, Reading], *, source: Source) -> None:
+        """Keep what homes have used on a day, in the place of what was known before."""
+        ...
+
+    def plans(self, home: str | None = None) -> dict[str, Plan]:
+        """Return the last plan of each home, or of one."""
+        ...
+
+    def put_plans(self, made: Mapping[str, Plan]) -> None:
+        """Keep homes' new plans."""
+        ...
+
+
+class MemoryStore:
+    """A `Store` in memory, for simulations."""
+
+    def __init__(self, households: Iterable[Household] = ()) -> None:
+        self.households = {each.home: each for each in households}
+        self._days: dict[Source, dict[int, dict[str, Reading]]] = {source: {} for source in Source}
+        self._plans: dict[str, Plan] = {}
+
+    def household(self, home: str) -> Household | None:
+        """Return a home; None if there is none of this name."""
+        return self.households.get(home)
+
+    def readings(
+        self, first_s: int, end_s: int, *, source: Source, home: str | None = None
+    ) -> dict[int, dict[str, Reading]]:
+        """Return what homes, or one, have used on the days that begin within a time, by day and home."""
+        return {
+            start_s: dict(told) if home is None else {home: told[home]}
+            for start_s, told in self._days[source].items()
+            if first_s <= start_s < end_s and (home is None or home in told)
+        }
+
+    def put_readings(self, day_start_s: int, found: Mapping[str, Reading], *, source: Source) -> None:
+        """Keep what homes have used on a day, in the place of what was known before."""
+        if found:
+            self._days[source].setdefault(day_start_s, {}).update(found)
+
+    def plans(self, home: str | None = None) -> dict[str, Plan]:
+        """Return the last plan of each home, or of one."""
+        return {name: plan for name, plan in self._plans.items() if home in (None, name)}
+
+    def put_plans(self, made: Mapping[str, Plan]) -> None:
+        """Keep homes' new plans."""
+        self._plans.update(made)
+
+
+def metered(
+    household: Household, drawn: Mapping[str, Reading], fed_in: Mapping[str, Reading], slots: int
+) -> Reading:
+    """Return what a home's one or two meters have counted, out of a day's readings by home."""
+    first, second = (whole_day(each.get(household.home), slots) for each in (drawn, fed_in))
+    return _sum(first, second) if household.feed_in_meter else first
+
+
+def whole_day(reading: Reading | None, slots: int) -> Reading:
+    """Return a reading of all slots with their quality; what devices tell is an estimate."""
+    if reading is None or len(reading.net_wh) != slots:
+        return Reading(net_wh=[0] * slots, quality=[Quality.MISSING] * slots)
+    return Reading(net_wh=reading.net_wh, quality=reading.quality or [Quality.ESTIMATED] * slots)
+
+
+def _sum(drawn: Reading, fed_in: Reading) -> Reading:
+    """Return what two meters of a home have counted together, as good as the worse of them."""
+    return Reading(
+        net_wh=[sum(both) for both in zip(drawn.net_wh, fed_in.net_wh, strict=True)],
+        quality=[min(both) for both in zip(drawn.quality, fed_in.quality, strict=True)],
+    )

@@ -1,0 +1,1 @@
+"""`wattloom market`: the commands that put service, portal and replay together."""
