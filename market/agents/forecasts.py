@@ -21,6 +21,7 @@ from wattloom import DAY_S
 
 LOAD_DAYS: Final = 7
 SUN_DAYS: Final = 3
+HISTORY_DAYS: Final = 28
 
 
 @dataclass(frozen=True, slots=True, eq=False)

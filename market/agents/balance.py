@@ -1,0 +1,119 @@
+"""The community's live balance: homes report what they would draw, and one signal shares out the difference.
+
+A report leaves out what the home does because of the signal. So the signal is feed-forward: no delay or lost
+message can make batteries chase each other. Only a meter at the transformer closes a loop, and a slow one.
+Nothing here reaches the ledger or a disk. Power is in W, and positive where it is drawn.
+"""
+
+import math
+import threading
+from typing import Annotated, Final, NamedTuple
+
+import msgspec
+from msgspec import Meta
+
+FRESH_S: Final = 180
+"""Reports, meter readings and signals count for so long."""
+
+FEWEST_HOMES: Final = 3
+"""With fewer reports there is no signal, since it would show a home its neighbour's power."""
+
+METER_LAG_S: Final = 480
+"""Time constant with which a meter corrects the reports. A shorter one overshoots when messages are late."""
+
+MOST_W: Final = 2e6
+"""Twice the largest grid connection."""
+
+
+class Report(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """All that a home tells the community.
+
+    Fields
+    ------
+    draw_w : what its meter would show if it did not follow; negative: it would feed in
+    less_w : how much less it offers to draw, or more to feed in, for neighbours that lack energy
+    more_w : how much more it offers to draw of neighbours' spare energy
+    """
+
+    draw_w: Annotated[float, Meta(ge=-MOST_W, le=MOST_W)]
+    less_w: Annotated[float, Meta(ge=0, le=MOST_W)] = 0.0
+    more_w: Annotated[float, Meta(ge=0, le=MOST_W)] = 0.0
+
+
+class Signal(msgspec.Struct, frozen=True, kw_only=True):
+    """What the community asks of every home alike.
+
+    Fields
+    ------
+    at_s : Unix seconds, by the clock of the agent that follows it
+    share : of the home's own offer; -1 asks for all of `less_w`, 1 for all of `more_w`
+    """
+
+    at_s: int
+    share: Annotated[float, Meta(ge=-1, le=1)]
+
+    def is_fresh(self, at_s: int) -> bool:
+        """Tell whether it may be followed at a time."""
+        return abs(at_s - self.at_s) <= FRESH_S
+
+
+class _Sums(NamedTuple):
+    homes: int
+    draw_w: float
+    less_w: float
+    more_w: float
+
+
+class Balance:
+    """Adds up the newest report of each home; safe to use from several threads."""
+
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self._reports: dict[str, tuple[int, Report]] = {}
+        self._metered_s: int | None = None
+        self._unreported_w = 0.0
+
+    def tell(self, home: str, report: Report, *, at_s: int, connection_kw: float) -> None:
+        """Take a home's report, cut to what its grid connection can carry; that bounds a false one."""
+        limit_w = 1_000 * connection_kw
+        draw_w = min(max(report.draw_w, -limit_w), limit_w)
+        less_w, more_w = min(report.less_w, limit_w + draw_w), min(report.more_w, limit_w - draw_w)
+        with self._lock:
+            self._reports[home] = at_s, Report(draw_w=draw_w, less_w=less_w, more_w=more_w)
+
+    def forget(self, home: str) -> None:
+        """Drop the report of a home that no longer takes part."""
+        with self._lock:
+            self._reports.pop(home, None)
+
+    def meter(self, grid_w: float, *, at_s: int) -> None:
+        """Take a reading at the transformer, which adds homes that report nothing, or something false."""
+        with self._lock:
+            sums, last_s = self._sums(at_s), self._metered_s
+            if last_s is None or not 0 <= at_s - last_s <= FRESH_S:
+                self._unreported_w, last_s = 0.0, at_s
+            draw_w = sums.draw_w + self._unreported_w
+            expected_w = draw_w + min(max(-draw_w, -sums.less_w), sums.more_w)
+            self._unreported_w -= (grid_w - expected_w) * math.expm1((last_s - at_s) / METER_LAG_S)
+            self._metered_s = at_s
+
+    def signal(self, at_s: int) -> Signal | None:
+        """Return the share of all offers that balances the community; None if too few homes report."""
+        with self._lock:
+            sums = self._sums(at_s)
+            is_metered = self._metered_s is not None and abs(at_s - self._metered_s) <= FRESH_S
+            draw_w = sums.draw_w + (self._unreported_w if is_metered else 0.0)
+        if sums.homes < FEWEST_HOMES:
+            return None
+        offered_w = max(sums.less_w if draw_w > 0 else sums.more_w, abs(draw_w), 1.0)
+        return Signal(at_s=at_s, share=round(-draw_w / offered_w, 3))
+
+    def _sums(self, at_s: int) -> _Sums:
+        self._reports = {home: told for home, told in self._reports.items() if abs(at_s - told[0]) <= FRESH_S}
+        reports = [report for _, report in self._reports.values()]
+        return _Sums(
+            homes=len(reports),
+            draw_w=sum(each.draw_w for each in reports),
+            less_w=sum(each.less_w for each in reports),
+            more_w=sum(each.more_w for each in reports),
+        )

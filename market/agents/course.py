@@ -1,0 +1,226 @@
+"""A home's course through one slot: what its plan leaves to the control within the slot.
+
+A plan is made of forecasts, and no slot turns out as forecast. So a battery gets no fixed power, but levels:
+down to which it pays to discharge at a price, and up to which to charge. They come from the value v of a
+stored kWh. At a given v each later slot has a best change of the level, d[t](v), and the level at which
+stored energy is worth just v follows backwards from the end of the plan:
+
+    level[t - 1](v) = clip(level[t](v) - d[t](v), reserve, capacity)
+"""
+
+from typing import Final, NamedTuple
+
+import msgspec
+import numpy as np
+
+from market.agents.household import HomeBattery, Household
+from market.agents.meter_prices import at_one_meter
+from market.agents.planning import Planned
+from market.homes.checks import FloatArray
+from market.homes.home import SlotTariff
+from market.local_time import Ints
+from market.units import WH_PER_KWH
+
+ERRORS: Final = np.array([-0.5, 0.0, 0.5])
+"""Levels are found for the mean of three futures, in which use less sun is off by these shares."""
+
+AIM_SHARE: Final = 0.7
+"""A later exchange with neighbours counts by this share, since their forecasts are uncertain too."""
+
+TIE_PER_KWH: Final = 1e-5
+"""Decides between slots of one price."""
+
+EASY_SHARE: Final = 0.4
+"""Of its power a battery charges from the grid while the price stays; full power in all homes is a peak."""
+
+
+class Levels(NamedTuple):
+    """What a battery should hold at the end of the slot, Wh, if energy is to be had at a price."""
+
+    fill_wh: float
+    keep_wh: float
+
+
+class BatteryCourse(msgspec.Struct, frozen=True, kw_only=True):
+    """A battery's levels at the four prices of a slot.
+
+    Fields
+    ------
+    buying, feeding_in : at the utility's two prices
+    taking, giving : at the price between neighbours, with its fee and without
+    export_w : the most that it may send through the meter
+    """
+
+    battery: HomeBattery
+    buying: Levels
+    feeding_in: Levels
+    taking: Levels
+    giving: Levels
+    export_w: float
+
+
+class CarCourse(msgspec.Struct, frozen=True, kw_only=True):
+    """A car's planned power, and the most that pays from the home's own sun and from neighbours."""
+
+    planned_w: float
+    with_sun_w: float
+    with_neighbours_w: float
+
+
+class Course(msgspec.Struct, frozen=True, kw_only=True):
+    """All that the control needs to know of one slot; None for a device that is not planned.
+
+    Fields
+    ------
+    aim_w, firm_w : power from neighbours that was planned the day before, and the part that is a firm trade
+    peak_w : the highest draw that devices may cause; less than the connection under a peak charge
+    """
+
+    start_s: int
+    end_s: int
+    connection_w: float
+    peak_w: float
+    aim_w: float = 0.0
+    firm_w: float = 0.0
+    battery: BatteryCourse | None = None
+    car: CarCourse | None = None
+    heat_pump_c: float | None = None
+
+
+def course_of(
+    household: Household,
+    planned: Planned,
+    tariff: SlotTariff,
+    starts: range,
+    *,
+    net_kwh: FloatArray,
+    aims_wh: Ints,
+    firm_wh: int = 0,
+    shared_per_kwh: float | None = None,
+    may_resell: bool = False,
+) -> Course:
+    """Return the course through the first of a plan's H slots.
+
+    Parameters
+    ----------
+    net_kwh : (H,), the forecast of load less sun that the plan was made with
+    aims_wh : (H,), the exchange with neighbours that it aims at; `firm_wh` of the first is a firm trade
+    shared_per_kwh : the price between neighbours if they balance in this slot; None: the middle price
+    may_resell : whether the battery may give neighbours energy that it has bought
+    """
+    slots, slot_h = len(starts), starts.step / 3600
+    peak_w = connection_w = 1_000 * household.connection_kw
+    if tariff.peak_price_per_kw:
+        planned_w = float(np.max(planned.beyond_wh + aims_wh)) / slot_h
+        peak_w = min(max(planned_w, 1_000 * tariff.peak_so_far_kw, 0.0), connection_w)
+    need_kwh = net_kwh + np.array(planned.steered_wh or 0) / WH_PER_KWH
+    battery, battery_course, car_course = household.battery, None, None
+    if battery is not None:
+        tariff = at_one_meter(tariff, net_kwh=need_kwh, steered_kwh=battery.power_kw * slot_h) or tariff
+    prices = _prices(tariff, slots, shared_per_kwh)
+    if battery is not None:
+        counted_kwh = (1.0 if firm_wh else AIM_SHARE) * aims_wh / WH_PER_KWH
+        free_kwh = peak_w * slot_h / WH_PER_KWH - need_kwh
+        beyond_kwh = need_kwh - counted_kwh + ERRORS[:, None] * np.abs(net_kwh)
+        buying, feeding_in, taking, giving = _levels(battery, tariff, prices, beyond_kwh, free_kwh, slot_h)
+        own_sun_w = planned.start.own_sun_wh * battery.efficiency / slot_h
+        battery_course = BatteryCourse(
+            battery=battery,
+            buying=buying,
+            feeding_in=feeding_in,
+            taking=taking,
+            giving=giving,
+            export_w=1_000 * battery.power_kw if may_resell else own_sun_w,
+        )
+    if household.car is not None and planned.car_wh:
+        car_course = _car(planned, tariff, prices, most_w=1_000 * household.car.power_kw, slot_h=slot_h)
+    pump, indoor_c = household.heat_pump, planned.indoor_c
+    return Course(
+        start_s=starts.start,
+        end_s=starts.start + starts.step,
+        connection_w=connection_w,
+        peak_w=peak_w,
+        aim_w=int(aims_wh[0]) / slot_h,
+        firm_w=firm_wh / slot_h,
+        battery=battery_course,
+        car=car_course,
+        heat_pump_c=min(max(indoor_c[0], pump.low_c), pump.high_c) if pump and indoor_c else None,
+    )
+
+
+class _Prices(NamedTuple):
+    buying: float
+    feeding_in: float
+    taking: float
+    giving: float
+
+
+def _prices(tariff: SlotTariff, slots: int, shared_per_kwh: float | None) -> _Prices:
+    """Return the first slot's prices per kWh; neighbours' are the utility's where sharing gains nothing."""
+    buy, sell = float(tariff.energy_prices(slots)[0]), float(tariff.feed_in_prices(slots)[0])
+    fee = float(tariff.neighbour_charges(slots)[0])
+    shared = (buy - fee + sell) / 2 if shared_per_kwh is None else shared_per_kwh
+    if buy - fee <= sell:
+        return _Prices(buy, sell, buy, sell)
+    shared = min(max(shared, sell), buy - fee)
+    return _Prices(buy, sell, shared + fee, shared)
+
+
+def _levels(
+    battery: HomeBattery,
+    tariff: SlotTariff,
+    prices: _Prices,
+    need_kwh: FloatArray,
+    free_kwh: FloatArray,
+    slot_h: float,
+) -> list[Levels]:
+    """Return the levels at each of the prices.
+
+    Between slots of one price a battery buys from the grid and feeds in late, when more is known. It stores
+    spare energy and covers a need at once, because a later chance may not come.
+
+    Parameters
+    ----------
+    need_kwh : (futures, H), what the meter would show without the battery, beyond the exchange
+    free_kwh : (H,), what the highest draw leaves to the battery
+    """
+    slots, efficiency, most_kwh = free_kwh.size, battery.efficiency, battery.power_kw * slot_h
+    buy, sell, now = tariff.energy_prices(slots), tariff.feed_in_prices(slots), np.array(prices)
+    filling = (now + battery.wear_per_kwh + TIE_PER_KWH * np.array([1, -1, -1, -1])) / efficiency
+    keeping = (now + TIE_PER_KWH * np.array([1, -1, 1, 1])) * efficiency
+    values = np.concatenate([filling, keeping])[:, None, None]
+    sells_above, buys_below = values / efficiency, values * efficiency - battery.wear_per_kwh
+    lack_kwh, spare_kwh = np.maximum(need_kwh, 0.0), np.maximum(-need_kwh, 0.0)
+    out_kwh = np.where(sell > sells_above, most_kwh, lack_kwh * (buy > sells_above))
+    bought_kwh = most_kwh * np.where(buy < buys_below - 2 * TIE_PER_KWH, 1.0, EASY_SHARE * (buy < buys_below))
+    in_kwh = np.maximum(bought_kwh, spare_kwh * (sell < buys_below))
+    taken_kwh = np.clip(np.minimum(in_kwh - out_kwh, free_kwh), -most_kwh, most_kwh)
+    rises_wh = WH_PER_KWH * np.minimum(taken_kwh * efficiency, taken_kwh / efficiency).mean(axis=1)
+    full_wh = WH_PER_KWH * battery.capacity_kwh
+    reserve_wh, levels_wh = battery.reserve_share * full_wh, []
+    for value, later_wh in zip(values.ravel().tolist(), rises_wh[:, :0:-1].tolist(), strict=True):
+        level_wh = reserve_wh if value > 0 else full_wh
+        for rise_wh in later_wh:
+            level_wh = min(max(level_wh - rise_wh, reserve_wh), full_wh)
+        levels_wh.append(level_wh)
+    fills_wh, keeps_wh = levels_wh[: now.size], levels_wh[now.size :]
+    fills_wh[0] = fills_wh[0] if fills_wh[0] > reserve_wh else 0.0  # nothing is bought just for the reserve
+    return [Levels(*both) for both in zip(fills_wh, keeps_wh, strict=True)]
+
+
+def _car(planned: Planned, tariff: SlotTariff, prices: _Prices, *, most_w: float, slot_h: float) -> CarCourse:
+    """Let a car take now what it would buy from the grid for more, later in the same stay; never less."""
+    levels_wh = np.array([planned.start.car_wh, *planned.car_wh])
+    has_left = np.diff(levels_wh) < 0
+    taken_wh = np.where(has_left, levels_wh[1:], np.diff(levels_wh))
+    bought_wh = np.clip(planned.beyond_wh, 0, taken_wh)[1:] * (np.cumsum(has_left[1:]) == 0)
+    later_per_kwh = tariff.energy_prices(taken_wh.size)[1:]
+
+    def power_w(price_per_kwh: float) -> float:
+        return min(float(taken_wh[0] + bought_wh[later_per_kwh > price_per_kwh].sum()) / slot_h, most_w)
+
+    return CarCourse(
+        planned_w=power_w(np.inf),
+        with_sun_w=power_w(prices.feeding_in),
+        with_neighbours_w=power_w(prices.taking),
+    )

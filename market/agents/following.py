@@ -1,0 +1,132 @@
+"""The control within a slot: from the slot's course, telemetry and the community's signal to set points.
+
+A home first finds what is best for itself at the utility's prices. It offers the community only what pays it
+at the price between neighbours, and a signal can ask for no more than that offer. Without a fresh signal it
+keeps to its own plan. Power is in W, and positive where it is drawn.
+"""
+
+from typing import Final, NamedTuple
+
+from market.agents.balance import Report, Signal
+from market.agents.course import BatteryCourse, Course, Levels
+from market.agents.ports import SetPoints, Telemetry
+
+SHORTEST_S: Final = 120
+"""A battery takes so long at least to reach a level, so that the end of a slot brings no burst."""
+
+SAME_W: Final = 20.0
+"""A set point so close to what the inverter would do by itself leaves it in its normal mode."""
+
+
+class _Choice(NamedTuple):
+    """A device's power: what is best for the home alone, and how far below and above that sharing pays."""
+
+    least_w: float
+    own_w: float
+    most_w: float
+
+    def at(self, share: float) -> float:
+        return self.own_w + share * (self.most_w - self.own_w if share > 0 else self.own_w - self.least_w)
+
+
+class _Choices(NamedTuple):
+    """`rest_w` is what the meter would show without the battery, and with the car at its own choice."""
+
+    rest_w: float
+    battery: _Choice | None
+    car: _Choice | None
+
+
+def report_of(course: Course, telemetry: Telemetry) -> Report:
+    """Return what a home tells the community; it does not depend on how the home answers the signal."""
+    rest_w, battery, car = _choices(course, telemetry)
+    choices = [each for each in (battery, car) if each is not None]
+    return Report(
+        draw_w=float(round(rest_w + (battery.own_w if battery else 0.0))),
+        less_w=float(round(sum(each.own_w - each.least_w for each in choices))),
+        more_w=float(round(sum(each.most_w - each.own_w for each in choices))),
+    )
+
+
+def set_points(course: Course, telemetry: Telemetry, signal: Signal | None, *, until_s: int) -> SetPoints:
+    """Return what devices are to do now; with a course of another time they stay in their normal mode."""
+    if not _holds(course, telemetry):
+        return SetPoints(until_s=until_s)
+    rest_w, battery, car = _choices(course, telemetry)
+    share = _clip(signal.share, -1.0, 1.0) if signal is not None and signal.is_fresh(telemetry.at_s) else None
+    car_w = None if car is None else car.at(share or 0.0)
+    battery_w = None
+    if battery is not None and course.battery is not None:
+        planned_w = _clip(course.aim_w - rest_w, battery.least_w, battery.most_w)
+        battery_w = planned_w if share is None else battery.at(share)
+        car_more_w = car_w - min(telemetry.car_w or 0.0, car.own_w) if car and car_w else 0.0
+        if abs(battery_w - _usual_w(course.battery, telemetry, rest_w + car_more_w)) <= SAME_W:
+            battery_w = None
+    return SetPoints(until_s=until_s, battery_w=battery_w, car_w=car_w, heat_pump_c=course.heat_pump_c)
+
+
+def _holds(course: Course, telemetry: Telemetry) -> bool:
+    """Tell whether a course is for now; it serves a little longer, while the next plan is made."""
+    return course.start_s - SHORTEST_S <= telemetry.at_s < course.end_s + SHORTEST_S
+
+
+def _choices(course: Course, telemetry: Telemetry) -> _Choices:
+    rest_w, battery, car = telemetry.grid_w, None, None
+    if not _holds(course, telemetry):
+        return _Choices(rest_w, None, None)
+    has_battery = None not in (course.battery, telemetry.battery_w, telemetry.stored_wh)
+    if has_battery:
+        rest_w -= telemetry.battery_w or 0.0
+    if course.car is not None and telemetry.car_is_plugged_in is not False:
+        drawn_w = telemetry.car_w or 0.0
+        rest_w -= drawn_w
+        own_w = _clip(course.firm_w - rest_w, course.car.planned_w, course.car.with_sun_w)
+        own_w = _clip(course.connection_w - rest_w, 0.0, own_w)
+        most_w = max(min(course.car.with_neighbours_w, course.peak_w - rest_w), own_w)
+        car = _Choice(own_w, own_w, own_w if telemetry.car_w is None else most_w)
+        rest_w += min(drawn_w, own_w)  # a car that is full takes nothing, whatever it may
+    if has_battery and course.battery is not None:
+        battery = _battery(course, course.battery, telemetry, rest_w, car)
+    return _Choices(rest_w, battery, car)
+
+
+def _battery(
+    course: Course, levels: BatteryCourse, telemetry: Telemetry, rest_w: float, car: _Choice | None
+) -> _Choice:
+    has, stored_wh = levels.battery, telemetry.stored_wh or 0.0
+    hours = max(course.end_s - telemetry.at_s, SHORTEST_S) / 3600
+    above_reserve_wh = max(stored_wh - 1_000 * has.capacity_kwh * has.reserve_share, 0.0)
+    lowest_w = -min(
+        1_000 * has.power_kw,
+        above_reserve_wh * has.efficiency / hours,
+        max(rest_w, 0.0) + levels.export_w,
+        max(course.connection_w + rest_w, 0.0),
+    )
+    highest_w = _clip(course.peak_w - rest_w, lowest_w, 1_000 * has.power_kw)
+
+    def wanted_w(at: Levels) -> float:
+        if stored_wh < at.fill_wh:
+            return (at.fill_wh - stored_wh) / has.efficiency / hours
+        return min(at.keep_wh - stored_wh, 0.0) * has.efficiency / hours
+
+    def best_w(drawing: Levels, sending: Levels) -> float:
+        """Bring the meter to rest, unless it pays to draw or to send energy at these prices."""
+        power_w = _clip(course.firm_w - rest_w, wanted_w(drawing), wanted_w(sending))
+        return _clip(power_w, lowest_w, highest_w)
+
+    own_w = best_w(levels.buying, levels.feeding_in)
+    left_w = course.peak_w - rest_w - (car.most_w - min(telemetry.car_w or 0.0, car.own_w) if car else 0.0)
+    most_w = min(best_w(levels.taking, levels.feeding_in), left_w)
+    return _Choice(min(best_w(levels.buying, levels.giving), own_w), own_w, max(most_w, own_w))
+
+
+def _usual_w(levels: BatteryCourse, telemetry: Telemetry, rest_w: float) -> float:
+    """Return the battery's power under an inverter's self-consumption rule."""
+    most_w, stored_wh = 1_000 * levels.battery.power_kw, telemetry.stored_wh or 0.0
+    is_empty, is_full = stored_wh < 1, stored_wh > 1_000 * levels.battery.capacity_kwh - 1
+    return _clip(-rest_w, 0.0 if is_empty else -most_w, 0.0 if is_full else most_w)
+
+
+def _clip(value: float, low: float, high: float) -> float:
+    """Return the nearest value in a range; `low` wins if the range is empty."""
+    return max(min(value, high), low)
