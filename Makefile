@@ -30,8 +30,9 @@ reproduce: $(STAMP)  ## the papers' figures, our numbers beside theirs (DATA=FOL
 engine: $(STAMP)  ## find CometBFT, or build it into the user's cache (needs Go or the package registries once)
 	@$(BIN)/python -c "from network.engine_binary import install_engine; print(install_engine(print))"
 
-services:  ## install PostgreSQL, SoftHSM, Chromium and libfaketime from the system's packages, for tests
+services:  ## install PostgreSQL, SoftHSM, Chromium, libfaketime, mosquitto and Home Assistant, for tests
 	@bash tools/install_services.sh
+	@bash tools/install_home_assistant.sh
 
 test: $(STAMP)  ## the usual tests, some minutes
 	$(BIN)/python tools/run_tests.py $(PYTEST_ARGS)

@@ -1,0 +1,38 @@
+#!/usr/bin/env bash
+# Installs what the long tests of devices run against into the user's cache: mosquitto and Home Assistant (900 MB).
+# Does nothing where both are there. Starts nothing: tests/market/devices/rig.py starts them, on loopback.
+set -euo pipefail
+
+lock="$(cd "$(dirname "$0")" && pwd)/home_assistant.lock"
+cache="${XDG_CACHE_HOME:-$HOME/.cache}/wattloom/services"
+mosquitto="$cache/mosquitto-2.0.20"
+python="$cache/python-3.14"
+home_assistant="$cache/home-assistant-$(sed -n 's/^homeassistant==//p' "$lock")"
+
+fail() { echo "$1" >&2; exit 1; }
+from_conda_forge() { rm -rf "$1"; micromamba create --quiet --yes --prefix "$1" --channel conda-forge "$2" >/dev/null; }
+is_new_enough() { "$1" -c 'import sys; sys.exit(not (3, 14, 2) <= sys.version_info < (3, 15))' 2>/dev/null; }
+
+mkdir -p "$cache"
+if [ ! -x "$mosquitto/sbin/mosquitto" ] && ! PATH="$PATH:/usr/sbin" command -v mosquitto >/dev/null; then
+  command -v micromamba >/dev/null ||
+    fail "mosquitto is missing: install it with this system's package manager, or install micromamba and run this again"
+  from_conda_forge "$mosquitto" mosquitto=2.0.20
+fi
+
+cmp -s "$lock" "$home_assistant/installed.lock" && exit 0
+
+if is_new_enough python3.14; then
+  interpreter=python3.14
+else
+  interpreter="$python/bin/python"
+  if ! is_new_enough "$interpreter"; then
+    command -v micromamba >/dev/null ||
+      fail "Home Assistant needs Python 3.14.2 or a later 3.14: put python3.14 or micromamba on the PATH and run this again"
+    from_conda_forge "$python" "python>=3.14.2,<3.15"
+  fi
+fi
+echo "installing Home Assistant into $home_assistant"
+"$interpreter" -m venv --clear "$home_assistant"
+"$home_assistant/bin/python" -m pip install --quiet --disable-pip-version-check --no-compile --no-deps --requirement "$lock"
+cp "$lock" "$home_assistant/installed.lock"
