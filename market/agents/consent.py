@@ -1,9 +1,11 @@
 """Consent: what may be done with a home's data beyond billing it.
 
-A home gives all of it when it joins, and can withdraw each part by itself. Source: GDPR, article 7(3).
+A home gives `ON_JOINING` when it joins, and can give or withdraw each part by itself. Source: GDPR, article 7.
 """
 
+from collections.abc import Collection
 from enum import StrEnum
+from typing import Final
 
 import msgspec
 
@@ -25,3 +27,18 @@ class Consent(msgspec.Struct, frozen=True, kw_only=True):
     purpose: Purpose
     is_given: bool = True
     since_s: int | None = None
+
+
+ON_JOINING: Final = tuple(
+    Consent(purpose=each) for each in (Purpose.DEVICES, Purpose.TRADING, Purpose.SUPPORT)
+)
+"""A purpose that a home's consents do not name is refused."""
+
+
+def chosen(consents: tuple[Consent, ...], given: Collection[str], *, at_s: int) -> tuple[Consent, ...]:
+    """Return the consents of a home that now gives just these; each keeps when it has last changed."""
+    known = {each.purpose: each for each in consents}
+    for purpose in Purpose:
+        if (purpose in given) != (purpose in known and known[purpose].is_given):
+            known[purpose] = Consent(purpose=purpose, is_given=purpose in given, since_s=at_s)
+    return tuple(known.values())
