@@ -3,7 +3,7 @@
 Power is in W, and positive where it is drawn from the grid or taken by a device.
 """
 
-from typing import Protocol
+from typing import Protocol, runtime_checkable
 
 import msgspec
 
@@ -24,6 +24,8 @@ class Telemetry(msgspec.Struct, frozen=True, kw_only=True):
     sun_w : generation, never negative
     battery_w : negative while the battery discharges
     stored_wh : energy in the battery
+    by_hand : devices that a person has taken over: "battery", "car" or "heat_pump"
+    notes : sentences for the family about readings that are missing
     """
 
     at_s: int
@@ -36,6 +38,8 @@ class Telemetry(msgspec.Struct, frozen=True, kw_only=True):
     heat_pump_w: float | None = None
     indoor_c: float | None = None
     outdoor_c: float | None = None
+    by_hand: tuple[str, ...] = ()
+    notes: tuple[str, ...] = ()
 
     @property
     def load_w(self) -> float:
@@ -78,4 +82,27 @@ class Devices(Protocol):
 
     def close(self) -> None:
         """End the link."""
+        ...
+
+
+class Weather(msgspec.Struct, frozen=True, kw_only=True):
+    """A home's solar and weather forecast, as points of Unix seconds and a value, in ascending order.
+
+    Fields
+    ------
+    sun_w : mean generation from a point's time to the next point
+    cloud_share : from 0 to 1
+    """
+
+    sun_w: tuple[tuple[int, float], ...] = ()
+    outdoor_c: tuple[tuple[int, float], ...] = ()
+    cloud_share: tuple[tuple[int, float], ...] = ()
+
+
+@runtime_checkable
+class Forecasting(Protocol):
+    """Devices that may also have a forecast."""
+
+    def weather(self, at_s: int) -> Weather | None:
+        """Return the newest forecast, or None if the home has none; raise `DeviceError`."""
         ...
