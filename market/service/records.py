@@ -230,6 +230,11 @@ class Records:
         """Keep homes' new plans."""
         self._put(plans, [{"home": home, "plan": _encode(plan)} for home, plan in made.items()], "home")
 
+    def forget_plan(self, home: str) -> None:
+        """Erase the plan of a home whose agent has moved away."""
+        with self._database.erasing() as connection:
+            connection.execute(delete(plans).where(plans.c.home == home))
+
     def last_entry(self) -> Entry | None:
         """Return the newest entry of the journal."""
         row = next(iter(self._database.rows(_LAST_ENTRY)), None)

@@ -1,0 +1,190 @@
+"""What an agent at home and its utility's portal tell each other, as JSON over HTTPS.
+
+A pairing code admits a new key; all later requests are signed by that key. The two sides may run different
+releases, so these records ignore fields that they do not know.
+"""
+
+import re
+import secrets
+from datetime import date
+from typing import Annotated, Final
+
+import msgspec
+import numpy as np
+from msgspec import Meta
+
+from market.agents.devices import HeatPump, HomeCar
+from market.agents.household import Boldness, HomeBattery, Household
+from market.agents.store import Reading
+from market.local_time import Ints, SlotCalendar, time_zone
+from market.tariffs.tariff import Tariff
+
+PAIR, START, LEAVE = "/agent/pair", "/agent/start", "/agent/leave"
+MARKET, BILLS = "/agent/market", "/agent/bills"
+
+HOME_HEADER, TIME_HEADER, SIGNATURE_HEADER = "Wattloom-Home", "Wattloom-Time", "Wattloom-Signature"
+
+MOST_SKEW_S: Final = 60
+"""A clock that is further off than this is wrong."""
+
+BILLED_DAYS: Final = 62
+"""An agent follows so many days' bills; corrections of older ones stay in the portal."""
+
+LETTERS: Final = "0123456789ABCDEFGHJKMNPQRSTVWXYZ"
+"""Crockford's Base32, which has no letters that look like digits."""
+
+CODE_LETTERS: Final = 12
+
+
+def new_code() -> str:
+    """Return a pairing code of 60 bits, such as 7K2M-Q9XD-41TR."""
+    return "-".join("".join(secrets.choice(LETTERS) for _ in range(4)) for _ in range(CODE_LETTERS // 4))
+
+
+def plain_code(typed: str) -> str:
+    """Return a code without what people may type otherwise: case, dashes, spaces, O for 0, I or L for 1."""
+    return re.sub(r"[\s-]", "", typed.upper()).translate(str.maketrans("OIL", "011"))
+
+
+def signed_bytes(path: str, home: str, at_s: int, body: bytes) -> bytes:
+    """Return what an agent signs of a request; no transaction begins so, since "w" is no Protobuf tag."""
+    return f"wattloom portal request 1\n{path}\n{home}\n{at_s}\n".encode() + body
+
+
+class Problem(msgspec.Struct, frozen=True, kw_only=True):
+    """Why a request is refused.
+
+    Fields
+    ------
+    is_final : the code or the key is not admitted; no proxy's refusal is taken for that
+    now_s : the portal's time, if the agent's clock is the reason
+    """
+
+    error: str
+    is_final: bool = False
+    now_s: int | None = None
+
+
+class Nothing(msgspec.Struct, frozen=True):
+    """A request or an answer without fields."""
+
+
+class Pair(msgspec.Struct, frozen=True, kw_only=True):
+    """A pairing code with the new key: DER SubjectPublicKeyInfo, hexadecimal."""
+
+    code: Annotated[str, Meta(max_length=64)]
+    public_key: Annotated[str, Meta(pattern=r"\A([0-9a-f]{2}){1,200}\Z")]
+
+
+class HomeModel(msgspec.Struct, frozen=True, kw_only=True):
+    """What only the home's agent needs to know; it moves with the agent."""
+
+    battery: HomeBattery | None = None
+    car: HomeCar | None = None
+    heat_pump: HeatPump | None = None
+    boldness: Boldness = Boldness.BOLD
+
+    @classmethod
+    def of(cls, household: Household) -> "HomeModel":
+        """Return a household's."""
+        return cls(**{name: getattr(household, name) for name in cls.__struct_fields__})
+
+
+class Member(msgspec.Struct, frozen=True, kw_only=True):
+    """What the utility keeps of a home, as in `Household`; `consents` names the purposes that it allows."""
+
+    home: str
+    meter: str
+    connection_kw: Annotated[float, Meta(gt=0, le=1_000)]
+    since: date | None
+    until: date | None
+    trades_from: date | None
+    consents: tuple[str, ...]
+
+
+class MarketFacts(msgspec.Struct, frozen=True, kw_only=True):
+    """All that an agent needs to know of its market.
+
+    Fields
+    ------
+    gateways, gateway_ca : host:port of each, and the PEM of their TLS root
+    is_replayed : the market is a simulation, whose only clock is the ledger's
+    battery_resale : whether batteries may buy energy to sell it to neighbours
+    spot_nano_per_wh : what plans assume for each quarter hour of the days around today
+    """
+
+    organisation: str
+    chain_id: str
+    time_zone: str
+    slot_s: Annotated[int, Meta(ge=900, le=3_600, multiple_of=900)]
+    gateways: Annotated[tuple[str, ...], Meta(min_length=1)]
+    gateway_ca: str
+    is_replayed: bool
+    battery_resale: bool
+    member: Member
+    tariff: Tariff
+    spot_nano_per_wh: dict[date, list[int]]
+
+    @property
+    def calendar(self) -> SlotCalendar:
+        """The market's days and slots."""
+        return SlotCalendar(time_zone(self.time_zone), self.slot_s)
+
+    @property
+    def party_id(self) -> str:
+        """The home's name on the ledger."""
+        return f"{self.organisation}.{self.member.home}"
+
+    def of_day(self, day: date, /) -> Ints | None:
+        """Return a day's spot prices, as `SpotPrices` do."""
+        prices = self.spot_nano_per_wh.get(day)
+        return None if prices is None else np.array(prices, dtype=np.int64)
+
+    expected = of_day
+
+    def priced_tariff(self) -> Tariff:
+        """Return the tariff with its spot prices."""
+        return self.tariff.with_spot(self)
+
+
+class Welcome(msgspec.Struct, frozen=True, kw_only=True):
+    """What a new agent begins with; `readings` are the last days that its devices told, by their midnight."""
+
+    market: MarketFacts
+    model: HomeModel
+    readings: dict[int, Reading]
+
+
+class Started(msgspec.Struct, frozen=True, kw_only=True):
+    """Whether the key has its mandate; if not, the browser that keeps the home's key has yet to confirm."""
+
+    has_mandate: bool
+
+
+class SettledDay(msgspec.Struct, frozen=True, kw_only=True):
+    """A day's bill slot by slot, without VAT and fixed charges; positive: drawn, and paid.
+
+    Fields
+    ------
+    mark : changes with each correction
+    total_nano : what the home pays, with the rebate taken off
+    """
+
+    day: date
+    mark: str
+    start_s: int
+    metered_wh: list[int]
+    total_nano: list[int]
+    rebate_nano: list[int]
+
+
+class KnownBills(msgspec.Struct, frozen=True, kw_only=True):
+    """The marks of the bills that an agent has."""
+
+    marks: dict[date, str] = {}
+
+
+class NewBills(msgspec.Struct, frozen=True, kw_only=True):
+    """The bills that are new or corrected."""
+
+    days: list[SettledDay]
