@@ -14,12 +14,17 @@ from market.homes.checks import FloatArray
 from market.homes.devices.device import Data, DeviceModel, HomeSetting, Series, before
 from market.homes.devices.hvac import Hvac
 from market.local_time import Ints, local_time
+from market.units import WH_PER_KWH
+from wattloom import DAY_S
 
 SATURDAY: Final = 5
 
 HOUSE_KWH_PER_K: Final = 8.0
 HOUSE_K_PER_KW: Final = 7.0
 """Assumed of every house: it needs 3 kW of heat at 0 °C, and cools by 0.4 K an hour without."""
+
+HEAT_PER_KWH: Final = 3.0
+"""The coefficient of performance (COP) that is assumed of every heat pump."""
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -39,12 +44,14 @@ class DeviceState(msgspec.Struct, frozen=True, kw_only=True):
     stored_wh : what the battery holds
     own_sun_wh : the part of it that the home's own panels gave; see `market.homes.own_sun`
     car_wh : what the car has taken since it came home
+    car_is_plugged_in : None: unknown, so it is assumed to keep its usual times
     indoor_c : None: unknown, so the low end of the comfort band is assumed
     """
 
     stored_wh: int = 0
     own_sun_wh: int = 0
     car_wh: int = 0
+    car_is_plugged_in: bool | None = None
     indoor_c: float | None = None
 
 
@@ -90,23 +97,63 @@ class HomeCar(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=T
             found[(starts >= back_s) & (starts + outlook.starts.step <= gone_s)] = gone_s
         return found
 
+    def expected_departures(self, outlook: Outlook, state: DeviceState, wish: CarWish | None) -> Ints:
+        """Return `departures`, corrected by what the charger reports and by a wish.
+
+        A car that is home early stays. One that is late is expected in the next slot.
+        """
+        found, starts = self.departures(outlook), outlook.starts
+        is_here = state.car_is_plugged_in
+        if is_here is None and wish is not None and wish.at_once and wish.holds(starts.start):
+            is_here = True
+        if is_here and not found[0]:
+            back = next(iter(np.flatnonzero(found)), len(found))
+            found[:back] = found[back] if back < len(found) else starts.stop + DAY_S
+        elif is_here is False:
+            found[0] = 0
+        if wish is not None and (wished := _wished(wish, starts, found)).size:
+            usual_s = int(found[wished[-1]])
+            found[(found > 0) & (found == usual_s)] = found[wished] = max(usual_s, wish.until_s)
+        return found
+
     def over(
-        self, outlook: Outlook, *, taken_kwh: float, free_kwh: FloatArray, dearest_per_kwh: float
+        self,
+        outlook: Outlook,
+        state: DeviceState,
+        wish: CarWish | None,
+        *,
+        free_kwh: FloatArray,
+        dearest_per_kwh: float,
     ) -> "Charger":
         """Return its part of the home's problem; `free_kwh` (T,) is what the connection has left for it."""
-        starts, slot_s = outlook.starts, outlook.starts.step
-        since_before = replace(outlook, starts=range(starts.start - slot_s, starts.stop, slot_s))
-        departures = self.departures(since_before)
-        leaves_s = departures[1:]
-        is_home = leaves_s > 0
+        starts, slot_s, taken_kwh = outlook.starts, outlook.starts.step, state.car_wh / WH_PER_KWH
+        leaves_s = self.expected_departures(outlook, state, wish)
+        is_home, next_ends_s = leaves_s > 0, np.array(starts) + 2 * slot_s
+        most_kwh = np.where(is_home, np.clip(free_kwh, 0.0, self.power_kw * slot_s / 3600), 0.0)
+        due_kwh, need_kwh = np.where(is_home & (leaves_s < next_ends_s), self.need_kwh, 0.0), self.need_kwh
+        if wish is not None and (wished := _wished(wish, starts, leaves_s)).size:
+            wish_kwh = wish.need_wh / WH_PER_KWH
+            need_kwh = max(need_kwh, wish_kwh)
+            if wish.at_once:
+                due_kwh[wished] = np.minimum(taken_kwh + np.cumsum(most_kwh[wished]), wish_kwh)
+            elif wish.until_s < next_ends_s[wished[-1]]:
+                due_kwh[wished[-1]] = wish_kwh
         return Charger(
-            most_kwh=np.where(is_home, np.clip(free_kwh, 0.0, self.power_kw * slot_s / 3600), 0.0),
-            stays=1.0 * (is_home & (leaves_s == departures[:-1])),
-            due_kwh=np.where(is_home & (leaves_s < np.array(starts) + 2 * slot_s), self.need_kwh, 0.0),
-            need_kwh=self.need_kwh,
-            start_kwh=min(taken_kwh, self.need_kwh),
+            most_kwh=most_kwh,
+            stays=1.0 * (is_home & (leaves_s == np.r_[leaves_s[0], leaves_s[:-1]])),
+            due_kwh=due_kwh,
+            need_kwh=need_kwh,
+            start_kwh=min(taken_kwh, need_kwh),
             penalty_per_kwh=2 * dearest_per_kwh,
         )
+
+
+def _wished(wish: CarWish, starts: range, leaves_s: Ints) -> Ints:
+    """Return the slots in which a car can charge for a wish: from when it is home until the wish lapses."""
+    starts_s = np.array(starts)
+    is_in_time = starts_s + (1 if wish.at_once else starts.step) <= wish.until_s
+    is_in_time[0] = wish.holds(starts.start)
+    return np.flatnonzero(is_in_time & np.maximum.accumulate(leaves_s > 0))
 
 
 class HeatPump(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -126,6 +173,7 @@ class HeatPump(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
             start_c=self.low_c if indoor_c is None else indoor_c,
             capacity_kwh_per_k=HOUSE_KWH_PER_K,
             resistance_k_per_kw=HOUSE_K_PER_KW,
+            cop_heating=HEAT_PER_KWH,
             power_kw=self.power_kw,
             discomfort_per_k2_h=0.0,
             penalty_per_k_h=2 * HOUSE_KWH_PER_K * dearest_per_kwh,

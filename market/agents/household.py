@@ -8,7 +8,7 @@ import msgspec
 import numpy as np
 from msgspec import Meta
 
-from market.agents.consent import Consent, Purpose
+from market.agents.consent import ON_JOINING, Consent, Purpose
 from market.agents.devices import CarWish, DeviceState, HeatPump, HomeCar, Outlook
 from market.agents.meter_prices import at_one_meter
 from market.homes.checks import FloatArray
@@ -63,6 +63,7 @@ class Household(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
     since, until : first and last day on which it takes part; None: no end is known
     trades_from : its agent makes no trades for days before; what is left over is shared all the same
     agent_orders : its agent may order in the books; with orders a home can pay more than its tariff
+    own_agent : public key of its agent, hexadecimal, if that runs at home; the utility then knows no devices
     """
 
     home: str
@@ -79,7 +80,13 @@ class Household(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
     wants_erasure: bool = False
     trades_from: date | None = None
     agent_orders: bool = False
-    consents: tuple[Consent, ...] = tuple(Consent(purpose=each) for each in Purpose)
+    consents: tuple[Consent, ...] = ON_JOINING
+    own_agent: str = ""
+
+    @property
+    def is_hosted(self) -> bool:
+        """Whether its utility plans and trades for it."""
+        return not self.own_agent
 
     def allows(self, purpose: Purpose) -> bool:
         """Tell whether it consents to a use of its data."""
@@ -162,8 +169,8 @@ def home_over(
     if (pump := household.heat_pump) is not None and outlook.outdoor_c is not None:
         devices.append(pump.over(outlook.outdoor_c, indoor_c=state.indoor_c, dearest_per_kwh=dearest))
     if (car := household.car) is not None:
-        taken_kwh = state.car_wh / WH_PER_KWH
-        devices.append(car.over(outlook, taken_kwh=taken_kwh, free_kwh=free_kwh, dearest_per_kwh=dearest))
+        wish = household.car_wish
+        devices.append(car.over(outlook, state, wish, free_kwh=free_kwh, dearest_per_kwh=dearest))
     own_sun = None
     if household.battery is not None and not resale and (trades_wh is None or trades_wh.min() < 0):
         names = tuple(each.name for each in devices if not isinstance(each, MustRun | Renewable))

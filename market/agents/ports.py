@@ -20,6 +20,7 @@ class Telemetry(msgspec.Struct, frozen=True, kw_only=True):
     Fields
     ------
     at_s : time of the reading, Unix seconds
+    mean_s : powers are the means of so many seconds before; 0: they are those of the moment
     grid_w : at the meter; negative while the home feeds in
     sun_w : generation, never negative
     battery_w : negative while the battery discharges
@@ -29,6 +30,7 @@ class Telemetry(msgspec.Struct, frozen=True, kw_only=True):
     """
 
     at_s: int
+    mean_s: int = 0
     grid_w: float
     sun_w: float = 0.0
     battery_w: float | None = None

@@ -1,0 +1,183 @@
+"""Simulated devices for replays: a battery with losses and limits, a car, a heat pump, and their meter.
+
+They obey set points as far as physics allows. In normal mode the battery follows an inverter's
+self-consumption rule, the car charges as soon as it is home, and the heat pump keeps the low end of its band.
+"""
+
+import math
+from collections.abc import Sequence
+from dataclasses import dataclass
+from datetime import tzinfo
+
+from market.agents.devices import HEAT_PER_KWH, HOUSE_K_PER_KW, HOUSE_KWH_PER_K, DeviceState, Outlook
+from market.agents.household import Household
+from market.agents.ports import DeviceError, SetPoints, Telemetry
+from market.agents.tally import whole_wh
+from market.units import WH_PER_KWH
+
+NORMAL_MODE = SetPoints(until_s=0)
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class Surroundings:
+    """What nobody steers, in T slots: a home's use and sun in Wh, and the weather, if it is known; (T,)."""
+
+    starts: range
+    zone: tzinfo
+    load_wh: Sequence[int]
+    sun_wh: Sequence[int]
+    outdoor_c: Sequence[float] | None = None
+
+
+class SimulatedDevices:
+    """One home's `Devices`, which live on to the time at which they are read.
+
+    Use and sun are constant within a slot. At its end the state is rounded as a reading keeps it, so devices
+    that begin from a reading go on exactly as those that made it. Without weather there is no heat pump.
+
+    Attributes
+    ----------
+    counted_wh : import less export that the meter has counted in the last slot that is over
+    """
+
+    def __init__(
+        self, household: Household, around: Surroundings, *, state: DeviceState | None = None, at_s: int
+    ) -> None:
+        state = state or DeviceState()
+        self.counted_wh = 0
+        self._home, self._around, self._at_s = household, around, at_s
+        self._pump = None if around.outdoor_c is None else household.heat_pump
+        self._points, self._meter_wh = NORMAL_MODE, 0.0
+        capacity_wh = 0.0 if household.battery is None else household.battery.capacity_kwh * WH_PER_KWH
+        self._stored_wh, self._car_wh = min(state.stored_wh, capacity_wh), float(state.car_wh)
+        usual_c = 0.0 if self._pump is None else self._pump.low_c
+        self._indoor_c = usual_c if state.indoor_c is None else state.indoor_c
+        self._begin_slot()
+
+    def read(self, at_s: int) -> Telemetry:
+        """Live until a time; return the state then, and mean powers since the last reading.
+
+        Raises `DeviceError` for a time of which the surroundings know nothing.
+        """
+        starts, mean_s = self._around.starts, max(at_s - self._at_s, 0)
+        if self._at_s < starts.start or max(at_s, self._at_s) > starts.stop:
+            raise DeviceError(f"{self._home.home}: the measurements of this simulation have ended")
+        if mean_s:
+            means_w = [0.0] * 5
+            while self._at_s < at_s:
+                until_s = self._points.until_s if self._points.until_s > self._at_s else at_s
+                for_s = min(at_s, until_s, self._ends_s) - self._at_s
+                powers_w = self._powers_w(for_s)
+                means_w = [mean + w * for_s / mean_s for mean, w in zip(means_w, powers_w, strict=True)]
+                self._live(for_s, *powers_w)
+        else:
+            means_w = list(self._powers_w(1))
+        load_w, sun_w, battery_w, car_w, pump_w = means_w
+        has_battery, has_car = self._home.battery is not None, self._home.car is not None
+        return Telemetry(
+            at_s=at_s,
+            mean_s=mean_s,
+            grid_w=load_w - sun_w + battery_w + car_w + pump_w,
+            sun_w=sun_w,
+            battery_w=battery_w if has_battery else None,
+            stored_wh=self._stored_wh if has_battery else None,
+            car_w=car_w if has_car else None,
+            car_is_plugged_in=self._is_plugged_in if has_car else None,
+            heat_pump_w=None if self._pump is None else pump_w,
+            indoor_c=None if self._pump is None else self._indoor_c,
+            outdoor_c=None if self._pump is None else self._reported_c,
+        )
+
+    def apply(self, set_points: SetPoints) -> None:
+        """Obey set points from the last reading on, until they expire."""
+        self._points = set_points
+
+    def release(self) -> None:
+        """Return to normal mode."""
+        self._points = NORMAL_MODE
+
+    close = release
+
+    def _begin_slot(self) -> None:
+        around, slot_s = self._around, self._around.starts.step
+        place = (self._at_s - around.starts.start) // slot_s
+        self._ends_s = around.starts.start + (place + 1) * slot_s
+        before, place = (min(max(each, 0), len(around.starts) - 1) for each in (place - 1, place))
+        self._load_w = float(around.load_wh[place]) * 3600 / slot_s
+        self._sun_w = float(around.sun_wh[place]) * 3600 / slot_s
+        if around.outdoor_c is not None:  # a slot's mean is reported once it is over: nobody sees the future
+            self._outdoor_c, self._reported_c = (float(around.outdoor_c[at]) for at in (place, before))
+        self._is_plugged_in = self._car_is_home(self._ends_s - slot_s)
+        if not self._is_plugged_in:
+            self._car_wh = 0.0
+
+    def _car_is_home(self, start_s: int) -> bool:
+        """Tell whether the car keeps its usual stay in a slot, or stays on until it is to be ready."""
+        car, wish, slot_s = self._home.car, self._home.car_wish, self._around.starts.step
+        if car is None:
+            return False
+        waits = wish is not None and not wish.at_once and start_s + slot_s <= wish.until_s
+        end_s = wish.until_s if wish is not None and waits else start_s + slot_s
+        leaves_s = car.departures(Outlook(range(start_s, end_s, slot_s), self._around.zone))
+        return bool(leaves_s[0]) or (waits and not leaves_s.any())
+
+    def _powers_w(self, for_s: int) -> tuple[float, float, float, float, float]:
+        """Return the mean power of use, sun, battery, car and heat pump in the next seconds."""
+        points = self._points if self._points.until_s > self._at_s else NORMAL_MODE
+        car_w = self._car_w(points.car_w, for_s / 3600)
+        pump_w = self._pump_w(points.heat_pump_c)
+        spare_w = self._sun_w - self._load_w - car_w - pump_w
+        battery_w = self._battery_w(spare_w if points.battery_w is None else points.battery_w, for_s / 3600)
+        return self._load_w, self._sun_w, battery_w, car_w, pump_w
+
+    def _battery_w(self, asked_w: float, hours: float) -> float:
+        if (battery := self._home.battery) is None:
+            return 0.0
+        capacity_wh, most_w = battery.capacity_kwh * WH_PER_KWH, battery.power_kw * WH_PER_KWH
+        room_w = max(capacity_wh - self._stored_wh, 0.0) / battery.efficiency / hours
+        left_w = max(self._stored_wh - battery.reserve_share * capacity_wh, 0.0) * battery.efficiency / hours
+        return max(min(asked_w, most_w, room_w), -min(most_w, left_w))
+
+    def _car_w(self, asked_w: float | None, hours: float) -> float:
+        car, wish = self._home.car, self._home.car_wish
+        if car is None or not self._is_plugged_in:
+            return 0.0
+        wished_wh = wish.need_wh if wish is not None and wish.holds(self._at_s) else 0
+        room_w = (max(car.need_kwh * WH_PER_KWH, wished_wh) - self._car_wh) / hours
+        return max(min(math.inf if asked_w is None else asked_w, car.power_kw * WH_PER_KWH, room_w), 0.0)
+
+    def _pump_w(self, target_c: float | None) -> float:
+        """Return the steady power that brings the rooms to a temperature by the end of the slot."""
+        if self._pump is None:
+            return 0.0
+        kept = _kept_heat(self._ends_s - self._at_s)
+        tends_to_c = ((self._pump.low_c if target_c is None else target_c) - kept * self._indoor_c) / (
+            1 - kept
+        )
+        needed_kw = (tends_to_c - self._outdoor_c) / (HOUSE_K_PER_KW * HEAT_PER_KWH)
+        return min(max(needed_kw, 0.0), self._pump.power_kw) * WH_PER_KWH
+
+    def _live(
+        self, for_s: int, load_w: float, sun_w: float, battery_w: float, car_w: float, pump_w: float
+    ) -> None:
+        """Let seconds pass at these powers."""
+        hours = for_s / 3600
+        self._meter_wh += (load_w - sun_w + battery_w + car_w + pump_w) * hours
+        self._car_wh += car_w * hours
+        if (battery := self._home.battery) is not None:
+            gain = battery.efficiency if battery_w > 0 else 1 / battery.efficiency
+            self._stored_wh = max(self._stored_wh + battery_w * gain * hours, 0.0)
+        if self._pump is not None:
+            tends_to_c = self._outdoor_c + HOUSE_K_PER_KW * HEAT_PER_KWH * pump_w / WH_PER_KWH
+            self._indoor_c = tends_to_c + _kept_heat(for_s) * (self._indoor_c - tends_to_c)
+        self._at_s += for_s
+        if self._at_s == self._ends_s:
+            self.counted_wh, self._meter_wh = whole_wh(self._meter_wh), 0.0
+            self._stored_wh, self._car_wh = whole_wh(self._stored_wh), whole_wh(self._car_wh)
+            self._indoor_c = round(self._indoor_c, 3)
+            self._begin_slot()
+
+
+def _kept_heat(for_s: int) -> float:
+    """Return the share of the difference between indoors and outdoors that is left after some seconds."""
+    return math.exp(-for_s / 3600 / (HOUSE_KWH_PER_K * HOUSE_K_PER_KW))
