@@ -4,6 +4,7 @@ import threading
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
+from functools import cached_property
 from types import MappingProxyType
 from typing import ClassVar
 
@@ -16,6 +17,8 @@ from network.application.application import Application, Question
 from network.application.execution import BlockResult
 from network.application.rules import RuleBook
 from network.chain.genesis import Genesis
+from network.chain.validators import ValidatorSet
+from network.proofs import public_genesis
 from network.state.errors import HeightUnavailable, KeyAbsent
 from network.state.store import Store
 from network.transactions import SignedTransaction
@@ -129,6 +132,7 @@ class Engine(ABC):
     def __init__(self, application: Application, store: Store, genesis: Genesis) -> None:
         self.chain_id = genesis.chain_id
         self.genesis_hash = genesis.hash
+        self._genesis = genesis
         self._application = application
         self._store = store
         self._followers = Followers()
@@ -218,6 +222,24 @@ class Engine(ABC):
         return gateway_pb2.ProveResponse(
             height=proven, value=proof.value, proof=proof.encode(), header=header, commit=commit
         )
+
+    def validators(self, height: int) -> ValidatorSet:  # noqa: ARG002 - for engines whose validators change
+        """Return who signs a height; may wait, and raises as `signed_header` does."""
+        return self._genesis.validator_set
+
+    def signers(self, height: int) -> gateway_pb2.SignersResponse:
+        """Return a height's signed header and validators, or for 0 the genesis; as `signed_header`."""
+        if not height:
+            return gateway_pb2.SignersResponse(genesis=self._public_genesis)
+        header, commit = self.signed_header(height)
+        answer = gateway_pb2.SignersResponse(header=header, commit=commit)
+        for each in self.validators(height).validators:
+            answer.validators.add(public_key=each.public_key, power=each.power)
+        return answer
+
+    @cached_property
+    def _public_genesis(self) -> bytes:
+        return public_genesis(self._genesis).encode()
 
     def follow(self, listener: Listener, on_stop: Callable[[], None] = lambda: None) -> Callable[[], None]:
         """Call `listener` for each new block and `on_stop` after the last, in the engine's thread.

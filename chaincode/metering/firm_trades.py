@@ -94,8 +94,13 @@ def in_slots(ctx: Context, party_id: str, slots: range) -> list[Trade]:
 
 def read(ctx: Context, party_id: str, slots: range) -> Trades:
     """Return a home's firm trades in slots, and what of them is with its own utility."""
+    found = [ctx.state.find(keys.traded(party_id, day), Traded) or Traded() for day in days_of(slots)]
+    return in_days(found, slots)
+
+
+def in_days(found: Sequence[Traded], slots: range) -> Trades:
+    """Return the firm trades in slots, given the records of all their days."""
     days = days_of(slots)
-    found = [ctx.state.find(keys.traded(party_id, day), Traded) or Traded() for day in days]
 
     def row(quarters: list[Int64Array]) -> Int64Array:
         return Int64Array(flows(quarters, days, slots))

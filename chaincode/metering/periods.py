@@ -47,6 +47,7 @@ def open_period(ctx: Context, request: OpenPeriod) -> Period:
         previous_end_s=latest.end_s,
         by_meter=True if ctx.rules_version >= 2 else UNSET,
         provisional=request.provisional or UNSET,
+        tariff_digest=request.tariff_digest,
     )
     # CHECK
     if period.slot_start_s <= ctx.block_time_s:
@@ -123,6 +124,7 @@ def set_prices(ctx: Context, request: SetPrices) -> Period:
         surplus_nano_per_wh=request.surplus_nano_per_wh,
         sharing=sharing,
         provisional=UNSET,
+        tariff_digest=request.tariff_digest,
     )
     _check_prices(period, highest=market_rules(ctx).highest_price_cap_nano_per_wh)
     # WRITE

@@ -29,6 +29,7 @@ Waiting = Annotated[int, Meta(ge=1, le=90 * 86_400, description="duration, whole
 
 Flag = Annotated[bool | UnsetType, since(2)]
 Row = Annotated[Int64Array | UnsetType, since(2)]
+Digest = Annotated[HexDigest | UnsetType, since(2)]
 
 NOTHING = Int64Array(())
 
@@ -84,6 +85,7 @@ class Period(Record, frozen=True, kw_only=True):
     by_meter : set in periods opened under rules 2: energy is billed as metered, and trades only price it
     provisional : whether the prices are a fallback, which `set_prices` may replace once
     session_id, plan_nano_per_wh : the one session that plans the period, and its dual variable in each slot
+    tariff_digest : SHA-256 of the whole tariff with its spot prices, VAT, fixed and peak charges
     """
 
     organisation: Name
@@ -101,6 +103,7 @@ class Period(Record, frozen=True, kw_only=True):
     provisional: Flag = UNSET
     session_id: Annotated[Name | UnsetType, since(2)] = UNSET
     plan_nano_per_wh: Row = UNSET
+    tariff_digest: Digest = UNSET
 
     @property
     def has_community_price(self) -> bool:
@@ -275,6 +278,8 @@ class HomeBill(Record, frozen=True, kw_only=True):
     end_s : the period's end
     paid_nano : the amount paid so far
     scheduled : whether the ledger is about to move what is due
+    tx_id : the transaction that has stated this version
+    traded_days : the period's days (UTC, from 1970) with firm trades of the home, so that no proof hides any
     """
 
     party_id: PartyId
@@ -290,6 +295,8 @@ class HomeBill(Record, frozen=True, kw_only=True):
     amount_nano: int
     paid_nano: int = 0
     scheduled: bool = True
+    tx_id: Annotated[str | UnsetType, since(2)] = UNSET
+    traded_days: Annotated[list[int] | UnsetType, since(2)] = UNSET
 
     @property
     def due_nano(self) -> int:
@@ -312,6 +319,7 @@ class OpenPeriod(Record, frozen=True, kw_only=True):
     wait_s: Waiting
     correct_s: Waiting
     provisional: Flag = UNSET
+    tariff_digest: Digest = UNSET
 
 
 class SetPrices(Record, frozen=True, kw_only=True):
@@ -325,6 +333,7 @@ class SetPrices(Record, frozen=True, kw_only=True):
     surplus_nano_per_wh: Int64Array
     inside_nano_per_wh: Int64Array | None = None
     fee_nano_per_wh: Int64Array | None = None
+    tariff_digest: Digest = UNSET
 
 
 class PeriodRef(Record, frozen=True, kw_only=True):

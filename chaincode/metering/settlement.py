@@ -188,7 +188,7 @@ def _bill(ctx: Context, period: Period, sums: int, stated: HomeAmount, *, highes
     if before is not None and quality.rank < before.quality.rank:
         raise AlreadyMeasured(party_id=stated.party_id)
     transfers.free_nano(ctx, stated.party_id)
-    return HomeBill(
+    bill = HomeBill(
         party_id=stated.party_id,
         utility=period.utility,
         slot_start_s=period.slot_start_s,
@@ -202,6 +202,11 @@ def _bill(ctx: Context, period: Period, sums: int, stated: HomeAmount, *, highes
         amount_nano=stated.amount_nano,
         paid_nano=0 if before is None else before.paid_nano,
     )
+    if ctx.rules_version < 2:
+        return bill
+    days = firm_trades.days_of(period.starts())
+    traded_days = [day for day in days if ctx.state.exists(keys.traded(stated.party_id, day))]
+    return replace(bill, tx_id=ctx.tx_id, traded_days=traded_days or UNSET)
 
 
 def _quality(ctx: Context, period: Period, stated: HomeAmount) -> Quality:

@@ -34,7 +34,7 @@ app = Commands(
     panels={
         "From meter files, without a ledger": ("make",),
         "On a ledger, step by step": ("open", "vouch", "settle", "invoices", "collect", "received"),
-        "Check bills": ("check", "audit"),
+        "Check bills": ("prove", "check", "audit"),
     },
 )
 

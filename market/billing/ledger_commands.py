@@ -6,6 +6,7 @@ from typing import Annotated, Final, TypeVar
 
 import numpy as np
 import typer
+from msgspec.structs import replace
 
 from chaincode.api.records import MalformedRecord, decode, encode
 from chaincode.metering.records import Period, PeriodRef
@@ -14,13 +15,17 @@ from identity import files
 from market.billing.collection import Collection, make_collection, record_received
 from market.billing.inputs import per_slot, read_billable, read_split, read_trades
 from market.billing.key import SharingKey, make_period, read_key
+from market.billing.proof import MOST_BYTES, MOST_PERIODS, BillProof, make_proof
+from market.billing.proof_report import check_offline, write_proof
 from market.billing.settlement import make_statements, settle
 from market.billing.signed_readings import read_signed, salts_of, vouch
 from market.billing.statement import Check, Statement, audit, check_bill
 from market.data.options import Connections, Layouts
 from market.data.plausibility import parse_connections
 from market.data.recording import Answers
+from market.local_time import local_time
 from market.tariffs.commands import alone, days_of
+from market.tariffs.sealed import digest_of, seal
 from market.tariffs.tariff import read_tariff
 from market.units import NANO
 from network.client import AsyncClient
@@ -83,7 +88,9 @@ def open_period(
     )
 
     async def submit(client: AsyncClient) -> Period:
-        return (await client.submit("metering:open_period", request, Period)).result
+        is_sealed = (await client.describe()).rules_version >= 2
+        whole = replace(request, tariff_digest=digest_of(seal(terms, first, days))) if is_sealed else request
+        return (await client.submit("metering:open_period", whole, Period)).result
 
     opened = ledger.run(submit)
     typer.echo(f"{period} is open for the homes of {opened.organisation}: {opened.slots} slots")
@@ -192,17 +199,75 @@ def vouch_readings(folder: Signed, ledger: LedgerOptions) -> None:
 
 def check(
     statement: Annotated[
-        Path, typer.Argument(help="The home's statement from its utility, such as statements/ann.json.")
+        Path,
+        typer.Argument(
+            help="A proof from the portal or from `wattloom bill prove`, such as proof-2026-05.json; or a "
+            "statement, such as statements/ann.json."
+        ),
     ],
     ledger: LedgerOptions,
+    genesis: Annotated[
+        str | None,
+        typer.Option(
+            metavar="HASH",
+            help="Trusted genesis hash of the ledger in 64 hexadecimal digits, or its genesis file, such as "
+            "genesis.json. A proof needs it. Default: none, for a statement.",
+        ),
+    ] = None,
+    as_json: AsJson = False,
 ) -> None:
-    """Recompute a bill from its statement and the ledger (home).
+    """Check a bill: a proof offline (anybody), or a statement against the ledger (home).
 
-    This needs a member's key and access to a gateway. The exit code is 1 if the bill is wrong.
+    A proof needs --genesis and nothing else. A statement needs a member's key and access to a gateway. The
+    exit code is 1 if the bill is wrong, or the proof is not valid.
     """
+    if _is_proof(statement):
+        check_offline(statement, read_record(statement, BillProof), genesis, as_json=as_json)
+        return
+    if genesis is not None or as_json:
+        fail(
+            f"{statement}: is not a proof, and --genesis and --json are for proofs; download one in the "
+            "portal, or make one of a statement with `wattloom bill prove`"
+        )
     told = read_record(statement, Statement)
     found = ledger.run(lambda client: check_bill(client, told))
     _show([found])
+
+
+def prove(
+    statements: Annotated[
+        list[Path],
+        typer.Argument(help="Statements of one home, up to 31 periods, such as statements/ann.json."),
+    ],
+    tariff: TariffName,
+    to: Annotated[Path, typer.Option(help="New file for the proof, such as proof.json.")],
+    ledger: LedgerOptions,
+) -> None:
+    """Write a proof of a home's bills, which anybody can check offline (utility or home).
+
+    Name the tariff with which the periods were opened.
+    """
+    terms = read_tariff(tariff)
+    told = sorted((read_record(each, Statement) for each in statements), key=lambda each: each.slot_start_s)
+    if len(told) > MOST_PERIODS:
+        fail(f"{len(told)} statements are too many for one proof: name at most {MOST_PERIODS}")
+
+    def tariff_of(period: Period) -> str:
+        first, end = (local_time(at_s, terms.zone).date() for at_s in (period.slot_start_s, period.end_s))
+        return seal(terms, first, (end - first).days)
+
+    with ledger.client() as client:
+        proof = make_proof(client, told, tariff_of)
+    write_proof(proof, to)
+
+
+def _is_proof(file: Path) -> bool:
+    try:
+        if file.stat().st_size > MOST_BYTES:
+            fail(f"{file}: has more than {MOST_BYTES >> 20} MiB, so it is neither a proof nor a statement")
+        return b'"bill-proof"' in file.read_bytes()
+    except OSError as error:
+        fail(f"{file}: cannot be read: {error.strerror}")
 
 
 def audit_period(
@@ -256,6 +321,7 @@ LEDGER_COMMANDS: Final[Mapping[str, Callable[..., None]]] = {
     "settle": settle_period,
     "collect": collect,
     "received": received,
+    "prove": prove,
     "check": check,
     "audit": audit_period,
 }

@@ -138,10 +138,18 @@ async def check_bill(client: LedgerClient, statement: Statement) -> Check:
     version = SumsRef(organisation=period.organisation, slot_start_s=period.slot_start_s, version=bill.sums)
     sums = await client.evaluate("metering:read_sums", version, Sums)
     vouched = await client.evaluate("metering:read_commitments", statement.home_period, Commitments)
+    trades = await client.evaluate("metering:read_trades", statement.home_period, Trades)
+    return compare(statement, bill, period, sums, trades, signed=vouched.signed)
+
+
+def compare(
+    statement: Statement, bill: HomeBill, period: Period, sums: Sums, trades: Trades, *, signed: str | None
+) -> Check:
+    """Recompute a bill from its statement and the ledger's records; `signed` is the meter's own hash."""
     if not statement.fits(period):
         sentence = f"the statement has not one number for each of the period's {period.slots} slots"
         return Check(statement.party_id, bill, (), [sentence])
-    home = await read_energy(client, statement)
+    home = statement.energy(trades)
     if leave_out(sums, home, period):
         sentence = "the community's sums leave out what this home had to spare"
         return Check(statement.party_id, bill, (), [sentence])
@@ -151,7 +159,7 @@ async def check_bill(client: LedgerClient, statement: Statement) -> Check:
         wrong.append("the bill is for other readings than the statement's")
     elif bill.private_digest != statement.private_digest:
         wrong.append("the bill is for other private trades than the statement's")
-    if vouched.signed is not None and vouched.signed != bill.digest:
+    if signed is not None and signed != bill.digest:
         wrong.append("the home's meter has signed another reading than the one that is billed")
     if bill.amount_nano != sum(costs):
         wrong.append(f"the bill is {bill.amount_nano} nano, the readings make {sum(costs)}")

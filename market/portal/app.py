@@ -15,7 +15,7 @@ from market.portal import description
 from market.portal.context import Portal
 from market.portal.home import consent, devices, home_data, keys, meter
 from market.portal.home import page as home
-from market.portal.money import bill_pdf, history
+from market.portal.money import bill_pdf, history, proof
 from market.portal.money import page as money
 from market.portal.notices import page as notices
 from market.portal.people import access, account, homes, sign_in, unsent
@@ -34,6 +34,7 @@ PAGES: Final = (
     private_trades.bp,
     money.bp,
     bill_pdf.bp,
+    proof.bp,
     history.bp,
     devices.bp,
     meter.bp,

@@ -18,10 +18,12 @@ from chaincode.registry.records import AgentKey, Home, HomeId, PageOfHomes
 from market.agents.household import Household
 from market.billing.key import BillingError, make_period
 from market.service.market import Market, submit_once
+from market.service.proofs import sealed_tariff
 from market.service.settlement_mode import change_over, with_community_price
 from market.service.town import KEY_DAYS
 from market.tariffs.kept import DayPrices, Origin, Stage
 from market.tariffs.marketable import require_marketable, require_rules
+from market.tariffs.sealed import digest_of
 from market.tariffs.spot import quarters_of
 from market.tariffs.tariff import Tariff, TariffError
 from market.units import NANO, WH_PER_KWH
@@ -117,6 +119,8 @@ async def _open_day(market: Market, day: date, stated: Tariff | None) -> bool:
     if tariff != kept:
         town.tariffs.add(tariff, day)  # first, so that no stop leaves a day without its tariff
     market.tariff = town.tariff()
+    if (await market.utility.describe()).rules_version >= 2:
+        period = replace(period, tariff_digest=digest_of(sealed_tariff(town, day, None)))
     try:
         if not period.provisional:
             await set_book_prices(market, day, market.tariff)

@@ -16,8 +16,10 @@ from market.billing.key import BillingError, SharingKey, make_period
 from market.service.agenda import moment_s
 from market.service.market import Market
 from market.service.opening import set_book_prices
+from market.service.proofs import sealed_tariff
 from market.tariffs.errors import NoPrice, TariffError
 from market.tariffs.kept import DayPrices, Origin, Stage
+from market.tariffs.sealed import digest_of
 from market.tariffs.sources import PriceSource
 from market.tariffs.spot import QUARTER_S, IfMissing, Spot, block_means
 from market.tariffs.tariff import Tariff
@@ -151,4 +153,5 @@ def _terms(market: Market, tariff: Tariff, prices: DayPrices, period: Period) ->
         surplus_nano_per_wh=terms.surplus_nano_per_wh,
         inside_nano_per_wh=terms.sharing.inside_nano_per_wh,
         fee_nano_per_wh=terms.sharing.fee_nano_per_wh,
+        tariff_digest=digest_of(sealed_tariff(market.town, market.day(period.slot_start_s), prices)),
     )

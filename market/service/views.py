@@ -6,6 +6,7 @@ from contextlib import asynccontextmanager
 from typing import Final
 
 from market.service.market import Market
+from market.service.proofs import keep_lineage
 from market.service.town import Town
 from market.store.database import ViewDatabase
 from market.store.keeper import Keeper
@@ -24,15 +25,16 @@ def open_views(town: Town) -> ViewDatabase:
 
 @asynccontextmanager
 async def keeping_views(market: Market) -> AsyncIterator[Keeper]:
-    """Keep the read model up to date for as long as the context lasts."""
+    """Keep the read model and the validators of proofs up to date for as long as the context lasts."""
     database = open_views(market.town)
     keeper = Keeper(market.utility, database, organisation=market.settings.organisation)
-    task = asyncio.create_task(_keep(keeper))
+    tasks = [asyncio.create_task(each) for each in (_keep(keeper), keep_lineage(market.town, market.utility))]
     try:
         yield keeper
     finally:
-        task.cancel()
-        await asyncio.wait([task])
+        for task in tasks:
+            task.cancel()
+        await asyncio.wait(tasks)
         database.close()
 
 

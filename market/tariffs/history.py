@@ -38,6 +38,11 @@ class TariffHistory:
         days = self.first_days()
         return self._read(days[-1]) if days else None
 
+    def of_day(self, day: date) -> Tariff | None:
+        """Return the tariff under which a day was opened, as it was stated."""
+        days = self.first_days()
+        return self._read(max((first for first in days if first <= day), default=days[0])) if days else None
+
     def require_fit(self, tariff: Tariff) -> None:
         """Raise `TariffError` if a tariff has another currency, or another VAT without a month for it."""
         kept = self.newest() or tariff

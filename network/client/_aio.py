@@ -2,7 +2,7 @@
 
 import asyncio
 import time
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Iterable, Sequence
 from copy import copy
 from dataclasses import replace
 from typing import Any, TypeVar, overload
@@ -22,9 +22,11 @@ from network.client._failover import (
     Route,
     failure_of,
 )
+from network.client._proofs import prove_state
 from network.client._steps import Arguments, Call, ClientSteps, Clock, Pause, Steps
 from network.client._streams import BlockCursor, Cursor, EventCursor, SubmissionStream, pause_after
 from network.client.errors import CommitUnknown
+from network.proofs import Lineage, StateProof
 from network.transactions import Signer
 from network.wire.gateway_pb2 import SubmitRequest, SubmitResponse
 from network.wire.gateway_pb2_grpc import GatewayStub
@@ -133,6 +135,10 @@ class AsyncClient:
         return _answers.verify_value_proof(
             answer, contract=contract, key=key, height=height, chain_id=chain_id, validators=validators
         )
+
+    async def prove_state(self, keys: Iterable[tuple[str, str]], known: Lineage | None = None) -> StateProof:
+        """Return values of the newest state with a proof from the genesis on; see `Client.prove_state`."""
+        return await self._run(prove_state(self._steps, keys, known))
 
     async def events(
         self, from_height: int = 0, *, to_height: int = 0, contract: str = "", name: str = ""

@@ -2,7 +2,7 @@
 
 import threading
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from typing import Any, TypeVar, overload
 
@@ -12,9 +12,11 @@ from network.chain.validators import ValidatorSet
 from network.client import _answers
 from network.client._answers import Description, Event, LedgerBlock, ProvenValue, Receipt, TransactionStatus
 from network.client._failover import FOREIGN, OPTIONS, Failure, RetryBudget, Route, failure_of
+from network.client._proofs import prove_state
 from network.client._steps import Arguments, Call, ClientSteps, Clock, Pause, Steps
 from network.client._streams import BlockCursor, Cursor, EventCursor, pause_after
 from network.client.errors import CommitUnknown
+from network.proofs import Lineage, StateProof
 from network.transactions import Signer
 from network.wire.gateway_pb2_grpc import GatewayStub
 
@@ -144,6 +146,21 @@ class Client:
         return _answers.verify_value_proof(
             answer, contract=contract, key=key, height=height, chain_id=chain_id, validators=validators
         )
+
+    def prove_state(self, keys: Iterable[tuple[str, str]], known: Lineage | None = None) -> StateProof:
+        """Return values of the newest state with a proof that `network.proofs.verify_state` checks offline.
+
+        Parameters
+        ----------
+        keys : contract and key of each value; those without a value are left out
+        known : the lineage of an earlier proof, whose changes of validators the gateway may have pruned
+
+        Raises
+        ------
+        ProofRefused : the gateway's proof is invalid
+        Refused, NotAnswered : there is none
+        """
+        return self._run(prove_state(self._steps, keys, known))
 
     def events(
         self, from_height: int = 0, *, to_height: int = 0, contract: str = "", name: str = ""

@@ -10,6 +10,7 @@ from itertools import islice
 from network.application.application import Application, Question
 from network.chain.errors import HeightMissing
 from network.chain.genesis import Genesis
+from network.chain.validators import ValidatorSet
 from network.cometbft.chain_reader import ChainReader
 from network.cometbft.rpc import RpcClient, RpcError, RpcUnavailable
 from network.engine import Busy, Engine, EngineStopped, NewBlock, ProofUnavailable
@@ -210,6 +211,14 @@ class CometEngine(Engine):
         except HeightMissing as error:
             raise ProofUnavailable(reason=str(error)) from error
         return header.encode(), commit.encode()
+
+    def validators(self, height: int) -> ValidatorSet:
+        """Return who signs a height; raise `ProofUnavailable` or `EngineStopped`."""
+        try:
+            with _node_must_answer():
+                return self._chain.validators(height)
+        except HeightMissing as error:
+            raise ProofUnavailable(reason=str(error)) from error
 
 
 @contextmanager

@@ -207,6 +207,15 @@ class GatewayService:
         async with caller.turns.next():
             return await asyncio.to_thread(self._engine.prove, request.contract, request.key, request.height)
 
+    async def Signers(self, request: wire.SignersRequest) -> wire.SignersResponse:  # noqa: N802
+        """Return a height's signed header and its validators."""
+        if request.height < 0:
+            raise BadRequest(field="height", reason="is negative")
+        caller = self._reader(request.reader).caller
+        self._count_question(caller)
+        async with caller.turns.next():
+            return await asyncio.to_thread(self._engine.signers, request.height)
+
     async def Describe(self, _request: wire.DescribeRequest) -> wire.DescribeResponse:  # noqa: N802
         """Describe the ledger."""
         height, block_time_s = self._engine.latest()

@@ -534,6 +534,87 @@ class ProveResponse(_message.Message):
 Global___ProveResponse: _TypeAlias = ProveResponse  # noqa: Y015
 
 @_typing.final
+class SignersRequest(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    HEIGHT_FIELD_NUMBER: _builtins.int
+    READER_FIELD_NUMBER: _builtins.int
+    height: _builtins.int
+    """0: the genesis"""
+    reader: _builtins.bytes
+    """who reads, signed: see the service"""
+    def __init__(
+        self,
+        *,
+        height: _builtins.int = ...,
+        reader: _builtins.bytes = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["height", b"height", "reader", b"reader"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___SignersRequest: _TypeAlias = SignersRequest  # noqa: Y015
+
+@_typing.final
+class SignersResponse(_message.Message):
+    DESCRIPTOR: _descriptor.Descriptor
+
+    GENESIS_FIELD_NUMBER: _builtins.int
+    HEADER_FIELD_NUMBER: _builtins.int
+    COMMIT_FIELD_NUMBER: _builtins.int
+    VALIDATORS_FIELD_NUMBER: _builtins.int
+    genesis: _builtins.bytes
+    """for height 0 alone; without its app_state where that holds members' accounts or records"""
+    header: _builtins.bytes
+    """an encoded wattloom.cometbft.v1.Header"""
+    commit: _builtins.bytes
+    """an encoded wattloom.cometbft.v1.Commit for that header"""
+    @_builtins.property
+    def validators(self) -> _containers.RepeatedCompositeFieldContainer[Global___Signer]: ...
+    def __init__(
+        self,
+        *,
+        genesis: _builtins.bytes = ...,
+        header: _builtins.bytes = ...,
+        commit: _builtins.bytes = ...,
+        validators: _abc.Iterable[Global___Signer] | None = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["commit", b"commit", "genesis", b"genesis", "header", b"header", "validators", b"validators"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___SignersResponse: _TypeAlias = SignersResponse  # noqa: Y015
+
+@_typing.final
+class Signer(_message.Message):
+    """A validator of a height."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    PUBLIC_KEY_FIELD_NUMBER: _builtins.int
+    POWER_FIELD_NUMBER: _builtins.int
+    public_key: _builtins.bytes
+    """Ed25519"""
+    power: _builtins.int
+    def __init__(
+        self,
+        *,
+        public_key: _builtins.bytes = ...,
+        power: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["power", b"power", "public_key", b"public_key"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___Signer: _TypeAlias = Signer  # noqa: Y015
+
+@_typing.final
 class DescribeRequest(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 

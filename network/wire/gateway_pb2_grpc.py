@@ -72,6 +72,11 @@ class GatewayStub:
                 request_serializer=network_dot_wire_dot_gateway__pb2.ProveRequest.SerializeToString,
                 response_deserializer=network_dot_wire_dot_gateway__pb2.ProveResponse.FromString,
                 _registered_method=True)
+        self.Signers = channel.unary_unary(
+                '/wattloom.gateway.v1.Gateway/Signers',
+                request_serializer=network_dot_wire_dot_gateway__pb2.SignersRequest.SerializeToString,
+                response_deserializer=network_dot_wire_dot_gateway__pb2.SignersResponse.FromString,
+                _registered_method=True)
         self.Describe = channel.unary_unary(
                 '/wattloom.gateway.v1.Gateway/Describe',
                 request_serializer=network_dot_wire_dot_gateway__pb2.DescribeRequest.SerializeToString,
@@ -134,6 +139,13 @@ class GatewayServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def Signers(self, request, context):
+        """Returns the signed header of a height and its validators, by which a client follows them from the genesis on.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def Describe(self, request, context):
         """Describes the ledger: chain, height, contracts.
         """
@@ -178,6 +190,11 @@ def add_GatewayServicer_to_server(servicer, server):
                     servicer.Prove,
                     request_deserializer=network_dot_wire_dot_gateway__pb2.ProveRequest.FromString,
                     response_serializer=network_dot_wire_dot_gateway__pb2.ProveResponse.SerializeToString,
+            ),
+            'Signers': grpc.unary_unary_rpc_method_handler(
+                    servicer.Signers,
+                    request_deserializer=network_dot_wire_dot_gateway__pb2.SignersRequest.FromString,
+                    response_serializer=network_dot_wire_dot_gateway__pb2.SignersResponse.SerializeToString,
             ),
             'Describe': grpc.unary_unary_rpc_method_handler(
                     servicer.Describe,
@@ -377,6 +394,33 @@ class Gateway:
             '/wattloom.gateway.v1.Gateway/Prove',
             network_dot_wire_dot_gateway__pb2.ProveRequest.SerializeToString,
             network_dot_wire_dot_gateway__pb2.ProveResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def Signers(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/wattloom.gateway.v1.Gateway/Signers',
+            network_dot_wire_dot_gateway__pb2.SignersRequest.SerializeToString,
+            network_dot_wire_dot_gateway__pb2.SignersResponse.FromString,
             options,
             channel_credentials,
             insecure,

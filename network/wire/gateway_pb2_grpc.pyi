@@ -50,6 +50,8 @@ class GatewayStub:
     """Streams blocks, with commits and results, from any height on."""
     Prove: _grpc.UnaryUnaryMultiCallable[_gateway_pb2.ProveRequest, _gateway_pb2.ProveResponse]
     """Returns a value of the state with its proof up to a signed header."""
+    Signers: _grpc.UnaryUnaryMultiCallable[_gateway_pb2.SignersRequest, _gateway_pb2.SignersResponse]
+    """Returns the signed header of a height and its validators, by which a client follows them from the genesis on."""
     Describe: _grpc.UnaryUnaryMultiCallable[_gateway_pb2.DescribeRequest, _gateway_pb2.DescribeResponse]
     """Describes the ledger: chain, height, contracts."""
 
@@ -75,6 +77,8 @@ class GatewayAsyncStub(GatewayStub):
     """Streams blocks, with commits and results, from any height on."""
     Prove: _aio.UnaryUnaryMultiCallable[_gateway_pb2.ProveRequest, _gateway_pb2.ProveResponse]  # type: ignore[assignment]
     """Returns a value of the state with its proof up to a signed header."""
+    Signers: _aio.UnaryUnaryMultiCallable[_gateway_pb2.SignersRequest, _gateway_pb2.SignersResponse]  # type: ignore[assignment]
+    """Returns the signed header of a height and its validators, by which a client follows them from the genesis on."""
     Describe: _aio.UnaryUnaryMultiCallable[_gateway_pb2.DescribeRequest, _gateway_pb2.DescribeResponse]  # type: ignore[assignment]
     """Describes the ledger: chain, height, contracts."""
 
@@ -139,6 +143,14 @@ class GatewayServicer(metaclass=_abc_1.ABCMeta):
         context: _ServicerContext,
     ) -> _typing.Union[_gateway_pb2.ProveResponse, _abc.Awaitable[_gateway_pb2.ProveResponse]]:
         """Returns a value of the state with its proof up to a signed header."""
+
+    @_abc_1.abstractmethod
+    def Signers(
+        self,
+        request: _gateway_pb2.SignersRequest,
+        context: _ServicerContext,
+    ) -> _typing.Union[_gateway_pb2.SignersResponse, _abc.Awaitable[_gateway_pb2.SignersResponse]]:
+        """Returns the signed header of a height and its validators, by which a client follows them from the genesis on."""
 
     @_abc_1.abstractmethod
     def Describe(

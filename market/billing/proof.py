@@ -1,0 +1,289 @@
+"""The proof of a home's bills: one file that anybody checks offline with the ledger's genesis hash.
+
+It has the home's statements, the tariffs, and the ledger's records with their proof: bills, periods, the
+community's sums, and the home's own trades. The billing transaction itself stays out, because it lists other
+homes' amounts. The bill that it wrote names it.
+"""
+
+import time
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, field
+from datetime import date
+from typing import Annotated, Final, Literal, TypeVar
+
+from msgspec import Meta
+
+from chaincode.api import Record
+from chaincode.api.records import MalformedRecord, decode
+from chaincode.metering import keys
+from chaincode.metering.firm_trades import days_of, in_days
+from chaincode.metering.records import Commitment, HomeBill, Period, Quality, Sums, Traded
+from market.billing.billed import BilledPeriod
+from market.billing.home_month import HomeMonth, bill_month
+from market.billing.statement import Statement, compare
+from market.local_time import Ints, local_time
+from market.tariffs.errors import TariffError
+from market.tariffs.history import followed_by
+from market.tariffs.sealed import FixedPrices, digest_of, unseal
+from market.tariffs.tariff import Tariff
+from market.units import NANO
+from network.chain.errors import ChainError
+from network.client import Client, NotAnswered
+from network.proofs import Lineage, StateProof, verify_state
+from wattloom.errors import WattloomError
+
+R = TypeVar("R", bound=Record)
+
+METERING: Final = "metering"
+
+MOST_PERIODS: Final = 31
+
+ATTEMPTS, NEXT_BLOCK_S = 10, 0.5
+
+MOST_BYTES: Final = 32 << 20
+"""A month of quarter hours takes about a fiftieth of this."""
+
+UNSEALED: Final = (
+    "the ledger has the tariff's energy prices, but not its hash: VAT, fixed and peak charges are as the "
+    "utility states them"
+)
+RULES_1: Final = "billed under rules 1: the file cannot prove that the home had no further trades"
+
+
+class ProofInvalid(WattloomError):
+    """A file proves nothing: it was changed, lacks a part, or is of another ledger."""
+
+
+class ProvenPeriod(Record, frozen=True, kw_only=True):
+    """What the utility tells a home of a period beside the ledger; `tariff` is sealed."""
+
+    statement: Statement
+    tariff: str
+
+
+class Invoiced(Record, frozen=True, kw_only=True):
+    """An invoice's number, its days, and its total with VAT."""
+
+    number: int
+    first: date
+    last: date
+    total_cents: int
+
+
+class BillProof(Record, frozen=True, kw_only=True):
+    """The file. `total_nano` and `invoice` are what the home was shown; None where it was shown nothing."""
+
+    kind: Literal["bill-proof"] = "bill-proof"
+    format: Literal[1] = 1
+    total_nano: int | None = None
+    invoice: Invoiced | None = None
+    periods: Annotated[list[ProvenPeriod], Meta(min_length=1, max_length=MOST_PERIODS)]
+    state: StateProof
+
+
+class ProvenBill(Record, frozen=True, kw_only=True):
+    """The bill of the period that begins on `day`; rules 1 do not keep `tx_id`, its billing transaction."""
+
+    day: date
+    version: int
+    quality: Quality
+    tx_id: str | None
+
+
+class Verdict(Record, frozen=True, kw_only=True):
+    """What a valid proof shows.
+
+    Fields
+    ------
+    height, signed_s : the block after which the bills stood so, and when validators signed that
+    total_nano, rebate_nano : what the energy cost with all trades, without VAT, and the rebate in that
+    invoice_cents : the total with VAT, fixed and peak charges: of `invoice`'s days, else of all
+    wrong : sentences, each about something that does not hold; figures are None if they prevent them
+    unproven : sentences about what the file cannot show
+    """
+
+    party_id: str
+    chain_id: str
+    genesis_hash: str
+    height: int
+    signed_s: int
+    currency: str
+    bills: list[ProvenBill]
+    total_nano: int | None
+    rebate_nano: int | None
+    invoice: Invoiced | None
+    invoice_cents: int | None
+    wrong: list[str]
+    unproven: list[str]
+
+
+def make_proof(
+    client: Client,
+    statements: Sequence[Statement],
+    tariff_of: Callable[[Period], str],
+    *,
+    known: Lineage | None = None,
+) -> BillProof:
+    """Return the proof of a home's periods, in their order; `tariff_of` gives each one's sealed tariff.
+
+    Raises
+    ------
+    ClientError : the ledger is away, has not billed a period, or gives no proof
+    """
+    for _ in range(ATTEMPTS):
+        proof, bills = _gather(client, statements, tariff_of, known)
+        proven = {each.key: each.value for each in proof.state.values}
+        if all(
+            key in proven and decode(proven[key].encode(), HomeBill).version == bills[key] for key in bills
+        ):
+            return proof
+        time.sleep(NEXT_BLOCK_S)  # a new bill can be proven once another block has followed
+    raise NotAnswered("the bills are being corrected, or the ledger makes no blocks; try again")
+
+
+def _gather(
+    client: Client, statements: Sequence[Statement], tariff_of: Callable[[Period], str], known: Lineage | None
+) -> tuple[BillProof, dict[str, int]]:
+    """Return a proof, and by their keys the versions of the bills that it should have."""
+    bills, wanted, periods = {}, [], []
+    for each in statements:
+        period = client.evaluate("metering:read_period", each.period, Period)
+        bill = client.evaluate("metering:read_bill", each.home_period, HomeBill)
+        periods.append(ProvenPeriod(statement=each, tariff=tariff_of(period)))
+        bills[keys.bill(each.party_id, each.slot_start_s)] = bill.version
+        wanted += [
+            keys.period(period.organisation, each.slot_start_s),
+            keys.sums(period.organisation, each.slot_start_s, bill.sums),
+            keys.commitment(each.party_id, each.slot_start_s, Quality.SIGNED),
+            *(keys.traded(each.party_id, day) for day in days_of(period.starts())),
+        ]
+    state = client.prove_state([(METERING, key) for key in (*bills, *wanted)], known)
+    return BillProof(periods=periods, state=state), bills
+
+
+def check_proof(proof: BillProof, genesis_hash: bytes) -> Verdict:
+    """Recompute the bills of a proof; raise `ProofInvalid` if it proves nothing."""
+    try:
+        header = verify_state(proof.state, genesis_hash)  # (1) the validators have signed the records
+        state = {each.key: each.value for each in proof.state.values if each.contract == METERING}
+        found = _Findings(state)
+        _require_order([each.statement for each in proof.periods])  # (2) one home, and no period twice
+        for each in proof.periods:
+            found.add(each)  # (3) statement and tariff have the ledger's hashes, and make its amount
+        month = None if found.wrong else found.month(date.min, date.max)  # (4) at the tariff's prices
+        invoice = proof.invoice
+        invoiced = month if invoice is None or month is None else found.month(invoice.first, invoice.last)
+    except (ChainError, TariffError) as error:
+        raise ProofInvalid(str(error)) from error
+    total_nano = None if month is None else month.reconciliation.ledger_nano
+    invoice_cents = None if invoiced is None else invoiced.invoice.total_cents
+    wrong = found.wrong + ([] if month is None else list(month.wrong))
+    wrong += _false_claims(proof, total_nano, invoice_cents)  # (5) and come to what the home was shown
+    return Verdict(
+        party_id=proof.periods[0].statement.party_id,
+        chain_id=header.chain_id,
+        genesis_hash=genesis_hash.hex(),
+        height=header.height - 1,
+        signed_s=header.time.seconds,
+        currency=found.tariffs[-1].currency,
+        bills=found.bills,
+        total_nano=total_nano,
+        rebate_nano=None if month is None else month.rebate_nano,
+        invoice=invoice,
+        invoice_cents=invoice_cents,
+        wrong=wrong,
+        unproven=[f"{_named(days)}: {sentence}" for sentence, days in found.unproven.items()],
+    )
+
+
+@dataclass(slots=True)
+class _Findings:
+    """The periods that have been checked against proven values of `metering`, which `state` has by key."""
+
+    state: dict[str, str]
+    billed: list[BilledPeriod] = field(default_factory=list)
+    bills: list[ProvenBill] = field(default_factory=list)
+    tariffs: list[Tariff] = field(default_factory=list)
+    spot: dict[date, Ints] = field(default_factory=dict)
+    wrong: list[str] = field(default_factory=list)
+    unproven: dict[str, list[date]] = field(default_factory=dict)
+
+    def add(self, told: ProvenPeriod) -> None:
+        """Check one more period."""
+        billed, statement = self._billed(told.statement), told.statement
+        period, bill = billed.period, billed.bill
+        if period.tariff_digest and period.tariff_digest != digest_of(told.tariff):
+            raise ProofInvalid("a tariff is not the one whose hash the ledger has")
+        if self.billed and period.slot_s != self.billed[0].period.slot_s:
+            raise ProofInvalid("its periods have slots of different lengths")
+        tariff, spot = unseal(told.tariff, period.slot_start_s, period.end_s)
+        day = local_time(period.slot_start_s, tariff.zone).date()
+        signed = self._find(keys.commitment(bill.party_id, bill.slot_start_s, Quality.SIGNED), Commitment)
+        check = compare(statement, bill, period, billed.sums, billed.trades, signed=signed and signed.digest)
+        self.wrong += [f"{day}: {sentence}" for sentence in check.wrong]
+        for sentence, holds in ((UNSEALED, not period.tariff_digest), (RULES_1, not bill.tx_id)):
+            if holds:
+                self.unproven.setdefault(sentence, []).append(day)
+        self.billed.append(billed)
+        self.tariffs.append(tariff)
+        self.spot |= spot
+        self.bills.append(
+            ProvenBill(day=day, version=bill.version, quality=bill.quality, tx_id=bill.tx_id or None)
+        )
+
+    def month(self, first: date, last: date) -> HomeMonth:
+        """Return figures and invoice of the periods that begin on some days."""
+        chosen = [at for at, bill in enumerate(self.bills) if first <= bill.day <= last]
+        if not chosen:
+            raise ProofInvalid("it has no bill for the days of its invoice")
+        tariff = self.tariffs[chosen[0]]
+        for at in chosen[1:]:
+            if self.tariffs[at] != self.tariffs[at - 1]:
+                tariff = followed_by(tariff, self.tariffs[at], self.bills[at].day)
+        return bill_month(tariff.with_spot(FixedPrices(self.spot)), [self.billed[at] for at in chosen])
+
+    def _billed(self, statement: Statement) -> BilledPeriod:
+        home, organisation, start_s = (
+            statement.party_id,
+            statement.period.organisation,
+            statement.slot_start_s,
+        )
+        bill = self._get(keys.bill(home, start_s), HomeBill)
+        period = self._get(keys.period(organisation, start_s), Period)
+        sums = self._get(keys.sums(organisation, start_s, bill.sums), Sums)
+        for day in bill.traded_days or ():  # no proof shows that a key is absent
+            self._get(keys.traded(home, day), Traded)
+        traded = [self._find(keys.traded(home, day), Traded) or Traded() for day in days_of(period.starts())]
+        return BilledPeriod(statement, period, sums, in_days(traded, period.starts()), bill)
+
+    def _get(self, key: str, kind: type[R]) -> R:
+        if (found := self._find(key, kind)) is None:
+            raise ProofInvalid(f"it lacks the ledger's record {key}")
+        return found
+
+    def _find(self, key: str, kind: type[R]) -> R | None:
+        try:
+            return decode(self.state[key].encode(), kind) if key in self.state else None
+        except MalformedRecord as error:
+            raise ProofInvalid(f"{key} needs a later release of Wattloom: {error}") from error
+
+
+def _require_order(statements: Sequence[Statement]) -> None:
+    starts = [each.slot_start_s for each in statements]
+    if len({each.party_id for each in statements}) > 1 or starts != sorted(set(starts)):
+        raise ProofInvalid("its statements are not those of one home, one period after the other")
+
+
+def _false_claims(proof: BillProof, total_nano: int | None, invoice_cents: int | None) -> Iterator[str]:
+    shown, invoice = proof.total_nano, proof.invoice
+    if shown is not None and total_nano not in (None, shown):
+        yield f"the page shows {shown} nano ({shown / NANO:.2f}), the bills make {total_nano}"
+    if invoice is not None and invoice_cents is not None and invoice_cents != invoice.total_cents:
+        yield (
+            f"invoice {invoice.number} asks for {invoice.total_cents / 100:.2f}, the bills make "
+            f"{invoice_cents / 100:.2f}; if a bill was corrected since, a corrected invoice is due"
+        )
+
+
+def _named(days: Sequence[date]) -> str:
+    return str(days[0]) if len(days) == 1 else f"{len(days)} bills from {days[0]} to {days[-1]}"

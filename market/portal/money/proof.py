@@ -1,0 +1,100 @@
+"""The proof of a day's or a month's bills: a file to keep, and a page that checks it."""
+
+from datetime import date
+
+import msgspec
+from flask import Blueprint, abort, render_template
+from flask.typing import ResponseReturnValue
+from msgspec.structs import replace
+
+from chaincode.api.records import encode
+from market.billing.proof import BillProof, ProofInvalid, Verdict, check_proof
+from market.portal import signing
+from market.portal.answers import Answer, download, show
+from market.portal.context import own_household, the_portal
+from market.portal.language import gettext
+from market.portal.money.home_bills import DayTotal, month_bills, month_end
+from market.portal.money.page import date_of_address
+from market.service.proofs import latest_invoice, prove_bills
+from market.tariffs.errors import TariffError
+from network.client import ClientError
+from wattloom.logs import log
+
+bp = Blueprint("proof", __name__)
+
+
+class Checked(msgspec.Struct, frozen=True, kw_only=True):
+    """What checking the proof of a day or of a month has found; without a verdict, `problem` says why."""
+
+    first: date
+    is_month: bool
+    verdict: Verdict | None = None
+    problem: str = ""
+
+    @property
+    def period(self) -> str:
+        """Such as 2026-05, or 2026-05-04."""
+        return f"{self.first:%Y-%m}" if self.is_month else str(self.first)
+
+
+@bp.get("/money/day/<day>/check", endpoint="day")
+@bp.get("/money/day/<day>/check.json", endpoint="day_as_json")
+def check_day(day: str) -> Answer[Checked]:
+    """Check a day's bill against the validators' signatures."""
+    return show("checked.html", _check(Checked(first=date_of_address(day), is_month=False)))
+
+
+@bp.get("/money/month/<month>/check", endpoint="month")
+@bp.get("/money/month/<month>/check.json", endpoint="month_as_json")
+def check_month(month: str) -> Answer[Checked]:
+    """Check a month's bills and its invoice against the validators' signatures."""
+    return show("checked.html", _check(Checked(first=date_of_address(f"{month}-01"), is_month=True)))
+
+
+@bp.get("/money/proof/<period>")
+def file(period: str) -> ResponseReturnValue:
+    """Return the proof of a day or a month, for `wattloom bill check`; a wrong bill's is evidence."""
+    is_month = period.count("-") == 1
+    asked = Checked(first=date_of_address(f"{period}-01" if is_month else period), is_month=is_month)
+    proof = _prove(asked)
+    if proof is None:
+        return render_template("checked.html", figures=_unavailable(asked)), 503
+    return download(encode(proof), f"proof-{period}.json", "application/json")
+
+
+def _check(asked: Checked) -> Checked:
+    proof = _prove(asked)
+    if proof is None:
+        return _unavailable(asked)
+    try:
+        return replace(asked, verdict=check_proof(proof, proof.state.lineage.genesis_hash))
+    except ProofInvalid as error:
+        problem = gettext("The proof is not valid. Tell your utility: %(reason)s", reason=str(error))
+        return replace(asked, problem=problem)
+
+
+def _prove(asked: Checked) -> BillProof | None:
+    """Return the proof of the amounts that pages show; None if the ledger gives none."""
+    portal, home, days = the_portal(), own_household().home, _billed_days(asked)
+    starts = [portal.slots_of(each.day).start for each in days]
+    told = portal.records.statements(starts[0], starts[-1] + 1, home=home)
+    statements = [each for each in told if each.slot_start_s in starts] or abort(404)
+    try:
+        proof = prove_bills(portal.town, portal.ledger(), statements, patience_s=signing.PATIENCE_S)
+    except (ClientError, TariffError) as error:
+        log.warning("no proof of a bill", period=asked.period, reason=str(error))
+        return None
+    invoice = latest_invoice(portal.town, home, asked.first) if asked.is_month else None
+    return replace(proof, total_nano=sum(each.total_nano for each in days), invoice=invoice)
+
+
+def _billed_days(asked: Checked) -> list[DayTotal]:
+    first = asked.first.replace(day=1)
+    months = month_bills(the_portal(), own_household(), first, month_end(first))
+    days = [each for month in months for each in month.days if asked.is_month or each.day == asked.first]
+    return days or abort(404)
+
+
+def _unavailable(asked: Checked) -> Checked:
+    problem = gettext("The ledger gives no proof right now. Try again later, or ask your utility.")
+    return replace(asked, problem=problem)

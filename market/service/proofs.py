@@ -1,0 +1,102 @@
+"""Proofs of a town's bills, and the changes of validators that they need after nodes have pruned them."""
+
+import asyncio
+from collections.abc import Sequence
+from datetime import date
+from typing import Final
+
+from chaincode.api.records import MalformedRecord, decode, encode
+from chaincode.metering.records import Period
+from identity import files
+from market.billing.proof import BillProof, Invoiced, make_proof
+from market.billing.statement import Statement
+from market.day.trading import Endpoint
+from market.local_time import local_time
+from market.service.town import Town
+from market.tariffs.sealed import seal
+from market.tariffs.spot import SpotPrices
+from network.client import AsyncClient, Client, ClientError
+from network.proofs import Lineage
+from wattloom.logs import log
+
+LINEAGE: Final = "validators.json"
+
+LOOK_EVERY_S: Final = 600
+"""Pruned nodes keep at least 100,000 blocks, which take many hours."""
+
+
+def sealed_tariff(town: Town, day: date, spot: SpotPrices | None) -> str:
+    """Return the tariff under which a day was opened, sealed; with its final spot prices, if it has any."""
+    return seal((town.tariffs.of_day(day) or town.stated_tariff()).with_spot(spot), day)
+
+
+def prove_bills(
+    town: Town, endpoint: Endpoint, statements: Sequence[Statement], *, patience_s: float = 10.0
+) -> BillProof:
+    """Return the proof of a home's billed days; each gateway is asked, because only some may be archives.
+
+    Raises
+    ------
+    ClientError : no gateway gives it
+    """
+
+    def tariff_of(period: Period) -> str:
+        day = local_time(period.slot_start_s, town.settings.zone).date()
+        return sealed_tariff(town, day, None if period.provisional else town.spot_prices)
+
+    failures = []
+    for address in endpoint.addresses:
+        try:
+            with Client(
+                [address],
+                ca_certificate=endpoint.ca_certificate,
+                identity=town.member("auditor"),
+                patience_s=patience_s,
+                clock=endpoint.clock,
+            ) as client:
+                return make_proof(client, statements, tariff_of, known=read_lineage(town))
+        except ClientError as error:
+            failures.append(error)
+    raise failures[0]
+
+
+def latest_invoice(town: Town, home: str, month: date) -> Invoiced | None:
+    """Return what a home's latest invoice of a month asks for; None if it has none."""
+    from market.billing.documents import invoices_of  # draws: loads slowly
+
+    found = [each for each in invoices_of(town.path / "invoices", home) if each.month == f"{month:%Y-%m}"]
+    if not found:
+        return None
+    last = found[-1]
+    return Invoiced(
+        number=last.number, first=last.first, last=last.last, total_cents=last.invoice.total_cents
+    )
+
+
+def read_lineage(town: Town) -> Lineage | None:
+    """Return what is kept of a network's validators; with None, proofs may need an archive node."""
+    try:
+        return decode((town.path / LINEAGE).read_bytes(), Lineage)
+    except FileNotFoundError:
+        return None
+    except MalformedRecord as error:
+        log.warning(f"{town.path / LINEAGE}: is damaged, and is made anew", reason=str(error))
+        return None
+
+
+async def update_lineage(town: Town, client: AsyncClient) -> None:
+    """Keep the changes of validators up to now; raise `ClientError`."""
+    known = read_lineage(town)
+    lineage = (await client.prove_state((), known)).lineage
+    if known is None or known.genesis != lineage.genesis or len(lineage.handovers) > len(known.handovers):
+        files.replace(town.path / LINEAGE, encode(lineage), mode=files.PUBLIC)
+
+
+async def keep_lineage(town: Town, client: AsyncClient) -> None:
+    """Follow a network's validators without end; those of a solo ledger never change."""
+    while town.settings.ledger.gateways:
+        try:
+            await update_lineage(town, client)
+        except (ClientError, OSError) as error:
+            log.warning("proofs of bills may need an archive node", reason=str(error))
+        await asyncio.sleep(LOOK_EVERY_S)

@@ -1,0 +1,84 @@
+"""A period's tariff as one text, whose hash stands on the ledger and binds VAT, fixed and peak charges."""
+
+import hashlib
+import json
+from dataclasses import dataclass
+from datetime import date, timedelta
+
+import msgspec
+import numpy as np
+from msgspec.structs import replace
+
+from market.local_time import Ints, local_time
+from market.tariffs.errors import TariffError
+from market.tariffs.spot import quarters_of
+from market.tariffs.tariff import Tariff
+
+WITHHELD = "withheld"
+"""Stands for the source of spot prices: a path or a URL is the utility's own matter, and may hold a key."""
+
+
+class _Sealed(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    tariff: Tariff
+    spot_nano_per_wh: dict[date, list[int]] = {}
+
+
+@dataclass(frozen=True, slots=True)
+class FixedPrices:
+    """`SpotPrices` of some days, by quarter hour."""
+
+    days: dict[date, Ints]
+
+    def of_day(self, day: date, /) -> Ints | None:
+        """Return a day's prices."""
+        return self.days.get(day)
+
+    expected = of_day
+
+
+def seal(tariff: Tariff, first: date, days: int = 1) -> str:
+    """Return the text of a tariff with the spot prices that it has for some days.
+
+    Later releases must write the same text for the same tariff, so fields without a value are left out.
+    """
+    spot, known = {}, tariff.spot_prices
+    for day in (first + timedelta(days=more) for more in range(days)):
+        if known is not None and tariff.follows_spot(day) and (prices := known.of_day(day)) is not None:
+            spot[day] = prices.tolist()
+    if tariff.spot is not None:
+        tariff = replace(tariff, spot=replace(tariff.spot, prices=WITHHELD, token_file=""))
+    tree = _with_values(msgspec.to_builtins(_Sealed(tariff, spot)))
+    return json.dumps(tree, sort_keys=True, separators=(",", ":"))
+
+
+def digest_of(sealed: str) -> str:
+    """Return the SHA-256 of a sealed tariff, hexadecimal."""
+    return hashlib.sha256(sealed.encode()).hexdigest()
+
+
+def unseal(sealed: str, start_s: int, end_s: int) -> tuple[Tariff, dict[date, Ints]]:
+    """Return a sealed tariff, and the spot prices by which it bills a period; raise `TariffError`."""
+    try:
+        found = msgspec.json.decode(sealed, type=_Sealed)
+    except (msgspec.MsgspecError, ValueError, ArithmeticError) as error:
+        raise TariffError(f"the tariff cannot be read: {error}") from error
+    tariff, spot = found.tariff, {}
+    first, last = (local_time(at_s, tariff.zone).date() for at_s in (start_s, end_s - 1))
+    for day in (first + timedelta(days=more) for more in range((last - first).days + 1)):
+        if tariff.spot is not None:
+            quarters = len(quarters_of(day, tariff.zone))
+            prices = found.spot_nano_per_wh.get(day, [tariff.spot.fallback_nano_per_wh] * quarters)
+            if len(prices) != quarters or max(map(abs, prices)) > 2**31:
+                raise TariffError(f"the tariff has no spot price for each quarter hour of {day}")
+            spot[day] = np.array(prices, dtype=np.int64)
+    return tariff, spot
+
+
+def _with_values(tree: object) -> object:
+    if isinstance(tree, dict):
+        return {
+            name: _with_values(value)
+            for name, value in tree.items()
+            if value is not None and value is not False and value not in ((), [], {})
+        }
+    return [_with_values(each) for each in tree] if isinstance(tree, list | tuple) else tree

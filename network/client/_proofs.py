@@ -1,0 +1,96 @@
+"""Steps that gather a `StateProof` from a gateway; nothing is returned that does not verify."""
+
+from collections.abc import Iterable
+
+from network.chain.errors import ChainError
+from network.chain.header import Header
+from network.chain.validators import ValidatorSet
+from network.client._steps import ClientSteps, Steps, ask_until_answered
+from network.client.errors import ProofRefused, Refused
+from network.proofs import (
+    Handover,
+    Lineage,
+    SignedHeader,
+    Signer,
+    StateProof,
+    ValueProof,
+    verify_lineage,
+    verify_state,
+)
+from network.wire import gateway_pb2 as wire
+
+UNAVAILABLE = "PROOF_UNAVAILABLE"
+
+
+def prove_state(
+    steps: ClientSteps, keys: Iterable[tuple[str, str]], known: Lineage | None
+) -> Steps[StateProof]:
+    """Prove those of the keys that have a value, all at the newest height that can be proven."""
+    height = (yield from steps.next_height()) - 2
+    values = []
+    for contract, key in dict.fromkeys(keys):
+        try:
+            found = yield from steps.prove(contract, key, height)
+        except Refused as refusal:
+            if refusal.code != UNAVAILABLE:
+                raise
+        else:
+            values.append(
+                ValueProof(contract=contract, key=key, value=found.value.decode(), path=found.proof)
+            )
+    last = yield from _signers(steps, height + 1)
+    try:
+        lineage = yield from _lineage(steps, Header.decode(last.header), known)
+        proof = StateProof(lineage=lineage, signed=_signed(last), values=values)
+        verify_state(proof, lineage.genesis_hash)
+    except ChainError as error:
+        raise ProofRefused(str(error)) from error
+    return proof
+
+
+def _lineage(steps: ClientSteps, last: Header, known: Lineage | None) -> Steps[Lineage]:
+    """Return the changes of validators before a header; `known` ones need not be kept by the gateway."""
+    genesis = (yield from _signers(steps, 0)).genesis
+    kept = known.handovers if known is not None and known.genesis == genesis else []
+    handovers = [each for each in kept if each.height < last.height]
+    _, since, validators = verify_lineage(Lineage(genesis=genesis, handovers=handovers))
+    while validators.hash != last.validators_hash:
+        found = yield from _handover(steps, validators, since, last.height)
+        handovers.append(found)
+        since, validators = found.height + 1, found.validator_set
+    return Lineage(genesis=genesis, handovers=handovers)
+
+
+def _handover(steps: ClientSteps, validators: ValidatorSet, low: int, high: int) -> Steps[Handover]:
+    """Find by bisection where validators handed over: they sign the height `low`, and not `high`."""
+    while high - low > 1:
+        middle = (low + high) // 2
+        try:
+            found = yield from _signers(steps, middle)
+        except Refused as refusal:
+            if refusal.code != UNAVAILABLE:
+                raise
+            low = middle  # pruned, and so are all before it
+        else:
+            is_theirs = Header.decode(found.header).validators_hash == validators.hash
+            low, high = (middle, high) if is_theirs else (low, middle)
+    try:
+        before, after = (yield from _signers(steps, low)), (yield from _signers(steps, low + 1))
+    except Refused as refusal:
+        if refusal.code != UNAVAILABLE:
+            raise
+        sentence = (
+            f"validators changed before block {high}, where this node's blocks begin; ask an archive node"
+        )
+        raise Refused(UNAVAILABLE, refusal.details, sentence) from refusal
+    following = [Signer(public_key=each.public_key, power=each.power) for each in after.validators]
+    return Handover(signed=_signed(before), validators=following)
+
+
+def _signers(steps: ClientSteps, height: int) -> Steps[wire.SignersResponse]:
+    request = wire.SignersRequest(height=height, reader=(yield from steps.reader()))
+    return (yield from ask_until_answered("Signers", request, wire.SignersResponse, steps.budget()))
+
+
+def _signed(answer: wire.SignersResponse) -> SignedHeader:
+    return SignedHeader(header=answer.header, commit=answer.commit)
