@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from chaincode.api import Context, Contract, Forbidden, Int64Array, Page
 from chaincode.api.records import organisation_of
-from chaincode.transactive import admm, confirming, keys, limits, rounds, sessions
+from chaincode.transactive import admm, confirming, keys, limits, masked, rounds, sessions
 from chaincode.transactive.messages import (
     BillRef,
     PageOfRecords,
@@ -149,11 +149,16 @@ transactive.transaction(roles=[COORDINATOR])(sessions.open_session)
 transactive.transaction(roles=[HOME], agents=True)(sessions.join)
 transactive.transaction(roles=[HOME], agents=True)(rounds.submit_decision)
 transactive.transaction(roles=[HOME], agents=True)(confirming.confirm)
+transactive.transaction(roles=[COORDINATOR], since=2)(masked.open_masked)
+transactive.transaction(roles=[HOME, COORDINATOR], agents=True, since=2)(masked.join_masked)
+transactive.transaction(roles=[HOME, COORDINATOR], agents=True, since=2)(masked.submit_masked)
+transactive.timer(masked.end_masked_round, since=2)
 transactive.timer(sessions.start)
 transactive.timer(rounds.update_duals)
 transactive.timer(confirming.finalise)
 transactive.timer(limits.forget)
 transactive.query(roles=MEMBERS)(read_session)
+transactive.query(roles=MEMBERS, since=2)(masked.read_masked)
 transactive.query(roles=MEMBERS)(list_residuals)
 transactive.query(roles=MEMBERS)(list_sessions)
 transactive.query(roles=MEMBERS)(read_bill)

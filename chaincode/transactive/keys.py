@@ -38,6 +38,16 @@ def pairs(session_id: str) -> str:
     return keys.join("pairs", session_id)
 
 
+def masking(session_id: str) -> str:
+    """`masking/<id>`: who sends in a masked session, and with which keys."""
+    return keys.join("masking", session_id)
+
+
+def tally(session_id: str) -> str:
+    """`tally/<id>`: the sum of a masked session's open round."""
+    return keys.join("tally", session_id)
+
+
 def residual(session_id: str, iteration: int) -> str:
     """`residual/<id>/<iteration>`: the log of the updates."""
     return keys.join("residual", session_id, keys.number(iteration))

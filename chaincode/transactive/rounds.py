@@ -257,7 +257,7 @@ def _close(ctx: Context, session: Session, progress: Progress) -> Progress:
     ctx.state.put(keys.prices(session_id), following)
     if step.pairs is not None:
         ctx.state.put(keys.pairs(session_id), step.pairs)
-    residual = _log(ctx, session, progress.iteration, step.residuals, missing)
+    residual = log_residuals(ctx, session, progress.iteration, step.residuals, missing)
     progress = replace(progress, converged=converged)
     if is_last and terms.metered:
         progress = hand_over(ctx, session, progress, seats)
@@ -279,7 +279,10 @@ def _close(ctx: Context, session: Session, progress: Progress) -> Progress:
     return progress
 
 
-def _log(ctx: Context, session: Session, iteration: int, residuals: Residuals, late: list[str]) -> Residual:
+def log_residuals(
+    ctx: Context, session: Session, iteration: int, residuals: Residuals, late: list[str]
+) -> Residual:
+    """Write an update into the session's log, and return the entry."""
     entry = Residual(
         iteration=iteration,
         rho_nano=session.terms.rho_at(iteration),

@@ -147,6 +147,15 @@ def open_session(ctx: Context, request: OpenSession) -> Receipt:
     NotFound : a home is not registered, or a metered session has no period
     SessionBound : the period of a metered session has one already
     """
+    session = create(ctx, request)
+    awaiting = Progress(phase=Phase.JOINING, awaited=len(request.homes))
+    progress = open_step(ctx, session.session_id, awaiting, within_s=session.terms.join_s)
+    announce(ctx, session, request.homes, progress)
+    return Receipt(session_id=session.session_id, progress=progress)
+
+
+def create(ctx: Context, request: OpenSession) -> Session:
+    """Check and write a new session, but for its first step; raise as `open_session`."""
     # READ
     session_id, agreed = request.session_id, request.terms
     market = market_rules(ctx)
@@ -182,18 +191,21 @@ def open_session(ctx: Context, request: OpenSession) -> Receipt:
     ctx.state.put(keys.session(session_id), session)
     ctx.state.put(keys.roster(session_id), Roster(homes=request.homes))
     ctx.state.put(keys.prices(session_id), prices)
-    awaiting = Progress(phase=Phase.JOINING, awaited=len(request.homes))
-    progress = open_step(ctx, session_id, awaiting, within_s=agreed.join_s)
+    return session
+
+
+def announce(ctx: Context, session: Session, homes: list[str], progress: Progress) -> None:
+    """Tell homes that they are invited."""
+    agreed = session.terms
     invited = Opened(
-        session_id=session_id,
-        homes=request.homes,
+        session_id=session.session_id,
+        homes=homes,
         deadline_s=progress.deadline_s,
         slot_start_s=agreed.slot_start_s,
         slot_s=agreed.slot_s,
         slots=agreed.slots,
     )
     ctx.emit("opened", invited)
-    return Receipt(session_id=session_id, progress=progress)
 
 
 def join(ctx: Context, request: Join) -> Receipt:
@@ -207,6 +219,7 @@ def join(ctx: Context, request: Join) -> Receipt:
     ------
     WrongPhase : joining is over
     NotAParticipant : not invited
+    InvalidArgument : the session is masked
     AlreadyJoined : joined before
     WrongShape, BeyondLimit : starting trades are not T (pairwise: not none), or pass the home's limit
     BeyondMandate : an agent would start with trades at a worse price than its home allows
@@ -218,6 +231,8 @@ def join(ctx: Context, request: Join) -> Receipt:
     session = ctx.state.get(keys.session(session_id), Session)
     progress = ctx.state.get(keys.progress(session_id), Progress)
     # CHECK
+    if session.terms.metered and ctx.state.exists(keys.masking(session_id)):
+        raise InvalidArgument(reason="the session is masked: call join_masked")
     require_phase(progress, Phase.JOINING)
     if party_id not in ctx.state.get(keys.roster(session_id), Roster).homes:
         raise NotAParticipant(party_id=party_id, session_id=session_id)

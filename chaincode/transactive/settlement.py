@@ -100,7 +100,7 @@ def settle(ctx: Context, session: Session, progress: Progress, trades: Sequence[
         ctx.state.put(keys.bill(session_id, bill.party_id), bill)
     _move_money(ctx, session, bills)
     _record_trades(ctx, session.terms, bills)
-    return _end(ctx, session, progress, trades, prices, event="settled")
+    return _end(ctx, session, progress, prices, traded_wh=_bought_wh(trades), event="settled")
 
 
 def hand_over(ctx: Context, session: Session, progress: Progress, seats: Sequence[Seat]) -> Progress:
@@ -108,24 +108,27 @@ def hand_over(ctx: Context, session: Session, progress: Progress, seats: Sequenc
 
     A plan binds nobody, so no home is asked to confirm it.
     """
+    plans = first_proposal(seats, session.terms, held=[False] * len(seats))
+    for plan in plans:
+        ctx.state.put(keys.trade(session.session_id, plan.party_id), replace(plan, status=TradeStatus.FIXED))
+    return hand_over_price(ctx, session, progress, traded_wh=_bought_wh(plans))
+
+
+def hand_over_price(ctx: Context, session: Session, progress: Progress, *, traded_wh: int) -> Progress:
+    """End a metered session, masked or not, and give its period the dual price."""
     session_id, terms = session.session_id, session.terms
     prices = Int64Array(money_prices(terms, ctx.state.get(keys.prices(session_id), Prices)))
-    plans = first_proposal(seats, terms, held=[False] * len(seats))
-    for plan in plans:
-        ctx.state.put(keys.trade(session_id, plan.party_id), replace(plan, status=TradeStatus.FIXED))
     period = PeriodRef(organisation=organisation_of(session.coordinator), slot_start_s=terms.slot_start_s)
     periods.take_plan(ctx, period, session_id, prices.values)
-    return _end(ctx, session, progress, plans, prices, event="planned")
+    return _end(ctx, session, progress, prices, traded_wh=traded_wh, event="planned")
+
+
+def _bought_wh(trades: Sequence[Trade]) -> int:
+    return sum(wh for trade in trades for wh in trade.trades_wh if wh > 0)
 
 
 def _end(
-    ctx: Context,
-    session: Session,
-    progress: Progress,
-    trades: Sequence[Trade],
-    prices: Int64Array,
-    *,
-    event: str,
+    ctx: Context, session: Session, progress: Progress, prices: Int64Array, *, traded_wh: int, event: str
 ) -> Progress:
     session_id = session.session_id
     progress = replace(progress, phase=Phase.SETTLED, deadline_s=0)
@@ -137,7 +140,7 @@ def _end(
         converged=progress.converged,
         proposal=progress.proposal,
         prices_nano_per_wh=prices,
-        traded_wh=sum(wh for trade in trades for wh in trade.trades_wh if wh > 0),
+        traded_wh=traded_wh,
     )
     ctx.emit(event, settled)
     return progress

@@ -1,0 +1,120 @@
+"""Records of masked sessions, in which the ledger sees only sums."""
+
+from typing import Annotated
+
+from msgspec import Meta
+
+from chaincode.api import Int64Array, Record
+from chaincode.api.records import Name, PartyId
+from chaincode.transactive.messages import Count
+from chaincode.transactive.records import Progress, Session
+from chaincode.transactive.terms import MAX_HOMES, MIN_HOMES, Terms, Waiting
+
+MIN_AGENTS = 3
+"""So many homes with their own agent hide each other. Hosted homes do not help: the utility knows them."""
+
+MAX_AGENTS = 300
+"""Each agent derives a mask for every other one, and reads all their keys in every round."""
+
+MOST_DISCARDED = 3
+"""So many rounds of a session may be discarded; one more makes it void."""
+
+EXTRA_NUMBERS = 3
+"""An answer has one number for each slot, and then its movement, its purchases and its weight."""
+
+NANO_KWH_PER_MWH = 1_000
+"""Movement is squared in milliwatt-hours, so that its sum fits in 64 bits."""
+
+
+class OpenMasked(Record, frozen=True, kw_only=True):
+    """A new masked session.
+
+    Fields
+    ------
+    homes : all that are invited, sorted, each once
+    agents : those of them that answer for themselves; the coordinator answers for the others together
+    within_s : the first iteration that ends so long after opening is the last
+    """
+
+    session_id: Name
+    homes: Annotated[list[PartyId], Meta(min_length=MIN_HOMES, max_length=MAX_HOMES)]
+    agents: Annotated[list[PartyId], Meta(max_length=MAX_AGENTS)]
+    terms: Terms
+    within_s: Waiting
+
+
+class JoinMasked(Record, frozen=True, kw_only=True):
+    """A participant's consent, with its X25519 public key for this session alone."""
+
+    session_id: Name
+    public_key: Annotated[bytes, Meta(min_length=32, max_length=32)]
+
+
+class SubmitMasked(Record, frozen=True, kw_only=True):
+    """A participant's answer in a round: T + 3 numbers, each plus its masks, modulo 2^64.
+
+    Unmasked they are sums over its homes: of the decision in each slot (1e-9 kWh), of the squared distances
+    between decision and anchor (mWh^2), of what is bought (Wh), and of 1.
+    """
+
+    session_id: Name
+    round: Count
+    numbers: Int64Array
+
+
+class Masking(Record, frozen=True, kw_only=True):
+    """Who sends in a masked session.
+
+    Fields
+    ------
+    hosted : how many homes the coordinator answers for
+    agents : the invited homes that answer for themselves
+    public_keys : of those that have joined; from the first round on of the participants, who never change
+    too_few_agents : fewer than three agents were invited, or have joined: they do not take part
+    limit_wh : what the connections of all invited homes carry in a slot
+    ends_s : the first iteration that ends from then on is the last
+    """
+
+    hosted: int
+    agents: list[str]
+    public_keys: dict[str, bytes]
+    too_few_agents: bool
+    limit_wh: int
+    ends_s: int
+
+
+class Tally(Record, frozen=True, kw_only=True):
+    """The open round: its number, the sum of its answers modulo 2^64, and who has sent them.
+
+    Rounds count from 1, discarded ones too; joining is round 0.
+    """
+
+    round: int
+    total: Int64Array
+    answered: list[str]
+
+
+class MaskedView(Record, frozen=True, kw_only=True):
+    """The present state of a masked session; every member reads the same.
+
+    `progress.participants` counts homes, hosted ones each. `pooled_nano_kwh` is the relaxed sum of the last
+    iteration's decisions, from which each home finds its anchor. `bought_wh` is what homes plan to get from
+    each other, once the session is settled.
+    """
+
+    session: Session
+    progress: Progress
+    masking: Masking
+    round: int
+    answered: list[str]
+    mu_pico_per_kwh: Int64Array
+    pooled_nano_kwh: Int64Array
+    bought_wh: int
+
+
+class RoundDiscarded(Record, frozen=True, kw_only=True):
+    """Event: a round lacks the answers of `missing`, or with none missing its sum is impossible."""
+
+    session_id: str
+    round: int
+    missing: list[str]
