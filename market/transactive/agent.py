@@ -26,6 +26,7 @@ from market.homes.checks import SolveFailed
 from market.homes.home import Schedule
 from market.homes.solver import HomeSolver
 from market.transactive.terms import ROUNDING_KWH, check_offer, registered_limit_wh, rounding_bound
+from market.transactive.waiting import ENDED
 from market.units import NANO, Array, from_nano, from_pico, from_wh, to_nano, to_nano_kwh
 from network.client import AsyncClient, Refused
 from wattloom.logs import log
@@ -56,8 +57,6 @@ LEDGER_MOVED_ON = {
     for refusal in (AlreadyJoined, AlreadySubmitted, ClosedProposal, ClosedRound, NotAwaited, WrongPhase)
 }
 """Refusals after which the agent reads the session again, because it has moved on."""
-
-ENDED = {Phase.SETTLED, Phase.VOID}
 
 
 @dataclass(frozen=True, slots=True)
@@ -111,7 +110,16 @@ class HomeAgent:
 
     async def step(self) -> SessionView:
         """Read the session and take this home's next step; return the session as read."""
-        view = await self._client.evaluate("transactive:read_session", self._session, SessionView)
+        view = await self.read()
+        await self.act(view)
+        return view
+
+    async def read(self) -> SessionView:
+        """Return the session with this home's own part."""
+        return await self._client.evaluate("transactive:read_session", self._session, SessionView)
+
+    async def act(self, view: SessionView) -> None:
+        """Join, decide or answer a proposal, if the session awaits that of this home."""
         try:
             if view.own is None and view.progress.phase is Phase.JOINING:
                 await self._client.submit("transactive:join", self._joining(view.session.terms))
@@ -123,7 +131,6 @@ class HomeAgent:
             if refusal.code not in LEDGER_MOVED_ON:
                 raise
             log.info("overtaken", party_id=self._party_id, code=refusal.code)
-        return view
 
     def _joining(self, terms: Terms) -> Join:
         """Return the home's consent to the terms; raise `TermsDeclined`."""
