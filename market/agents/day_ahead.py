@@ -1,4 +1,4 @@
-"""The next day's plans: homes find them together off the ledger, and a session there checks them.
+"""The next day's firm trades: homes find them together off the ledger, and a session there checks them.
 
 Firm trades are paid half way between the marginal price of a kWh and the price at which neighbours share what
 is left. So buyers and sellers both gain, even if forecasts turn out a little wrong.
@@ -50,14 +50,6 @@ def open_by_admm(community: Community, *, slot_start_s: int) -> Opening:
     return Opening(list(range(len(community.homes))), None, terms)
 
 
-def plan_for_meters(homes: Sequence[Home], community: Community, *, slot_start_s: int) -> Opening:
-    """Return the joint plan of all homes for a session that moves no money, so that none can lose by it."""
-    sides = Homes(list(homes))
-    outcome = run_in_process(sides).outcome
-    terms = _terms(community, slot_start_s, outcome.price_per_kwh, outcome.rho, Int64Array(()))
-    return Opening(list(range(len(homes))), sides.anchor_kwh, terms)
-
-
 def plan_together(
     homes: Sequence[Home], community: Community, *, slot_start_s: int, inside_per_kwh: FloatArray
 ) -> Opening | None:
@@ -103,7 +95,7 @@ def _terms(
     usual = offered_terms(
         community,
         slot_start_s=slot_start_s,
-        billing=Billing.FIXED if money else Billing.CLEARING,
+        billing=Billing.FIXED,
         round_s=ROUND_S,
         start_price_per_kwh=marginal,
     )

@@ -105,6 +105,16 @@ class MaskedAnswer:
     votes: bytes
 
 
+def pair_masks(secret: bytes, question: bytes, count: int) -> Words:
+    """Return a pair's masks for one question, (count,).
+
+    They are ChaCha20 (RFC 8439) under a key for this question alone, so the nonce is zero.
+    """
+    key = HKDFExpand(algorithm=SHA256(), length=KEY_BYTES, info=question).derive(secret)
+    stream = Cipher(ChaCha20(key, bytes(16)), mode=None).encryptor().update(bytes(8 * count))
+    return np.frombuffer(stream, dtype="<u8").astype(np.uint64)
+
+
 class Masker:
     """Masks one home's answers in one session.
 
@@ -178,11 +188,8 @@ class Masker:
         return MaskedAnswer(numbers=numbers.astype("<u8").tobytes(), votes=votes.astype("<u8").tobytes())
 
     def _stream(self, secret: bytes, numbers: int, votes: int) -> tuple[Words, Words]:
-        """Return a pair's masks: ChaCha20 (RFC 8439) with a key that is used once, so the nonce is zero."""
-        key = HKDFExpand(algorithm=SHA256(), length=KEY_BYTES, info=self._transcript).derive(secret)
-        size = numbers * NUMBER_BYTES + votes * VETO_BYTES
-        stream = Cipher(ChaCha20(key, bytes(16)), mode=None).encryptor().update(bytes(size))
-        words = np.frombuffer(stream, dtype="<u8").astype(np.uint64)
+        """Return a pair's masks of numbers and of votes."""
+        words = pair_masks(secret, self._transcript, 2 * numbers + votes)
         return words[: 2 * numbers].reshape(-1, 2), words[2 * numbers :]
 
     def _extend(self, kind: bytes, *fields: bytes) -> None:

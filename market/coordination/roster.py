@@ -4,6 +4,7 @@ Each key is made for one session and signed with the home's ledger certificate, 
 the keys on cannot replace them.
 """
 
+import secrets
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from functools import lru_cache
@@ -90,12 +91,12 @@ def _verified(key: SignedKey, session: SessionName, root: bytes, *, at_s: int) -
 
 
 class SessionKey:
-    """The private side; it never leaves the process that made it."""
+    """The private side: new, or the `private_key` that a home has kept to go on after a stop."""
 
     __slots__ = ("_key", "_session", "public_key")
 
-    def __init__(self, session: SessionName) -> None:
-        self._key = X25519PrivateKey.generate()
+    def __init__(self, session: SessionName, private_key: bytes | None = None) -> None:
+        self._key = X25519PrivateKey.from_private_bytes(private_key or secrets.token_bytes(KEY_BYTES))
         self._session = session
         self.public_key = self._key.public_key().public_bytes_raw()
 

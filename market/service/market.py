@@ -8,8 +8,6 @@ import numpy as np
 
 from chaincode.api import Record
 from chaincode.metering.records import HomeTrades, PageOfPeriod, Period, PeriodRef
-from chaincode.transactive.messages import PageOfRecords
-from chaincode.transactive.records import Trade
 from market.agents.devices import Outlook
 from market.agents.household import Household
 from market.endpoint import Endpoint
@@ -25,7 +23,7 @@ from network.client import AsyncClient, Refused, list_all_async
 from wattloom import DAY_S
 
 PAGE = 250
-"""Homes in a page of trades or plans: in quarter hours, about half of what a result may hold."""
+"""Homes in a page of trades: in quarter hours, about half of what a result may hold."""
 
 
 class Houses(Protocol):
@@ -80,7 +78,6 @@ class Market:
         self.tariff = town.tariff()
         self.utility: Final = endpoint.client(town.member("utility"))
         self._members: dict[str, AsyncClient] = {}
-        self._plans: dict[date, dict[str, Sequence[int]]] = {}
         self._basis: tuple[date, Sequence[Household]] | None = None
         self._expected = Expected(None, frozenset())
 
@@ -154,21 +151,13 @@ class Market:
     async def plans(self, day: date) -> Ints:
         """Return what each home plans to get from neighbours on a day, (N, T) Wh; negative: to give them.
 
-        A plan comes from the day's metered session, and binds nobody. Without one it is zero.
+        A plan comes from the day's masked session, and binds nobody. Without one, or for a home with its own
+        agent, it is zero.
         """
-        if day not in self._plans:
-            period = await self.period(day)
-            if period is not None and period.session_id and period.plan_nano_per_wh:
-                self._plans = {kept: plans for kept, plans in self._plans.items() if abs(kept - day).days < 3}
-                self._plans[day] = await self._read_plans(period.session_id)
-        plans, slots = self._plans.get(day, {}), len(self.slots_of(day))
-        rows = [plans.get(self.town.party(each.home), (0,) * slots) for each in self.homes]
-        return np.array(rows, dtype=np.int64).reshape(len(rows), slots)
-
-    async def _read_plans(self, session_id: str) -> dict[str, Sequence[int]]:
-        asked = PageOfRecords(session_id=session_id, limit=PAGE)
-        listed = list_all_async(self.member("coordinator"), "transactive:read_trades", asked, Trade)
-        return {each.party_id: each.trades_wh.values async for each in listed}
+        slots = self.slots_of(day)
+        plans = self.records.day_plans(slots.start)
+        rows = [plans.get(each.home, [0] * len(slots)) for each in self.homes]
+        return np.array(rows, dtype=np.int64).reshape(len(rows), len(slots))
 
     async def period(self, day: date) -> Period | None:
         """Return the metering period of a day; None if it began before anybody opened it."""

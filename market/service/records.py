@@ -36,6 +36,9 @@ from wattloom import databases
 
 MIGRATIONS: Final = Path(__file__).parent / "migrations"
 
+DAY_PLANS_KEPT_S: Final = 4 * 86_400
+"""Slots are made up for within a day, so nothing asks for an older plan."""
+
 metadata = MetaData(naming_convention=databases.NAMING)
 
 households = Table(
@@ -72,6 +75,19 @@ plans = Table(
     metadata,
     Column("home", String(64), primary_key=True),
     Column("plan", LargeBinary, nullable=False),
+)
+day_plans = Table(
+    "day_plans",
+    metadata,
+    Column("home", String(64), primary_key=True),
+    Column("day_start_s", BigInteger, primary_key=True, autoincrement=False),
+    Column("plan", LargeBinary, nullable=False),
+)
+session_memory = Table(
+    "session_memory",
+    metadata,
+    Column("number", Integer, primary_key=True, autoincrement=False),
+    Column("state", LargeBinary, nullable=False),
 )
 journal = Table(
     "journal",
@@ -111,6 +127,7 @@ _STATEMENTS: Final = (
 )
 _HOME_STATEMENTS: Final = _STATEMENTS.where(statements.c.home == bindparam("home"))
 _HOME_PLAN: Final = select(plans).where(plans.c.home == bindparam("home"))
+_DAY_PLANS: Final = select(day_plans).where(day_plans.c.day_start_s == bindparam("day_start_s"))
 _LAST_ENTRY: Final = select(journal).order_by(journal.c.at_s.desc(), journal.c.duty.desc()).limit(1)
 
 
@@ -234,6 +251,31 @@ class Records:
         """Erase the plan of a home whose agent has moved away."""
         with self._database.erasing() as connection:
             connection.execute(delete(plans).where(plans.c.home == home))
+
+    def day_plans(self, day_start_s: int) -> dict[str, list[int]]:
+        """Return what hosted homes plan to get from neighbours in the slots of a day, Wh."""
+        rows = self._database.rows(_DAY_PLANS, day_start_s=day_start_s)
+        return {row.home: msgspec.json.decode(row.plan, type=list[int]) for row in rows}
+
+    def put_day_plans(self, day_start_s: int, made: Mapping[str, Sequence[int]]) -> None:
+        """Keep the plans of a day's session, and forget that session's memory and old plans."""
+        rows: list[dict[str, object]] = [
+            {"home": home, "day_start_s": day_start_s, "plan": _encode(plan)} for home, plan in made.items()
+        ]
+        with self._database.writing() as connection:
+            _replace(connection, day_plans, rows, "home", "day_start_s")
+            connection.execute(
+                delete(day_plans).where(day_plans.c.day_start_s < day_start_s - DAY_PLANS_KEPT_S)
+            )
+            connection.execute(delete(session_memory))
+
+    def session_memory(self) -> bytes | None:
+        """Return the key, decisions and anchors of the hosted homes in the running session."""
+        return next((row.state for row in self._database.rows(select(session_memory))), None)
+
+    def put_session_memory(self, state: bytes) -> None:
+        """Keep them, before the ledger hears of them."""
+        self._put(session_memory, [{"number": 1, "state": state}], "number")
 
     def last_entry(self) -> Entry | None:
         """Return the newest entry of the journal."""

@@ -5,21 +5,22 @@ import dataclasses
 from typing import Final
 
 import numpy as np
-from msgspec import UNSET
 from msgspec.structs import replace
 
 from chaincode.api import Page
 from chaincode.metering.billing import prices_of
+from chaincode.metering.records import Period
 from chaincode.registry.records import Client, PageOfAgents
 from chaincode.transactive.terms import Terms
-from market.agents.day_ahead import open_by_admm, plan_for_meters, plan_together
+from market.agents.day_ahead import open_by_admm, plan_together
 from market.agents.devices import DeviceState
 from market.agents.forecasts import Profile
-from market.agents.household import home_over
+from market.agents.household import Household, home_over
 from market.agents.session import HostedHome, HostedSession
 from market.homes.home import Community, Home
 from market.service.agenda import Event
 from market.service.market import Market
+from market.service.masked_session import plan_day
 from market.service.profiles import unanswered
 from market.service.settlement_mode import plans_only
 from market.transactive.sessions import SessionCoordinator
@@ -29,40 +30,57 @@ from network.client import Refused
 LONGEST_STEP_S: Final = 3 * 3_600
 """A session has from noon to midnight."""
 
+NOTHING_KNOWN: Final = "no session: nothing is known of the homes yet"
+
 
 async def agree_on_day(market: Market, event: Event) -> str:
-    """Let hosted homes plan or trade the next day; return in words what came of it."""
+    """Let homes plan or trade the next day; return in words what came of it."""
     if market.settings.trading.coordination == "none":
         return "no session: neighbours share after delivery"
     day = market.day(event.subject_s)
     slots, period = market.slots_of(day), await market.period(day)
     profile, silent = market.expected(event.at_s)
-    limits_wh = await asyncio.gather(*(_limit_wh(market, each.home) for each in market.homes))
+    if period is None:
+        return NOTHING_KNOWN
+    metered = plans_only(market.settings.trading, period)
+    limits_wh = await asyncio.gather(*(_limit_wh(market, each) for each in market.homes))
     trading = [row for row, each in enumerate(market.homes) if each.trades_on(day) and limits_wh[row]]
-    if profile is None or period is None:
-        return "no session: nothing is known of the homes yet"
-    if len(trading) < 2:
+    at_home = [
+        each.home
+        for each in market.homes
+        if metered and not each.is_hosted and each.trades_on(day) and each.home in market.on_ledger
+    ]
+    if profile is None:
+        if len(at_home) < 2:
+            return NOTHING_KNOWN
+        return await plan_day(market, period, [], at_home)
+    if len(trading) + len(at_home) < 2:
         return "no session: fewer than two homes trade"
     unlimited = _homes(market, trading, profile, silent, slots, at_s=event.at_s)
     homes = [
         dataclasses.replace(home, trade_limit_kwh=min(home.trade_limit_kwh, limits_wh[row] / WH_PER_KWH))
         for row, home in zip(trading, unlimited, strict=True)
     ]
+    if metered:
+        return await plan_day(market, period, homes, at_home)
+    return await _trade_firmly(market, period, homes)
+
+
+async def _trade_firmly(market: Market, period: Period, homes: list[Home]) -> str:
+    day = market.day(period.slot_start_s)
+    slots = market.slots_of(day)
     community = _community(market, homes, slots)
-    metered = plans_only(market.settings.trading, period)
     if market.settings.trading.coordination == "admm":
         opening = open_by_admm(community, slot_start_s=slots.start)
-    elif metered:
-        opening = plan_for_meters(homes, community, slot_start_s=slots.start)
     else:
         inside = np.array([price.inside for price in prices_of(period)]) * WH_PER_KWH / NANO
         found = plan_together(homes, community, slot_start_s=slots.start, inside_per_kwh=inside)
         if found is None:
             return "no session: nobody would gain"
         opening = found
-    terms = replace(_at_pace(opening.terms, market.clock.pace), metered=metered or UNSET)
+    terms = _at_pace(opening.terms, market.clock.pace)
     session_id, coordinator = market.town.session_of(day), market.member("coordinator")
-    names = [market.homes[trading[at]].home for at in opening.homes]
+    names = [homes[at].home_id for at in opening.homes]
     hosted = [
         HostedHome(
             market.town.party(name),
@@ -75,18 +93,15 @@ async def agree_on_day(market: Market, event: Event) -> str:
     parties = [each.party_id for each in hosted]
     await SessionCoordinator(coordinator).open(session_id, homes=parties, terms=terms)
     bills = await HostedSession(session_id, hosted, coordinator, market.clock).run()
-    if metered:
-        planned_wh = await market.plans(day)
-        if not planned_wh.any():
-            return "no joint plan: neighbours share after delivery"
-        kwh = np.maximum(planned_wh, 0).sum() / WH_PER_KWH
-        return f"{planned_wh.any(axis=1).sum()} homes plan to share {kwh:.1f} kWh"
     traded_wh = sum(max(wh, 0) for bill in bills for wh in bill.trades_wh)
     return f"{len(bills)} homes trade {traded_wh / WH_PER_KWH:.1f} kWh"
 
 
-async def _limit_wh(market: Market, home: str) -> int:
-    """Return what a home lets its agent trade in a slot; nothing if the ledger refuses the agent."""
+async def _limit_wh(market: Market, household: Household) -> int:
+    """Return what a home lets the utility's agent trade in a slot; nothing if the ledger refuses that."""
+    if not household.is_hosted:
+        return 0
+    home = household.home
     try:
         agents = await market.agent(home).evaluate("registry:list_agents", PageOfAgents(), Page[Client])
     except Refused:

@@ -4,7 +4,7 @@ import numpy as np
 
 from chaincode.api import Int64Array
 from chaincode.transactive.terms import Billing, Form, RhoSchedule, Terms
-from market.homes.home import Community, Home
+from market.homes.home import Community, Home, SlotTariff
 from market.units import NANO, WH_PER_KWH, Array, to_nano, to_pico
 from wattloom.errors import WattloomError
 
@@ -23,6 +23,11 @@ SAVING_LIMIT_NANO = 100 * NANO
 ROUNDING_KWH = 2 / WH_PER_KWH
 """Rounding moves a slot's trade by less: to the whole watt-hour, and one more to balance the slot."""
 
+MASKED_RHO_PER_KW, MASKED_TOLERANCE_KW, MASKED_ITERATIONS = 0.1, 0.001, 100
+"""A masked session: rho, $/kWh for each kW; its tolerance, a root mean square over homes and slots."""
+
+MASKED_JOIN_S, MASKED_ROUND_S = 300, 60
+"""How long a masked session waits for an agent; by discarded rounds, one has three minutes to restart."""
 
 HIGHEST_DEPOSIT = 0.5
 """$/kWh: a home joins no session in which a withdrawn kWh costs more."""
@@ -106,6 +111,32 @@ def offered_terms(
     )
 
 
+def masked_terms(tariff: SlotTariff, slots: range, *, homes: int, start_price_per_kwh: Array) -> Terms:
+    """Return the terms of a masked session of so many homes under one tariff.
+
+    Its plans bind nobody and rest on forecasts, so it ends long before a session of firm trades would.
+    """
+    slot_h, spread = slots.step / 3600, (homes * len(slots)) ** 0.5
+    rho = MASKED_RHO_PER_KW / slot_h
+    tolerance_kwh = MASKED_TOLERANCE_KW * slot_h * spread
+    return Terms(
+        slot_start_s=slots.start,
+        slot_s=slots.step,  # type: ignore[arg-type]  # 900, 1800 or 3600: the settings have checked it
+        slots=len(slots),
+        rho_nano=to_nano(rho),
+        primal_tolerance_nano_kwh=to_nano(tolerance_kwh),
+        dual_tolerance_nano_per_kwh=to_nano(rho * tolerance_kwh),
+        max_iterations=MASKED_ITERATIONS,
+        join_s=MASKED_JOIN_S,
+        round_s=MASKED_ROUND_S,
+        confirm_s=1,
+        start_price_pico_per_kwh=Int64Array(map(to_pico, start_price_per_kwh.tolist())),
+        price_cap_nano_per_wh=_worth_nano_per_wh(tariff, tariff.energy_prices(len(slots)), slot_s=slots.step),
+        repair_limit_wh=0,
+        metered=True,
+    )
+
+
 def middle_price(community: Community) -> float:
     """Return half of what a neighbour's kWh is worth, $/kWh: the mean grid price less the charges on it."""
     tariffs, slots = [home.tariff for home in community.homes], community.slots
@@ -135,6 +166,10 @@ def rounding_bound(home: Home, prices_per_kwh: Array) -> float:
 
 def _highest_price_nano_per_wh(home: Home) -> int:
     """Return the most that a Wh can be worth to a home, or cost it to be rid of: energy and peak price."""
-    energy = float(np.abs([home.grid_prices(), home.tariff.feed_in_prices(home.slots)]).max())
-    per_kwh = energy + home.tariff.peak_price_per_kw / (home.slot_s / 3600)
+    return _worth_nano_per_wh(home.tariff, home.grid_prices(), slot_s=home.slot_s)
+
+
+def _worth_nano_per_wh(tariff: SlotTariff, grid_per_kwh: Array, *, slot_s: int) -> int:
+    energy = float(np.abs([grid_per_kwh, tariff.feed_in_prices(grid_per_kwh.size)]).max())
+    per_kwh = energy + tariff.peak_price_per_kw / (slot_s / 3600)
     return max(1, -(-to_nano(per_kwh) // WH_PER_KWH))
