@@ -1,5 +1,7 @@
 """What tests of several rooms share."""
 
+import gc
+
 import pytest
 import structlog
 
@@ -8,6 +10,18 @@ from tests.needs import missing
 from wattloom.processes import end_children_with_this_process
 
 end_children_with_this_process()  # a test run that is killed leaves no node running
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_collection():
+    """Keep libraries and collected tests from the garbage collector, which walks them at length."""
+    gc.disable()
+    try:
+        return (yield)
+    finally:
+        gc.collect()
+        gc.freeze()
+        gc.enable()
 
 
 def pytest_collection_modifyitems(items):

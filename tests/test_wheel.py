@@ -250,6 +250,7 @@ def own_cache(python):
     return {"NUMBA_CACHE_DIR": str(python.parent.parent / "compiled")}
 
 
+@pytest.mark.long
 def test_a_contract_of_ones_own_runs_from_the_wheel(installed, tmp_path):
     (tmp_path / "notes.py").write_text(OWN_CONTRACT)
     assert "hello" in run([installed, "notes.py"], tmp_path).splitlines()  # among lines of the log

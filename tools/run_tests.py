@@ -4,6 +4,7 @@ Many tests wait for a ledger, so there are more processes than cores. Each proce
 share, such as a running network, and writes its JUnit report into build/. Other arguments go to pytest.
 """
 
+import os
 import subprocess
 import sys
 import time
@@ -101,6 +102,8 @@ def main(arguments: list[str]) -> int:
     for report in reports.values():
         report.unlink(missing_ok=True)
     install_services()
+    os.environ.pop("PYTHONDONTWRITEBYTECODE", None)  # else hundreds of processes compile the same sources
+    os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")  # lanes fill the cores, and its idle threads spin
     began_s = time.monotonic()
     with ThreadPoolExecutor(len(lanes)) as pool:
         codes = list(pool.map(lambda lane: run(lanes, lane, reports[lane], rest), lanes))

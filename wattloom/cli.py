@@ -1,10 +1,12 @@
 """The `wattloom` command. Each command's module is imported when it is called."""
 
+import gc
 import os
 import sys
 from importlib import import_module
 from importlib.util import find_spec
 from pathlib import Path
+from types import ModuleType
 from typing import Annotated, Any, Final
 
 import typer
@@ -102,7 +104,7 @@ class LazyCommand(TyperCommand):
         """Import the command and return it."""
         module, _, attribute = COMMANDS[self._name].partition(":")
         with print_errors():
-            found = getattr(import_module(module), attribute)
+            found = getattr(sys.modules.get(module) or _import_for_good(module), attribute)
         command = typer.main.get_command(found)
         add_aliases(command, self._name)
         return command
@@ -110,6 +112,16 @@ class LazyCommand(TyperCommand):
     def make_context(self, *arguments: Any, **named: Any) -> Any:  # noqa: ANN401 - as above
         """Import the command and let it parse its arguments."""
         return self.load().make_context(*arguments, **named)
+
+
+def _import_for_good(module: str) -> ModuleType:
+    """Import a module, and keep it from the garbage collector, whose walks take a third of the start."""
+    gc.disable()
+    try:
+        return import_module(module)
+    finally:
+        gc.freeze()
+        gc.enable()
 
 
 class _LazyGroup(PanelGroup):

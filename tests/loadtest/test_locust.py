@@ -58,6 +58,7 @@ def run_until(rows, command):
     return process.returncode, "".join(lines)
 
 
+@pytest.mark.long
 def test_locust_counts_what_the_ledger_executes(servers, tmp_path):
     before = count_executed(servers)
     rows = [("ledger", "accounts:transfer", False), ("ledger", "auction:place_order", False)]
@@ -72,6 +73,7 @@ def test_locust_counts_what_the_ledger_executes(servers, tmp_path):
     assert sum(row["num_failures"] for row in found.values()) == 0
 
 
+@pytest.mark.long
 def test_refusals_stand_apart_from_failures_which_end_a_run_with_an_error(servers):
     rows = [("refused", "accounts:transfer INSUFFICIENT_FUNDS", False), ("ledger", "accounts:transfer", True)]
     code, output = run_until(

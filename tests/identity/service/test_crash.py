@@ -52,6 +52,7 @@ def reached(process, folder):
 
 
 @pytest.mark.usefixtures("on_each_database")
+@pytest.mark.long
 def test_what_was_answered_before_a_kill_is_in_the_log_afterwards(folder, new_meter):
     log_key, answered = folder.log_key().public_key, []
     meters, enough = [new_meter() for _ in range(60)], threading.Event()

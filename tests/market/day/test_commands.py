@@ -130,6 +130,7 @@ def test_a_report_that_cannot_be_written_is_one_sentence(demo, tmp_path):
     assert str(tmp_path / "report") in only_sentence(result)
 
 
+@pytest.mark.long
 def test_as_a_process_results_go_to_stdout_and_the_rest_to_stderr(tmp_path):
     told = subprocess.run(
         [sys.executable, "-c", "from wattloom.cli import main; main()", "demo", "--homes", "2"],

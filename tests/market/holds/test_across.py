@@ -189,6 +189,7 @@ def two(tmp_path_factory):
         two.close()
 
 
+@pytest.mark.long
 async def test_both_bills_leave_a_trade_out_and_the_sellers_organisation_owes_for_it(two):
     before_wh = two.debt_wh()
     name = await two.trade(900)

@@ -76,6 +76,7 @@ def vouched_meter(town, office):
     return meter
 
 
+@pytest.mark.long
 def test_two_homes_trade_and_only_one_transaction_pays(town):
     folder, address = make_node(town)
     ann, bob = make_wallet(town, "ann"), make_wallet(town, "bob")

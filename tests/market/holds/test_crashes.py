@@ -66,6 +66,7 @@ async def kill_payers(town, rounds):
     assert len(told) < last <= len(told) + len(rounds) + 1
 
 
+@pytest.mark.long
 async def test_a_payer_that_is_killed_goes_on_with_its_purse(town):
     with running_nodes(town):
         await kill_payers(town, rounds=[1, 4])
@@ -103,6 +104,7 @@ async def kill_nodes(town, payments, draw):
             node.kill()
 
 
+@pytest.mark.long
 async def test_a_node_that_is_killed_remembers_what_it_has_signed(town):
     await kill_nodes(town, 1, random.Random(1))
 

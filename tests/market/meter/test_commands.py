@@ -31,6 +31,7 @@ def handed_in(client, first, last):
     return found
 
 
+@pytest.mark.long
 def test_a_receipt_goes_all_the_way(town):
     witnesses = [town.meter("w-1"), town.meter("w-2")]
     meter = town.meter("m-1")

@@ -48,6 +48,7 @@ def open_page(chromium, address, **screen):
     return page
 
 
+@pytest.mark.long
 def test_on_a_phone_today_follows_the_market_and_a_finger_reads_its_curves(chromium, address, news):
     page = open_page(chromium, address, **PHONE)
     assert page.evaluate("document.documentElement.scrollWidth") == 390
@@ -59,6 +60,7 @@ def test_on_a_phone_today_follows_the_market_and_a_finger_reads_its_curves(chrom
     assert page.complaints == []
 
 
+@pytest.mark.long
 def test_an_update_leaves_open_what_the_reader_has_opened(chromium, address, news):
     page = open_page(chromium, address, **PHONE)
     page.get_by_text("The day in numbers").click()
@@ -69,6 +71,7 @@ def test_an_update_leaves_open_what_the_reader_has_opened(chromium, address, new
     assert page.evaluate("document.activeElement.textContent") == "The day in numbers"
 
 
+@pytest.mark.long
 def test_on_a_phone_a_guests_link_is_on_the_screen(chromium, address):
     page = open_page(chromium, address, **PHONE)
     page.goto(f"{address}/account")

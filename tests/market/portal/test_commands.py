@@ -23,6 +23,7 @@ def test_an_invitation_is_a_link_that_the_portal_takes(town, app, portal):
     accounts.close()
 
 
+@pytest.mark.long
 def test_an_invitation_leads_to_where_the_portal_is_served(town):
     [port] = free_ports(1)
     program = [

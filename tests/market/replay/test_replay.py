@@ -78,6 +78,7 @@ def test_a_replay_leaves_a_market_of_other_homes_alone(tmp_path, data):
         live(tmp_path / "town", data, days=1)
 
 
+@pytest.mark.long
 def test_a_town_that_was_stopped_pays_the_same_as_one_that_was_not(tmp_path, data):
     whole, events = live(tmp_path / "whole", data, days=1)
     with pytest.raises(Stopped):
@@ -132,6 +133,7 @@ def test_agents_keep_a_reserve_and_trade_for_no_home_that_is_away(tmp_path, data
     assert traded == [settlement == "firm", False, settlement == "firm"]
 
 
+@pytest.mark.long
 def test_agents_do_not_see_the_future(tmp_path, data):
     """Other data after now change neither plans nor trades."""
     now, found = 30, []

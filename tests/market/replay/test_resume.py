@@ -1,9 +1,12 @@
+import pytest
+
 from market.replay.run import replay
 from market.replay.town import open_town
 from network.solo.sequencer import NS, SteppedEngine
 from tests.market.replay.days import write_days
 
 
+@pytest.mark.long
 async def test_a_replay_that_was_killed_while_its_clock_jumped_goes_on_at_its_first_duty(tmp_path):
     data = write_days(tmp_path / "data", days=10)
     replayed = open_town(tmp_path / "town", data, days=1, tariff=str(data / "tariff.yaml"), most_homes=3)

@@ -43,6 +43,7 @@ async def test_a_view_that_is_built_again_is_the_same(town, kept):
     assert views.standing().rebuilt_height is None
 
 
+@pytest.mark.long
 async def test_a_keeper_that_is_killed_goes_on_where_it_was(town, kept, make_database, tmp_path):
     """It is killed while it writes a block."""
     (tmp_path / "ca.pem").write_bytes(town.endpoint.ca_certificate)

@@ -53,6 +53,7 @@ def kill_at_each_point(trial, *, rounds):
     trial.verify()
 
 
+@pytest.mark.long
 def test_a_ledger_killed_in_each_stage_of_a_commit_loses_nothing(make_trial):
     kill_at_each_point(make_trial(10), rounds=1)
 

@@ -114,6 +114,7 @@ def test_progress_is_told_for_each_height(scratch):
 
 
 @pytest.mark.parametrize("table", EVERY_TABLE)
+@pytest.mark.long
 def test_a_flipped_bit_in_any_value_of_any_table_is_found(scratch, table):
     draw = random.Random(table)
     for key, value in draw.choices(list(scratch.tables[table].items()), k=FLIPS_PER_TABLE):

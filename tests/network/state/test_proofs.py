@@ -91,6 +91,7 @@ def put(ledger, table, key, value):
 
 
 @pytest.mark.parametrize("table", [STATE, BUCKETS, UNDO, META])
+@pytest.mark.long
 def test_any_altered_byte_of_a_value_is_found(full, table):
     for key, value in rows(full, table):
         for at in range(len(value)):

@@ -38,6 +38,7 @@ def written(whole, tmp_path_factory):
     return page.read_text("utf-8"), json.loads(page.with_suffix(".json").read_text("utf-8")), folder
 
 
+@pytest.mark.long
 def test_every_figure_of_the_paper_is_on_the_page_in_the_json_and_a_file(written):
     text, numbers, folder = written
     assert set(numbers["figures"]) == {f"figure-{number}" for number in range(3, 11)}

@@ -55,6 +55,7 @@ def test_how_many_calls_a_block_takes_changes_nothing(form, block_calls):
 
 
 @FORMS
+@pytest.mark.long
 def test_a_solo_ledger_comes_to_the_same_and_verifies(form, tmp_path):
     with open_solo_ledger(tmp_path / "ledger") as ledger:
         found = outcome(ledger, form=form, users=4)
