@@ -1,6 +1,7 @@
 """Runs late: a period that was opened with the session is over, and what meters show is billed alike."""
 
 import time
+from contextlib import contextmanager
 from itertools import count
 
 import pytest
@@ -30,6 +31,8 @@ from chaincode.metering.records import (
     Trades,
     Vouched,
 )
+from chaincode.transactive.masked_records import JoinMasked, MaskedView, OpenMasked, SubmitMasked
+from chaincode.transactive.messages import Voided
 from identity.existence.receipts import reading_digest
 from tests.conformance import metering
 from tests.conformance.ledgers import ON_SOLO
@@ -193,3 +196,42 @@ def test_a_period_gets_its_late_prices_once_and_has_one_session(town):
     refusal = second.coordinator.refusal("transactive:open_session", second.request())
     assert (refusal.code, refusal.details) == ("SESSION_BOUND", {"session_id": first.session_id})
     desk.submit("metering:cancel_period", PeriodRef(organisation="east", slot_start_s=start_s))
+
+
+@contextmanager
+def masked_session(town, **terms):
+    """Yield the masked session of two hosted homes, the height at which it opened, and its period."""
+    desk, homes = town.member("utility", "utility", organisation="east"), town.homes(2, organisation="east")
+    desk.submit("accounts:open", Party(party_id=desk.party_id))
+    ref = PeriodRef(organisation="east", slot_start_s=next(_far) - 10 * 86_400)
+    desk.submit(
+        "metering:open_period", metering.request(slot_start_s=ref.slot_start_s, slots=1, slot_s=3_600)
+    )
+    trading = Trading(town, homes, organisation="east", slot_start_s=ref.slot_start_s, metered=True, **terms)
+    opening = OpenMasked(
+        session_id=trading.session_id,
+        homes=trading.request().homes,
+        agents=[],
+        terms=trading.terms,
+        within_s=3_600,
+    )
+    yield trading, trading.coordinator.submit("transactive:open_masked", opening).height, ref
+    desk.submit("metering:cancel_period", ref)
+
+
+def test_a_masked_session_hands_its_price_to_the_period(town):
+    with masked_session(town, start_price_pico_per_kwh=Int64Array([7 * 10**10])) as (trading, _, ref):
+        host, home, session_id = trading.coordinator, trading.homes[0], trading.session_id
+        host.submit("transactive:join_masked", JoinMasked(session_id=session_id, public_key=bytes(32)))
+        answer = SubmitMasked(session_id=session_id, round=1, numbers=Int64Array([0, 0, 900, 2]))
+        host.submit("transactive:submit_masked", answer)
+        assert home.query("transactive:read_masked", trading.meant, MaskedView).bought_wh == 900
+        assert home.query("metering:read_period", ref, Period).plan_nano_per_wh.values == (70_000,)
+
+
+def test_a_masked_session_that_nobody_joins_is_void_at_its_deadline(town):
+    with masked_session(town, join_s=1) as (trading, height, _):
+        events = town.events(height, contract="transactive", name="void")
+        void = next(event for event in events if event.read(Voided).session_id == trading.session_id)
+        assert (void.tx_id, void.read(Voided).reason) == ("", "too-few-homes")
+        town.exercised.functions.add("transactive:end_masked_round")
