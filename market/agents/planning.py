@@ -1,4 +1,4 @@
-"""What each home does next: from what its meter shows now and forecasts of the rest, beyond firm trades."""
+"""What each home does next: from the state of its devices and from forecasts, beyond firm trades."""
 
 from collections.abc import Sequence
 
@@ -9,9 +9,8 @@ from msgspec.structs import replace
 from market.agents.devices import DeviceState, Outlook
 from market.agents.household import Household, home_over
 from market.agents.reasons import Action, actions_of
-from market.homes.checks import FloatArray
-from market.homes.community_solver import CommunitySolver
-from market.homes.home import Schedule, SlotTariff
+from market.homes.checks import BadHome, FloatArray, SolveFailed
+from market.homes.home import Home, Schedule, SlotTariff
 from market.local_time import Ints
 from market.units import WH_PER_KWH, to_wh
 from wattloom.logs import log
@@ -24,8 +23,9 @@ class Planned(msgspec.Struct, kw_only=True):
     ------
     start : its devices before the first slot
     beyond_wh : import less export beyond firm trades
-    steered_wh : what car and heat pump take
+    steered_wh, heat_pump_wh : what car and heat pump take, and the heat pump's part of it
     stored_wh, car_wh, indoor_c : the `DeviceState` at the end of each slot
+    failure : why no plan was found, so that the rows are those of devices at rest; else empty
     """
 
     start: DeviceState
@@ -34,13 +34,15 @@ class Planned(msgspec.Struct, kw_only=True):
     steered_wh: list[int] = []
     car_wh: list[int] = []
     indoor_c: list[float] = []
+    heat_pump_wh: list[int] = []
     actions: list[Action] = []
+    failure: str = ""
 
 
 def plan_on(
     households: Sequence[Household],
     tariffs: Sequence[SlotTariff],
-    outlook: Outlook,
+    outlook: Outlook | Sequence[Outlook],
     *,
     load_kwh: FloatArray,
     sun_kwh: FloatArray,
@@ -52,44 +54,67 @@ def plan_on(
 
     Parameters
     ----------
-    load_kwh, sun_kwh, trades_wh : (N, H); of the first slot as measured, of the rest as forecast
+    outlook : one for all homes, or each home's own
+    load_kwh, sun_kwh, trades_wh : (N, H)
     resale : whether batteries may give neighbours energy that they have bought
     """
-    spare_kwh, slots = sun_kwh - load_kwh, len(outlook.starts)
+    outlooks = [outlook] * len(households) if isinstance(outlook, Outlook) else outlook
+    spare_kwh, slots = sun_kwh - load_kwh, load_kwh.shape[1]
     found = [
         Planned(start=state, beyond_wh=beyond_wh, stored_wh=[0] * slots)
         for state, beyond_wh in zip(states, (to_wh(-spare_kwh) - trades_wh).tolist(), strict=True)
     ]
-    homes = {
-        row: home_over(
-            each,
-            tariffs[row],
-            outlook,
-            load_kwh=load_kwh[row],
-            sun_kwh=sun_kwh[row],
-            state=states[row],
-            trades_wh=trades_wh[row],
-            resale=resale,
-        )
-        for row, each in enumerate(households)
-        if each.is_flexible
-    }
-    plans = CommunitySolver.of(list(homes.values())).keep(np.zeros((len(homes), slots))) if homes else []
-    for row, plan in zip(homes, plans, strict=True):
-        if plan is None:
-            log.warning("a home has no plan, so its devices rest", home=households[row].home)
-            found[row].stored_wh = [states[row].stored_wh] * slots
+    homes: dict[int, Home] = {}
+    for row in (row for row, each in enumerate(households) if each.is_flexible):
+        try:
+            homes[row] = home_over(
+                households[row],
+                tariffs[row],
+                outlooks[row],
+                load_kwh=load_kwh[row],
+                sun_kwh=sun_kwh[row],
+                state=states[row],
+                trades_wh=trades_wh[row],
+                resale=resale,
+            )
+        except BadHome as refusal:
+            _rest(found[row], households[row], str(refusal))
+    for row, plan in zip(homes, _solve(list(homes.values())), strict=True):
+        if isinstance(plan, SolveFailed):
+            _rest(found[row], households[row], str(plan))
             continue
         _follow(found[row], plan, households[row])
         found[row].actions = actions_of(
             households[row],
             plan,
-            outlook,
+            outlooks[row],
+            state=states[row],
             prices=tariffs[row].energy_prices(slots),
             spare_kwh=spare_kwh[row],
             trades_kwh=trades_wh[row] / WH_PER_KWH,
         )
     return found
+
+
+def _solve(homes: Sequence[Home]) -> list[Schedule | SolveFailed]:
+    """Return each home's best plan, or why it has none."""
+    if not homes:
+        return []
+    from market.homes.community_solver import CommunitySolver  # readers of plans need no solver
+
+    def alone(home: Home) -> Schedule | SolveFailed:
+        try:
+            return CommunitySolver.of([home]).stand_alone()[0]
+        except SolveFailed as failure:
+            return failure
+
+    plans = CommunitySolver.of(homes).keep(np.zeros((len(homes), homes[0].slots)))
+    return [plan or alone(home) for home, plan in zip(homes, plans, strict=True)]
+
+
+def _rest(planned: Planned, household: Household, failure: str) -> None:
+    log.warning("a home has no plan", home=household.home, reason=failure)
+    planned.failure, planned.stored_wh = failure, [planned.start.stored_wh] * len(planned.stored_wh)
 
 
 def _follow(planned: Planned, plan: Schedule, household: Household) -> None:
@@ -101,6 +126,7 @@ def _follow(planned: Planned, plan: Schedule, household: Household) -> None:
         planned.car_wh = to_wh(plan.devices["car"]["level_kwh"]).tolist()
     if "heat_pump" in plan.devices:
         planned.indoor_c = plan.devices["heat_pump"]["indoor_c"].round(3).tolist()
+        planned.heat_pump_wh = to_wh(plan.net_demand_kwh["heat_pump"]).tolist()
     if household.heat_pump is not None and planned.start.indoor_c is None:
         planned.start = replace(planned.start, indoor_c=household.heat_pump.low_c)
     if steered := [kwh for name, kwh in plan.net_demand_kwh.items() if name in {"car", "heat_pump"}]:

@@ -9,7 +9,7 @@ import msgspec
 import numpy as np
 import numpy.typing as npt
 
-from market.agents.devices import Outlook
+from market.agents.devices import DeviceState, Outlook
 from market.agents.household import Household
 from market.homes.checks import FloatArray
 from market.homes.home import Schedule
@@ -61,11 +61,12 @@ def actions_of(
     plan: Schedule,
     outlook: Outlook,
     *,
+    state: DeviceState,
     prices: FloatArray,
     spare_kwh: FloatArray,
     trades_kwh: FloatArray,
 ) -> list[Action]:
-    """Return the actions after the plan's first slot, which is over, in order of time.
+    """Return the actions of a plan that begins in a state, in order of time.
 
     Parameters
     ----------
@@ -98,7 +99,7 @@ def actions_of(
             else:
                 _, reason = max((part[run].sum(), source) for source, part in sources.items())
             if name == "car" and household.car is not None:
-                departures = household.car.departures(outlook)
+                departures = household.car.expected_departures(outlook, state, household.car_wish)
                 leaves_s = int(departures[run.start])
                 if plan.devices[name]["short_kwh"][departures == leaves_s].sum() >= LEAST_KWH:
                     reason = Reason.TOO_LITTLE_TIME
@@ -119,9 +120,9 @@ def actions_of(
 
 
 def _runs(power_kw: FloatArray, at_limit: npt.NDArray[np.bool_]) -> Iterator[slice]:
-    """Yield the times after the first slot in which a device keeps doing the same."""
-    directions, first = np.sign(power_kw) * (np.abs(power_kw) >= LEAST_KW), 1
-    for (direction, _), slots in groupby(zip(directions[1:].tolist(), at_limit[1:].tolist(), strict=True)):
+    """Yield the times in which a device keeps doing the same."""
+    directions, first = np.sign(power_kw) * (np.abs(power_kw) >= LEAST_KW), 0
+    for (direction, _), slots in groupby(zip(directions.tolist(), at_limit.tolist(), strict=True)):
         end = first + len(list(slots))
         if direction:
             yield slice(first, end)

@@ -7,6 +7,7 @@ from typing import Literal, Protocol
 
 import msgspec
 
+from market.agents.course import Course
 from market.agents.devices import DeviceState
 from market.agents.household import Household
 from market.agents.reasons import Action
@@ -19,6 +20,8 @@ class Source(StrEnum):
     LIVE = "live"
     METER = "meter"
     FEED_IN_METER = "feed-in-meter"
+    ALONE = "alone"
+    """The same home without a community, simulated."""
 
 
 class Reading(msgspec.Struct, frozen=True, kw_only=True):
@@ -82,6 +85,7 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
     steered_wh, heat_pump_wh : what car and heat pump will take, and the heat pump's part of it
     actions : what its devices will do, and why
     order_wh : what its agent buys (positive) or sells for the plan's second slot
+    course : what it leaves to the control within its first slot; None: devices stay in their normal mode
     faults : why it is only a safe plan; empty if nothing was wrong
     """
 
@@ -94,6 +98,7 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
     heat_pump_wh: list[int] = []
     actions: list[Action] = []
     order_wh: int = 0
+    course: Course | None = None
     faults: list[Fault] = []
 
     def state_at(self, at_s: int, slot_s: int) -> DeviceState:

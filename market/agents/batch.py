@@ -1,0 +1,230 @@
+"""The loop of agents that share a ledger and a store, and are solved together; one at home is a batch too.
+
+Each tick they read their devices and steer them. Each slot they close the one that is over, forecast, plan a
+day ahead, and keep the plan. To do any of it again changes nothing, so a host may be killed at any instant.
+"""
+
+import asyncio
+from collections.abc import Callable, Sequence
+from itertools import pairwise
+from typing import Final
+
+import numpy as np
+from msgspec.structs import replace
+
+from market.agents.agent import Agent
+from market.agents.balance import Signal
+from market.agents.course import course_of
+from market.agents.history import recent_days, state_before
+from market.agents.ledger import Exchange, exchange_over
+from market.agents.outlook import foresee
+from market.agents.planning import Planned, plan_on
+from market.agents.store import Fault, Plan, Reading, Source
+from market.agents.tally import with_slot
+from market.local_time import Ints
+from wattloom import DAY_S
+from wattloom.errors import WattloomError
+from wattloom.logs import log
+
+AHEAD_S: Final = DAY_S
+"""Homes plan so far: a whole day has every price and all of the sun once."""
+
+TICKS: Final = 2
+"""Of a simulated slot. Use and sun are constant in it, so more of them change little."""
+
+LEDGER_WITHIN_S: Final = 20
+"""So long `step` waits for the ledger before homes plan alone; set points must not expire meanwhile."""
+
+SignalOf = Callable[[Sequence[Agent], int], Signal | None]
+"""Gives the community's signal at a time, once all agents have read their devices."""
+
+
+async def step(agents: Sequence[Agent], at_s: int, *, signal_of: SignalOf | None = None) -> None:
+    """Do all that is due at a time, for agents that live in real time; call it every 10 to 60 seconds.
+
+    An agent plans again in a new slot, and when its household, a wish or its devices' presence has changed.
+    Faults of devices, ledger, tariff and solver are not raised: they stand in `Agent.faults`.
+    """
+    if not agents:
+        return
+    for agent in agents:
+        agent.household = agent.store.household(agent.household.home) or agent.household
+    await asyncio.to_thread(observe, agents, at_s)
+    start_s = agents[0].ledger.calendar.start_of(at_s)
+    if due := [each for each in agents if each.planned_for != each.circumstances(start_s)]:
+        close_slots(due, at_s)
+        await _plan_safely(due, start_s)
+    await asyncio.to_thread(steer, agents, at_s, signal_of=signal_of)
+
+
+async def _plan_safely(agents: Sequence[Agent], start_s: int) -> None:
+    exchange, faults = None, []
+    try:
+        async with asyncio.timeout(LEDGER_WITHIN_S):
+            exchange = await _exchange(agents, start_s)
+    except (WattloomError, TimeoutError) as error:
+        cause = str(error) or f"no answer within {LEDGER_WITHIN_S} seconds"
+        log.warning("homes plan without their neighbours", reason=cause)
+        faults.append(Fault("ledger", f"The ledger cannot be asked, so the home plans alone: {cause}"))
+    try:
+        plan_slot(agents, start_s, exchange, faults=faults)
+    except WattloomError as error:  # such as a tariff that has ended
+        log.warning("homes have no plan", reason=str(error))
+        _keep(
+            agents,
+            start_s,
+            [Plan(from_s=start_s, net_wh=[], stored_wh=[], faults=[_no_plan(str(error))])] * len(agents),
+        )
+
+
+async def begin_slot(agents: Sequence[Agent], start_s: int) -> None:
+    """Close the slots before one, and plan from it on; raise what ledger or tariff raise."""
+    if agents:
+        close_slots(agents, start_s)
+        plan_slot(agents, start_s, await _exchange(agents, start_s))
+
+
+def observe(agents: Sequence[Agent], at_s: int) -> None:
+    """Let each agent read its devices."""
+    for agent in agents:
+        agent.observe(at_s)
+
+
+def steer(
+    agents: Sequence[Agent], at_s: int, *, until_s: int | None = None, signal_of: SignalOf | None = None
+) -> None:
+    """Let each agent give its devices set points, by its newest telemetry and the community's signal."""
+    signal = None if signal_of is None else signal_of(agents, at_s)
+    for agent in agents:
+        agent.steer(at_s, signal, until_s=until_s)
+
+
+def live_through(
+    agents: Sequence[Agent], start_s: int, *, ticks: int = TICKS, signal_of: SignalOf | None = None
+) -> None:
+    """Let agents with simulated devices live through the slot that begins at a time, in some ticks."""
+    if not agents:
+        return
+    slot_s = agents[0].ledger.calendar.slot_s
+    times_s = [start_s + slot_s * number // ticks for number in range(ticks + 1)]
+    # In life a battery answers what car and heat pump do within seconds, so the first tick is done twice.
+    for at_s, next_s in [(start_s, times_s[1]), *pairwise(times_s)]:
+        observe(agents, at_s)
+        steer(agents, at_s, until_s=next_s, signal_of=signal_of)
+    observe(agents, times_s[-1])
+
+
+def close_slots(agents: Sequence[Agent], at_s: int) -> None:
+    """Keep what devices have reported of the slots that are over at a time."""
+    if not agents:
+        return
+    calendar, store = agents[0].ledger.calendar, agents[0].store
+    slot_s = calendar.slot_s
+    for start_s in sorted(
+        {start_s for each in agents for start_s in each.tallies if start_s + slot_s <= at_s}
+    ):
+        closing, (midnight, place) = (
+            [each for each in agents if start_s in each.tallies],
+            calendar.place(start_s),
+        )
+        known = recent_days(calendar, store, [each.household for each in closing], start_s)
+        lived = {
+            agent.household.home: with_slot(
+                days.get(midnight, Reading(net_wh=[])),
+                place,
+                agent.tallies[start_s],
+                state_before(days, start_s, slot_s),
+                slot_s=slot_s,
+            )
+            for agent, days in zip(closing, known, strict=True)
+            if agent.tallies[start_s].heard_s
+        }
+        store.put_readings(midnight, lived, source=Source.LIVE)
+        for agent in closing:
+            del agent.tallies[start_s]
+
+
+def plan_slot(
+    agents: Sequence[Agent], start_s: int, exchange: Exchange | None = None, *, faults: Sequence[Fault] = ()
+) -> None:
+    """Plan a day from the slot that begins at a time, and keep the plans; raise `TariffError`.
+
+    A home whose problem has no solution gets no course, so its devices stay in their normal mode.
+
+    Parameters
+    ----------
+    exchange : what the homes get from neighbours in the plan's slots; None: nothing
+    faults : that each plan is to name
+    """
+    ledger = agents[0].ledger
+    starts = _ahead(agents, start_s)
+    ahead = foresee(agents, starts)
+    nothing = np.zeros(ahead.load_kwh.shape, dtype=np.int64)
+    exchange = exchange or Exchange(nothing, nothing)
+    aims_wh, tariffs = exchange.aims_wh, ledger.tariffs(ahead.homes, starts)
+    found = plan_on(
+        ahead.homes,
+        tariffs,
+        ahead.outlooks,
+        load_kwh=ahead.load_kwh,
+        sun_kwh=ahead.sun_kwh,
+        trades_wh=aims_wh,
+        states=ahead.states,
+        resale=ledger.resale,
+    )
+    plans = []
+    for row, (agent, planned) in enumerate(zip(agents, found, strict=True)):
+        plan = _plan_of(agent, planned, start_s, unbound_wh=aims_wh[row] - exchange.trades_wh[row])
+        course = None
+        if agent.telemetry is not None and not planned.failure:
+            course = course_of(
+                ahead.homes[row],
+                planned,
+                tariffs[row],
+                starts,
+                net_kwh=ahead.load_kwh[row] - ahead.sun_kwh[row],
+                aims_wh=aims_wh[row],
+                firm_wh=int(exchange.trades_wh[row, 0]),
+                may_resell=ledger.resale,
+            )
+        failed = [_no_plan(planned.failure)] if planned.failure else []
+        named = [*agent.device_faults, *faults, *failed]
+        plans.append(replace(plan, course=course, faults=named, order_wh=0 if faults else plan.order_wh))
+    _keep(agents, start_s, plans)
+
+
+def _plan_of(agent: Agent, planned: Planned, start_s: int, *, unbound_wh: Ints) -> Plan:
+    """Return a plan as it is kept; `unbound_wh` (H,) is what it expects of neighbours without a trade."""
+    home, net_wh = agent.household, (planned.beyond_wh + unbound_wh).tolist()
+    order_wh = round(home.boldness.share * net_wh[1]) if home.agent_orders else 0
+    if agent.plan is not None and agent.plan.from_s == start_s:  # other terms would make a second order
+        order_wh = agent.plan.order_wh or order_wh
+    return Plan(
+        from_s=start_s,
+        net_wh=net_wh,
+        stored_wh=planned.stored_wh,
+        car_wh=planned.car_wh,
+        indoor_c=planned.indoor_c,
+        steered_wh=planned.steered_wh,
+        heat_pump_wh=planned.heat_pump_wh,
+        actions=planned.actions,
+        order_wh=order_wh,
+    )
+
+
+def _keep(agents: Sequence[Agent], start_s: int, plans: Sequence[Plan]) -> None:
+    agents[0].store.put_plans({agent.household.home: plan for agent, plan in zip(agents, plans, strict=True)})
+    for agent, plan in zip(agents, plans, strict=True):
+        agent.plan, agent.planned_for = plan, agent.circumstances(start_s)
+
+
+def _no_plan(cause: str) -> Fault:
+    return Fault("plan", f"No plan was found, so devices stay in their normal mode: {cause}")
+
+
+def _ahead(agents: Sequence[Agent], start_s: int) -> range:
+    return range(start_s, start_s + AHEAD_S, agents[0].ledger.calendar.slot_s)
+
+
+async def _exchange(agents: Sequence[Agent], start_s: int) -> Exchange:
+    return await exchange_over(agents[0].ledger, [each.household for each in agents], _ahead(agents, start_s))

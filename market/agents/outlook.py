@@ -1,0 +1,132 @@
+"""What agents plan from: which devices, in what state, and the forecasts of use, sun and weather."""
+
+from collections.abc import Sequence
+from typing import NamedTuple
+
+import numpy as np
+from msgspec.structs import replace
+
+from market.agents.agent import Agent, Learned
+from market.agents.devices import DeviceState, Outlook
+from market.agents.forecasts import with_surprise
+from market.agents.history import Days, expected_of, outdoor_over, recent_days, seen_in, state_before
+from market.agents.household import Household, home_over
+from market.homes.checks import FloatArray
+from market.homes.home import Home
+from market.units import WH_PER_KWH
+
+
+class Foreseen(NamedTuple):
+    """N homes with the devices that can be planned, and their next H slots; energy is (N, H)."""
+
+    homes: list[Household]
+    states: list[DeviceState]
+    outlooks: list[Outlook]
+    load_kwh: FloatArray
+    sun_kwh: FloatArray
+
+
+def foresee(agents: Sequence[Agent], starts: range) -> Foreseen:
+    """Return what agents know as the first of some slots begins; forecasts go on from the slot before."""
+    calendar, slot_s = agents[0].ledger.calendar, starts.step
+    known = recent_days(calendar, agents[0].store, [each.household for each in agents], starts.start)
+    learned = _learn(agents, starts.start)
+    load_kwh, sun_kwh = _usual(learned, range(starts.start - slot_s, starts.stop, slot_s))
+    midnight, place = calendar.place(starts.start - slot_s)
+    seen = {
+        row: energy_wh
+        for row, days in enumerate(known)
+        if agents[row].telemetry is not None and (energy_wh := seen_in(days, midnight, place)) is not None
+    }
+    if seen:
+        rows, (used, shone) = list(seen), np.array(list(seen.values())).T / WH_PER_KWH
+        load_kwh[rows], sun_kwh[rows] = with_surprise(
+            load_kwh[rows], sun_kwh[rows], (used, shone), slot_h=slot_s / 3600
+        )
+    return Foreseen(
+        homes=[
+            _unanswered(each) if agent.telemetry is None else agent.answering()
+            for agent, each in zip(agents, learned, strict=True)
+        ],
+        states=[
+            agent.state(state_before(days, starts.start, slot_s, agent.household.battery), starts.start)
+            for agent, days in zip(agents, known, strict=True)
+        ],
+        outlooks=[_outlook(agent, days, starts) for agent, days in zip(agents, known, strict=True)],
+        load_kwh=load_kwh[:, 1:],
+        sun_kwh=sun_kwh[:, 1:],
+    )
+
+
+def day_problems(agents: Sequence[Agent], slots: range, *, at_s: int) -> list[Home]:
+    """Return each home's problem for the session of a day, which it begins as its last plan leaves it.
+
+    Returns nothing while no day is known of any home. Raises `TariffError`.
+    """
+    learned = _learn(agents, at_s)
+    if all(each.expected.profile is None for each in learned):
+        return []
+    ledger, homes = agents[0].ledger, [each.household for each in agents]
+    known = recent_days(ledger.calendar, agents[0].store, homes, at_s)
+    (load_kwh, sun_kwh), tariffs, found = _usual(learned, slots), ledger.tariffs(homes, slots), []
+    for row, agent in enumerate(agents):
+        home, plan = agent.household, agent.plan
+        if plan is None or not plan.steered_wh or home.home in learned[row].expected.silent:
+            home = _unanswered(learned[row])
+        state = DeviceState() if plan is None else plan.state_at(slots.start, slots.step)
+        load, sun = home.boldness.counted_on(load_kwh[row], sun_kwh[row])
+        outlook = _outlook(agent, known[row], slots)
+        found.append(
+            home_over(
+                home, tariffs[row], outlook, load_kwh=load, sun_kwh=sun, state=state, resale=ledger.resale
+            )
+        )
+    return found
+
+
+def _learn(agents: Sequence[Agent], at_s: int) -> list[Learned]:
+    """Return what each agent expects on the day of a time; it looks at its history once a day."""
+    if not agents:
+        return []
+    calendar = agents[0].ledger.calendar
+    day = calendar.day(at_s)
+    stale = [
+        agent
+        for agent in agents
+        if agent.learned is None
+        or (agent.learned.day, agent.learned.household) != (day, agent.household)
+        or agent.household.home in agent.learned.expected.silent  # meter files may come at any time
+    ]
+    if stale:
+        expected = expected_of(calendar, agents[0].store, [each.household for each in stale], day)
+        for row, agent in enumerate(stale):
+            agent.learned = Learned(day, agent.household, expected, row)
+    return [each.learned for each in agents if each.learned is not None]
+
+
+def _usual(learned: Sequence[Learned], starts: range) -> tuple[FloatArray, FloatArray]:
+    """Return the usual load and sun of homes in slots, (N, H) kWh each; zero for a home without history."""
+    profiles = {each.expected.profile for each in learned}
+    energy = {profile: profile.at(starts) for profile in profiles if profile is not None}
+    load_kwh, sun_kwh = np.zeros((2, len(learned), len(starts)))
+    for row, each in enumerate(learned):
+        if each.expected.profile is not None:
+            load, sun = energy[each.expected.profile]
+            load_kwh[row], sun_kwh[row] = load[each.row], sun[each.row]
+    return load_kwh, sun_kwh
+
+
+def _unanswered(learned: Learned) -> Household:
+    """Return a home as it is planned while its devices do not answer.
+
+    A car that never tells what it has taken would be bought for again in each slot.
+    """
+    home = learned.household
+    is_silent = home.home in learned.expected.silent
+    return replace(home, car=None, heat_pump=None, battery=None if is_silent else home.battery)
+
+
+def _outlook(agent: Agent, days: Days, starts: range) -> Outlook:
+    now_c = None if agent.telemetry is None else agent.telemetry.outdoor_c
+    outdoor_c = None if agent.household.heat_pump is None else outdoor_over(days, starts, now_c=now_c)
+    return Outlook(starts, agent.ledger.calendar.zone, outdoor_c)

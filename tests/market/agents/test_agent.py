@@ -1,0 +1,194 @@
+"""One agent with simulated devices and a store in memory, from noon of a Monday on."""
+
+from datetime import date
+
+import numpy as np
+import pytest
+from msgspec.structs import replace
+
+from market.agents.agent import Agent
+from market.agents.batch import close_slots, live_through, plan_slot, step
+from market.agents.devices import CarWish, HeatPump, HomeCar
+from market.agents.history import recent_days, state_before
+from market.agents.household import HomeBattery, Household
+from market.agents.ledger import Alone
+from market.agents.ports import DeviceError
+from market.agents.simulated import SimulatedDevices, Surroundings
+from market.agents.store import MemoryStore, Reading, Source
+from market.local_time import SlotCalendar, time_zone
+from market.tariffs.tariff import TariffError, read_tariff
+from network.client import ClientError
+from tests.market.replay.days import TARIFF
+
+HOUR_S = 3_600
+CALENDAR = SlotCalendar(time_zone("+01:00"), HOUR_S)
+MIDNIGHT = CALENDAR.slots_of(date(2024, 6, 3)).start
+SUN_WH = [2_000 * (9 <= hour < 15) for hour in range(24)]
+AROUND = Surroundings(
+    range(MIDNIGHT, MIDNIGHT + 72 * HOUR_S, HOUR_S), CALENDAR.zone, [500] * 72, SUN_WH * 3, [5.0] * 72
+)
+BATTERY = HomeBattery(capacity_kwh=5, power_kw=2)
+ANN = Household(home="ann", meter="AT1", battery=BATTERY, car=HomeCar(), heat_pump=HeatPump())
+DRIVER = Household(home="ann", meter="AT1", car=HomeCar())
+
+
+def at(hour):
+    return MIDNIGHT + round(hour * HOUR_S)
+
+
+@pytest.fixture
+def ledger(tmp_path):
+    (tmp_path / "tariff.yaml").write_text(TARIFF)  # 20 cents, and 35 from 16:00 to 21:00
+    return Alone(CALENDAR, read_tariff(tmp_path / "tariff.yaml"))
+
+
+def store_of(home):
+    store = MemoryStore([home])
+    yesterday = Reading(net_wh=[500 - wh for wh in SUN_WH], load_wh=[500] * 24, sun_wh=SUN_WH)
+    store.put_readings(at(-24), {"ann": yesterday}, source=Source.LIVE)
+    return store
+
+
+def started(ledger, store, hour, kind=SimulatedDevices):
+    """Return a new agent, whose devices are as its readings leave them."""
+    home = store.household("ann")
+    state = state_before(recent_days(CALENDAR, store, [home], at(hour))[0], at(hour), HOUR_S)
+    return Agent(home, ledger, store, kind(home, AROUND, state=state, at_s=at(hour)))
+
+
+def replayed(agent, hours):
+    for hour in hours:
+        agent.observe(at(hour))
+        plan_slot([agent], at(hour))
+        live_through([agent], at(hour))
+        close_slots([agent], at(hour + 1))
+
+
+async def in_real_time(agent, first, last):
+    for at_s in range(at(first), at(last) + 1, 60):
+        await step([agent], at_s)
+
+
+def day_of(store, hour=0):
+    return store.readings(at(hour), at(hour) + 1, source=Source.LIVE)[at(hour)]["ann"]
+
+
+def test_devices_that_ignore_the_plan_leave_no_trace_of_it_in_the_readings(ledger):
+    class Deaf(SimulatedDevices):
+        def apply(self, set_points):
+            pass
+
+    taken_wh = {}
+    for kind in (SimulatedDevices, Deaf):
+        store = store_of(DRIVER)
+        replayed(started(ledger, store, 16, kind), range(16, 21))
+        taken_wh[kind] = day_of(store).steered_wh[16:]
+    assert taken_wh == {SimulatedDevices: [0] * 5, Deaf: [0, 3_700, 3_700, 600, 0]}
+
+
+def test_an_agent_that_is_killed_after_each_slot_lives_as_one_that_is_not(ledger):
+    whole, killed = store_of(ANN), store_of(ANN)
+    replayed(started(ledger, whole, 12), range(12, 33))
+    for hour in range(12, 33):
+        replayed(started(ledger, killed, hour), [hour])
+    assert (day_of(killed), day_of(killed, 24), killed.plans()) == (
+        day_of(whole),
+        day_of(whole, 24),
+        whole.plans(),
+    )
+    night = day_of(whole, 24)
+    assert night.car_wh[6:8] == [8_000, 0]
+    assert 20 <= min(night.indoor_c) <= max(night.indoor_c) <= 22
+    assert max(day_of(whole).stored_wh) > 1_000
+
+
+async def test_ticks_in_real_time_add_up_to_what_the_meter_counts(ledger):
+    store = store_of(ANN)
+    agent = started(ledger, store, 14)
+    await in_real_time(agent, 14, 15)
+    day = day_of(store)
+    assert (day.net_wh[14], day.sun_wh[14], day.unsteered_wh[14]) == (agent.devices.counted_wh, 2_000, 500)
+    assert day.missing == list(range(14))
+    assert (agent.plan.from_s, agent.faults) == (at(15), [])
+
+
+@pytest.mark.parametrize(("since", "load_wh"), [(14.25, 500), (14.75, None)])
+async def test_a_slot_is_estimated_from_more_than_half_of_it_and_else_missing(ledger, since, load_wh):
+    store = store_of(DRIVER)
+    await in_real_time(started(ledger, store, since), since, 15)
+    day = day_of(store)
+    assert (None if 14 in day.missing else day.load_wh[14]) == load_wh
+
+
+async def test_charge_now_takes_full_power_at_the_highest_price_until_it_is_cancelled(ledger):
+    store = store_of(DRIVER)
+    agent = started(ledger, store, 18)
+    await step([agent], at(18))
+    assert agent.set_points.car_w == 0
+    store.households["ann"] = replace(DRIVER, car_wish=CarWish(until_s=at(21), need_wh=2_000, at_once=True))
+    await step([agent], at(18.02))
+    assert agent.set_points.car_w == 3_700
+    store.households["ann"] = DRIVER
+    await step([agent], at(18.04))
+    assert agent.set_points.car_w == 0
+
+
+@pytest.mark.parametrize(("hour", "need_wh"), [(22, 6_000), (33, 42_000)], ids=["earlier", "later and more"])
+def test_a_car_is_ready_by_the_wished_time_with_as_little_dear_energy_as_possible(ledger, hour, need_wh):
+    store = store_of(replace(DRIVER, car_wish=CarWish(until_s=at(hour), need_wh=need_wh)))
+    replayed(started(ledger, store, 16), range(16, hour))
+    assert day_of(store, 24 * (hour > 24)).car_wh[-1] == pytest.approx(need_wh, abs=2)
+    assert day_of(store).car_wh[20] == pytest.approx(max(need_wh - 3_700 * (hour - 21), 0), abs=2)
+
+
+async def test_devices_that_fail_are_released_and_named_and_steered_again_when_they_answer(ledger):
+    class Flaky(SimulatedDevices):
+        fails = False
+
+        def read(self, at_s):
+            if self.fails:
+                raise DeviceError("sensor.grid is unavailable")
+            return super().read(at_s)
+
+    agent = started(ledger, store_of(DRIVER), 18, Flaky)
+    await step([agent], at(18))
+    agent.devices.fails = True
+    await step([agent], at(18) + 20)
+    assert [each.sentence for each in agent.faults] == ["sensor.grid is unavailable"]
+    assert (agent.set_points, agent.plan.actions, agent.plan.faults) == (None, [], agent.faults)
+    agent.devices.fails = False
+    await step([agent], at(18) + 40)
+    assert agent.telemetry.car_w == pytest.approx(3_700)  # its normal mode, before the set point expired
+    assert (agent.faults, agent.set_points.car_w) == ([], 0)
+
+
+async def test_a_home_without_a_solution_is_left_in_normal_mode_and_told_why(ledger):
+    agent = started(ledger, store_of(replace(DRIVER, connection_kw=0.2)), 18)
+    await step([agent], at(18))
+    [fault] = agent.faults
+    assert (fault.kind, agent.set_points) == ("plan", None)
+    assert "grid" in fault.sentence
+
+
+@pytest.mark.parametrize(
+    ("call", "error", "kind"),
+    [("trades", ClientError("no gateway answers"), "ledger"), ("tariffs", TariffError("has ended"), "plan")],
+)
+async def test_a_home_plans_alone_without_its_ledger_and_steers_nothing_without_prices(
+    ledger, call, error, kind
+):
+    def fail(*_):
+        raise error
+
+    broken = type("Broken", (Alone,), {call: fail})(ledger.calendar, ledger.tariff)
+    agent = started(broken, store_of(DRIVER), 18)
+    await step([agent], at(18))
+    assert [(each.kind, str(error) in each.sentence) for each in agent.faults] == [(kind, True)]
+    assert (agent.set_points is not None) == (kind == "ledger")
+
+
+async def test_a_home_without_a_link_to_devices_plans_none(ledger):
+    agent = Agent(DRIVER, ledger, store_of(DRIVER))
+    await step([agent], at(18))
+    assert (agent.faults, agent.plan.actions) == ([], [])
+    assert agent.plan.net_wh == np.roll([500 - wh for wh in SUN_WH], -18).tolist()
