@@ -13,7 +13,7 @@ from werkzeug.exceptions import HTTPException
 from identity import files
 from market.portal import description
 from market.portal.context import Portal
-from market.portal.home import consent, devices, home_data, keys, meter
+from market.portal.home import agent_api, agent_place, consent, devices, home_data, keys, meter
 from market.portal.home import page as home
 from market.portal.money import bill_pdf, history, proof
 from market.portal.money import page as money
@@ -42,6 +42,8 @@ PAGES: Final = (
     consent.bp,
     home_data.bp,
     keys.bp,
+    agent_place.bp,
+    agent_api.bp,
     homes.bp,
     account.bp,
     notices.bp,

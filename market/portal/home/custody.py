@@ -13,7 +13,9 @@ from chaincode.registry.errors import CertificateExpired, ClientRevoked, PartyBo
 from chaincode.registry.records import AgentKey, Binding, Client, PageOfAgents
 from identity import files
 from identity.certificates import BACKDATE_S, Authority
+from identity.digests import agent_id
 from identity.signatures import VerifyingKey
+from market.agents.household import Household
 from market.portal.context import Portal
 from market.portal.signing import BrowserKey, Call, client_of, submit
 from market.service.town import KEY_DAYS
@@ -36,12 +38,14 @@ class Custody(NamedTuple):
     browser : that key, if a browser keeps it
     agents : the keys that it has authorised
     hosted : the one of them with which the utility's agent and the portal trade; None if it is revoked
+    agent : the one with which its agent trades, wherever that runs; None if it is revoked
     """
 
     client_id: str
     browser: BrowserKey | None
     agents: list[Client]
     hosted: Client | None
+    agent: Client | None = None
 
 
 def custody_of(portal: Portal, home: str) -> Custody:
@@ -53,6 +57,7 @@ def custody_of(portal: Portal, home: str) -> Custody:
     ClientError : the ledger does not answer
     """
     member, agent, browser = portal.town.member(home), portal.town.agent(home), None
+    household = _household(portal, home)
     try:
         listed = _agents(member)
     except Refused as refusal:
@@ -60,11 +65,19 @@ def custody_of(portal: Portal, home: str) -> Custody:
             browser = browser_key(portal, home, str(refusal.details["client_id"]))
         if browser is None:
             raise
-        listed = _agents_unless_ended(agent)
+        listed = _agents_unless_ended(agent) or _agents_as_seen(portal, household, browser)
     client_id = (browser or member).client_id
     agents = [each for each in listed if each.authorised_by == client_id]
-    hosted = next((each for each in agents if each.client_id == agent.client_id), None)
-    return Custody(client_id, browser, agents, hosted)
+    by_id, own_id = (
+        {each.client_id: each for each in agents},
+        agent_id(agent.party_id, agent_key(portal, household)),
+    )
+    return Custody(client_id, browser, agents, by_id.get(agent.client_id), by_id.get(own_id))
+
+
+def agent_key(portal: Portal, household: Household) -> bytes:
+    """Return the public key of a home's agent, wherever that runs."""
+    return bytes.fromhex(household.own_agent) or portal.town.agent(household.home).key.public_key.spki
 
 
 def certify(portal: Portal, home: str, public_key: VerifyingKey) -> BrowserKey:
@@ -102,15 +115,19 @@ def hand_back(portal: Portal, home: str, custody: Custody) -> None:
     bind(portal, home, member)
     for file in _certificates(portal, home):
         file.unlink()  # so that a lost browser cannot take over again
-    if custody.hosted is not None and custody.hosted.mandate is not None:
-        submit(authorisation(portal, home, custody.hosted.mandate), member)
+    if custody.agent is not None and custody.agent.mandate is not None:
+        submit(authorisation(portal, home, custody.agent.mandate), member)
 
 
-def authorisation(portal: Portal, home: str, mandate: Mandate) -> Call:
-    """Return the call that lets the utility's agent trade for a home; it is the same all day."""
+def authorisation(portal: Portal, home: str, mandate: Mandate, *, public_key: bytes = b"") -> Call:
+    """Return the call that lets a key trade for a home, by default its agent's; it is the same all day."""
     until_s = (int(portal.now_s()) // DAY_S + KEY_DAYS) * DAY_S
-    public_key = portal.town.agent(home).key.public_key.spki
+    public_key = public_key or agent_key(portal, _household(portal, home))
     return Call("registry:authorise_agent", AgentKey(public_key=public_key, mandate=mandate, until_s=until_s))
+
+
+def _household(portal: Portal, home: str) -> Household:
+    return portal.records.household(home) or Household(home=home, meter="")
 
 
 def _certificates(portal: Portal, home: str) -> list[Path]:
@@ -123,10 +140,35 @@ def _agents(signer: Signer) -> list[Client]:
 
 
 def _agents_unless_ended(agent: Signer) -> list[Client]:
-    """Return the agents as one of them sees them; a browser authorises no other than this one."""
+    """Return the agents as one of them sees them; none if it has ended."""
     try:
         return _agents(agent)
     except Refused as refusal:
         if refusal.code not in {ClientRevoked.code, CertificateExpired.code}:
             raise
         return []
+
+
+def _agents_as_seen(portal: Portal, household: Household, browser: BrowserKey) -> list[Client]:
+    """Return the keys at home by the read model, since the portal has no key left that may ask the ledger."""
+    party_id = portal.town.party(household.home)
+    return [
+        Client(
+            client_id=each.client_id,
+            party_id=party_id,
+            organisation=portal.town.settings.organisation,
+            role="home",
+            attributes={},
+            not_before_s=0,
+            not_after_s=each.until_s,
+            public_key=b"",
+            mandate=Mandate(
+                limit_wh=each.limit_wh,
+                highest_nano_per_wh=each.highest_nano_per_wh,
+                lowest_nano_per_wh=each.lowest_nano_per_wh,
+            ),
+            authorised_by=browser.client_id,
+        )
+        for each in portal.views.agents(party_id)
+        if each.client_id != portal.town.agent(household.home).client_id
+    ]

@@ -36,7 +36,7 @@ class PricedTime(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Devices(msgspec.Struct, frozen=True, kw_only=True):
-    """All that an agent plans with; `prices` are today's."""
+    """All that an agent plans with; `prices` are today's. An agent at home tells no devices."""
 
     battery: HomeBattery | None
     car: HomeCar | None
@@ -44,6 +44,7 @@ class Devices(msgspec.Struct, frozen=True, kw_only=True):
     boldness: Boldness
     tariff: str
     prices: list[PricedTime]
+    is_hosted: bool = True
 
 
 @bp.get("/home/devices", endpoint="show")
@@ -57,6 +58,8 @@ def devices() -> Answer[Devices]:
 def change(name: str) -> ResponseReturnValue:
     """Add, change or remove a device, or change how boldly the agent trades."""
     household, read = own_household(), READERS.get(name) or abort(404)
+    if not household.is_hosted:
+        return render_template("devices.html", figures=_devices(), refused=name), 409
     try:
         changed = None if "remove" in request.form and name != "boldness" else read(household)
     except FormError as error:
@@ -161,4 +164,5 @@ def _devices() -> Devices:
         boldness=household.boldness,
         tariff=portal.tariff_name(),
         prices=times,
+        is_hosted=household.is_hosted,
     )

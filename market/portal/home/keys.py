@@ -40,12 +40,19 @@ class Keeper(StrEnum):
 
 
 class TradingKey(msgspec.Struct, frozen=True, kw_only=True):
-    """A key that trades for the home; `is_hosted`: the utility's agent and the portal use it."""
+    """A key that trades for the home.
+
+    Fields
+    ------
+    is_hosted : the utility's agent and the portal use it
+    is_at_home : the agent on the home's own computer uses it
+    """
 
     client_id: str
     is_hosted: bool
     mandate: Mandate
     until_s: int
+    is_at_home: bool = False
 
 
 class HomeKeys(msgspec.Struct, frozen=True, kw_only=True):
@@ -74,7 +81,7 @@ def keys() -> Answer[HomeKeys]:
 
 @bp.post("/home/keys/limits")
 def authorise() -> ResponseReturnValue:
-    """Let the utility's agent trade within limits."""
+    """Let the home's agent trade within limits."""
     portal, home, mandate = the_portal(), own_household().home, _read_mandate()
     return _as_home(
         custody.authorisation(portal, home, mandate),
@@ -110,7 +117,7 @@ def take_over() -> ResponseReturnValue:
     if found.browser is not None:
         return _done()
     # The agent's authority ends with the old key, so the new one grants it again. Else it signs a mere query.
-    mandate = None if found.hosted is None else found.hosted.mandate
+    mandate = None if found.agent is None else found.agent.mandate
     call = custody.LIST_AGENTS if mandate is None else custody.authorisation(portal, home, mandate)
     if "confirmed" not in request.form:
         require_password()
@@ -214,6 +221,7 @@ def _home_keys() -> HomeKeys:
                 is_hosted=each is found.hosted,
                 mandate=each.mandate,
                 until_s=each.not_after_s,
+                is_at_home=each is found.agent and not household.is_hosted,
             )
             for each in found.agents
             if each.mandate is not None

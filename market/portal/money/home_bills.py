@@ -172,6 +172,14 @@ def with_rebate(portal: Portal, household: Household, month: MonthBill) -> Month
     return Month(month=month.month, days=month.days, rebate_nano=rebate_nano)
 
 
+def slot_figures(portal: Portal, home: str, bill: Bill) -> SlotBills | None:
+    """Return a bill slot by slot; None while it is being corrected."""
+    try:
+        return _figures(portal, home, bill)[0]
+    except _NotKnown:
+        return None
+
+
 @lru_cache(32_000)  # a month of 1,000 homes; a correction is another bill
 def _rebate_nano(portal: Portal, home: str, bill: Bill) -> int:
     return int(_figures(portal, home, bill)[0].rebate_nano.sum())

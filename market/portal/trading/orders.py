@@ -115,6 +115,11 @@ def explain(error: ClientError | FormRefused) -> ResponseReturnValue:
 
 def _reason(code: str) -> str:
     """Say in words why the ledger refuses an order."""
+    if code == "CLIENT_REVOKED" and not own_household().is_hosted:
+        return gettext(
+            "Your agent runs at home, so the portal has no key that trades. To place orders, keep your "
+            "home's key in this browser, under Home, Keys."
+        )
     reasons = {
         "BOOK_CLOSED": gettext("This time takes no more orders. Choose a later one."),
         "PRICE_OUT_OF_BOUNDS": gettext("Choose a price between what your utility pays and what it asks."),

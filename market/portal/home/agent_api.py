@@ -1,0 +1,213 @@
+"""What agents at home ask of the portal: to pair, the market's facts, their bills, and to move back.
+
+The records are those of `market.agents.pairing`. No request has a cookie: a pairing code or the agent's
+signature admits it.
+"""
+
+import time
+from datetime import timedelta
+from http import HTTPStatus
+from typing import Final, NoReturn, TypeVar
+
+import msgspec
+from flask import Blueprint, Response, abort, request
+from msgspec.structs import replace
+
+from identity.errors import IdentityRejected
+from identity.signatures import VerifyingKey
+from market.agents import pairing
+from market.agents.forecasts import HISTORY_DAYS
+from market.agents.household import Household
+from market.agents.pairing import HomeModel, KnownBills, MarketFacts, Member, Nothing, Problem, SettledDay
+from market.agents.store import Source
+from market.portal.context import Portal, the_portal
+from market.portal.home import custody, moving
+from market.portal.money.home_bills import slot_figures
+from market.portal.people.access import public
+from market.portal.people.passwords import network_may_try
+from network.client import ClientError
+from wattloom import DAY_S
+
+bp = Blueprint("agent_api", __name__)
+
+RecordT = TypeVar("RecordT", bound=msgspec.Struct)
+
+SPOT_DAYS: Final = range(-1, 8)
+"""From today on: an agent that cannot reach the portal plans by these for a week."""
+
+UNKNOWN_KEY: Final = (
+    "this key is not the home's agent: the home has moved back or to another computer, or is not paired"
+)
+
+
+@bp.post(pairing.PAIR)
+@public
+def pair() -> Response:
+    """Use a pairing code up for a new key, and give it the home's model; nothing changes until it starts."""
+    portal = the_portal()
+    if not network_may_try():
+        _refuse(429, "too many attempts from your network; try again in five minutes")
+    asked = _read(pairing.Pair)
+    try:
+        VerifyingKey.from_spki(bytes.fromhex(asked.public_key))
+    except IdentityRejected:
+        _refuse(400, "public_key: is no key on P-256")
+    household = portal.records.household(moving.claim(portal, asked.code, asked.public_key) or "")
+    if household is None:
+        _refuse(
+            403, "the pairing code is wrong, used, or older than ten minutes; get a new one in the portal"
+        )
+    now_s = int(portal.now_s())
+    days = portal.records.readings(
+        now_s - (HISTORY_DAYS + 1) * DAY_S, now_s + 1, source=Source.LIVE, home=household.home
+    )
+    readings = {start_s: homes[household.home] for start_s, homes in days.items()}
+    return answer(
+        pairing.Welcome(market=_facts(portal, household), model=HomeModel.of(household), readings=readings)
+    )
+
+
+@bp.post(pairing.START)
+@public
+def start() -> Response:
+    """Give the mandate to the key that has used a code, end the old key, and forget the home's model."""
+    portal = the_portal()
+    household = _named_home()
+    found = moving.pairing_of(portal, household.home)
+    if found is None or not _has_signed(found.public_key):
+        signed(Nothing)  # it has started already, and the answer was lost
+        return answer(pairing.Started(has_mandate=True))
+    keys = custody.custody_of(portal, household.home)
+    if keys.browser is None:
+        moving.move(portal, household, keys, found.public_key, HomeModel())
+    elif not found.is_ready:
+        moving.keep(portal, household.home, replace(found, is_ready=True))
+    return answer(pairing.Started(has_mandate=keys.browser is None))
+
+
+@bp.post(pairing.LEAVE)
+@public
+def leave() -> Response:
+    """Let the utility host the home's agent again, with the model that the home hands over."""
+    portal, (household, model) = the_portal(), signed(HomeModel)
+    keys = custody.custody_of(portal, household.home)
+    if keys.browser is not None:
+        _refuse(409, "a browser keeps your home's key; move back there, under Home, Where your agent runs")
+    if keys.agent is None and keys.hosted is None:
+        _refuse(403, "this key is revoked; move back in the portal, under Home, Where your agent runs")
+    moving.move(portal, household, keys, "", model)
+    return answer(Nothing())
+
+
+@bp.post(pairing.MARKET)
+@public
+def market() -> Response:
+    """Tell an agent the gateways, the tariff, and what its family has chosen in the portal."""
+    return answer(_facts(the_portal(), signed(Nothing)[0]))
+
+
+@bp.post(pairing.BILLS)
+@public
+def bills() -> Response:
+    """Tell an agent the bills that are new to it, or corrected."""
+    portal, (household, known) = the_portal(), signed(KnownBills)
+    now_s, days = int(portal.now_s()), []
+    for bill in portal.views.bills(
+        portal.town.party(household.home), now_s - pairing.BILLED_DAYS * DAY_S, now_s
+    ):
+        day, mark = portal.local(bill.slot_start_s).date(), f"{bill.version}/{bill.amount_nano}"
+        if known.marks.get(day) != mark and (slots := slot_figures(portal, household.home, bill)):
+            days.append(
+                SettledDay(
+                    day=day,
+                    mark=mark,
+                    start_s=bill.slot_start_s,
+                    metered_wh=slots.metered_wh.tolist(),
+                    total_nano=slots.total_nano.tolist(),
+                    rebate_nano=slots.rebate_nano.tolist(),
+                )
+            )
+    return answer(pairing.NewBills(days=days))
+
+
+@bp.errorhandler(ClientError)
+def explain(error: ClientError) -> Response:
+    """Say that the ledger is away, or what it refuses."""
+    return answer(Problem(error=f"the ledger has not done it ({error}); try again in a minute"), 503)
+
+
+def signed(kind: type[RecordT]) -> tuple[Household, RecordT]:
+    """Return the home whose agent has signed the request, and the request's record; else refuse it."""
+    household = _named_home()
+    if not _has_signed(household.own_agent):
+        _refuse(403, UNKNOWN_KEY)
+    return household, _read(kind)
+
+
+def answer(record: msgspec.Struct, status: int = 200) -> Response:
+    """Return a record as JSON."""
+    return Response(msgspec.json.encode(record), status, mimetype="application/json")
+
+
+def _named_home() -> Household:
+    name = request.headers.get(pairing.HOME_HEADER, "")
+    household = the_portal().records.household(name) if name.isascii() and name.isprintable() else None
+    return household or _refuse(403, UNKNOWN_KEY)
+
+
+def _has_signed(public_key: str) -> bool:
+    """Tell whether a key has signed the request; refuse it if that was not just now."""
+    at_s, home = request.headers.get(pairing.TIME_HEADER, 0, type=int), request.headers[pairing.HOME_HEADER]
+    signature = request.headers.get(pairing.SIGNATURE_HEADER, b"", type=bytes.fromhex)
+    try:
+        key = VerifyingKey.from_spki(bytes.fromhex(public_key))
+        key.verify(signature, pairing.signed_bytes(request.path, home, at_s, request.get_data()))
+    except IdentityRejected:
+        return False
+    if abs(at_s - (now_s := int(time.time()))) > pairing.MOST_SKEW_S:
+        abort(answer(Problem(error="the agent's clock is wrong", now_s=now_s), 401))
+    return True
+
+
+def _read(kind: type[RecordT]) -> RecordT:
+    try:
+        return msgspec.json.decode(request.get_data(), type=kind)
+    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
+        _refuse(400, f"the request is malformed: {str(error)[:200]}")
+
+
+def _refuse(status: int, sentence: str) -> NoReturn:
+    abort(answer(Problem(error=sentence, is_final=status == HTTPStatus.FORBIDDEN), status))
+
+
+def _facts(portal: Portal, household: Household) -> MarketFacts:
+    settings, endpoint, tariff = portal.town.settings, portal.ledger(), portal.tariff
+    today, spot = portal.local(int(portal.now_s())).date(), {}
+    if tariff.spot is not None:
+        for day in (today + timedelta(days=more) for more in SPOT_DAYS):
+            if (prices := portal.town.spot_prices.expected(day)) is not None:
+                spot[day] = prices.tolist()
+        tariff = replace(
+            tariff, spot=replace(tariff.spot, prices="portal", token_file="")
+        )  # a URL may be secret
+    return MarketFacts(
+        organisation=settings.organisation,
+        chain_id=settings.chain_id,
+        time_zone=settings.time_zone,
+        slot_s=settings.slot_s,
+        gateways=tuple(endpoint.addresses),
+        gateway_ca=endpoint.ca_certificate.decode(),
+        is_replayed=endpoint.clock is not time.time,
+        battery_resale=settings.trading.battery_resale,
+        member=Member(
+            home=household.home,
+            meter=household.meter,
+            connection_kw=household.connection_kw,
+            since=household.since,
+            until=household.until,
+            trades_from=household.trades_from,
+            consents=tuple(each.purpose.value for each in household.consents if each.is_given),
+        ),
+        tariff=tariff,
+        spot_nano_per_wh=spot,
+    )

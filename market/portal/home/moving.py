@@ -1,0 +1,133 @@
+"""An agent moves home, or back: pairing codes, the mandate of the new key, and the end of the old one.
+
+A move has three steps, and each may be done again: the new key gets the mandate, the old one is revoked, and
+the household's record says where its agent runs. A browser that keeps the home's key signs the first two.
+"""
+
+import hmac
+import time
+from hashlib import sha256
+from pathlib import Path
+from typing import Final
+
+import msgspec
+from msgspec.structs import asdict, replace
+
+from chaincode.registry.records import ClientId
+from identity import files
+from identity.digests import agent_id
+from market.agents.household import Household
+from market.agents.pairing import HomeModel, new_code, plain_code
+from market.portal import signing
+from market.portal.context import Portal
+from market.portal.home import custody
+from market.portal.signing import Call
+from market.service.opening import usual_mandate
+
+CODE_S: Final = 600
+"""So long a code can be used."""
+
+SETTING_UP_S: Final = 3_600
+"""So long a key that has used a code may take to pick its devices and start."""
+
+PAIRING: Final = "pairing.json"
+
+
+class Pairing(msgspec.Struct, frozen=True, kw_only=True):
+    """A home's open pairing, in its folder of keys; `until_s` goes by the machine's clock.
+
+    Fields
+    ------
+    public_key : hexadecimal, once a key has used the code
+    is_ready : that key has asked for its mandate
+    """
+
+    code_sha256: str
+    until_s: int
+    public_key: str = ""
+    is_ready: bool = False
+
+
+def begin(portal: Portal, home: str) -> str:
+    """Return a new pairing code, which ends the home's earlier one."""
+    code = new_code()
+    keep(portal, home, Pairing(code_sha256=_digest(code), until_s=int(time.time()) + CODE_S))
+    return code
+
+
+def claim(portal: Portal, code: str, public_key: str) -> str | None:
+    """Use a code up for a key, which may ask again; return its home, or None if the code is not valid."""
+    with files.lock(portal.town.path / "pairing.lock", wait=True):
+        for file in portal.town.keys.glob(f"*/{PAIRING}"):
+            home = file.parent.name
+            found = pairing_of(portal, home)
+            if found is None or not hmac.compare_digest(found.code_sha256, _digest(code)):
+                continue
+            if not found.public_key:
+                until_s = int(time.time()) + SETTING_UP_S
+                keep(portal, home, replace(found, public_key=public_key, until_s=until_s))
+            return home if found.public_key in {"", public_key} else None
+    return None
+
+
+def pairing_of(portal: Portal, home: str) -> Pairing | None:
+    """Return a home's pairing, unless it has ended."""
+    try:
+        found = msgspec.json.decode(_file(portal, home).read_bytes(), type=Pairing)
+    except (FileNotFoundError, msgspec.DecodeError):
+        return None
+    return found if time.time() < found.until_s else None
+
+
+def keep(portal: Portal, home: str, pairing: Pairing) -> None:
+    """Write a home's pairing."""
+    files.replace(_file(portal, home), msgspec.json.encode(pairing), mode=files.PRIVATE)
+
+
+def end(portal: Portal, home: str) -> None:
+    """End a home's pairing, if it has one."""
+    _file(portal, home).unlink(missing_ok=True)
+
+
+def mandate_for(portal: Portal, household: Household, found: custody.Custody, own_agent: str) -> Call:
+    """Return the call that gives the agent's limits to a key at home; with "", to the utility's key."""
+    mandate = (found.agent and found.agent.mandate) or usual_mandate(
+        household, portal.tariff, now_s=int(portal.now_s())
+    )
+    public_key = custody.agent_key(portal, replace(household, own_agent=own_agent))
+    return custody.authorisation(portal, household.home, mandate, public_key=public_key)
+
+
+def record_move(portal: Portal, home: str, own_agent: str, model: HomeModel) -> Household:
+    """Note where a home's agent runs, and keep `model` in the place of what was known of its devices."""
+    household = portal.records.change_household(home, own_agent=own_agent, **asdict(model))
+    if own_agent:
+        portal.records.forget_plan(home)
+    return household
+
+
+def keys_to_end(portal: Portal, before: Household, after: Household, found: custody.Custody) -> list[str]:
+    """Return the keys that still trade for a home, though its agent has moved away from them."""
+    party_id, hosted = portal.town.party(before.home), replace(before, own_agent="")
+    old, own, new = (agent_id(party_id, custody.agent_key(portal, each)) for each in (before, hosted, after))
+    return [each.client_id for each in found.agents if each.client_id in {old, own} - {new}]
+
+
+def move(
+    portal: Portal, household: Household, found: custody.Custody, own_agent: str, model: HomeModel
+) -> None:
+    """Do all steps under the home's key, which the utility must keep; raise `ClientError`."""
+    member, after = portal.town.member(household.home), replace(household, own_agent=own_agent)
+    signing.submit(mandate_for(portal, household, found, own_agent), member)
+    for client_id in keys_to_end(portal, household, after, found):
+        signing.submit(Call("registry:revoke_agent", ClientId(client_id=client_id)), member)
+    record_move(portal, household.home, own_agent, model)
+    end(portal, household.home)
+
+
+def _digest(code: str) -> str:
+    return sha256(plain_code(code).encode(errors="replace")).hexdigest()
+
+
+def _file(portal: Portal, home: str) -> Path:
+    return portal.town.keys / home / PAIRING

@@ -1,0 +1,165 @@
+# ruff: noqa: F811 - fixtures of other files
+import re
+import time
+from decimal import Decimal
+from unittest.mock import patch
+
+import msgspec
+import numpy as np
+import pytest
+
+from chaincode.api import Page
+from chaincode.registry.records import Client
+from identity.credentials import AgentIdentity, SigningKey
+from market.agents import pairing
+from market.agents.household import HomeBattery
+from market.agents.pairing import HomeModel, KnownBills, MarketFacts, NewBills, Nothing, Welcome
+from market.portal.home import moving
+from market.portal.people.accounts import Role
+from market.tariffs.kept import DayPrices, Origin, Stage
+from market.tariffs.spot import Spot
+from network.client import Client as LedgerClient
+from network.client import Refused
+from tests.market.portal.conftest import hidden_fields
+from tests.market.portal.test_keys import KNOWN, LIMITS, confirm, keys, take_over, town  # noqa: F401 - fixtures
+from tests.market.portal.test_orders import portal  # noqa: F401 - a fixture
+
+HOME = "home0001"
+
+
+class Computer:
+    """What `wattloom home` sends."""
+
+    def __init__(self, app, home=HOME):
+        self.key, self.home, self.client = SigningKey.generate(), home, app.test_client()
+
+    def call(self, path, record=Nothing(), *, late_s=0, sent=None):  # noqa: B008
+        body, at_s = msgspec.json.encode(record), int(time.time()) - late_s
+        signature = self.key.sign(pairing.signed_bytes(path, self.home, at_s, body)).hex()
+        names = (pairing.HOME_HEADER, pairing.TIME_HEADER, pairing.SIGNATURE_HEADER)
+        headers = dict(zip(names, (self.home, str(at_s), signature), strict=True))
+        return self.client.post(path, data=sent or body, headers=headers)
+
+    def pair(self, code):
+        return self.call(pairing.PAIR, pairing.Pair(code=code, public_key=self.key.public_key.spki.hex()))
+
+    def join(self, family):
+        assert self.pair(code_of(family)).status_code == 200
+        return self.call(pairing.START).json["has_mandate"]
+
+
+def code_of(family):
+    return re.search(r'id="pairing-code">([\w-]+)<', family.post("/home/agent/code", data=KNOWN).text)[1]
+
+
+def can_act(portal, key):
+    """Tell whether the ledger takes a key for the home's."""
+    ledger, agent = portal.ledger(), AgentIdentity(key, portal.town.party(HOME))
+    with LedgerClient(
+        ledger.addresses, ca_certificate=ledger.ca_certificate, identity=agent, clock=ledger.clock
+    ) as client:
+        try:
+            return bool(client.evaluate("registry:list_agents", {}, Page[Client]).items)
+        except Refused:
+            return False
+
+
+def sign(family, path, page, key):
+    made = key.sign(bytes.fromhex(re.search(r'data-body="(\w+)"', page.text)[1]))
+    return family.post(path, data=hidden_fields(page) | {"signature": made.hex()})
+
+
+@pytest.fixture
+def family(sign_in):
+    return sign_in(HOME)
+
+
+def test_an_agent_moves_home_with_its_limits_and_model_and_the_utility_keeps_neither_model_nor_key(
+    app,
+    portal,
+    family,
+):
+    confirm(family, "/home/keys/limits", LIMITS, **KNOWN)
+    computer, hosted, before = Computer(app), portal.town.agent(HOME).key, portal.records.household(HOME)
+    welcome = msgspec.json.decode(computer.pair(code_of(family).lower()).data, type=Welcome)
+    assert welcome.model.battery == before.battery is not None
+    assert (welcome.market.tariff, len(welcome.readings) > 6) == (portal.tariff, True)
+    assert portal.records.household(HOME) == before  # so a family that gives up here has lost nothing
+    assert computer.call(pairing.MARKET).status_code == 403
+    assert [computer.call(pairing.START).json for _ in range(2)] == [{"has_mandate": True}] * 2
+    assert (can_act(portal, computer.key), can_act(portal, hosted)) == (True, False)
+    assert (portal.records.household(HOME).battery, portal.records.plans(HOME)) == (None, {})
+    [agent] = keys(family)["agents"]
+    assert (agent["is_at_home"], agent["mandate"]["limit_wh"]) == (True, 2_000)
+    assert family.post("/home/devices/battery", data={"capacity_kwh": 5, "power_kw": 2}).status_code == 409
+    assert "Your devices and plans stay at home" in family.get("/home").text
+
+    confirm(family, "/home/keys/limits", LIMITS | {"limit_kwh": "3"}, **KNOWN)
+    assert not can_act(portal, hosted)
+    battery = HomeBattery(capacity_kwh=9, power_kw=3)
+    assert computer.call(pairing.LEAVE, HomeModel(battery=battery)).status_code == 200
+    assert (can_act(portal, computer.key), can_act(portal, hosted)) == (False, True)
+    assert portal.records.household(HOME) == msgspec.structs.replace(before, battery=battery)
+    assert keys(family)["agents"][0]["mandate"]["limit_wh"] == 3_000
+
+
+def test_a_code_needs_the_password_admits_one_key_ends_and_cannot_be_guessed_for_long(app, sign_in, family):
+    assert family.post("/home/agent/code", data={"password": "a wrong one"}).status_code == 403
+    assert sign_in(HOME, Role.GUEST).post("/home/agent/code", data=KNOWN).status_code == 403
+    first, second, replaced, code = Computer(app), Computer(app), code_of(family), code_of(family)
+    assert first.pair(replaced).status_code == 403
+    assert [each.pair(code).status_code for each in (first, second, first)] == [200, 403, 200]
+    assert second.call(pairing.START).status_code == 403
+    with patch.object(moving, "CODE_S", -1):
+        assert "older than ten minutes" in second.pair(code_of(family)).json["error"]
+    assert [second.pair(pairing.new_code()).status_code for _ in range(30)][-1] == 429
+
+
+def test_a_new_computer_or_the_portal_ends_the_key_of_a_lost_one(app, portal, family):
+    lost, new = Computer(app), Computer(app)
+    assert lost.join(family)
+    assert new.join(family)
+    assert (can_act(portal, lost.key), lost.call(pairing.BILLS).json["is_final"]) == (False, True)
+    assert family.post("/home/agent/back").status_code == 403
+    assert family.post("/home/agent/back", data=KNOWN).status_code == 303
+    assert (can_act(portal, new.key), new.call(pairing.BILLS).status_code) == (False, 403)
+    assert [each["is_hosted"] for each in keys(family)["agents"]] == [True]
+
+
+def test_a_browser_that_keeps_the_homes_key_signs_both_moves(app, portal, family):
+    key, computer, hosted = take_over(family), Computer(app), portal.town.agent(HOME).key
+    assert "No computer waits" in family.post("/home/agent/admit").text
+    assert not computer.join(family)
+    asked = family.post("/home/agent/admit")
+    assert AgentIdentity(computer.key, portal.town.party(HOME)).client_id[:8] in asked.text
+    assert "has not signed" in sign(family, "/home/agent/admit", asked, computer.key).text
+    assert portal.records.household(HOME).is_hosted
+    sign(family, "/home/agent/admit", sign(family, "/home/agent/admit", asked, key), key)
+    assert computer.call(pairing.START).json["has_mandate"]
+    assert (can_act(portal, computer.key), can_act(portal, hosted)) == (True, False)
+    assert computer.call(pairing.LEAVE, HomeModel()).status_code == 409
+
+    asked = family.post("/home/agent/back")
+    sign(family, "/home/agent/back", sign(family, "/home/agent/back", asked, key), key)
+    assert (can_act(portal, computer.key), can_act(portal, hosted)) == (False, True)
+
+
+def test_an_agent_gets_its_own_bills_and_prices_by_fresh_signatures_alone(app, portal, family):
+    computer = Computer(app)
+    computer.join(family)
+    [day] = msgspec.json.decode(computer.call(pairing.BILLS).data, type=NewBills).days
+    [bill] = portal.views.bills(portal.town.party(HOME), 0, 2**40)
+    assert (sum(day.total_nano), sum(day.rebate_nano) > 0) == (bill.amount_nano, True)
+    assert computer.call(pairing.BILLS, KnownBills(marks={day.day: day.mark})).json == {"days": []}
+    assert computer.call(pairing.BILLS, sent=b'{"marks": {}}').status_code == 403
+    assert computer.call(pairing.BILLS, late_s=3_600).json["now_s"] == pytest.approx(time.time(), abs=600)
+
+    spot = Spot(prices="https://example.org/?key=secret", fallback_cents_per_kwh=Decimal(9))
+    changed, today = msgspec.structs.replace(portal.tariff, spot=spot), day.day
+    portal.town.tariffs.add(changed, today)
+    portal.town.spot_prices.write(today, Stage.FINAL, DayPrices(np.arange(96) * 1_000, Origin.EXCHANGE))
+    told = computer.call(pairing.MARKET)
+    assert "secret" not in told.text
+    assert msgspec.json.decode(told.data, type=MarketFacts).expected(today)[5] == 5_000
+    computer.home = "home0002"
+    assert computer.call(pairing.BILLS).status_code == 403
