@@ -1,0 +1,124 @@
+"""One connection to an MQTT broker, for one home or for many. It reconnects by itself and queues nothing."""
+
+import ssl
+import sys
+import threading
+from collections.abc import Callable
+from pathlib import Path
+from typing import Final
+from urllib.parse import quote
+
+from paho.mqtt.client import Client, MQTTMessage
+from paho.mqtt.enums import CallbackAPIVersion, MQTTErrorCode
+from paho.mqtt.reasoncodes import ReasonCode
+
+from market.agents.ports import DeviceError
+from market.devices.links import TIMEOUT_S, read_secret, tls_context
+from market.devices.settings import BrokerSettings
+
+KEEP_ALIVE_S: Final = 30
+MAX_PAYLOAD_BYTES: Final = 65_536
+
+Listener = Callable[[str, bytes, bool], None]
+"""Takes the topic below the home's own, the payload, and whether the broker had retained the message."""
+
+
+class Broker:
+    """A connection in a thread of its own; `home` is the only home that it serves, if there is just one."""
+
+    def __init__(self, settings: BrokerSettings, folder: Path, *, home: str | None = None) -> None:
+        self.settings = settings
+        port = settings.port or (8883 if settings.security == "tls" else 1883)
+        self.name = f"the MQTT broker at {settings.host}:{port}"
+        self.online_topic = f"{settings.prefix}/online" if home is None else self.topic(home, "online")
+        self._listeners: dict[str, Listener] = {}
+        self._retained: dict[str, bytes] = {}
+        self._problem = "does not answer; check host, port and `security`"
+        self._was_tried = threading.Event()
+        self._client = client = Client(CallbackAPIVersion.VERSION2)
+        if settings.security == "tls":
+            client.tls_set_context(tls_context(folder / settings.ca if settings.ca else None))
+        if settings.user:
+            password = read_secret(folder / settings.password_file, f"the MQTT password of {settings.user}")
+            client.username_pw_set(settings.user, password)
+        client.on_connect, client.on_message = self._on_connect, self._on_message
+        client.on_connect_fail, client.on_disconnect = self._on_connect_fail, self._on_disconnect
+        client.suppress_exceptions = True  # no message may end the thread
+        client.connect_timeout = TIMEOUT_S
+        client.reconnect_delay_set(1, 8)
+        client.will_set(self.online_topic, "offline", qos=1, retain=True)
+        client.connect_async(settings.host, port, KEEP_ALIVE_S)
+        client.loop_start()
+
+    def topic(self, home: str, below: str) -> str:
+        """Return a topic of a home. Its name is percent-encoded, so it is one level and no wildcard."""
+        return f"{self.settings.prefix}/{quote(home, safe='')}/{below}"
+
+    def listen(self, home: str, listener: Listener | None) -> None:
+        """Pass on what a home's devices publish, from the connection's thread; None ends that."""
+        level, topic = quote(home, safe=""), self.topic(home, "telemetry/#")
+        if listener is None:
+            self._listeners.pop(level, None)
+        else:
+            self._listeners[level] = listener
+        if self._client.is_connected():  # else `_on_connect` does it; nothing may go out before the login
+            (self._client.unsubscribe if listener is None else self._client.subscribe)(topic)
+
+    def check(self) -> None:
+        """Raise `DeviceError` unless the broker is connected; wait only for the very first attempt."""
+        if not self._was_tried.wait(TIMEOUT_S):
+            self._was_tried.set()
+        if self._problem:
+            raise DeviceError(f"{self.name} {self._problem}")
+
+    def publish(self, topic: str, payload: bytes) -> None:
+        """Send a message now or never: a set point that arrives late would be wrong."""
+        self.check()
+        if self._client.publish(topic, payload).rc != MQTTErrorCode.MQTT_ERR_SUCCESS:
+            raise DeviceError(f"{self.name} has closed the connection; check that it runs")
+
+    def retain(self, topic: str, payload: bytes) -> None:
+        """Keep a message at the broker, and send it again after each new connection."""
+        if self._retained.get(topic) != payload:
+            self._retained[topic] = payload
+            if self._client.is_connected():
+                self._client.publish(topic, payload, retain=True)
+
+    def close(self) -> None:
+        """Say that we are offline, and end the connection once all is sent."""
+        self._client.publish(self.online_topic, "offline", retain=True)
+        self._client.disconnect()
+        self._client.loop_stop()
+        self._client.reinitialise()  # closes the sockets that paho leaves to the garbage collector
+
+    def _on_connect(
+        self, client: Client, _data: object, _flags: object, reason: ReasonCode, _: object
+    ) -> None:
+        if reason.is_failure:
+            self._problem = f"refuses the login ({reason}); check `user` and {self.settings.password_file}"
+        else:
+            for level in list(self._listeners):
+                client.subscribe(f"{self.settings.prefix}/{level}/telemetry/#")
+            for topic, payload in {**self._retained, self.online_topic: b"online"}.items():
+                client.publish(topic, payload, retain=True)
+            self._problem = ""
+        self._was_tried.set()
+
+    def _on_connect_fail(self, _client: Client, _data: object) -> None:
+        error = sys.exception()  # paho calls this while it handles the error, and does not pass it
+        if isinstance(error, ssl.SSLCertVerificationError):
+            self._problem = f"has a certificate that is not trusted ({error.verify_message}); check `ca`"
+        else:
+            reason = getattr(error, "strerror", None) or "no answer"
+            self._problem = f"cannot be reached ({reason}); check host, port and `security`, and that it runs"
+        self._was_tried.set()
+
+    def _on_disconnect(self, *_: object) -> None:
+        if not self._problem.startswith("refuses"):
+            self._problem = "has closed the connection; check `security`, and that it runs"
+        self._was_tried.set()
+
+    def _on_message(self, _client: Client, _data: object, message: MQTTMessage) -> None:
+        level, _, below = message.topic.removeprefix(f"{self.settings.prefix}/").partition("/")
+        if (listener := self._listeners.get(level)) is not None:
+            listener(below, bytes(message.payload[: MAX_PAYLOAD_BYTES + 1]), bool(message.retain))

@@ -1,0 +1,1 @@
+"""The link to Home Assistant: its entities, and the automation that releases them."""

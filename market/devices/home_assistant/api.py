@@ -1,0 +1,212 @@
+"""A client of Home Assistant's REST and WebSocket API.
+
+It follows no redirect and uses no proxy, so the token reaches the named server alone. No error quotes it.
+"""
+
+import ssl
+import time
+from collections.abc import Callable, Iterator
+from contextlib import closing, contextmanager, suppress
+from difflib import get_close_matches
+from email.utils import parsedate_to_datetime
+from http import HTTPStatus
+from http.client import HTTPConnection, HTTPException, HTTPSConnection
+from itertools import count
+from pathlib import Path
+from typing import Any, Final, TypeVar
+from urllib.parse import urlsplit
+
+import msgspec
+import websocket
+
+from market.agents.ports import DeviceError
+from market.devices.links import TIMEOUT_S, check_clock, read_secret, tls_context
+from market.devices.settings import url_mistake
+
+T = TypeVar("T")
+
+MAX_ANSWER_BYTES: Final = 32 << 20
+
+REFUSED_TOKEN_RESTS_S: Final = 900
+"""Home Assistant bans an address after too many failed logins, so a refused token is not sent each tick."""
+
+_TOKEN: Final = "a long-lived access token of Home Assistant (Profile, Security)"  # noqa: S105 - its name
+
+
+class State(msgspec.Struct, frozen=True):
+    """An entity as Home Assistant reports it."""
+
+    entity_id: str
+    state: str
+    attributes: dict[str, Any] = {}
+
+    @property
+    def is_available(self) -> bool:
+        """Whether the entity has a value."""
+        return self.state not in ("unavailable", "unknown")
+
+    @property
+    def unit(self) -> str:
+        """Its unit of measurement; empty if it has none."""
+        return str(self.attributes.get("unit_of_measurement") or "")
+
+
+class NotFound(DeviceError):
+    """Home Assistant does not know an entity or a route."""
+
+
+class _Config(msgspec.Struct):
+    state: str
+    unit_system: dict[str, str]
+
+
+class HomeAssistant:
+    """One Home Assistant. The token's file is read again after a refusal, so a new token needs no restart."""
+
+    def __init__(self, url: str, token_file: Path, ca: Path | None = None) -> None:
+        if mistake := url_mistake(url):
+            raise DeviceError(f"the URL of Home Assistant {mistake}")
+        self._url, self._token_file = url.rstrip("/"), token_file
+        self._tls = tls_context(ca) if urlsplit(url).scheme == "https" else None
+        self._token = self._read_token()
+        self._refused_at: float | None = None
+        self._connection = self._new_connection()
+        self._date = ""
+
+    def check(self, *, clock: bool = True) -> str:
+        """Raise `DeviceError` unless it runs and its clock agrees with ours; return its temperature unit."""
+        config = self._request("GET", "/api/config", _Config)
+        if config.state != "RUNNING":
+            raise DeviceError(f"Home Assistant at {self._url} is starting or stopping")
+        with suppress(ValueError):  # a proxy may drop the header
+            if clock:
+                check_clock(parsedate_to_datetime(self._date).timestamp(), "Home Assistant")
+        return config.unit_system.get("temperature", "")
+
+    def states(self) -> list[State]:
+        """Return all entities."""
+        return self._request("GET", "/api/states", list[State])
+
+    def find(self, entity_id: str) -> State | None:
+        """Return an entity, if it exists."""
+        try:
+            return self._request("GET", f"/api/states/{entity_id}", State)
+        except NotFound:
+            return None
+
+    def state(self, entity_id: str) -> State:
+        """Return an entity; raise `NotFound`, with a guess at what was meant."""
+        if (found := self.find(entity_id)) is not None:
+            return found
+        alike = get_close_matches(entity_id, [each.entity_id for each in self.states()], n=1, cutoff=0.8)
+        guess = f" (did you mean {alike[0]}?)" if alike else ""
+        raise NotFound(f"Home Assistant has no entity {entity_id}{guess}; correct it in the settings")
+
+    def call(self, action: str, data: dict[str, Any], *, answers: bool = False) -> Any:  # noqa: ANN401 - JSON
+        """Perform an action such as `timer.start`. Success does not prove that a device has obeyed."""
+        path = f"/api/services/{action.replace('.', '/')}{'?return_response' if answers else ''}"
+        return self._request("POST", path, object, data)
+
+    @contextmanager
+    def commands(self) -> Iterator[Callable[..., Any]]:
+        """Open a WebSocket, and give a function that sends a command and returns its result."""
+        numbers = count(1)
+
+        def ask(command: str, **fields: object) -> Any:  # noqa: ANN401 - JSON
+            socket.send(msgspec.json.encode({"id": next(numbers), "type": command, **fields}).decode())
+            answer = msgspec.json.decode(socket.recv(), type=dict[str, Any])
+            if not answer.get("success"):
+                code = answer.get("error", {}).get("code")
+                remedy = "use an administrator's token" if code == "unauthorized" else "see its log"
+                raise DeviceError(f"Home Assistant refuses {command} ({code}); {remedy}")
+            return answer.get("result")
+
+        token = self._usable_token()
+        with self._translated(), closing(self._new_connection()) as connection:
+            connection.connect()
+            url = f"ws{self._url[4:]}/api/websocket"
+            socket = websocket.create_connection(url, 3 * TIMEOUT_S, socket=connection.sock, redirect_limit=0)
+            with closing(socket):
+                socket.recv()
+                socket.send(msgspec.json.encode({"type": "auth", "access_token": token}).decode())
+                if msgspec.json.decode(socket.recv(), type=dict[str, Any]).get("type") != "auth_ok":
+                    self._refused_at = time.monotonic()
+                    raise self._refusal()
+                yield ask
+
+    def close(self) -> None:
+        """End the connection."""
+        self._connection.close()
+
+    def _request(self, method: str, path: str, kind: type[T], data: dict[str, Any] | None = None) -> T:
+        headers = {"Authorization": f"Bearer {self._usable_token()}", "Content-Type": "application/json"}
+        body = None if data is None else msgspec.json.encode(data)
+        with self._translated():
+            was_open = self._connection.sock is not None
+            try:
+                status, text = self._exchange(method, path, body, headers)
+            except (ConnectionError, ssl.SSLEOFError):
+                if not was_open:
+                    raise
+                self._connection.close()  # the server has ended an idle connection; all our calls may repeat
+                status, text = self._exchange(method, path, body, headers)
+            if status == HTTPStatus.OK:
+                return msgspec.json.decode(text, type=kind)
+        if status == HTTPStatus.UNAUTHORIZED:
+            self._refused_at = time.monotonic()
+            raise self._refusal()
+        what = f"{path} for {data['entity_id']}" if data and "entity_id" in data else path
+        error = NotFound if status == HTTPStatus.NOT_FOUND else DeviceError
+        raise error(f"{self._url} answers {what} with HTTP status {status}; check the URL, and its log")
+
+    def _exchange(
+        self, method: str, path: str, body: bytes | None, headers: dict[str, str]
+    ) -> tuple[int, bytes]:
+        self._connection.request(method, path, body, headers)
+        with self._connection.getresponse() as answer:
+            self._date = answer.getheader("Date", "")
+            return answer.status, answer.read(MAX_ANSWER_BYTES)
+
+    @contextmanager
+    def _translated(self) -> Iterator[None]:
+        try:
+            yield
+        except ssl.SSLCertVerificationError as error:
+            reason = f"is not trusted ({error.verify_message}); name its root certificate as `ca`"
+            raise DeviceError(f"the certificate of {self._url} {reason}") from None
+        except OSError as error:
+            self._connection.close()
+            reason = error.strerror or "no answer in time"
+            remedy = "check the URL, and that it runs"
+            raise DeviceError(
+                f"Home Assistant at {self._url} cannot be reached ({reason}); {remedy}"
+            ) from None
+        except (HTTPException, websocket.WebSocketException, msgspec.MsgspecError, UnicodeError):
+            self._connection.close()
+            raise DeviceError(f"{self._url} does not answer as Home Assistant does; check the URL") from None
+
+    def _new_connection(self) -> HTTPConnection:
+        address = urlsplit(self._url).netloc
+        if self._tls is None:
+            return HTTPConnection(address, timeout=2 * TIMEOUT_S)
+        return HTTPSConnection(address, timeout=2 * TIMEOUT_S, context=self._tls)
+
+    def _usable_token(self) -> str:
+        if self._refused_at is not None:
+            token = self._read_token()
+            if token == self._token and time.monotonic() < self._refused_at + REFUSED_TOKEN_RESTS_S:
+                raise self._refusal()
+            self._token, self._refused_at = token, None
+        return self._token
+
+    def _read_token(self) -> str:
+        token = read_secret(self._token_file, _TOKEN)
+        if not token.isascii() or " " in token:
+            raise DeviceError(f"{self._token_file} must hold {_TOKEN}, and nothing else")
+        return token
+
+    def _refusal(self) -> DeviceError:
+        return DeviceError(
+            f"Home Assistant refuses the token: it is wrong, deleted or expired; write {_TOKEN}"
+            f" into {self._token_file}"
+        )

@@ -1,0 +1,53 @@
+"""Numbers of entities in our units. The unit is the entity's own; one that is missing is never guessed."""
+
+from collections.abc import Mapping
+from typing import Final
+
+from market.agents.ports import DeviceError
+from market.devices.home_assistant.api import State
+
+WATTS: Final = {"mW": 1e-3, "W": 1.0, "kW": 1e3, "MW": 1e6}
+WATT_HOURS: Final = {"Wh": 1.0, "kWh": 1e3, "MWh": 1e6}
+DEGREES: Final = {"°C": (1.0, 0.0), "°F": (1.8, 32.0), "K": (1.0, 273.15)}
+"""Degrees per kelvin, and the value at 0 °C."""
+
+
+def factor(entity: State, units: Mapping[str, float]) -> float:
+    """Return what one of the entity's unit is in ours; raise `DeviceError` if it is none of `units`."""
+    if entity.unit not in units:
+        has = f"the unit {entity.unit[:20]}" if entity.unit else "no unit"
+        raise DeviceError(f"{entity.entity_id} has {has}; choose an entity in {', '.join(units)}")
+    return units[entity.unit]
+
+
+def number(entity: State, attribute: str | None = None) -> float | None:
+    """Return the state or an attribute as a number; None while there is none."""
+    value = entity.state if attribute is None else entity.attributes.get(attribute)
+    if not entity.is_available or value is None:
+        return None
+    try:
+        return float(value)
+    except (TypeError, ValueError):
+        raise DeviceError(
+            f"{entity.entity_id} reads {str(value)[:40]!r}; choose an entity with a number"
+        ) from None
+
+
+def measured(entity: State, units: Mapping[str, float]) -> float | None:
+    """Return a sensor's value in our unit; None while it is unavailable."""
+    value = number(entity)
+    return None if value is None else value * factor(entity, units)
+
+
+def to_celsius(value: float, unit: str, entity_id: str) -> float:
+    """Convert a temperature of an entity."""
+    if unit not in DEGREES:
+        raise DeviceError(f"{entity_id} has no unit of temperature; choose an entity in {', '.join(DEGREES)}")
+    per_kelvin, zero = DEGREES[unit]
+    return (value - zero) / per_kelvin
+
+
+def from_celsius(value_c: float, unit: str) -> float:
+    """Convert a temperature into a known unit."""
+    per_kelvin, zero = DEGREES[unit]
+    return value_c * per_kelvin + zero

@@ -1,0 +1,79 @@
+"""A home's solar and weather forecast, from entities of Home Assistant."""
+
+from collections import Counter
+from typing import Annotated, Final
+
+import msgspec
+from msgspec import Meta
+
+from market.agents.ports import DeviceError, Weather
+from market.devices.home_assistant.api import HomeAssistant, State
+from market.devices.home_assistant.units import to_celsius
+from market.devices.links import Moment, SunForecast
+from market.devices.settings import HomeAssistantSettings
+
+SOLCAST: Final = "detailedForecast"
+OPEN_METEO: Final = "watts"
+
+
+class _SolcastPeriod(msgspec.Struct):
+    period_start: Moment
+    pv_estimate: Annotated[float, Meta(ge=0, le=1_000)]  # kW
+
+
+class _Hour(msgspec.Struct):
+    datetime: Moment
+    temperature: float | None = None
+    cloud_coverage: Annotated[float, Meta(ge=0, le=100)] | None = None
+
+
+def read_weather(api: HomeAssistant, settings: HomeAssistantSettings) -> Weather | None:
+    """Return the forecasts that the settings name. Solar ones add up: one for each day, or each roof."""
+    if not settings.sun_forecast and settings.weather is None:
+        return None
+    sun_w = Counter[int]()
+    for entity_id in settings.sun_forecast:
+        sun_w.update(_sun_w(api.state(entity_id)))
+    outdoor_c, cloud_share = [], []
+    if settings.weather is not None:
+        entity = api.state(settings.weather)
+        unit = str(entity.attributes.get("temperature_unit"))
+        for hour in _hours(api, entity):
+            at_s = int(hour.datetime.timestamp())
+            if hour.temperature is not None:
+                outdoor_c.append((at_s, to_celsius(hour.temperature, unit, entity.entity_id)))
+            if hour.cloud_coverage is not None:
+                cloud_share.append((at_s, hour.cloud_coverage / 100))
+    return Weather(
+        sun_w=tuple(sorted(sun_w.items())),
+        outdoor_c=tuple(sorted(outdoor_c)),
+        cloud_share=tuple(sorted(cloud_share)),
+    )
+
+
+def _sun_w(entity: State) -> dict[int, float]:
+    if not entity.is_available:
+        raise DeviceError(f"{entity.entity_id} is unavailable in Home Assistant")
+    try:
+        if SOLCAST in entity.attributes:
+            periods = msgspec.convert(entity.attributes[SOLCAST], list[_SolcastPeriod])
+            return {int(each.period_start.timestamp()): 1_000 * each.pv_estimate for each in periods}
+        watts: SunForecast = msgspec.convert(entity.attributes.get(OPEN_METEO), SunForecast)
+    except msgspec.ValidationError as error:
+        raise DeviceError(
+            f"{entity.entity_id} is no solar forecast ({error}); choose one with the attribute {SOLCAST}"
+            f" or {OPEN_METEO}"
+        ) from None
+    return {int(moment.timestamp()): value for moment, value in watts.items()}
+
+
+def _hours(api: HomeAssistant, entity: State) -> list[_Hour]:
+    answer = api.call(
+        "weather.get_forecasts", {"entity_id": entity.entity_id, "type": "hourly"}, answers=True
+    )
+    try:
+        return msgspec.convert(answer["service_response"][entity.entity_id]["forecast"], list[_Hour])
+    except (KeyError, TypeError, msgspec.ValidationError):
+        raise DeviceError(
+            f"{entity.entity_id} has no hourly forecast; choose another weather entity"
+        ) from None

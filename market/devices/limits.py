@@ -1,0 +1,105 @@
+"""The limits that hold whatever a plan, a price or a message asks for: pure functions of one reading."""
+
+from __future__ import annotations
+
+import math
+from datetime import datetime, timedelta, tzinfo
+from typing import TYPE_CHECKING, Final
+
+from market.agents.ports import SetPoints, Telemetry
+
+if TYPE_CHECKING:
+    from market.agents.household import Household
+
+SATURDAY: Final = 5
+
+SPARE_S: Final = 300
+"""A car is to be ready so long before it leaves: chargers start slowly."""
+
+STEPS: Final = 10
+"""A limit lowers a device's power in tenths of its rating, so that it is not written anew at each tick."""
+
+
+def within_limits(
+    wanted: SetPoints, now: Telemetry, household: Household, *, zone: tzinfo, car_wh: float
+) -> SetPoints:
+    """Return the nearest set points that break no limit even if they stay in force until they expire.
+
+    A device without a reading, or with a set point that is no number, is left in its normal mode.
+    `car_wh` is what the car has taken since it was plugged in.
+    """
+    connection_w = 1_000 * household.connection_kw
+    rest_w = now.grid_w - (now.battery_w or 0.0) - (now.car_w or 0.0)
+    car_w = _car_w(wanted, now, household, zone=zone, car_wh=car_wh, free_w=connection_w - rest_w)
+    # The car may draw its present power or its next one: the battery leaves room for either.
+    next_car_w = _normal_car_w(now, household, car_wh) if car_w is None else car_w
+    draws_w = [rest_w + each for each in (now.car_w or 0.0, next_car_w)]
+    return SetPoints(
+        until_s=wanted.until_s,
+        battery_w=_battery_w(
+            wanted,
+            now,
+            household,
+            may_draw_w=connection_w - max(draws_w),
+            may_feed_w=connection_w + min(draws_w),
+        ),
+        car_w=car_w,
+        heat_pump_c=_heat_pump_c(wanted, now, household),
+    )
+
+
+def _battery_w(
+    wanted: SetPoints, now: Telemetry, household: Household, *, may_draw_w: float, may_feed_w: float
+) -> float | None:
+    battery, power_w = household.battery, _number(wanted.battery_w)
+    if battery is None or power_w is None or now.stored_wh is None or now.battery_w is None:
+        return None
+    rated_w, capacity_wh = 1_000 * battery.power_kw, 1_000 * battery.capacity_kwh
+    hours = (wanted.until_s - now.at_s) / 3_600
+    above_reserve_wh = (now.stored_wh - battery.reserve_share * capacity_wh) * battery.efficiency
+    most_in_w = _stepped(min((capacity_wh - now.stored_wh) / hours, may_draw_w), rated_w)
+    most_out_w = _stepped(min(above_reserve_wh / hours, may_feed_w), rated_w)
+    return min(max(power_w, -most_out_w), most_in_w) + 0.0  # without a negative zero
+
+
+def _car_w(
+    wanted: SetPoints, now: Telemetry, household: Household, *, zone: tzinfo, car_wh: float, free_w: float
+) -> float | None:
+    car, power_w = household.car, _number(wanted.car_w)
+    if car is None or power_w is None or not now.car_is_plugged_in or now.car_w is None:
+        return None
+    rated_w, lacks_wh = 1_000 * car.power_kw, 1_000 * car.need_kwh - car_wh
+    today = datetime.fromtimestamp(now.at_s, zone).date()
+    departures_s = (
+        datetime.combine(day, car.leaves if day.weekday() < SATURDAY else car.leaves_at_weekends, zone)
+        for day in (today, today + timedelta(days=1))
+    )
+    leaves_s = next(each.timestamp() for each in departures_s if each.timestamp() > now.at_s)
+    most_w = _stepped(free_w, rated_w)
+    if lacks_wh > 0 and lacks_wh > most_w * (leaves_s - wanted.until_s - SPARE_S) / 3_600:
+        return None if most_w == rated_w else most_w  # in normal mode it goes on whatever becomes of us
+    return min(max(power_w, 0.0), most_w)
+
+
+def _normal_car_w(now: Telemetry, household: Household, car_wh: float) -> float:
+    """Return what the car will draw in normal mode."""
+    car = household.car
+    if car is not None and now.car_is_plugged_in and car_wh < 1_000 * car.need_kwh:
+        return 1_000 * car.power_kw
+    return now.car_w or 0.0
+
+
+def _heat_pump_c(wanted: SetPoints, now: Telemetry, household: Household) -> float | None:
+    pump, target_c = household.heat_pump, _number(wanted.heat_pump_c)
+    if pump is None or target_c is None or now.indoor_c is None:
+        return None
+    return max(min(target_c, pump.high_c), pump.low_c)
+
+
+def _number(value: float | None) -> float | None:
+    return float(value) if value is not None and math.isfinite(value) else None
+
+
+def _stepped(limit_w: float, rated_w: float) -> float:
+    """Round a limit down to a step between zero and the rating."""
+    return rated_w if limit_w >= rated_w else rated_w * max(math.floor(STEPS * limit_w / rated_w), 0) / STEPS

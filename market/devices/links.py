@@ -1,0 +1,73 @@
+"""What all links to devices share: the devices' names, secrets, TLS and the check of clocks."""
+
+import ssl
+import time
+from datetime import datetime
+from pathlib import Path
+from typing import Annotated, Final
+
+from msgspec import Meta
+
+from market.agents.ports import DeviceError
+from wattloom.form import FieldError, read_text
+
+BATTERY: Final = "battery"
+CAR: Final = "car"
+HEAT_PUMP: Final = "heat_pump"
+
+SET_POINT_OF: Final = {BATTERY: "battery_w", CAR: "car_w", HEAT_PUMP: "heat_pump_c"}
+"""Each device's field in `SetPoints`."""
+
+HAND_S: Final = 7_200
+"""How long a device is left alone after a person has overridden a set point."""
+
+READ_BACK_S: Final = 90
+"""How long a device may take to show a new set point: some are polled once a minute."""
+
+CLOCKS_MAY_DIFFER_S: Final = 120
+TIMEOUT_S: Final = 5.0
+
+Moment = Annotated[datetime, Meta(tz=True)]
+SunForecast = dict[Moment, Annotated[float, Meta(ge=0, le=1_000_000)]]
+"""Generation in W from each moment to the next."""
+
+
+class Misbehaves(DeviceError):
+    """A device answers, but does not do as told; to try again at once would only wear it."""
+
+
+def called(device: str) -> str:
+    """Return a device's name for a sentence."""
+    return f"the {device.replace('_', ' ')}"
+
+
+def read_secret(file: Path, what: str) -> str:
+    """Return a token or password from its file; no error quotes it."""
+    try:
+        secret = read_text(file, max_bytes=10_000).strip()
+    except FieldError as error:
+        raise DeviceError(f"{file} {error.what}; it must hold {what}") from None
+    if not secret or not secret.isprintable():
+        raise DeviceError(f"{file} must hold {what}, alone on one line")
+    return secret
+
+
+def tls_context(ca: Path | None) -> ssl.SSLContext:
+    """Return a context that checks certificate and host name, by the system's roots or by `ca` alone."""
+    try:
+        return ssl.create_default_context(cafile=ca)
+    except OSError as error:
+        raise DeviceError(
+            f"{ca} cannot be read as a PEM certificate; correct `ca` in the settings"
+        ) from error
+
+
+def check_clock(other_s: float, other: str) -> None:
+    """Raise `DeviceError` if another machine's clock is far from ours: prices would be the wrong slot's."""
+    ahead_s = time.time() - other_s
+    if abs(ahead_s) > CLOCKS_MAY_DIFFER_S:
+        side = "ahead of" if ahead_s > 0 else "behind"
+        raise DeviceError(
+            f"this computer's clock is {abs(ahead_s) / 60:,.0f} minutes {side} that of {other};"
+            " switch on time synchronisation (NTP) on both"
+        )

@@ -1,0 +1,176 @@
+"""A home's devices behind plain MQTT topics; docs/reference/devices.md has the messages."""
+
+import math
+import threading
+import time
+from difflib import get_close_matches
+from typing import Any, Final, Literal
+
+import msgspec
+
+from market.agents.ports import DeviceError, SetPoints, Telemetry, Weather
+from market.devices.broker import MAX_PAYLOAD_BYTES, Broker
+from market.devices.links import (
+    BATTERY,
+    CAR,
+    HEAT_PUMP,
+    READ_BACK_S,
+    SET_POINT_OF,
+    Misbehaves,
+    SunForecast,
+    called,
+    check_clock,
+)
+
+FRESH_S: Final = 120
+"""A value that has not been published again for so long counts as missing."""
+
+READ_BACK: Final = {
+    BATTERY: ("battery_set_w", 250.0),
+    CAR: ("car_set_w", 750.0),
+    HEAT_PUMP: ("heat_pump_set_c", 0.6),
+}
+"""The field in which a device reports its set point, and by how much it may round that."""
+
+_READINGS: Final = (
+    "grid_w",
+    "sun_w",
+    "battery_w",
+    "stored_wh",
+    "car_w",
+    "heat_pump_w",
+    "indoor_c",
+    "outdoor_c",
+)
+FIELDS: Final[dict[str, Any]] = {
+    **dict.fromkeys(_READINGS, float | None),
+    **{field: float | None for field, _ in READ_BACK.values()},
+    "car_is_plugged_in": bool | None,
+    "by_hand": tuple[Literal["battery", "car", "heat_pump"], ...],
+    "at_s": float,
+    "sun_forecast": SunForecast,
+}
+
+
+class MqttDevices:
+    """Listens to `PREFIX/HOME/telemetry`, and publishes to `PREFIX/HOME/set`.
+
+    `pace` is the agent's seconds per real second.
+    """
+
+    def __init__(self, broker: Broker, home: str, *, pace: float = 1.0) -> None:
+        self._broker, self._home, self._pace = broker, home, pace
+        self._topic = broker.topic(home, "telemetry")
+        self._lock = threading.Lock()
+        self._values: dict[str, tuple[float, Any]] = {}
+        self._mistakes: dict[str, tuple[float, str]] = {}
+        self._sent = SetPoints(until_s=0)
+        self._differs_since: dict[str, float] = {}
+        self._at_s = 0
+        broker.listen(home, self._take)
+
+    @property
+    def has_reported(self) -> bool:
+        """Whether the home's devices have ever published."""
+        return bool(self._values or self._mistakes)
+
+    def read(self, at_s: int) -> Telemetry:
+        """Return the values that are fresh; raise `DeviceError` without the grid's power."""
+        self._at_s = at_s
+        self._broker.check()
+        oldest = time.monotonic() - FRESH_S
+        with self._lock:
+            values = {name: value for name, (at, value) in self._values.items() if at >= oldest}
+            mistakes = [mistake for at, mistake in self._mistakes.values() if at >= oldest]
+            stale = [name for name in self._values if name not in values and name in _READINGS]
+        if values.get("grid_w") is None:
+            silence = f"no grid_w has come on {self._topic} in {FRESH_S} s; publish it at least once a minute"
+            raise DeviceError(mistakes[0] if mistakes else silence)
+        by_hand = values.get("by_hand", ())
+        self._read_back(values, by_hand)
+        return Telemetry(
+            at_s=at_s,
+            **{
+                name: values[name]
+                for name in (*_READINGS, "car_is_plugged_in")
+                if values.get(name) is not None
+            },
+            by_hand=by_hand,
+            notes=(*mistakes, *(f"no {name} has come on {self._topic} in {FRESH_S} s" for name in stale)),
+        )
+
+    def weather(self, at_s: int) -> Weather | None:  # noqa: ARG002 - the port names it
+        """Return the last solar forecast that has come."""
+        watts = self._values.get("sun_forecast", (0, {}))[1]
+        points = sorted((int(moment.timestamp()), value) for moment, value in watts.items())
+        return Weather(sun_w=tuple(points)) if points else None
+
+    def apply(self, set_points: SetPoints) -> None:
+        """Publish set points, with their lifetime in seconds: a device needs no clock to let them expire."""
+        message = {field: getattr(set_points, field) for field in SET_POINT_OF.values()}
+        message["valid_s"] = max(math.ceil((set_points.until_s - self._at_s) / self._pace), 0)
+        self._sent = set_points
+        self._broker.publish(self._broker.topic(self._home, "set"), msgspec.json.encode(message))
+
+    def release(self) -> None:
+        """Publish that there are no set points."""
+        self.apply(SetPoints(until_s=self._at_s))
+
+    def close(self) -> None:
+        """Stop listening; the connection belongs to the caller."""
+        self._broker.listen(self._home, None)
+
+    def _read_back(self, values: dict[str, Any], by_hand: tuple[str, ...]) -> None:
+        """Raise `Misbehaves` if a device that reports its set point has long had another than ours."""
+        for device, (field, rounding) in READ_BACK.items():
+            sent = getattr(self._sent, SET_POINT_OF[device])
+            shown = values.get(field, sent)
+            agrees = sent is shown if sent is None or shown is None else abs(sent - shown) <= rounding
+            if agrees or device in by_hand:
+                self._differs_since.pop(device, None)
+            elif time.monotonic() - self._differs_since.setdefault(device, time.monotonic()) > READ_BACK_S:
+                self._differs_since.pop(device)
+                told, has = ("normal mode" if each is None else f"{each:g}" for each in (sent, shown))
+                raise Misbehaves(
+                    f"{called(device)} was set to {told}, and {field} reports {has}; check its bridge"
+                )
+
+    def _take(self, below: str, payload: bytes, was_retained: bool) -> None:
+        """Keep the values of a message, or none of them and why."""
+        name = below.removeprefix("telemetry").removeprefix("/")
+        if was_retained and name != "sun_forecast":  # nobody knows how old it is
+            return
+        values, mistake = {}, ""
+        try:
+            values = _values(name, payload)
+            if "at_s" in values:
+                check_clock(values["at_s"], "the devices")
+        except (DeviceError, msgspec.MsgspecError, UnicodeError, RecursionError) as error:
+            values, mistake = {}, f"a message on {self._topic} was refused: {error}"
+        with self._lock:
+            self._values |= {field: (time.monotonic(), value) for field, value in values.items()}
+            key = name if name in FIELDS or not name else "other"
+            if mistake:
+                self._mistakes[key] = time.monotonic(), mistake
+            else:
+                self._mistakes.pop(key, None)
+
+
+def _values(name: str, payload: bytes) -> dict[str, Any]:
+    """Read a JSON object, or with `name` the value of that one field."""
+    if len(payload) > MAX_PAYLOAD_BYTES:
+        raise DeviceError(f"it has more than {MAX_PAYLOAD_BYTES} bytes")
+    given = (
+        {name: msgspec.json.decode(payload)} if name else msgspec.json.decode(payload, type=dict[str, Any])
+    )
+    values = {}
+    for field, value in given.items():
+        if field not in FIELDS:
+            alike = get_close_matches(field[:40], FIELDS, n=1)
+            guess = f" (did you mean {alike[0]}? Power is in W, energy in Wh)" if alike else ""
+            raise DeviceError(f"the field {field[:40]!r} is unknown{guess}")
+        try:
+            values[field] = msgspec.convert(value, FIELDS[field], strict=False)
+        except msgspec.ValidationError as error:
+            raise DeviceError(f"{field}: {str(error)[:100]}") from None
+    return values

@@ -1,0 +1,116 @@
+"""Checks of telemetry: a reading that cannot be true is refused before a plan or a limit relies on it."""
+
+from __future__ import annotations
+
+import math
+from typing import TYPE_CHECKING, Final
+
+from market.agents.ports import DeviceError, SetPoints, Telemetry
+from market.devices.links import Misbehaves
+
+if TYPE_CHECKING:
+    from market.agents.household import Household
+
+NOISE_W: Final = 300.0
+"""Standby power and the disagreement of sensors stay below this."""
+
+LOOKS_LIKE_KW: Final = 25.0
+"""No home draws less for long, in W; hardly any draws more, in kW."""
+
+SKEW_S: Final = 180
+"""Sensors report at different times, so a contradiction counts only once it has lasted so long."""
+
+JUMP_BELIEVED_AFTER_S: Final = 900
+READINGS: Final = 3
+"""A doubt must also last for so many readings."""
+
+
+class Plausibility:
+    """Checks one home's readings, each by itself and against the earlier ones.
+
+    `pace` is the agent's seconds per real second.
+    """
+
+    def __init__(self, pace: float = 1.0) -> None:
+        self._pace = pace
+        self._doubts: dict[str, tuple[int, int]] = {}
+        self._level: tuple[int, float] | None = None
+
+    def check(self, now: Telemetry, household: Household, in_force: SetPoints | None) -> None:
+        """Raise `DeviceError`, which names the reading and its likely cause."""
+        _check_ranges(now, household)
+        self._check_level(now, household)
+        powers_w = [
+            each or 0.0 for each in (now.grid_w, now.sun_w, now.battery_w, now.car_w, now.heat_pump_w)
+        ]
+        largest_w = max(map(abs, powers_w))
+        if self._lasts("unit", 0 < largest_w < LOOKS_LIKE_KW, now.at_s, 5 * SKEW_S):
+            raise DeviceError(
+                f"no power reading has been above {LOOKS_LIKE_KW:g} W for a long time"
+                f" (grid: {now.grid_w:g} W); they look like kW given as W, so correct their unit"
+            )
+        used_w = now.grid_w + now.sun_w - sum(powers_w[2:])
+        is_complete = household.battery is None or now.battery_w is not None
+        if self._lasts("balance", is_complete and used_w < -NOISE_W - 0.1 * largest_w, now.at_s, SKEW_S):
+            raise DeviceError(
+                f"the readings do not add up: with grid {now.grid_w:,.0f} W, sun {now.sun_w:,.0f} W and"
+                f" battery {now.battery_w or 0:,.0f} W the home would use {used_w:,.0f} W; check the sign and"
+                " unit of grid and battery power, and that all solar power is counted"
+            )
+        asked_w, runs_w = (in_force.battery_w if in_force else None) or 0.0, now.battery_w or 0.0
+        is_against = asked_w * runs_w < 0 and min(abs(asked_w), abs(runs_w)) > NOISE_W
+        if self._lasts("direction", is_against, now.at_s, SKEW_S):
+            raise Misbehaves(
+                f"the battery reports {runs_w:,.0f} W at a set point of {asked_w:,.0f} W;"
+                " check the signs of its power and its set point, and that nothing else steers it"
+            )
+
+    def _check_level(self, now: Telemetry, household: Household) -> None:
+        """Refuse a level that the battery cannot have reached since the last one, until it has stayed."""
+        battery = household.battery
+        if battery is None or now.stored_wh is None:
+            return
+        then_s, then_wh = self._level or (now.at_s, now.stored_wh)
+        reach_wh = 1_000 * (
+            0.1 * battery.capacity_kwh + 1.5 * battery.power_kw * abs(now.at_s - then_s) / 3_600
+        )
+        has_jumped = abs(now.stored_wh - then_wh) > reach_wh
+        if not self._lasts("level", has_jumped, now.at_s, JUMP_BELIEVED_AFTER_S) and has_jumped:
+            raise DeviceError(
+                f"the battery's level jumped from {then_wh:,.0f} Wh to {now.stored_wh:,.0f} Wh within"
+                f" {now.at_s - then_s} s; check its sensor"
+            )
+        self._level = now.at_s, now.stored_wh
+
+    def _lasts(self, doubt: str, holds: bool, at_s: int, for_s: int) -> bool:
+        """Tell whether a doubt has held at every reading for `for_s` real seconds."""
+        if not holds:
+            self._doubts.pop(doubt, None)
+            return False
+        since_s, count = self._doubts.get(doubt, (at_s, 0))
+        self._doubts[doubt] = min(since_s, at_s), count + 1
+        return count + 1 >= READINGS and at_s - since_s >= for_s * self._pace
+
+
+def _check_ranges(now: Telemetry, household: Household) -> None:
+    most_w, battery = 3_000 * household.connection_kw, household.battery
+    battery_w = 1_500 * battery.power_kw + NOISE_W if battery else most_w
+    stored_wh = 1_100 * battery.capacity_kwh if battery else math.inf
+    ranges = (
+        ("grid power", now.grid_w, -most_w, most_w, "W"),
+        ("solar power", now.sun_w, -NOISE_W, most_w, "W"),
+        ("battery power", now.battery_w, -battery_w, battery_w, "W"),
+        ("the battery's level", now.stored_wh, 0.0, stored_wh, "Wh"),
+        ("charging power", now.car_w, -NOISE_W, most_w, "W"),
+        ("the heat pump's power", now.heat_pump_w, -NOISE_W, most_w, "W"),
+        ("the indoor temperature", now.indoor_c, 1.0, 45.0, "°C"),
+        ("the outdoor temperature", now.outdoor_c, -60.0, 60.0, "°C"),
+    )
+    for what, value, low, high, unit in ranges:
+        if value is not None and not low <= value <= high:
+            is_thousandfold = unit != "°C" and abs(value) > 20 * high and low <= value / 1_000 <= high
+            remedy = f"it looks like {unit} given as k{unit}, so correct its unit" if is_thousandfold else ""
+            raise DeviceError(
+                f"{what} reads {value:,.0f} {unit}, outside of {low:,.0f} to {high:,.0f} {unit};"
+                f" {remedy or 'check the unit and sign of its sensor, and the sizes in the settings'}"
+            )

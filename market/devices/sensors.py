@@ -1,0 +1,86 @@
+"""Our own figures as an MQTT message, and the discovery that makes them sensors in Home Assistant."""
+
+import re
+from contextlib import suppress
+from typing import Any, Final
+
+import msgspec
+
+from market.agents.ports import DeviceError, SetPoints
+from market.devices.broker import Broker
+from market.devices.guard import Status
+from market.devices.links import SET_POINT_OF
+
+EXPIRE_AFTER_S: Final = 1_800
+STATE_LETTERS: Final = 255
+"""The longest state that Home Assistant takes."""
+
+
+class Figures(msgspec.Struct, frozen=True, kw_only=True):
+    """What the agent shows besides its set points; None where it is not known.
+
+    Fields
+    ------
+    price_per_kwh, feed_in_per_kwh : the prices of this slot
+    community_w : what the community draws from the grid
+    rebate : the community rebate of this month
+    """
+
+    price_per_kwh: float | None = None
+    feed_in_per_kwh: float | None = None
+    community_w: float | None = None
+    rebate: float | None = None
+    currency: str = "EUR"
+
+
+def show_sensors(broker: Broker, home: str, figures: Figures, status: Status) -> None:
+    """Announce the sensors and publish their values; while the broker is away, nothing happens."""
+    # Discovery allows few letters in an ID; an underscore and a code stand for each other one.
+    node = "wattloom_" + re.sub(r"[^a-zA-Z0-9-]", lambda found: f"_{ord(found[0]):x}_", home)
+    state_topic = broker.topic(home, "state")
+    discovery = {
+        "device": {"identifiers": [node], "name": "Wattloom", "manufacturer": "Wattloom", "model": "Agent"},
+        "origin": {"name": "Wattloom"},
+        "state_topic": state_topic,
+        "availability_topic": broker.online_topic,
+        "components": {
+            field: {
+                "platform": "sensor",
+                "unique_id": f"{node}_{field}",
+                "value_template": f"{{{{ value_json.{field} }}}}",
+                "expire_after": EXPIRE_AFTER_S,
+                **about,
+            }
+            for field, about in _sensors(figures.currency).items()
+        },
+    }
+    broker.retain(f"{broker.settings.discovery_prefix}/device/{node}/config", msgspec.json.encode(discovery))
+    points = status.set_points or SetPoints(until_s=0)
+    state = {
+        **msgspec.structs.asdict(figures),
+        **{field: getattr(points, field) for field in SET_POINT_OF.values()},
+        "status": str(status)[:STATE_LETTERS],
+        "problem": "; ".join(status.notes)[:STATE_LETTERS] or "none",
+    }
+    with suppress(DeviceError):
+        broker.publish(state_topic, msgspec.json.encode(state, enc_hook=float))
+
+
+def _sensors(currency: str) -> dict[str, dict[str, Any]]:
+    price = {"unit_of_measurement": f"{currency}/kWh", "state_class": "measurement"}
+    power = {"unit_of_measurement": "W", "device_class": "power", "state_class": "measurement"}
+    return {
+        "price_per_kwh": {"name": "Price", **price},
+        "feed_in_per_kwh": {"name": "Feed-in price", **price},
+        "community_w": {"name": "Community balance", **power},
+        "rebate": {"name": "Rebate", "unit_of_measurement": currency, "device_class": "monetary"},
+        "battery_w": {"name": "Battery set point", **power},
+        "car_w": {"name": "Car set point", **power},
+        "heat_pump_c": {
+            "name": "Heat pump set point",
+            "unit_of_measurement": "°C",
+            "device_class": "temperature",
+        },
+        "status": {"name": "Status"},
+        "problem": {"name": "Problem", "entity_category": "diagnostic"},
+    }

@@ -1,0 +1,218 @@
+"""The `[devices]` table of a home's settings; docs/reference/devices.md explains each field."""
+
+import json
+from collections.abc import Iterator
+from typing import Annotated, Any, Final, Literal
+from urllib.parse import urlsplit
+
+import msgspec
+from msgspec import Meta
+
+from wattloom.form import WrongField
+
+HOME_ASSISTANT: Final = "home-assistant"
+MQTT: Final = "mqtt"
+
+
+def _entity(domains: str, example: str) -> Meta:
+    return Meta(
+        pattern=rf"\A({domains})\.[a-z0-9_]{{1,250}}\Z", description=f"an entity ID such as {example}"
+    )
+
+
+Sensor = Annotated[str, _entity("sensor|number|input_number", "sensor.grid_power")]
+Number = Annotated[str, _entity("number|input_number", "number.set_point")]
+Select = Annotated[str, _entity("select|input_select", "select.battery_mode")]
+Switch = Annotated[str, _entity("switch|input_boolean", "switch.charger")]
+Contact = Annotated[str, _entity("binary_sensor|input_boolean", "binary_sensor.car_plugged_in")]
+Thermostat = Annotated[str, _entity("climate", "climate.living_room")]
+WeatherEntity = Annotated[str, _entity("weather", "weather.forecast_home")]
+Option = Annotated[
+    str,  # Home Assistant would run what stands in braces as a template
+    Meta(pattern=r"\A[^{}\x00-\x1f]{1,255}\Z", description="an option of the mode, without braces"),
+]
+Host = Annotated[
+    str,
+    Meta(
+        pattern=r"(?a)\A(([\w-]{1,63}\.){0,8}[\w-]{1,63}|[0-9a-fA-F]*:[0-9a-fA-F]*:[0-9a-fA-F:.]*)\Z",
+        description="a host name or IP address without port, such as broker.example.org",
+    ),
+]
+Topic = Annotated[
+    str,
+    Meta(pattern=r"(?a)\A(?=.{1,100}\Z)[\w-]+(/[\w-]+)*\Z", description="a topic such as energy/wattloom"),
+]
+BatterySign = Literal["charging", "discharging"]
+
+
+class _Table(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, omit_defaults=True):
+    """Refuses names that it does not know."""
+
+
+class BatteryEntities(_Table, frozen=True, kw_only=True):
+    """A battery in Home Assistant.
+
+    Fields
+    ------
+    level : state of charge, in %, Wh or kWh
+    normal, charge, discharge : options of `mode`; the battery holds at `charge` with a set point of zero
+    set_point_positive : the set point's sign, where one option serves both directions
+    """
+
+    power: Sensor
+    power_positive: BatterySign
+    level: Sensor
+    mode: Select
+    normal: Option
+    charge: Option
+    discharge: Option
+    set_point: Number
+    set_point_positive: BatterySign | None = None
+
+    def __post_init__(self) -> None:
+        if self.normal in (self.charge, self.discharge):
+            raise WrongField("normal", "is a forced mode too; name the option in which nobody steers")
+        if self.charge == self.discharge and self.set_point_positive is None:
+            remedy = 'add set_point_positive = "charging" or "discharging"'
+            raise WrongField(
+                "discharge", f"is the same option as charge, so the set point has a sign; {remedy}"
+            )
+        if self.charge != self.discharge and self.set_point_positive is not None:
+            raise WrongField(
+                "set_point_positive", "applies only if charge and discharge are equal; remove it"
+            )
+
+
+class CarEntities(_Table, frozen=True, kw_only=True):
+    """A charger in Home Assistant.
+
+    Fields
+    ------
+    set_point : charging power in W or kW, or current in A
+    normal : value of `set_point` when nobody steers, in its unit
+    phases, volts : turn a current into power
+    switch : pauses charging, where the set point cannot go down to zero
+    """
+
+    power: Sensor
+    plugged_in: Contact
+    set_point: Number
+    normal: Annotated[float, Meta(gt=0, le=100_000)]
+    phases: Literal[1, 2, 3] | None = None
+    volts: Annotated[int, Meta(ge=100, le=277)] = 230
+    switch: Switch | None = None
+
+
+class HeatPumpEntities(_Table, frozen=True, kw_only=True):
+    """A heat pump in Home Assistant; `normal` is the target temperature when nobody steers, in its unit."""
+
+    thermostat: Thermostat
+    normal: Annotated[float, Meta(ge=5, le=86)]
+    power: Sensor | None = None
+
+
+class HomeAssistantSettings(_Table, frozen=True, kw_only=True):
+    """Where Home Assistant is, and which of its entities are the home's meter and devices."""
+
+    url: Annotated[str, Meta(max_length=300, description="a URL such as https://home.example.org:8123")]
+    token_file: str = "keys/home-assistant.token"  # noqa: S105 - a file's name
+    ca: str = ""
+    grid: Sensor
+    grid_positive: Literal["import", "export"]
+    sun: Sensor | None = None
+    outdoor: Sensor | None = None
+    sun_forecast: Annotated[tuple[Sensor, ...], Meta(max_length=8)] = ()
+    weather: WeatherEntity | None = None
+    battery: BatteryEntities | None = None
+    car: CarEntities | None = None
+    heat_pump: HeatPumpEntities | None = None
+
+    def __post_init__(self) -> None:
+        if mistake := url_mistake(self.url):
+            raise WrongField("url", mistake)
+
+
+class BrokerSettings(_Table, frozen=True, kw_only=True):
+    """An MQTT broker.
+
+    Fields
+    ------
+    port : default 8883 with TLS, else 1883
+    ca : PEM file of the broker's root certificate, if the system lacks it
+    prefix : first level of our topics
+    discovery_prefix : where Home Assistant looks for new sensors
+    """
+
+    host: Host
+    port: Annotated[int, Meta(ge=1, le=65_535)] | None = None
+    security: Literal["tls", "none"] = "tls"
+    ca: str = ""
+    user: Annotated[str, Meta(max_length=200)] = ""
+    password_file: str = "keys/mqtt.password"  # noqa: S105 - a file's name
+    prefix: Topic = "wattloom"
+    discovery_prefix: Topic = "homeassistant"
+
+    def __post_init__(self) -> None:
+        if self.ca and self.security == "none":
+            raise WrongField("ca", 'has no effect with security = "none"; remove one of them')
+
+
+class DevicesSettings(_Table, frozen=True, kw_only=True):
+    """How an agent reaches its home's devices.
+
+    Fields
+    ------
+    link : "home-assistant", "mqtt", or the name of a plug-in
+    timeout_s : a set point expires after this time at the latest
+    options : a plug-in's own settings
+    """
+
+    link: Annotated[
+        str, Meta(min_length=1, max_length=64, description='"home-assistant", "mqtt" or a plug-in')
+    ]
+    timeout_s: Annotated[int, Meta(ge=5, le=900)] = 180
+    home_assistant: HomeAssistantSettings | None = None
+    mqtt: BrokerSettings | None = None
+    options: dict[str, bool | int | float | str] = {}
+
+    def __post_init__(self) -> None:
+        if self.link == HOME_ASSISTANT and self.home_assistant is None:
+            raise WrongField("link", "needs the table [devices.home_assistant]; add it")
+        if self.link == MQTT and self.mqtt is None:
+            raise WrongField("link", "needs the table [devices.mqtt]; add it")
+
+
+def url_mistake(url: str) -> str | None:
+    """Say what is wrong with the URL of Home Assistant, without repeating it: it may hold a password."""
+    remedy = "write it as https://home.example.org:8123"
+    try:
+        parts = urlsplit(url)
+        is_whole = parts.scheme in ("http", "https") and parts.hostname and parts.port != 0
+    except ValueError:
+        is_whole = False
+    if not is_whole or not url.isascii() or not url.isprintable() or " " in url:
+        return f"is no http or https URL; {remedy}"
+    if "@" in parts.netloc or parts.path.strip("/") or parts.query or parts.fragment:
+        return f"has more than scheme, host and port; {remedy}"
+    return None
+
+
+def as_toml(settings: DevicesSettings) -> str:
+    """Return the tables as a family would write them, without the fields that have their default."""
+    return "\n".join(_tables("devices", msgspec.to_builtins(settings)))
+
+
+def _tables(name: str, fields: dict[str, Any]) -> Iterator[str]:
+    plain = {key: value for key, value in fields.items() if not isinstance(value, dict)}
+    lines = [
+        f"{key if key.isidentifier() else _toml(key)} = {_toml(value)}\n" for key, value in plain.items()
+    ]
+    yield f"[{name}]\n{''.join(lines)}"
+    for key, value in fields.items():
+        if key not in plain:
+            yield from _tables(f"{name}.{key}", value)
+
+
+def _toml(value: object) -> str:
+    """Write a text, number or list: in JSON's notation these are TOML too."""
+    return json.dumps(value, ensure_ascii=False)

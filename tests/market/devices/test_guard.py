@@ -1,0 +1,238 @@
+from datetime import UTC, datetime
+from zoneinfo import ZoneInfo
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+from msgspec.structs import replace
+
+from market.agents.devices import HeatPump, HomeCar
+from market.agents.household import HomeBattery, Household
+from market.agents.ports import DeviceError, SetPoints, Telemetry
+from market.devices.guard import PAUSE_S, Guard
+from market.devices.links import HAND_S
+
+BERLIN = ZoneInfo("Europe/Berlin")
+EVENING_S = int(datetime(2026, 3, 2, 19, tzinfo=BERLIN).timestamp())
+HOUSEHOLD = Household(
+    home="anna",
+    meter="1",
+    connection_kw=11,
+    battery=HomeBattery(capacity_kwh=10, power_kw=5, efficiency=1, reserve_share=0.2),
+    car=HomeCar(need_kwh=20, power_kw=7.4),
+    heat_pump=HeatPump(low_c=20, high_c=22),
+)
+QUIET = Telemetry(
+    at_s=0, grid_w=400, battery_w=0, stored_wh=5_000, car_w=0, car_is_plugged_in=True, indoor_c=21
+)
+
+
+class Link:
+    """Reports what a test sets, and keeps what it is sent; None stands for a release."""
+
+    def __init__(self, **readings):
+        self.now, self.sent, self.fault = replace(QUIET, **readings), [], None
+
+    def read(self, at_s):
+        if self.fault:
+            raise self.fault
+        return replace(self.now, at_s=at_s)
+
+    def apply(self, set_points):
+        self.sent.append(set_points)
+
+    def release(self):
+        self.sent.append(None)
+
+    def close(self):
+        self.sent.append("closed")
+
+
+def guarded(link, **options):
+    return Guard(link, HOUSEHOLD, zone=BERLIN, **options)
+
+
+def tick(guard, after_s=0, lasts_s=180, **wanted):
+    guard.read(EVENING_S + after_s)
+    guard.apply(SetPoints(until_s=EVENING_S + after_s + lasts_s, **wanted))
+    return guard.status.set_points
+
+
+ANYTHING = st.none() | st.floats() | st.floats(-12_000, 12_000)
+
+
+@settings(max_examples=300, deadline=None)
+@given(
+    ANYTHING, ANYTHING, ANYTHING, st.integers(-10, 10**6), st.floats(0, 10_000), st.floats(-10_000, 10_000)
+)
+def test_no_set_point_breaks_a_limit_until_it_expires(
+    battery_w, car_w, heat_pump_c, lasts_s, stored_wh, rest_w
+):
+    link = Link(grid_w=rest_w, sun_w=max(-rest_w, 0), stored_wh=stored_wh)
+    tick(guarded(link, car_wh=20_000), 0, lasts_s, battery_w=battery_w, car_w=car_w, heat_pump_c=heat_pump_c)
+    for sent in filter(None, link.sent):
+        battery_w, car_w, lasts_s = sent.battery_w or 0, sent.car_w or 0, sent.until_s - EVENING_S
+        assert 0 < lasts_s <= 180
+        assert abs(battery_w) <= 5_000
+        assert min(stored_wh, 2_000) - 1e-6 <= stored_wh + battery_w * lasts_s / 3_600 <= 10_000 + 1e-6
+        assert 0 <= car_w <= 7_400
+        assert abs(rest_w + car_w + battery_w) <= 11_000 + 1e-6
+        assert sent.heat_pump_c is None or 20 <= sent.heat_pump_c <= 22
+
+
+def test_set_points_within_the_limits_pass_unchanged():
+    wanted = {"battery_w": -1_234.0, "car_w": 2_500.0, "heat_pump_c": 21.3}
+    assert tick(guarded(Link()), **wanted) == SetPoints(until_s=EVENING_S + 180, **wanted)
+
+
+@pytest.mark.parametrize(
+    ("day", "leaves"),
+    [(2, (3, 3, 7)), (6, (3, 7, 10)), (28, (3, 29, 10))],
+    ids=["weekday", "weekend", "clock change"],
+)
+def test_a_car_that_is_never_asked_to_charge_is_ready_just_in_time(day, leaves):
+    link, taken_wh, began_s = Link(), 0.0, None
+    guard, leaves_s = guarded(link), int(datetime(2026, *leaves, tzinfo=BERLIN).timestamp())
+    for at_s in range(int(datetime(2026, 3, day, 23, tzinfo=BERLIN).timestamp()), leaves_s, 60):
+        is_normal = tick(guard, at_s - EVENING_S, car_w=0) is None
+        link.now = replace(link.now, car_w=7_400 * is_normal, grid_w=400 + 7_400 * is_normal)
+        taken_wh += link.now.car_w / 60
+        began_s = began_s or (at_s if is_normal else None)
+    assert 20_000 <= taken_wh < 21_000
+    assert leaves_s - began_s < 3 * 3_600
+
+
+def test_the_battery_leaves_room_for_a_car_in_normal_mode():
+    assert tick(guarded(Link()), battery_w=5_000).battery_w == 3_000
+
+
+def test_devices_start_and_stop_in_normal_mode():
+    guard = guarded(link := Link())
+    sent = tick(guard, battery_w=1_000)
+    guard.close()
+    assert link.sent == [None, sent, None, "closed"]
+
+
+def test_set_points_expire_although_nobody_says_so():
+    guard = guarded(link := Link())
+    tick(guard, lasts_s=86_400, battery_w=1_000)
+    guard.read(EVENING_S + 179)
+    assert link.sent[-1] is not None
+    guard.read(EVENING_S + 180)
+    assert (link.sent[-1], guard.status.set_points) == (None, None)
+
+
+def test_only_changes_and_renewals_are_sent():
+    guard = guarded(link := Link())
+    for step, power_w in enumerate([1_000, 1_020, 990, 1_010, 1_000, 1_100]):
+        tick(guard, 30 * step, battery_w=power_w)
+    assert [(each.battery_w, each.until_s - EVENING_S) for each in link.sent[1:]] == [
+        (1_000, 180),
+        (1_000, 270),
+        (1_100, 330),
+    ]
+
+
+@pytest.mark.parametrize(
+    ("reading", "sentence"),
+    [
+        ({"grid_w": 1_200_000}, "grid power reads 1,200,000 W, .* looks like W given as kW"),
+        ({"grid_w": float("nan")}, "grid power reads nan"),
+        ({"sun_w": -3_000}, "solar power reads -3,000 W, .* sign"),
+        ({"battery_w": 9_000}, "battery power reads 9,000 W"),
+        ({"stored_wh": 0}, "level jumped from 5,000 Wh to 0 Wh within 60 s"),
+        ({"indoor_c": 70}, "the indoor temperature reads 70 °C"),
+    ],
+)
+def test_an_implausible_reading_is_named_and_nothing_is_steered_by_it(reading, sentence):
+    guard = guarded(link := Link())
+    tick(guard, battery_w=1_000)
+    link.now = replace(link.now, **reading)
+    with pytest.raises(DeviceError, match=sentence) as refusal:
+        guard.read(EVENING_S + 60)
+    guard.apply(SetPoints(until_s=EVENING_S + 200, battery_w=1_000))
+    assert (link.sent[-1], guard.status.notes) == (None, (str(refusal.value),))
+    link.now = QUIET
+    assert (tick(guard, 120, battery_w=1_000).battery_w, guard.status.notes) == (1_000, ())
+
+
+@pytest.mark.parametrize(
+    ("reading", "sentence", "minutes"),
+    [
+        ({"grid_w": 1.2}, "look like kW given as W", 15),
+        ({"grid_w": -2_000}, "the readings do not add up", 3),
+        ({"battery_w": -1_000}, "reports -1,000 W at a set point of 1,000 W", 4),
+    ],
+)
+def test_a_contradiction_counts_once_it_has_lasted(reading, sentence, minutes):
+    guard = guarded(link := Link(**reading))
+    for minute in range(minutes):
+        assert tick(guard, 60 * minute, battery_w=1_000)
+    with pytest.raises(DeviceError, match=sentence):
+        guard.read(EVENING_S + 60 * minutes)
+    assert link.sent[-1] is None
+
+
+def test_a_battery_that_runs_the_wrong_way_is_not_tried_again_at_once():
+    guard = guarded(Link(battery_w=-1_000))
+    for minute in range(4):
+        tick(guard, 60 * minute, battery_w=1_000)
+    with pytest.raises(DeviceError):
+        guard.read(EVENING_S + 240)
+    assert tick(guard, 239 + PAUSE_S, battery_w=1_000) is None
+    assert "check the signs" in guard.status.notes[0]
+    assert tick(guard, 240 + PAUSE_S, battery_w=1_000)
+
+
+def test_a_device_without_a_reading_stays_in_normal_mode():
+    link = Link(stored_wh=None, car_is_plugged_in=None, indoor_c=None)
+    assert tick(guarded(link), battery_w=1_000, car_w=0, heat_pump_c=21) is None
+
+
+def test_a_device_that_was_changed_by_hand_is_left_alone_for_two_hours():
+    guard = guarded(link := Link())
+    tick(guard, battery_w=1_000, heat_pump_c=21)
+    link.now = replace(QUIET, by_hand=("battery",))
+    assert tick(guard, 60, battery_w=1_000, heat_pump_c=21).battery_w is None
+    link.now = QUIET
+    assert tick(guard, 59 + HAND_S, battery_w=1_000, heat_pump_c=21).battery_w is None
+    assert tick(guard, 60 + HAND_S, battery_w=1_000).battery_w == 1_000
+
+
+def test_a_clock_that_goes_back_is_named():
+    guard = guarded(link := Link())
+    tick(guard, battery_w=1_000)
+    with pytest.raises(DeviceError, match="the clock went back by 60 minutes"):
+        guard.read(EVENING_S - 3_600)
+    assert link.sent[-1] is None
+    assert tick(guard, -3_540, battery_w=1_000)
+
+
+def test_a_bug_in_a_link_releases_the_devices_and_its_text_stays_secret(capsys):
+    guard = guarded(link := Link())
+    tick(guard, battery_w=1_000)
+    link.fault = ValueError("password hunter2")
+    for _ in range(3):
+        with pytest.raises(DeviceError, match=r"failed with ValueError in .*test_guard, line"):
+            guard.read(EVENING_S + 60)
+    logged = "".join(capsys.readouterr())
+    assert (link.sent[-1], logged.count("ValueError"), "hunter2" in logged) == (None, 1, False)
+
+
+def test_a_release_that_fails_is_owed_until_it_succeeds():
+    guard = guarded(link := Link())
+    tick(guard, battery_w=1_000)
+    link.release = lambda: link.sent.index("away")
+    with pytest.raises(DeviceError):
+        guard.release()
+    del link.release
+    guard.read(EVENING_S + 10)
+    assert link.sent[-1] is None
+
+
+def test_a_dry_run_shows_what_the_limits_allow_and_sends_nothing():
+    guard = Guard(link := Link(), HOUSEHOLD, zone=UTC, dry_run=True)
+    tick(guard, battery_w=-9_000, heat_pump_c=30)
+    assert str(guard.status) == "Would discharge the battery with 5.0 kW, heat to 22.0 °C"
+    guard.close()
+    assert link.sent == ["closed"]

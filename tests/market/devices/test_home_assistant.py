@@ -1,0 +1,382 @@
+"""The link, the guard and the release automation against the real Home Assistant."""
+
+import time
+from contextlib import ExitStack, closing
+from datetime import UTC, datetime
+from datetime import time as clock_time
+
+import msgspec
+import psutil
+import pytest
+
+from market.agents.devices import HeatPump, HomeCar
+from market.agents.household import HomeBattery, Household
+from market.agents.ports import DeviceError, SetPoints
+from market.devices.home_assistant.candidates import find_candidates
+from market.devices.opening import open_devices
+from market.devices.sensors import Figures
+from market.devices.settings import DevicesSettings
+from market.devices.statistics import SettledSlot
+from tests.market.devices.house import CHARGE, DISCHARGE, NORMAL
+from tests.market.devices.rig import ENTITIES, PATIENCE_S, eventually, running_rig
+
+pytestmark = pytest.mark.long
+
+EVENING_S = int(datetime(2026, 3, 2, 18, tzinfo=UTC).timestamp())
+HOUSEHOLD = Household(
+    home="anna",
+    meter="1",
+    connection_kw=22,
+    battery=HomeBattery(capacity_kwh=10, power_kw=5, reserve_share=0.1),
+    car=HomeCar(power_kw=11, leaves=clock_time(7)),
+    heat_pump=HeatPump(),
+)
+ALL = {"battery_w": 2_000, "car_w": 0, "heat_pump_c": 21.5}
+
+
+@pytest.fixture(scope="module")
+def running(tmp_path_factory):
+    with running_rig(tmp_path_factory.mktemp("rig"), packaged=tuple(ENTITIES)) as rig:
+        yield rig
+
+
+@pytest.fixture
+def rig(running, monkeypatch):
+    monkeypatch.setattr("market.devices.home_assistant.steering.WAIT_S", PATIENCE_S)  # for a busy machine
+    running.house.reset()
+    running.house.set(is_plugged_in=True)
+    settle(running)
+    for device in ENTITIES:
+        running.home_assistant.api.call("timer.cancel", {"entity_id": f"timer.wattloom_{device}"})
+    running.house.writes.clear()
+    return running
+
+
+@pytest.fixture
+def opened(rig, tmp_path):
+    """Open the house's devices; `change` may edit the table of Home Assistant first."""
+    rig.settings(tmp_path)
+
+    def open_them(change=lambda table: None, **options):
+        table = rig.table(tuple(ENTITIES))
+        change(table["home_assistant"])
+        settings = msgspec.convert(table, DevicesSettings)
+        return stack.enter_context(
+            closing(open_devices(settings, HOUSEHOLD, folder=tmp_path, zone=UTC, **options))
+        )
+
+    with ExitStack() as stack:
+        yield open_them
+
+
+def settle(rig):
+    """Wait until Home Assistant has all that the house has published: messages keep their order."""
+    outdoor_c = 5 + time.monotonic_ns() % 999_983 / 1e6
+    rig.house.set(outdoor_c=outdoor_c)
+    rig.house.set(outdoor_c=(outdoor_c := outdoor_c + 1))
+    eventually(
+        lambda: (
+            float(state(rig, "sensor.outdoor_temperature").replace("unavailable", "0"))
+            == pytest.approx(outdoor_c, abs=1e-7)
+        )
+    )
+
+
+def state(rig, entity_id):
+    return rig.home_assistant.api.state(entity_id).state
+
+
+def steer(devices, at_s=EVENING_S, lasts_s=180, **set_points):
+    now = devices.read(at_s)
+    devices.apply(SetPoints(until_s=at_s + lasts_s, **set_points))
+    return now
+
+
+def test_both_servers_listen_and_connect_on_loopback_alone(rig):
+    for server in (rig.broker, rig.home_assistant):
+        sockets = psutil.Process(server._process.pid).net_connections()
+        assert {each.laddr.port for each in sockets if each.status == "LISTEN"} == {server.port}
+        assert {end.ip for each in sockets for end in (each.laddr, each.raddr) if end} == {"127.0.0.1"}
+
+
+def test_readings_come_in_our_units_and_signs(rig, opened):
+    rig.house.set(sun_w=6_500, is_plugged_in=False, stored_wh=4_200)
+    settle(rig)
+    now = opened().read(EVENING_S)
+    assert (now.grid_w, now.sun_w, now.battery_w, now.stored_wh, now.load_w) == (
+        -1_100,
+        6_500,
+        5_000,
+        4_200,
+        400,
+    )
+    assert (now.car_is_plugged_in, now.indoor_c, now.by_hand, now.notes) == (False, 20.4, (), ())
+
+    def turn(table):
+        table["grid_positive"], table["battery"]["power_positive"] = "export", "discharging"
+
+    turned = opened(turn).read(EVENING_S)
+    assert (turned.grid_w, turned.battery_w) == (1_100, -5_000)
+
+
+def test_only_changes_are_written_and_closing_releases(rig, opened):
+    devices = opened()
+    for tick in range(5):
+        steer(devices, EVENING_S + 60 * tick, **ALL)
+    steer(devices, EVENING_S + 300, battery_w=-2_000, car_w=7_000, heat_pump_c=21.5)
+    eventually(lambda: rig.house.charger == "ON")
+    assert rig.house.writes == [
+        ("number.battery_set_point", 2_000),
+        ("select.battery_mode", CHARGE),
+        ("switch.charger", "OFF"),
+        ("climate.living_room", 21.5),
+        ("select.battery_mode", DISCHARGE),
+        ("number.charger_current", 10),
+        ("switch.charger", "ON"),
+    ]
+    devices.close()
+    eventually(lambda: not rig.house.is_forced)
+
+
+def test_the_automation_releases_every_device_of_an_agent_that_falls_silent(rig, opened):
+    steer(opened(), lasts_s=3, **ALL)
+    eventually(lambda: len(rig.house.writes) >= 4)
+    eventually(lambda: not rig.house.is_forced)
+    assert {("select.battery_mode", NORMAL), ("switch.charger", "ON"), ("climate.living_room", 20.5)} <= set(
+        rig.house.writes
+    )
+
+
+def test_the_automation_waits_for_a_device_that_is_away(rig, opened):
+    steer(opened(), battery_w=2_000)
+    rig.house.set(is_online=False)
+    eventually(lambda: state(rig, "select.battery_mode") == "unavailable")
+    rig.home_assistant.api.call("timer.finish", {"entity_id": "timer.wattloom_battery"})
+    assert rig.house.mode == CHARGE
+    rig.house.set(is_online=True)
+    eventually(lambda: rig.house.mode == NORMAL)
+
+
+def test_a_new_agent_releases_what_an_earlier_one_has_left(rig, opened):
+    steer(opened(), **ALL)
+    eventually(lambda: rig.house.target_c == 21.5)
+    settle(rig)
+    opened().read(EVENING_S)
+    eventually(lambda: not rig.house.is_forced)
+    eventually(lambda: state(rig, "timer.wattloom_battery") == "idle")
+
+
+def test_a_change_by_hand_wins_also_over_the_release(rig, opened):
+    devices = opened()
+    steer(devices, **ALL)
+    eventually(lambda: rig.house.target_c == 21.5)
+    settle(rig)
+    devices.read(EVENING_S)
+    rig.house.set(target_c=23, mode=NORMAL)
+    settle(rig)
+    for tick in (1, 2, 3):
+        steer(devices, EVENING_S + 100 * tick, **ALL)
+    assert "the battery was changed by hand, and is left alone" in devices.status.notes
+    assert str(devices.status) == "Pause the car"
+    devices.close()
+    assert "climate.living_room shows 23, and 20.5 is normal" in steer(opened(), heat_pump_c=21).notes
+    settle(rig)
+    assert (rig.house.target_c, rig.house.mode) == (23, NORMAL)
+
+
+def test_a_power_that_is_changed_by_hand_holds_for_two_hours_and_over_a_restart(rig, opened):
+    devices = opened()
+    steer(devices, battery_w=2_000)
+    eventually(lambda: rig.house.mode == CHARGE)
+    settle(rig)
+    devices.read(EVENING_S)
+    rig.house.set(set_point_w=500)
+    settle(rig)
+    steer(devices, EVENING_S + 100, battery_w=3_000)
+    assert steer(opened(), battery_w=3_000).by_hand == ("battery",)
+    assert rig.house.battery_w == 500
+    assert rig.home_assistant.api.state("timer.wattloom_battery").attributes["duration"] == "2:00:00"
+
+
+def test_a_device_that_ignores_its_set_point_is_named_and_left_in_peace(rig, opened, monkeypatch):
+    monkeypatch.setattr("market.devices.home_assistant.steering.READ_BACK_S", 0)
+    monkeypatch.setattr("market.devices.home_assistant.steering.WAIT_S", 0)
+    rig.house.deaf.add("select.battery_mode")
+    devices = opened()
+    steer(devices, battery_w=2_000)
+    settle(rig)
+    with pytest.raises(
+        DeviceError, match="battery_mode was set to Forced charge, and shows Self-consumption"
+    ):
+        devices.read(EVENING_S + 10)
+    steer(devices, EVENING_S + 20, battery_w=2_000)
+    assert devices.status.set_points is None
+
+
+def test_a_dry_run_writes_nothing(rig, opened):
+    devices = opened(dry_run=True)
+    steer(devices, **ALL)
+    assert str(devices.status) == "Would charge the battery with 2.0 kW, pause the car, heat to 21.5 °C"
+    assert devices.record([SettledSlot(0, 1, 1, 0)], slot_s=3_600, currency="EUR") == 0
+    assert (rig.house.writes, state(rig, "timer.wattloom_battery")) == ([], "idle")
+
+
+@pytest.mark.parametrize(
+    ("change", "sentence"),
+    [
+        (
+            lambda table: table.update(grid="sensor.gird_power"),
+            r"no entity sensor.gird_power \(did you mean sensor.grid_power",
+        ),
+        (
+            lambda table: table.update(grid="sensor.battery_level"),
+            "sensor.battery_level has the unit %; choose",
+        ),
+        (lambda table: table["car"].pop("phases"), "number.charger_current is a current; add `phases`"),
+        (lambda table: table["car"].pop("switch"), "made for other settings; install"),
+    ],
+)
+def test_a_wrong_setting_is_named_and_nothing_stays_forced(rig, opened, change, sentence):
+    with pytest.raises(DeviceError, match=sentence):
+        steer(opened(change), **ALL)
+    settle(rig)
+    assert not rig.house.is_forced
+
+
+def test_nothing_is_steered_while_the_automation_is_off(rig, opened):
+    automation = {"entity_id": "automation.wattloom_release_battery"}
+    rig.home_assistant.api.call("automation.turn_off", automation)
+    try:
+        with pytest.raises(DeviceError, match="wattloom_release_battery is switched off"):
+            steer(opened(), **ALL)
+    finally:
+        rig.home_assistant.api.call("automation.turn_on", automation)
+    assert rig.house.writes == []
+
+
+def test_a_wrong_clock_is_named_and_the_devices_are_released(rig, opened, monkeypatch):
+    devices, real = opened(), time.time
+    steer(devices, **ALL)
+    monkeypatch.setattr("market.devices.links.time", type("Clock", (), {"time": lambda: real() + 7_200}))
+    with pytest.raises(DeviceError, match=r"clock is 12\d minutes ahead of that of Home Assistant"):
+        devices.read(EVENING_S + 10)
+    settle(rig)
+    assert not rig.house.is_forced
+
+
+def test_an_expired_token_is_named_but_never_shown_and_a_new_one_needs_no_restart(
+    rig, opened, tmp_path, capsys
+):
+    api, file = rig.home_assistant.api, tmp_path / "keys" / "home-assistant.token"
+    with api.commands() as ask:
+        expired = ask("auth/long_lived_access_token", client_name="Expired", lifespan=-1)
+    file.write_text(expired)
+    devices = opened()
+    with pytest.raises(
+        DeviceError, match=r"refuses the token: it is wrong, deleted or expired.*assistant\.token"
+    ):
+        devices.read(EVENING_S)
+    with pytest.raises(DeviceError, match="refuses the token"):
+        devices.record([SettledSlot(0, 1, 1, 0)], slot_s=3_600, currency="EUR")
+    shown = f"{capsys.readouterr()} {devices.status!r}"
+    assert "refuses the token" in shown
+    assert expired[-20:] not in shown
+    file.write_text(rig.home_assistant.token)
+    assert devices.read(EVENING_S).stored_wh == 5_000
+
+
+def test_our_sensors_appear_by_discovery_and_go_with_the_agent(rig, opened):
+    devices = opened()
+    steer(devices, battery_w=-1_500)
+
+    def shows(entity_id, value):
+        devices.show(Figures(price_per_kwh=0.31, rebate=4.2))
+        return state(rig, entity_id) == value
+
+    eventually(lambda: shows("sensor.wattloom_price", "0.31") and shows("sensor.wattloom_rebate", "4.2"))
+    eventually(lambda: shows("sensor.wattloom_status", "Discharge the battery with 1.5 kW"))
+    eventually(lambda: shows("sensor.wattloom_car_set_point", "unknown"))
+    assert rig.home_assistant.api.state("sensor.wattloom_price").unit == "EUR/kWh"
+    devices.close()
+    eventually(lambda: state(rig, "sensor.wattloom_price") == "unavailable")
+
+
+def test_statistics_hold_whole_hours_and_follow_a_correction(rig, opened):
+    def slots(hour, *energies_wh):
+        """Buying costs 0.30 a kWh, and selling earns 0.10."""
+        starts_s = range(EVENING_S + 3_600 * hour, EVENING_S + 3_600 * (hour + 1), 900)
+        pairs = zip(starts_s, energies_wh, strict=False)
+        return [SettledSlot(at_s, wh, wh * (300_000 if wh > 0 else 100_000), 10**7) for at_s, wh in pairs]
+
+    def changes(name):
+        """Return what the energy dashboard draws."""
+        with rig.home_assistant.api.commands() as ask:
+            period = {"start_time": "2026-03-01T00:00:00Z", "period": "hour", "types": ["change"]}
+            found = ask("recorder/statistics_during_period", statistic_ids=[name], **period)
+        return [round(row["change"], 6) for row in found[name]]
+
+    def record(found):
+        return devices.record(found, slot_s=900, currency="EUR")
+
+    devices, first = opened(), [*slots(0, 500, 500, -200, 0), *slots(1, 250, 250, 250, 250), *slots(2, 9, 9)]
+    assert [record(first), record(first), record(slots(800, 100, 100, 100, -400))] == [2, 0, 1]
+    assert changes("wattloom:bought") == [1.0, 1.0, 0.3]
+    assert record(slots(1, 1_000, 1_000, 0, -100)) == 1
+    assert changes("wattloom:bought") == [1.0, 2.0, 0.3]
+    assert changes("wattloom:sold") == [0.2, 0.1, 0.4]
+    assert changes("wattloom:cost") == [0.3, 0.6, 0.09]
+    assert changes("wattloom:income") == [0.02, 0.01, 0.04]
+    assert changes("wattloom:rebate") == [0.04] * 3
+
+    grid = {
+        "stat_energy_from": "wattloom:bought",
+        "stat_energy_to": "wattloom:sold",
+        "cost_adjustment_day": 0,
+    }
+    money = {"stat_cost": "wattloom:cost", "stat_compensation": "wattloom:income"}
+    with rig.home_assistant.api.commands() as ask:
+        ask("energy/save_prefs", energy_sources=[{"type": "grid", **grid, **money}])
+        assert ask("energy/validate")["energy_sources"] == [[]]
+
+
+def test_candidates_come_likeliest_first_with_the_signs_of_the_energy_dashboard(rig):
+    api = rig.home_assistant.api
+    grid = {"type": "grid", "stat_rate": "sensor.grid_power", "cost_adjustment_day": 0}
+    with api.commands() as ask:
+        ask("energy/save_prefs", energy_sources=[grid])
+    found = find_candidates(api)
+    for device, entities in ENTITIES.items():
+        for field, entity_id in entities.items():
+            if f"{device}.{field}" in found:
+                assert found[f"{device}.{field}"][0].entity_id == entity_id
+    assert [(found[each][0].entity_id, found[each][0].positive) for each in ("grid", "sun")] == [
+        ("sensor.grid_power", "import"),
+        ("sensor.solar_power", None),
+    ]
+    assert found["battery.power"][0].positive is None
+    assert found["battery.mode"][0].options == (NORMAL, CHARGE, DISCHARGE)
+
+
+def test_solar_and_weather_forecasts_are_read_in_our_units(opened):
+    forecasts = {"sun_forecast": ["sensor.east_roof", "sensor.west_roof"], "weather": "weather.home"}
+    weather = opened(lambda table: table.update(forecasts)).weather(EVENING_S)
+    assert weather.sun_w == ((EVENING_S, 1_800), (EVENING_S + 1_800, 200))
+    assert (weather.outdoor_c, weather.cloud_share) == (((EVENING_S, 5),), ((EVENING_S, 0.75),))
+    with pytest.raises(DeviceError, match=r"sensor\.solar_power is no solar forecast"):
+        opened(lambda table: table.update(sun_forecast=["sensor.solar_power"])).weather(EVENING_S)
+
+
+def test_home_assistant_releases_the_devices_when_it_returns_from_a_kill(rig, opened):
+    devices = opened()
+    steer(devices, battery_w=2_000, car_w=0)
+    eventually(lambda: rig.house.charger == "OFF")
+    rig.house.set(target_c=12)  # for the holidays
+    rig.home_assistant.kill()
+    with pytest.raises(DeviceError, match="cannot be reached"):
+        devices.read(EVENING_S + 10)
+    rig.home_assistant.start()
+    eventually(lambda: (rig.house.mode, rig.house.charger) == (NORMAL, "ON"))
+    settle(rig)
+    steer(devices, EVENING_S + 20, battery_w=-1_000)
+    eventually(lambda: rig.house.battery_w == -1_000)
+    assert rig.house.target_c == 12

@@ -1,0 +1,235 @@
+"""Plain topics against the real mosquitto."""
+
+import gc
+import json
+import subprocess
+import time
+from contextlib import ExitStack, closing
+from datetime import UTC
+
+import pytest
+from paho.mqtt.client import Client
+from paho.mqtt.enums import CallbackAPIVersion
+
+from identity.tls import TlsAuthority
+from market.agents.ports import DeviceError, SetPoints
+from market.devices.broker import Broker
+from market.devices.mqtt import MqttDevices
+from market.devices.opening import open_devices
+from market.devices.settings import BrokerSettings, DevicesSettings
+from tests.market.devices.rig import Mosquitto, eventually
+from tests.market.devices.test_guard import EVENING_S, HOUSEHOLD
+from wattloom.ports import LOOPBACK
+
+pytestmark = pytest.mark.long
+
+READINGS = {"grid_w": 400, "battery_w": 0, "stored_wh": 5_000}
+RELEASE = {"battery_w": None, "car_w": None, "heat_pump_c": None, "valid_s": 0}
+
+
+class Bridge:
+    """The devices' side: publishes, and keeps every message on a topic that ends with `set`."""
+
+    def __init__(self, port):
+        self.heard, self.is_listening = [], False
+        self._client = client = Client(CallbackAPIVersion.VERSION2)
+        client.on_connect = lambda *_: client.subscribe("wattloom/+/set")
+        client.on_subscribe = lambda *_: setattr(self, "is_listening", True)
+        client.on_disconnect = lambda *_: setattr(self, "is_listening", False)
+        client.on_message = lambda _, __, each: self.heard.append((each.topic, json.loads(each.payload)))
+        client.reconnect_delay_set(1, 1)
+        client.connect(LOOPBACK, port)
+        client.loop_start()
+        eventually(lambda: self.is_listening)
+
+    def publish(self, payload, topic="wattloom/anna/telemetry", *, retain=False):
+        """Return True, so that it can stand in front of a condition."""
+        self._client.publish(
+            topic, payload if isinstance(payload, bytes) else json.dumps(payload), retain=retain
+        )
+        return True
+
+    def close(self):
+        self._client.disconnect()
+        self._client.loop_stop()
+        self._client.reinitialise()  # closes the sockets that paho leaves to the garbage collector
+
+
+@pytest.fixture
+def stack():
+    with ExitStack() as stack:
+        yield stack
+
+
+@pytest.fixture
+def mosquitto(tmp_path, stack):
+    broker = Mosquitto(tmp_path / "mosquitto")
+    stack.callback(broker.kill)
+    broker.start()
+    return broker
+
+
+@pytest.fixture
+def bridge(mosquitto, stack):
+    return stack.enter_context(closing(Bridge(mosquitto.port)))
+
+
+def plain(mosquitto):
+    return BrokerSettings(host=LOOPBACK, port=mosquitto.port, security="none")
+
+
+@pytest.fixture
+def devices(mosquitto, bridge, stack, tmp_path):
+    settings = DevicesSettings(link="mqtt", mqtt=plain(mosquitto))
+    return stack.enter_context(closing(open_devices(settings, HOUSEHOLD, folder=tmp_path, zone=UTC)))
+
+
+def reported(bridge, devices, **readings):
+    """Publish until the devices have the readings: a subscription may still be on its way."""
+    readings = READINGS | readings
+
+    def arrived():
+        bridge.publish(readings)
+        now = devices.read(EVENING_S)
+        return now.grid_w == readings["grid_w"] and now
+
+    return eventually(arrived)
+
+
+def test_telemetry_comes_as_one_object_or_field_by_field_and_set_points_go_out(bridge, devices):
+    assert reported(bridge, devices).stored_wh == 5_000
+    bridge.publish(b"21.5", "wattloom/anna/telemetry/indoor_c")
+    bridge.publish({"2026-03-02T19:00:00+01:00": 800}, "wattloom/anna/telemetry/sun_forecast")
+    assert reported(bridge, devices, grid_w=401).indoor_c == 21.5
+    assert devices.weather(EVENING_S).sun_w == ((EVENING_S, 800),)
+    devices.apply(SetPoints(until_s=EVENING_S + 900, battery_w=-9_000))
+    devices.close()
+    eventually(lambda: len(bridge.heard) == 3)
+    steered = RELEASE | {"battery_w": -5_000, "valid_s": 180}
+    assert bridge.heard == [("wattloom/anna/set", each) for each in (RELEASE, steered, RELEASE)]
+
+
+@pytest.mark.parametrize(
+    ("payload", "sentence"),
+    [
+        ({"grid_kw": 1.2}, "the field 'grid_kw' is unknown (did you mean grid_w? Power is in W"),
+        ({"grid_w": "1,2"}, "grid_w: Expected `float | null`"),
+        ({"grid_w": 1, "at_s": 86_400}, "ahead of that of the devices"),
+        (b"\xff{", "JSON is malformed"),
+        (b" " * 700_000, "more than 65536 bytes"),
+        (b'{"grid_w":' + b"[" * 30_000, "was refused"),
+    ],
+    ids=["unit", "comma", "clock", "bytes", "size", "depth"],
+)
+def test_a_bad_message_is_named_and_changes_nothing(bridge, devices, payload, sentence):
+    reported(bridge, devices)
+    bridge.publish(payload)
+    now = eventually(lambda: (now := devices.read(EVENING_S)).notes and now)
+    assert (now.grid_w, sentence in now.notes[0]) == (400, True), now.notes
+    assert reported(bridge, devices, grid_w=401).notes == ()
+
+
+def test_silence_releases_the_devices(bridge, devices, monkeypatch):
+    reported(bridge, devices)
+    devices.apply(SetPoints(until_s=EVENING_S + 60, battery_w=1_000))
+    monkeypatch.setattr("market.devices.mqtt.FRESH_S", -1)
+    with pytest.raises(DeviceError, match="no grid_w has come on wattloom/anna/telemetry"):
+        devices.read(EVENING_S + 10)
+    eventually(lambda: [each["battery_w"] for _, each in bridge.heard] == [None, 1_000, None])
+
+
+def test_a_set_point_that_is_reported_is_read_back(bridge, devices, monkeypatch):
+    reported(bridge, devices, battery_set_w=None)
+    devices.apply(SetPoints(until_s=EVENING_S + 60, battery_w=1_000))
+    reported(bridge, devices, grid_w=401, battery_set_w=1_000)
+    monkeypatch.setattr("market.devices.mqtt.READ_BACK_S", -1)
+    devices.read(EVENING_S)
+    bridge.publish({"battery_set_w": None})
+    with pytest.raises(
+        DeviceError, match="the battery was set to 1000, and battery_set_w reports normal mode"
+    ):
+        until_it_fails(devices)
+
+
+def until_it_fails(devices):
+    while devices.read(EVENING_S):
+        time.sleep(0.01)
+
+
+def test_a_broker_that_is_away_is_named_and_no_set_point_waits_for_its_return(mosquitto, bridge, devices):
+    reported(bridge, devices)
+    mosquitto.kill()
+    with pytest.raises(
+        DeviceError, match=f"the MQTT broker at 127.0.0.1:{mosquitto.port} (has closed|cannot be)"
+    ):
+        until_it_fails(devices)
+    with pytest.raises(DeviceError):
+        devices.link.apply(SetPoints(until_s=EVENING_S + 60, battery_w=1_000))
+    mosquitto.start()
+    reported(bridge, devices, grid_w=401)
+    devices.apply(SetPoints(until_s=EVENING_S + 60, battery_w=2_000))
+    eventually(lambda: bridge.heard and bridge.heard[-1][1]["battery_w"] == 2_000)
+    assert 1_000 not in [each["battery_w"] for _, each in bridge.heard]
+
+
+def test_a_thousand_homes_share_a_connection_and_their_names_stay_text(mosquitto, bridge, stack, tmp_path):
+    bridge.publish({"grid_w": 1, "sun_w": 999}, "wattloom/%2B/telemetry", retain=True)
+    broker = stack.enter_context(closing(Broker(plain(mosquitto), tmp_path)))
+    levels = {f"home-{number}": f"home-{number}" for number in range(1_000)}
+    levels |= {"+": "%2B", "#": "%23", "a/telemetry": "a%2Ftelemetry", "%2B": "%252B", "Zoë": "Zo%C3%AB"}
+    homes = {home: MqttDevices(broker, home) for home in levels}
+
+    def all_have_their_own():
+        for number, (home, level) in enumerate(levels.items()):
+            if not homes[home].has_reported:
+                bridge.publish({"grid_w": number}, f"wattloom/{level}/telemetry")
+        return [each.read(0).grid_w for each in homes.values()] == list(range(len(homes)))
+
+    eventually(all_have_their_own)
+    assert homes["+"].read(0).sun_w == 0, "a retained message has no known age"
+    homes["#"].release()
+    eventually(lambda: bridge.heard == [("wattloom/%23/set", RELEASE)])
+
+
+@pytest.mark.parametrize(
+    ("change", "sentence"),
+    [
+        ({}, None),
+        ({"password_file": "wrong"}, "refuses the login .* check `user` and wrong"),
+        ({"ca": "other.pem"}, "has a certificate that is not trusted"),
+        ({"ca": "", "security": "none"}, "check .*`security`"),
+    ],
+)
+@pytest.mark.filterwarnings(
+    "ignore:unclosed <ssl.SSLSocket:ResourceWarning"
+)  # paho, after a failed handshake
+def test_tls_and_password_are_checked(tmp_path, stack, change, sentence):
+    files = ["certfile server.pem", "keyfile server.key", "password_file passwords"]
+    mosquitto, began_s = Mosquitto(tmp_path / "mosquitto", files), int(time.time()) - 60
+    authority = TlsAuthority.create("Test", not_before_s=began_s)
+    server = authority.issue_server([LOOPBACK], not_before_s=began_s)
+    other = TlsAuthority.create("Other", not_before_s=began_s)
+    contents = {
+        "server.pem": server.certificate_pem,
+        "server.key": server.key_pem,
+        "ca.pem": authority.ca_pem,
+    }
+    for name, content in (
+        contents | {"other.pem": other.ca_pem, "right": b"hunter2\n", "wrong": b"hunter3"}
+    ).items():
+        (mosquitto.folder / name).write_bytes(content)
+    subprocess.run(
+        [mosquitto.passwd, "-c", "-b", mosquitto.folder / "passwords", "town", "hunter2"], check=True
+    )
+    stack.callback(gc.collect)
+    stack.callback(mosquitto.kill)
+    mosquitto.start()
+    fields = {"ca": "ca.pem", "user": "town", "password_file": "right"} | change
+    settings = BrokerSettings(host=LOOPBACK, port=mosquitto.port, **fields)
+    broker = stack.enter_context(closing(Broker(settings, mosquitto.folder)))
+    broker._was_tried.wait()
+    if sentence is None:
+        broker.check()
+    else:
+        with pytest.raises(DeviceError, match=sentence):
+            broker.check()
