@@ -107,7 +107,9 @@ class Guard:
             self._yield_to_hand(now)
             self._plausibility.check(now, self.household, None if self._dry_run else self._in_force)
             self._count_car(before, now)
-            self._now = replace(now, sun_w=max(now.sun_w, 0.0))
+            self._now = replace(now, sun_w=max(now.sun_w, 0.0), notes=self._notes(now))
+            if len(self._now.notes) > len(before.notes if before else ()):
+                log.warning("; ".join(self._now.notes), home=self.household.home)
             if before is None:
                 self._fault = ""
         return self._now
@@ -144,8 +146,12 @@ class Guard:
 
     def close(self) -> None:
         """Release the devices as far as they can be reached, and end the link."""
-        with suppress(DeviceError):  # logged; the set points expire by themselves
+        was_steering = self._in_force is not None
+        try:
             self.release()
+        except DeviceError as error:
+            if was_steering:
+                log.warning("set points are left to expire", home=self.household.home, reason=str(error))
         self.link.close()
 
     def _allowed(self, wanted: SetPoints, now: Telemetry) -> SetPoints | None:
@@ -202,16 +208,14 @@ class Guard:
         finally:
             self._report()
 
+    def _notes(self, now: Telemetry) -> tuple[str, ...]:
+        alone = [called(device) for device in SET_POINT_OF if self._is_left_alone(device, now)]
+        pause = [self._pause[1]] if now.at_s < self._pause[0] else []
+        return *(f"{each} was changed by hand, and is left alone" for each in alone), *pause, *now.notes
+
     def _report(self) -> None:
-        notes = [self._fault, self._pause[1] if self._at_s < self._pause[0] else ""]
-        if (now := self._now) is not None:
-            notes += now.notes
-            alone = [device for device in SET_POINT_OF if self._is_left_alone(device, now)]
-            notes += [f"{called(device)} was changed by hand, and is left alone" for device in alone]
-        told = tuple(dict.fromkeys(filter(None, notes)))
-        if (told and not self.status.notes) or len(told) > len(self.status.notes):
-            log.warning("; ".join(told), home=self.household.home)
-        self.status = Status(set_points=_unless_empty(self._in_force), notes=told, dry_run=self._dry_run)
+        notes = dict.fromkeys(filter(None, (self._fault, *(self._now.notes if self._now else ()))))
+        self.status = Status(set_points=_unless_empty(self._in_force), notes=(*notes,), dry_run=self._dry_run)
 
 
 def _is_news(allowed: SetPoints, in_force: SetPoints, at_s: int) -> bool:

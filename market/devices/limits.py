@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Final
 from market.agents.ports import SetPoints, Telemetry
 
 if TYPE_CHECKING:
+    from market.agents.devices import CarWish, HomeCar
     from market.agents.household import Household
 
 SATURDAY: Final = 5
@@ -32,7 +33,7 @@ def within_limits(
     rest_w = now.grid_w - (now.battery_w or 0.0) - (now.car_w or 0.0)
     car_w = _car_w(wanted, now, household, zone=zone, car_wh=car_wh, free_w=connection_w - rest_w)
     # The car may draw its present power or its next one: the battery leaves room for either.
-    next_car_w = _normal_car_w(now, household, car_wh) if car_w is None else car_w
+    next_car_w = _normal_car_w(now, household) if car_w is None else car_w
     draws_w = [rest_w + each for each in (now.car_w or 0.0, next_car_w)]
     return SetPoints(
         until_s=wanted.until_s,
@@ -68,23 +69,32 @@ def _car_w(
     car, power_w = household.car, _number(wanted.car_w)
     if car is None or power_w is None or not now.car_is_plugged_in or now.car_w is None:
         return None
-    rated_w, lacks_wh = 1_000 * car.power_kw, 1_000 * car.need_kwh - car_wh
-    today = datetime.fromtimestamp(now.at_s, zone).date()
-    departures_s = (
-        datetime.combine(day, car.leaves if day.weekday() < SATURDAY else car.leaves_at_weekends, zone)
-        for day in (today, today + timedelta(days=1))
-    )
-    leaves_s = next(each.timestamp() for each in departures_s if each.timestamp() > now.at_s)
+    rated_w = 1_000 * car.power_kw
     most_w = _stepped(free_w, rated_w)
-    if lacks_wh > 0 and lacks_wh > most_w * (leaves_s - wanted.until_s - SPARE_S) / 3_600:
-        return None if most_w == rated_w else most_w  # in normal mode it goes on whatever becomes of us
+    for due_s, need_wh in _needs(car, household.car_wish, now.at_s, zone):
+        if need_wh - car_wh > max(most_w * (due_s - wanted.until_s - SPARE_S) / 3_600, 0.0):
+            return None if most_w == rated_w else most_w  # in normal mode it goes on whatever becomes of us
     return min(max(power_w, 0.0), most_w)
 
 
-def _normal_car_w(now: Telemetry, household: Household, car_wh: float) -> float:
-    """Return what the car will draw in normal mode."""
+def _needs(car: HomeCar, wish: CarWish | None, at_s: int, zone: tzinfo) -> list[tuple[float, float]]:
+    """Return by when the car is to have taken how many Wh; a wish for later puts the departure off."""
+    today = datetime.fromtimestamp(at_s, zone).date()
+    departures = (
+        datetime.combine(day, car.leaves if day.weekday() < SATURDAY else car.leaves_at_weekends, zone)
+        for day in (today, today + timedelta(days=1))
+    )
+    leaves_s = next(each.timestamp() for each in departures if each.timestamp() > at_s)
+    if wish is None or not wish.holds(at_s):
+        return [(leaves_s, 1_000 * car.need_kwh)]
+    due_s = at_s if wish.at_once else wish.until_s
+    return [(max(leaves_s, wish.until_s), 1_000 * car.need_kwh), (due_s, wish.need_wh)]
+
+
+def _normal_car_w(now: Telemetry, household: Household) -> float:
+    """Return what the car may draw in normal mode."""
     car = household.car
-    if car is not None and now.car_is_plugged_in and car_wh < 1_000 * car.need_kwh:
+    if car is not None and now.car_is_plugged_in:
         return 1_000 * car.power_kw
     return now.car_w or 0.0
 

@@ -21,6 +21,10 @@ SKEW_S: Final = 180
 """Sensors report at different times, so a contradiction counts only once it has lasted so long."""
 
 JUMP_BELIEVED_AFTER_S: Final = 900
+
+STUCK_SHARE: Final = 0.1
+"""A level must change while this share of the capacity flows: a sensor's age does not show that it is dead."""
+
 READINGS: Final = 3
 """A doubt must also last for so many readings."""
 
@@ -35,6 +39,7 @@ class Plausibility:
         self._pace = pace
         self._doubts: dict[str, tuple[int, int]] = {}
         self._level: tuple[int, float] | None = None
+        self._unseen_wh = 0.0
 
     def check(self, now: Telemetry, household: Household, in_force: SetPoints | None) -> None:
         """Raise `DeviceError`, which names the reading and its likely cause."""
@@ -66,7 +71,7 @@ class Plausibility:
             )
 
     def _check_level(self, now: Telemetry, household: Household) -> None:
-        """Refuse a level that the battery cannot have reached since the last one, until it has stayed."""
+        """Refuse a level that the battery cannot have reached since the last one, and one that is stuck."""
         battery = household.battery
         if battery is None or now.stored_wh is None:
             return
@@ -80,7 +85,14 @@ class Plausibility:
                 f"the battery's level jumped from {then_wh:,.0f} Wh to {now.stored_wh:,.0f} Wh within"
                 f" {now.at_s - then_s} s; check its sensor"
             )
+        moved_wh = (now.battery_w or 0.0) * min((now.at_s - then_s) / self._pace, SKEW_S) / 3_600
+        self._unseen_wh = self._unseen_wh + moved_wh if now.stored_wh == then_wh else 0.0
         self._level = now.at_s, now.stored_wh
+        if abs(self._unseen_wh) > STUCK_SHARE * 1_000 * battery.capacity_kwh:
+            raise DeviceError(
+                f"the battery's level stays at {now.stored_wh:,.0f} Wh although energy flows;"
+                " check its sensor"
+            )
 
     def _lasts(self, doubt: str, holds: bool, at_s: int, for_s: int) -> bool:
         """Tell whether a doubt has held at every reading for `for_s` real seconds."""

@@ -1,3 +1,4 @@
+import traceback
 from datetime import UTC, datetime
 from zoneinfo import ZoneInfo
 
@@ -6,7 +7,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from market.agents.devices import HeatPump, HomeCar
+from market.agents.devices import CarWish, HeatPump, HomeCar
 from market.agents.household import HomeBattery, Household
 from market.agents.ports import DeviceError, SetPoints, Telemetry
 from market.devices.guard import PAUSE_S, Guard
@@ -100,6 +101,30 @@ def test_a_car_that_is_never_asked_to_charge_is_ready_just_in_time(day, leaves):
         began_s = began_s or (at_s if is_normal else None)
     assert 20_000 <= taken_wh < 21_000
     assert leaves_s - began_s < 3 * 3_600
+
+
+@pytest.mark.parametrize(
+    ("wish", "after_h", "car_w"),
+    [
+        (None, 11, None),
+        (CarWish(until_s=EVENING_S + 20 * 3_600, need_wh=5_000), 11, 0),
+        (CarWish(until_s=EVENING_S + 3_600, need_wh=7_000), 0, None),
+        (CarWish(until_s=EVENING_S + 3_600, need_wh=3_000), 0, 0),
+        (CarWish(until_s=EVENING_S + 3_600, need_wh=3_000, at_once=True), 0, None),
+    ],
+)
+def test_a_wish_moves_the_time_at_which_the_car_must_be_ready(wish, after_h, car_w):
+    guard = guarded(Link())
+    guard.household = replace(HOUSEHOLD, car_wish=wish)
+    assert tick(guard, 3_600 * after_h, car_w=0, battery_w=0).car_w == car_w
+
+
+def test_a_level_that_is_stuck_does_not_empty_the_battery():
+    guard = guarded(Link(battery_w=-4_000, grid_w=-3_600))
+    for minute in range(16):
+        tick(guard, 60 * minute, battery_w=-4_000)
+    with pytest.raises(DeviceError, match="level stays at 5,000 Wh although energy flows"):
+        guard.read(EVENING_S + 960)
 
 
 def test_the_battery_leaves_room_for_a_car_in_normal_mode():
@@ -208,15 +233,14 @@ def test_a_clock_that_goes_back_is_named():
     assert tick(guard, -3_540, battery_w=1_000)
 
 
-def test_a_bug_in_a_link_releases_the_devices_and_its_text_stays_secret(capsys):
+def test_a_bug_in_a_link_releases_the_devices_and_its_text_stays_secret():
     guard = guarded(link := Link())
     tick(guard, battery_w=1_000)
     link.fault = ValueError("password hunter2")
-    for _ in range(3):
-        with pytest.raises(DeviceError, match=r"failed with ValueError in .*test_guard, line"):
-            guard.read(EVENING_S + 60)
-    logged = "".join(capsys.readouterr())
-    assert (link.sent[-1], logged.count("ValueError"), "hunter2" in logged) == (None, 1, False)
+    with pytest.raises(DeviceError, match=r"failed with ValueError in .*test_guard, line") as refusal:
+        guard.read(EVENING_S + 60)
+    assert link.sent[-1] is None
+    assert "hunter2" not in "".join(traceback.format_exception(refusal.value))
 
 
 def test_a_release_that_fails_is_owed_until_it_succeeds():

@@ -279,7 +279,7 @@ def test_an_expired_token_is_named_but_never_shown_and_a_new_one_needs_no_restar
     with pytest.raises(DeviceError, match="refuses the token"):
         devices.record([SettledSlot(0, 1, 1, 0)], slot_s=3_600, currency="EUR")
     shown = f"{capsys.readouterr()} {devices.status!r}"
-    assert "refuses the token" in shown
+    assert "refuses the token" in devices.status.notes[0]
     assert expired[-20:] not in shown
     file.write_text(rig.home_assistant.token)
     assert devices.read(EVENING_S).stored_wh == 5_000

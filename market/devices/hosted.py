@@ -1,0 +1,28 @@
+"""The devices of the homes that a utility hosts: MQTT topics, all on one connection."""
+
+from datetime import tzinfo
+from pathlib import Path
+
+from market.agents.devices import DeviceState
+from market.agents.household import Household
+from market.devices.broker import Broker
+from market.devices.guard import Guard
+from market.devices.mqtt import MqttDevices
+from market.devices.settings import BrokerSettings
+
+
+class MqttHouses:
+    """Links each home that has a battery, car or heat pump; files of the settings are relative to `folder`."""
+
+    def __init__(self, settings: BrokerSettings, folder: Path, zone: tzinfo) -> None:
+        self._broker, self._zone = Broker(settings, folder), zone
+
+    def devices(self, home: Household, state: DeviceState, _at_s: int, /) -> Guard | None:
+        """Return a home's guarded devices; None if it has nothing to steer."""
+        if not home.is_flexible:
+            return None
+        return Guard(MqttDevices(self._broker, home.home), home, zone=self._zone, car_wh=state.car_wh)
+
+    def close(self) -> None:
+        """End the connection, after the devices have been closed."""
+        self._broker.close()
