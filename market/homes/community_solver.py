@@ -6,16 +6,19 @@ The optimum of that one problem is what every coordination is measured against.
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import cached_property, partial
+from typing import TYPE_CHECKING, ClassVar
 
 import cvxpy as cp
 import numpy as np
 
-from market.homes.batch.batches import ExchangeBatch, KktBatch, optima
 from market.homes.checks import FloatArray, SolveFailed
 from market.homes.devices.loads_and_renewables import MustRun
 from market.homes.home import Home, Schedule, SlotTariff
 from market.homes.model import HomeModel
 from market.homes.solver import HomeSolver, solve_or_explain
+
+if TYPE_CHECKING:
+    from market.homes.batch.batches import ExchangeBatch
 
 
 class CommunitySolver:
@@ -24,12 +27,17 @@ class CommunitySolver:
     Answers begin at the last ones, which is quicker and moves them by about 1e-10 kWh.
     """
 
+    uses_batches: ClassVar[bool] = True
+    """A process with one home turns this off: PIQP is quick enough for it, and needs no numba in memory."""
+
     def __init__(self, solvers: Sequence[HomeSolver]) -> None:
         self.homes = tuple(solver.home for solver in solvers)
         self._solvers = tuple(solvers)
 
     @cached_property
-    def _batch(self) -> ExchangeBatch:
+    def _batch(self) -> "ExchangeBatch":
+        from market.homes.batch.batches import ExchangeBatch  # loads numba; see `uses_batches`
+
         return ExchangeBatch([solver.standard for solver in self._solvers], warm=True)
 
     @classmethod
@@ -55,7 +63,9 @@ class CommunitySolver:
         ------
         SolveFailed : no solver proved a home's optimum; names the home and, without any plan, the reason
         """
-        trades, proven = self._batch.solve(prices_per_kwh, anchors_kwh, rho)
+        trades, proven = np.zeros(self.shape), np.zeros(len(self.homes), dtype=np.bool_)
+        if self.uses_batches:
+            trades, proven = self._batch.solve(prices_per_kwh, anchors_kwh, rho)
         own_prices = np.broadcast_to(prices_per_kwh, anchors_kwh.shape)
         for i in np.flatnonzero(~proven):
             trades[i] = self._solvers[i].solve_exchange_otherwise(own_prices[i], anchors_kwh[i], rho)
@@ -81,6 +91,10 @@ class CommunitySolver:
     def _plans(self, trade_kwh: FloatArray) -> list[Callable[[], Schedule]]:
         """Return what gives each home's plan that keeps its trade, or raises `SolveFailed`."""
         asked = list(zip(self._solvers, trade_kwh, strict=True))
+        if not self.uses_batches:
+            return [partial(solver.solve_fixed_otherwise, trade) for solver, trade in asked]
+        from market.homes.batch.batches import optima  # as in `_batch`
+
         plans, proven = optima([solver.keeping(trade) for solver, trade in asked])
         return [
             partial(solver.schedule, plan) if is_proven else partial(solver.solve_fixed_otherwise, trade)
@@ -144,6 +158,8 @@ def compile_solvers() -> None:
 
     Call this before homes must answer within a deadline: the first call ever takes ten seconds or more.
     """
+    from market.homes.batch.batches import KktBatch  # as in `CommunitySolver._batch`
+
     tariff, load = SlotTariff(energy_price_per_kwh=0.2, peak_price_per_kw=1.0), MustRun(np.ones(1))
     homes = 2  # one home and several homes compile separately
     solvers = [HomeSolver(Home(f"home{number}", 1, 3600, tariff, (load,))) for number in range(homes)]

@@ -7,19 +7,22 @@ cannot be met. The baseline of demand response is the home's draw without the ev
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
+from typing import TYPE_CHECKING
 
 import cvxpy as cp
 import numpy as np
 import piqp
 import scipy.sparse as sp
 
-from market.homes.batch.batches import ExchangeBatch, optima
 from market.homes.batch.standard_form import StandardForm, standardise
 from market.homes.checks import FloatArray, SolveFailed
 from market.homes.devices.device import DeviceModel
 from market.homes.home import Home, Schedule
 from market.homes.model import HomeModel, data_of, solve_with_clarabel, value_of
 from market.homes.program import QuadraticProgram, compiled_model, with_fixed
+
+if TYPE_CHECKING:
+    from market.homes.batch.batches import ExchangeBatch
 
 MISSING_KWH = 1e-6
 """Missing energy below this is a solver's tolerance."""
@@ -167,7 +170,9 @@ class HomeSolver:
         return HomeModel(self.home)
 
     @cached_property
-    def _batch(self) -> ExchangeBatch:
+    def _batch(self) -> "ExchangeBatch":
+        from market.homes.batch.batches import ExchangeBatch  # loads numba, which a home's own process avoids
+
         return ExchangeBatch([self.standard], warm=False)
 
     def stand_alone(self) -> Schedule:
@@ -236,6 +241,8 @@ class HomeSolver:
         ------
         SolveFailed : no plan keeps this trade, or no solver proved optimality
         """
+        from market.homes.batch.batches import optima  # as in `_batch`
+
         (plan,), (proven,) = optima([self.keeping(trade_kwh)])
         return self.schedule(plan) if proven else self.solve_fixed_otherwise(trade_kwh)
 
