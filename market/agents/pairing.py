@@ -167,12 +167,14 @@ class SettledDay(msgspec.Struct, frozen=True, kw_only=True):
     Fields
     ------
     mark : changes with each correction
+    tariff_nano : the utility's price of the day's metered energy
     total_nano : what the home pays, with the rebate taken off
     """
 
     day: date
     mark: str
     start_s: int
+    tariff_nano: int
     metered_wh: list[int]
     total_nano: list[int]
     rebate_nano: list[int]

@@ -122,6 +122,7 @@ def bills() -> Response:
                     day=day,
                     mark=mark,
                     start_s=bill.slot_start_s,
+                    tariff_nano=int(slots.tariff_nano.sum()),
                     metered_wh=slots.metered_wh.tolist(),
                     total_nano=slots.total_nano.tolist(),
                     rebate_nano=slots.rebate_nano.tolist(),

@@ -100,7 +100,7 @@ def mandate_for(portal: Portal, household: Household, found: custody.Custody, ow
 
 def record_move(portal: Portal, home: str, own_agent: str, model: HomeModel) -> Household:
     """Note where a home's agent runs, and keep `model` in the place of what was known of its devices."""
-    household = portal.records.change_household(home, own_agent=own_agent, **asdict(model))
+    household = portal.records.change_household(home, own_agent=own_agent, car_wish=None, **asdict(model))
     if own_agent:
         portal.records.forget_plan(home)
     return household
