@@ -33,6 +33,7 @@ class HomeEnergy(NamedTuple):
     official_nano_kwh : what the grid operator says it got from neighbours (positive) or sold to them, where
         that settles; it counts as far as it lies beyond the trades
     prepaid : the part of its trades that is with its own utility; empty for none
+    private_nano : what purses have paid for `private_wh`; empty: the price between neighbours stands in
     """
 
     party_id: str
@@ -41,6 +42,7 @@ class HomeEnergy(NamedTuple):
     private_wh: Sequence[int] = ()
     official_nano_kwh: Sequence[int] | None = None
     prepaid: Sequence[Prepaid] = ()
+    private_nano: Sequence[int] = ()
 
     @classmethod
     def of(cls, party_id: str, metered_wh: Sequence[int], trades: Trades) -> "HomeEnergy":
@@ -111,13 +113,18 @@ def settle_slots(period: Period, sums: Sums, home: HomeEnergy) -> list[SlotBill]
     if agreed := sums.agreed:
         covered = sharing.covered_nano_kwh(sums)
         shortages = list(map(Shortage, agreed.unmatched_wh, agreed.kept_wh, agreed.missed_wh, covered))
-    rows = (home.metered_wh, home.with_neighbours(), _private(home), shares_of(period, sums, home))
+    prices = prices_of(period, sums)
+    private = map(Trade, _private(home), purses_nano(home, prices))
+    rows = (home.metered_wh, home.with_neighbours(), private, shares_of(period, sums, home))
     return [
-        bill_slot(metered_wh, trade, private_wh, shared_nano_kwh=shared, short=short, price=price)
-        for metered_wh, trade, private_wh, shared, short, price in zip(
-            *rows, shortages, prices_of(period, sums), strict=True
-        )
+        bill_slot(metered_wh, trade, in_private, shared_nano_kwh=shared, short=short, price=price)
+        for metered_wh, trade, in_private, shared, short, price in zip(*rows, shortages, prices, strict=True)
     ]
+
+
+def purses_nano(home: HomeEnergy, prices: Sequence[Prices]) -> Sequence[int]:
+    """Return what a home's private trades have cost it in each slot."""
+    return home.private_nano or [wh * price.inside for wh, price in zip(_private(home), prices, strict=True)]
 
 
 def _are_official(homes: Sequence[HomeEnergy]) -> bool:

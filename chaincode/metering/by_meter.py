@@ -79,17 +79,16 @@ def _shortage(metered_wh: Sequence[int], agreed_wh: Sequence[int]) -> Shortage:
 
 
 def bill_slot(
-    metered_wh: int, trade: Trade, private_wh: int, *, shared_nano_kwh: int, short: Shortage, price: Prices
+    metered_wh: int, trade: Trade, private: Trade, *, shared_nano_kwh: int, short: Shortage, price: Prices
 ) -> SlotBill:
     """Return what a slot costs a home.
 
-    `trade` is with other homes, and without fees. The price of a private trade is unknown here, so the price
-    between neighbours stands in for it.
+    `trade` is with other homes, and without fees. Purses have paid for `private`.
     """
     tariff = metered_wh * (price.shortfall if metered_wh > 0 else price.surplus)
     rebate = abs(shared_nano_kwh) * (price.saved if shared_nano_kwh > 0 else price.gained) // NANO_KWH_PER_WH
-    agreed_wh = trade.energy_wh + private_wh
-    purses_nano = private_wh * price.inside
+    agreed_wh = trade.energy_wh + private.energy_wh
+    purses_nano = private.paid_nano
     paid_nano = trade.paid_nano + purses_nano
     flowed = gain = flowed_purses = 0
     unkept = max(paid_nano, 0)  # of trades that cancel each other

@@ -76,6 +76,20 @@ def per_slot(trades: Iterable[PrivateTrade], homes: Sequence[str], slots: range)
     return bought_wh
 
 
+def paid_per_slot(trades: Iterable[PrivateTrade], slots: range) -> dict[str, Ints]:
+    """Return what each home's purses paid in each slot, (T,) nano; none for a home with an unknown price."""
+    paid_nano: dict[str, Ints] = {}
+    unknown = set()
+    for trade in trades:
+        [bought_wh] = per_slot([trade], [trade.party_id], slots)
+        if bought_wh.any() and trade.price_nano_per_wh is None:
+            unknown.add(trade.party_id)
+        elif bought_wh.any():
+            before = paid_nano.setdefault(trade.party_id, np.zeros_like(bought_wh))
+            before += bought_wh * (trade.price_nano_per_wh or 0)
+    return {home: row for home, row in paid_nano.items() if home not in unknown}
+
+
 def read_trades(file: Path) -> list[PrivateTrade]:
     """Read what `wattloom hold trades` has printed; raise `BillingError`."""
     try:

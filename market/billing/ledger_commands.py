@@ -13,7 +13,7 @@ from chaincode.metering.records import Period, PeriodRef
 from chaincode.registry.membership import claimed_organisation
 from identity import files
 from market.billing.collection import Collection, make_collection, record_received
-from market.billing.inputs import per_slot, read_billable, read_split, read_trades
+from market.billing.inputs import paid_per_slot, per_slot, read_billable, read_split, read_trades
 from market.billing.key import SharingKey, make_period, read_key
 from market.billing.proof import MOST_BYTES, MOST_PERIODS, BillProof, make_proof
 from market.billing.proof_report import check_offline, write_proof
@@ -143,12 +143,14 @@ def settle_period(
     organisation = claimed_organisation(ledger.identity().certificate)
     homes = [f"{organisation}.{each.home_id}" for each in measured.homes]
     metered_wh = np.array([alone(measured, each).metered_wh for each in measured.homes])
+    trades = [] if private is None else read_trades(private)
     statements = make_statements(
         PeriodRef(organisation=organisation, slot_start_s=measured.slot_start_s),
         homes,
         metered_wh,
         salts=None if signed is None else salts_of(read_signed(signed, organisation), homes, metered_wh),
-        private_wh=None if private is None else per_slot(read_trades(private), homes, measured.starts()),
+        private_wh=None if private is None else per_slot(trades, homes, measured.starts()),
+        private_nano=paid_per_slot(trades, measured.starts()),
         official_nano_kwh=None
         if official is None
         else read_split(official, measured, connections_kw=connections_kw),

@@ -4,7 +4,7 @@ from dataclasses import dataclass, fields
 
 import numpy as np
 
-from chaincode.metering.billing import HomeEnergy, costs_of, settle_slots, shares_of
+from chaincode.metering.billing import HomeEnergy, costs_of, purses_nano, settle_slots, shares_of
 from chaincode.metering.prices import prices_of
 from chaincode.metering.records import Period, Sums
 from chaincode.metering.sharing import NANO_KWH_PER_WH
@@ -69,7 +69,8 @@ class SlotBills:
 
 def slot_bills(period: Period, sums: Sums, home: HomeEnergy) -> SlotBills:
     """Return a home's bill slot by slot, with the arithmetic of the rules that opened the period."""
-    shortfall, surplus, inside, fee = np.array(prices_of(period, sums), dtype=np.int64).T
+    prices = prices_of(period, sums)
+    shortfall, surplus, inside, fee = np.array(prices, dtype=np.int64).T
     metered = np.array(home.metered_wh, dtype=np.int64)
     private = np.array(home.private_wh or [0] * period.slots, dtype=np.int64)
     agreed, paid = np.array(home.trades, dtype=np.int64).T
@@ -81,7 +82,7 @@ def slot_bills(period: Period, sums: Sums, home: HomeEnergy) -> SlotBills:
         neighbours_wh = whole_wh((flowed + shared).tolist())
         flowed_wh = np.where(shared == 0, neighbours_wh, _within(whole_wh(flowed.tolist()), neighbours_wh))
         worth = np.where(flowed > 0, shortfall - fee, surplus)
-        agreed_nano = _priced(flowed, worth) - gain - private * inside - undone
+        agreed_nano = _priced(flowed, worth) - gain - np.array(purses_nano(home, prices)) - undone
         private = _within(flowed_wh * private // np.where(traded == 0, 1, traded), flowed_wh)
         agreed, shared_wh, cost = flowed_wh - private, neighbours_wh - flowed_wh, total - paid
     else:

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Annotated
 
-from msgspec import Meta
+from msgspec import UNSET, Meta, UnsetType
 
 from chaincode.api import Int64Array, Record
 from chaincode.api.records import PartyId, TimeS, organisation_of, split_party
@@ -39,6 +39,7 @@ class Statement(Record, frozen=True, kw_only=True):
     salt : of the hashes on the ledger, hexadecimal
     metered_wh : import less export
     private_wh : net energy bought from neighbours in private; empty for none
+    private_nano : what purses have paid for that; left out for none, and where it is unknown
     official_nano_kwh : what the grid operator says that the home got from neighbours, if that settles
     """
 
@@ -47,6 +48,7 @@ class Statement(Record, frozen=True, kw_only=True):
     salt: Salt
     metered_wh: Int64Array
     private_wh: Int64Array = Int64Array(())
+    private_nano: Int64Array | UnsetType = UNSET
     official_nano_kwh: Int64Array | None = None
 
     @property
@@ -79,13 +81,12 @@ class Statement(Record, frozen=True, kw_only=True):
     def private_digest(self) -> str:
         """The hash of readings and private trades together, which does not tell whether there are any."""
         private_wh = self.private_wh.values or [0] * len(self.metered_wh)
-        return reading_digest([*self.metered_wh, *private_wh], self.salt)
+        return reading_digest([*self.metered_wh, *private_wh, *(self.private_nano or ())], self.salt)
 
     def fits(self, period: Period) -> bool:
         """Tell whether it has one number for each slot of its period."""
         rows = [self.metered_wh]
-        if self.private_wh:
-            rows.append(self.private_wh)
+        rows += [row for row in (self.private_wh, self.private_nano) if row]
         if self.official_nano_kwh is not None:
             rows.append(self.official_nano_kwh)
         return {len(row) for row in rows} == {period.slots}
@@ -94,6 +95,7 @@ class Statement(Record, frozen=True, kw_only=True):
         """Return it together with the home's firm trades, as bills are computed from it."""
         return HomeEnergy.of(self.party_id, self.metered_wh.values, trades)._replace(
             private_wh=self.private_wh.values,
+            private_nano=self.private_nano.values if self.private_nano else (),
             official_nano_kwh=None if self.official_nano_kwh is None else self.official_nano_kwh.values,
         )
 

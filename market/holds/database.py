@@ -66,6 +66,7 @@ trades = Table(
     Column("starts_at_s", BigInteger, nullable=False),
     Column("ends_at_s", BigInteger, nullable=False),
     Column("agreed", Boolean, nullable=False),  # with the partner, if that is another organisation
+    Column("price_nano_per_wh", BigInteger),
 )
 """What the organisation's homes have declared to have traded in private: `declarations.PrivateTrade`."""
 

@@ -52,7 +52,8 @@ class Declaration(Record, frozen=True, kw_only=True):
 class PrivateTrade(Record, frozen=True, kw_only=True):
     """What a utility takes off a home's metered energy: positive bought, over the time of its delivery.
 
-    `partner` is the organisation of the other purse, `term` that of the commitment.
+    `partner` is the organisation of the other purse, `term` that of the commitment. Release 861bf0a has kept
+    no price.
     """
 
     party_id: str
@@ -63,6 +64,7 @@ class PrivateTrade(Record, frozen=True, kw_only=True):
     energy_wh: int
     starts_at_s: int
     ends_at_s: int
+    price_nano_per_wh: int | None = None
 
 
 def declare(
@@ -136,4 +138,5 @@ def verify_declaration(chain_id: str, said: Declaration, paid: Paid, *, authorit
         energy_wh=paid.energy_wh if said.side is Side.BOUGHT else -paid.energy_wh,
         starts_at_s=deal.starts_at_s,
         ends_at_s=deal.ends_at_s,
+        price_nano_per_wh=deal.price_nano_per_wh,
     )

@@ -7,7 +7,7 @@ from typing import Final
 import numpy as np
 
 from chaincode.metering.records import PeriodRef, Vouched
-from market.billing.inputs import per_slot
+from market.billing.inputs import paid_per_slot, per_slot
 from market.billing.settlement import make_statements, settle
 from market.billing.signed_readings import commit
 from market.data.quality import Quality
@@ -70,6 +70,7 @@ async def bill_day(market: Market, day_start_s: int, private: Sequence[PrivateTr
         np.array([each.net_wh for each in known.values()], dtype=np.int64),
         salts={party: market.town.secret_of(f"{party}/{slots.start}") for party in parties},
         private_wh=per_slot(private, parties, slots) if private else None,
+        private_nano=paid_per_slot(private, slots) if period.by_meter else None,
     )
     market.records.put_statements(statements)
     measured = [

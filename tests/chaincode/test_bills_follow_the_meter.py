@@ -60,7 +60,7 @@ class Street(RuleBasedStateMachine):
     @initialize(day=DAYS)
     def open_day(self, day):
         (self.buy, self.sell), self.fee, rounds, community_price = day
-        self.start_s, self.private_wh = self.start_s + DAY_S, [0] * HOMES
+        self.start_s, self.private_wh, self.purses_nano = self.start_s + DAY_S, [0] * HOMES, [0] * HOMES
         parts = [Part(party_id=home.party_id, parts=at + 1) for at, home in enumerate(self.world.homes[1:])]
         even = (self.buy - self.fee + self.sell) // 2
         sharing = key(inside=even, fee=self.fee, rounds=rounds, parts=parts if Rule.FIXED in rounds else ())
@@ -123,10 +123,11 @@ class Street(RuleBasedStateMachine):
             offer = PlaceOffer(**where, energy_wh=energy_wh, price_nano_per_wh=self.price_at(percent))
             self.world.submit(seller, "auction:place_offer", offer)
 
-    @rule(pair=PAIRS, energy_wh=ENERGY)
-    def trade_in_private(self, pair, energy_wh):
-        self.private_wh[pair[0]] += energy_wh
-        self.private_wh[pair[1]] -= energy_wh
+    @rule(pair=PAIRS, energy_wh=ENERGY, price=PRICES.map(abs))
+    def trade_in_private(self, pair, energy_wh, price):
+        for at, bought_wh in zip(pair, (energy_wh, -energy_wh), strict=True):
+            self.private_wh[at] += bought_wh
+            self.purses_nano[at] += bought_wh * price
 
     @rule(readings=st.lists(METERS, min_size=1, max_size=2), day=DAYS)
     def deliver_bill_and_correct(self, readings, day):
@@ -145,10 +146,13 @@ class Street(RuleBasedStateMachine):
     def bill(self, metered_wh):
         world, ref = self.world, PeriodRef(organisation="north", slot_start_s=self.start_s)
         period, homes = world.evaluate(UTILITY, "metering:read_period", ref, Period), []
-        for home, wh, private_wh in zip(world.homes, metered_wh, self.private_wh, strict=True):
+        for home, wh, private_wh, nano in zip(
+            world.homes, metered_wh, self.private_wh, self.purses_nano, strict=True
+        ):
             asked = HomePeriod(party_id=home.party_id, slot_start_s=self.start_s)
             trades = world.evaluate(UTILITY, "metering:read_trades", asked, Trades)
-            homes.append(HomeEnergy.of(home.party_id, [wh], trades)._replace(private_wh=[private_wh]))
+            firm = HomeEnergy.of(home.party_id, [wh], trades)
+            homes.append(firm._replace(private_wh=[private_wh], private_nano=[nano]))
         sums = sums_of(period, homes)
         stated = world.call(
             UTILITY, "metering:state_sums", StateSums(slot_start_s=self.start_s, sums=sums), Summed
@@ -162,7 +166,12 @@ class Street(RuleBasedStateMachine):
         """Yield each home's metered and agreed Wh, whether it has traded at all, and its slot."""
         for home, slot in zip(self.billed.homes, self.billed.slots, strict=True):
             [trade], [private_wh] = home.with_neighbours(), home.private_wh
-            yield home.metered_wh[0], trade.energy_wh + private_wh, any((*trade, private_wh)), slot
+            yield (
+                home.metered_wh[0],
+                trade.energy_wh + private_wh,
+                any((*trade, private_wh, *home.private_nano)),
+                slot,
+            )
 
     @invariant()
     def money_is_conserved_and_no_timer_fails(self):
@@ -199,10 +208,11 @@ class Street(RuleBasedStateMachine):
     @precondition(lambda self: self.billed)
     @invariant()
     def what_did_not_flow_is_never_a_gain(self):
-        for *_, slot in self.homes():
+        for home, slot in zip(self.billed.homes, self.billed.slots, strict=True):
             assert slot.unkept_nano >= 0
             if not slot.flowed_nano_kwh:
-                assert slot.total_nano - slot.private_nano >= slot.tariff_nano - slot.rebate_nano
+                with_purses_nano = slot.total_nano + home.private_nano[0]
+                assert with_purses_nano >= slot.tariff_nano - slot.rebate_nano
 
     @precondition(lambda self: self.billed)
     @invariant()
