@@ -19,9 +19,11 @@ from market.store.records import HomeTrades
 from market.tariffs.kept import Origin, Stage
 from market.tariffs.tariff import TariffError
 from market.units import NANO, WH_PER_KWH
+from wattloom import DAY_S
 from wattloom.terminal import AsJson, fail, show_facts, show_table
 
 if TYPE_CHECKING:
+    from market.service.records import Records
     from market.store.views import Views
 
 Folder = Annotated[Path, typer.Argument(help="Folder of the market, such as town.")]
@@ -40,7 +42,10 @@ PATIENCE_S = 3.0
 
 
 def status(folder: Folder, as_json: AsJson = False) -> None:
-    """Show the state of the market, and the last entries of its journal."""
+    """Show the state of the market, and the last entries of its journal.
+
+    The exit code is 1 while a duty fails, or if one of the last two days has failed until it was too late.
+    """
     from market.service.readings import file_notes
     from market.service.views import open_views  # loads SQLAlchemy, as the records do
     from market.store.views import Views
@@ -49,6 +54,7 @@ def status(folder: Folder, as_json: AsJson = False) -> None:
     records, database = town.records(), open_views(town)
     standing, entries = Views(database).standing(), records.journal(ENTRIES, without=Duty.SLOT)
     newest, (notes, noted) = records.last_entry(), file_notes(town, FILES)
+    failing = _failing(town, records)
     facts: dict[str, Any] = {
         "organisation": town.settings.organisation,
         "service": "runs" if town.is_served() else f"stopped; start it: wattloom market serve {folder}",
@@ -60,6 +66,7 @@ def status(folder: Folder, as_json: AsJson = False) -> None:
         "customers": _customers(town, records.households()),
         "keys_end": describe(town.member("utility").chain[-1]).not_after[:10],
         "last_slot": None if newest is None else _moment(town, newest.at_s),
+        "genesis_hash": _genesis_hash(town),
         "ledger_height": None if standing is None else standing.height,
         "journal": [
             {
@@ -70,6 +77,7 @@ def status(folder: Folder, as_json: AsJson = False) -> None:
             }
             for each in entries
         ],
+        "failing": failing,
         "meter_files_with_notes": noted,
         "meter_files": [
             {"note": str(each.path), "refused": each.is_refused, "sentences": each.sentences}
@@ -80,9 +88,9 @@ def status(folder: Folder, as_json: AsJson = False) -> None:
     database.close()
     if as_json:
         show_facts(facts, as_json=True)
-        return
+        raise typer.Exit(1 if failing else 0)
     journal = facts.pop("journal")
-    del facts["meter_files"], facts["meter_files_with_notes"]
+    del facts["meter_files"], facts["meter_files_with_notes"], facts["failing"]
     show_facts({name: value for name, value in facts.items() if value is not None}, as_json=False)
     if journal:
         show_table(("due", "duty", "outcome", "note"), [tuple(entry.values()) for entry in journal])
@@ -97,6 +105,49 @@ def status(folder: Folder, as_json: AsJson = False) -> None:
     if notes:
         more = f"{noted - len(notes)} more files have notes. " if noted > len(notes) else ""
         typer.echo(f"{more}To clear a note, delete the .txt file beside its meter file.")
+    for duty in failing:
+        times = (
+            f"at {duty['first']}" if duty["times"] == 1 else f"{duty['times']} times from {duty['first']} on"
+        )
+        typer.echo(_printable(f"FAILS: {duty['duty']}, {times}: {duty['reason']}"))
+    raise typer.Exit(1 if failing else 0)
+
+
+def _failing(town: Town, records: "Records") -> list[dict[str, Any]]:
+    """Return each duty that is tried again, or that failed for good within two days, with its last reason."""
+    from market.service.run import SKIPPED, WAITS  # loads the service
+
+    newest, zone = records.last_entry(), town.settings.zone
+    since_s, awaited = 0 if newest is None else newest.at_s - 2 * DAY_S, town.spot_prices.waiting_days()
+    skipped = (each for each in records.entries("skipped") if each.at_s >= since_s)
+    failed = [each for each in skipped if f"skipped: {each.note}" != SKIPPED]  # not those of a stop
+    failed += [
+        each
+        for each in records.entries(WAITS)
+        if each.duty is not Duty.SESSION or local_time(each.subject_s, zone).date() not in awaited
+    ]
+    by_duty = {duty: sorted(each for each in failed if each.duty is duty) for duty in Duty}
+    return [
+        {
+            "duty": duty.name.lower(),
+            "times": len(own),
+            "first": _moment(town, own[0].at_s),
+            "reason": own[-1].note,
+        }
+        for duty, own in by_duty.items()
+        if own
+    ]
+
+
+def _genesis_hash(town: Town) -> str | None:
+    """Return the hash with which proofs of bills are checked; of a network, once the service has run."""
+    from market.service.proofs import read_lineage  # loads the billing
+    from network.proofs import public_genesis
+
+    if not town.settings.ledger.gateways:
+        return public_genesis(town.ledger().genesis()).hash.hex()
+    lineage = read_lineage(town)
+    return None if lineage is None else lineage.genesis_hash.hex()
 
 
 def _printable(text: str) -> str:

@@ -1,3 +1,4 @@
+import json
 from datetime import timedelta
 
 import numpy as np
@@ -7,6 +8,7 @@ from market.billing.settlement import make_statements
 from market.service.agenda import Duty, events_of
 from market.service.run import DUTIES, run
 from tests.market.service.town import OPENS, make_town, opened, start_s
+from tests.releases.shell import attempt
 
 INVOICES = OPENS + timedelta(days=4)
 
@@ -51,3 +53,24 @@ async def test_a_flaw_in_one_duty_does_not_end_the_market(tmp_path, monkeypatch)
         until_s = int(market.clock.seconds()) + 2 * 3_600
         await run(market, until_s=until_s)
         assert {entry.note for entry in market.records.entries("waits")} == {"KeyError: 'flaw'"}
+
+
+async def test_status_shows_a_duty_that_fails_in_its_slots_until_it_is_done(tmp_path, monkeypatch):
+    async def flawed(*_: object) -> None:
+        raise KeyError("flaw")
+
+    async with opened(make_town(tmp_path / "town")) as market:
+        until_s = int(market.clock.seconds()) + 2 * 3_600
+        with monkeypatch.context() as broken:
+            broken.setitem(DUTIES, Duty.SLOT, flawed)
+            await run(market, until_s=until_s)
+        shown, told = (attempt(line, market.town.path) for line in ("market status", "market status --json"))
+        assert (shown.exit_code, told.exit_code) == (1, 1)
+        assert "FAILS: slot, 2 times from 2024-06-01 02:00 on: KeyError: 'flaw'" in shown.stdout
+        assert json.loads(told.stdout)["failing"][0]["times"] == 2
+        await run(market, until_s=until_s + 3_600)
+        assert attempt("market status", market.town.path).exit_code == 0
+        event = events_of(market.settings, OPENS)[0]
+        for reason, exit_code in (("it was too late", 0), ("RESULT_TOO_LARGE", 1)):
+            market.records.note(event, "skipped", reason)
+            assert attempt("market status", market.town.path).exit_code == exit_code
