@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from chaincode.api import Record
 from chaincode.api.execution import LEDGER
+from chaincode.governance.seats import GOVERNANCE
 from network.chain.encoding import sha256
 from network.chain.errors import ProofRejected
 from network.chain.genesis import Genesis
@@ -19,6 +20,9 @@ from network.chain.header import Header
 from network.chain.validators import Commit, Validator, ValidatorSet
 from network.chain.verify import verify_commit
 from network.state.buckets import verify_state_proof
+
+PUBLIC = (LEDGER, GOVERNANCE)
+"""Parts of the state that every network begins with, and that tell nothing of members."""
 
 
 class SignedHeader(Record, frozen=True, kw_only=True):
@@ -84,7 +88,9 @@ class StateProof(Record, frozen=True, kw_only=True):
 def public_genesis(genesis: Genesis) -> Genesis:
     """Return the genesis that proofs carry: without its state, if that holds members' accounts or records."""
     state = json.loads(genesis.app_state or b"{}")
-    is_private = state.get("accounts") or any(each["contract"] != LEDGER for each in state.get("carried", ()))
+    is_private = state.get("accounts") or any(
+        each["contract"] not in PUBLIC for each in state.get("carried", ())
+    )
     return replace(genesis, app_state=b"") if is_private else genesis
 
 

@@ -129,6 +129,10 @@ def test_a_day_is_settled_checked_and_audited_on_a_ledger(town):
     ]
     assert "right" in command("check", told / "ann.json", by="ann")
     assert command("audit", told, by="audit").count("right") == 3
+    how = command("prove", told / "ann.json", *tariff, "--to", folder / "proof.json", by="ann")
+    checked = run("check", folder / "proof.json", "--genesis", how.split()[-1])
+    assert "costs 6.00 EUR without VAT" in checked
+    assert "but not its hash" in checked  # the fixture opens the day without it
     forged = json.loads((told / "ann.json").read_text()) | {"salt": "00" * 16}
     (folder / "ann.json").write_text(json.dumps(forged))
     assert "other readings" in command("check", folder / "ann.json", by="ann", exit_code=1)

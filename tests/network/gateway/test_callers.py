@@ -123,6 +123,7 @@ async def test_a_thousand_strangers_with_streams_of_every_kind_keep_no_member_ou
 READS = {
     "Events": lambda stub, **reader: next(stub.Events(wire.EventsRequest(from_height=1, **reader))),
     "Blocks": lambda stub, **reader: next(stub.Blocks(wire.BlocksRequest(from_height=1, **reader))),
+    "Signers": lambda stub, **reader: stub.Signers(wire.SignersRequest(height=1, **reader)),
     "Prove": lambda stub, **reader: stub.Prove(wire.ProveRequest(contract="notes", key=key("n"), **reader)),
 }
 
