@@ -1,6 +1,6 @@
 """Consent: what may be done with a home's data beyond billing it.
 
-A home gives `ON_JOINING` when it joins, and can give or withdraw each part by itself. Source: GDPR, article 7.
+A home gives `ON_JOINING` when it joins, and can give or withdraw each part by itself (GDPR, article 7).
 """
 
 from collections.abc import Collection

@@ -1,8 +1,8 @@
-"""Naive forecasts: the mean of the same time of day over the last days, and what the last slot adds to it.
+"""Forecasts of use and sun from a home's own past, and what the last slot adds to them.
 
-Seven days for use, because people live by weeks; three for sun, because weather changes. Source: the
-persistence forecasts that every better one is measured against, as in Hong and Fan 2016, "Probabilistic
-electric load forecasting", International Journal of Forecasting 32(3).
+Use is a weighted mean of the same time of day: recent days count more, and so do days of the same kind,
+working day or weekend. Sun is the home's clear day times a clear-sky index: the share of that day which
+clouds have let through. The index of the last day soon fades to the usual one.
 
 People follow a change of clocks, and the sun does not. So use goes by the local time of day, and sun by UTC.
 """
@@ -14,28 +14,63 @@ from functools import lru_cache
 from typing import Final
 
 import numpy as np
+import numpy.typing as npt
 
 from market.homes.checks import FloatArray
 from market.local_time import Ints, local_time
 from wattloom import DAY_S
 
-LOAD_DAYS: Final = 7
-SUN_DAYS: Final = 3
 HISTORY_DAYS: Final = 28
+"""Forecasts are made of so many days."""
+
+LOAD_DAYS: Final = 7
+"""The weight of a day's use halves in so many days. A week is also enough to begin with."""
+
+SAME_KIND: Final = 3.0
+"""A weekend day counts so many times for a weekend day, and a working day for a working day."""
+
+SUN_DAYS: Final = 14
+CLEAR_QUANTILE: Final = 0.9
+"""The clear day is this quantile of each slot over so many days, so it follows seasons, shade and dirt."""
+
+INDEX_MEMORY: Final = 0.35
+"""How much of a day's unusual weather is left on the next day."""
+
+SATURDAY: Final = 5
 
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Profile:
-    """What N homes are expected to use and to generate in each slot of 24 hours, (N, T) kWh."""
+    """What N homes are expected to use and to generate in each slot of 24 hours, (N, T) kWh.
+
+    Attributes
+    ----------
+    load_kwh, weekend_kwh : use on working days, and at weekends; None: the same
+    sun_kwh, clear_kwh : generation on a usual day, and on a clear one; None: the same
+    unusual : (N, 1), by how much the clear-sky index of the last day was above the usual one
+    last_s : when that day began, Unix seconds
+    """
 
     load_kwh: FloatArray
     sun_kwh: FloatArray
     zone: tzinfo
+    weekend_kwh: FloatArray | None = None
+    clear_kwh: FloatArray | None = None
+    unusual: FloatArray | float = 0.0
+    last_s: int = 0
 
     def at(self, starts: range) -> tuple[FloatArray, FloatArray]:
         """Return load and sun (N, H) of the slots that begin at these Unix seconds."""
-        by_clock, by_sun = _times_of_day(starts, self.zone)
-        return self.load_kwh[:, by_clock], self.sun_kwh[:, by_sun]
+        by_clock, by_sun, is_weekend = _times_of_day(starts, self.zone)
+        weekend_kwh = self.load_kwh if self.weekend_kwh is None else self.weekend_kwh
+        load_kwh = np.where(is_weekend, weekend_kwh[:, by_clock], self.load_kwh[:, by_clock])
+        left = INDEX_MEMORY ** np.maximum((np.array(starts) - self.last_s) // DAY_S, 0)
+        return load_kwh, np.maximum(self.sun_kwh[:, by_sun] + self.unusual * left * self.clear(starts), 0.0)
+
+    def clear(self, starts: range) -> FloatArray:
+        """Return the sun (N, H) of the same slots under a clear sky."""
+        clear_kwh = self.sun_kwh if self.clear_kwh is None else self.clear_kwh
+        return clear_kwh[:, _times_of_day(starts, self.zone)[1]]
 
 
 LOAD_MEMORY: Final = 0.5
@@ -74,22 +109,45 @@ def profile_of(days: Mapping[range, tuple[FloatArray, FloatArray]], zone: tzinfo
     """
     starts, (load, _) = next(iter(days.items()))
     loads, suns = np.full((2, len(days), len(load), DAY_S // starts.step), np.nan)
+    is_weekend = np.zeros(len(days), dtype=bool)
     for number, (starts, (load, sun)) in enumerate(days.items()):
-        by_clock, by_sun = _times_of_day(starts, zone)
-        loads[number][:, by_clock], suns[number][:, by_sun] = load, sun
-    return Profile(_mean(loads, LOAD_DAYS), _mean(suns, SUN_DAYS), zone)
+        by_clock, by_sun, weekend = _times_of_day(starts, zone)
+        loads[number][:, by_clock], suns[number][:, by_sun], is_weekend[number] = load, sun, weekend[0]
+    age_days = np.rint((starts.start - np.array([each.start for each in days])) / DAY_S)
+    recency = 0.5 ** (age_days / LOAD_DAYS)
+    working_kwh, weekend_kwh = (
+        _mean(loads, (recency * np.where(is_weekend == kind, SAME_KIND, 1.0))[:, None, None])
+        for kind in (False, True)
+    )
+    known = ~np.isnan(suns)
+    suns[np.cumsum(known[::-1], axis=0)[::-1] > SUN_DAYS] = np.nan
+    clear_kwh = _quantile(suns, CLEAR_QUANTILE)
+    possible_kwh = (clear_kwh * ~np.isnan(suns)).sum(axis=2, keepdims=True)
+    indices = np.nansum(suns, axis=2, keepdims=True) / np.maximum(possible_kwh, 1e-9)
+    usual = _mean(indices, possible_kwh)
+    seen = possible_kwh[-1] / np.maximum(clear_kwh.sum(axis=1, keepdims=True), 1e-9)  # of the last day
+    unusual = seen * (indices[-1] - usual)
+    return Profile(working_kwh, usual * clear_kwh, zone, weekend_kwh, clear_kwh, unusual, starts.start)
 
 
-@lru_cache(32)
-def _times_of_day(starts: range, zone: tzinfo) -> tuple[Ints, Ints]:
-    """Return which slot of 24 hours each one is, (H,): by the zone's clock, and by UTC."""
-    shown = (local_time(start_s, zone) for start_s in starts)
+@lru_cache(128)
+def _times_of_day(starts: range, zone: tzinfo) -> tuple[Ints, Ints, npt.NDArray[np.bool_]]:
+    """Return which slot of 24 hours each one is, by the clock and by UTC, and if at a weekend; (H,)."""
+    shown = [local_time(start_s, zone) for start_s in starts]
     clock_s = np.array([3_600 * each.hour + 60 * each.minute for each in shown])
-    return clock_s // starts.step, np.array(starts) % DAY_S // starts.step
+    is_weekend = np.array([each.weekday() >= SATURDAY for each in shown])
+    return clock_s // starts.step, np.array(starts) % DAY_S // starts.step, is_weekend
 
 
-def _mean(energy: FloatArray, most: int) -> FloatArray:
-    """Return the mean of (D, N, T) over the last days on which a home's slot is known; else zero."""
-    there = ~np.isnan(energy)
-    there &= np.cumsum(there[::-1], axis=0)[::-1] <= most
-    return np.asarray(np.where(there, energy, 0.0).sum(axis=0) / np.maximum(there.sum(axis=0), 1))
+def _mean(values: FloatArray, weights: FloatArray) -> FloatArray:
+    """Return the weighted mean of (D, N, T) over the days that are known; else zero."""
+    weights = weights * ~np.isnan(values)
+    return np.asarray(np.nansum(values * weights, axis=0) / np.maximum(weights.sum(axis=0), 1e-300))
+
+
+def _quantile(values: FloatArray, share: float) -> FloatArray:
+    """Return a quantile of (D, N, T) over the days that are known, else zero; `nanquantile` is far slower."""
+    place = share * np.maximum((~np.isnan(values)).sum(axis=0, keepdims=True) - 1, 0)
+    ordered = np.nan_to_num(np.sort(values, axis=0))
+    low, high = (np.take_along_axis(ordered, at.astype(int), 0) for at in (np.floor(place), np.ceil(place)))
+    return np.asarray((low + place % 1 * (high - low))[0])
