@@ -13,6 +13,8 @@ from market.agents.devices import HEAT_PER_KWH, HOUSE_K_PER_KW, HOUSE_KWH_PER_K,
 from market.agents.household import Household
 from market.agents.ports import DeviceError, SetPoints, Telemetry
 from market.agents.tally import whole_wh
+from market.homes.checks import FloatArray
+from market.local_time import Ints
 from market.units import WH_PER_KWH
 
 NORMAL_MODE = SetPoints(until_s=0)
@@ -24,9 +26,9 @@ class Surroundings:
 
     starts: range
     zone: tzinfo
-    load_wh: Sequence[int]
-    sun_wh: Sequence[int]
-    outdoor_c: Sequence[float] | None = None
+    load_wh: Sequence[int] | Ints
+    sun_wh: Sequence[int] | Ints
+    outdoor_c: Sequence[float] | FloatArray | None = None
 
 
 class SimulatedDevices:
@@ -37,14 +39,14 @@ class SimulatedDevices:
 
     Attributes
     ----------
-    counted_wh : import less export that the meter has counted in the last slot that is over
+    counted_s, counted_wh : when the last slot that is over began, and the meter's import less export in it
     """
 
     def __init__(
         self, household: Household, around: Surroundings, *, state: DeviceState | None = None, at_s: int
     ) -> None:
         state = state or DeviceState()
-        self.counted_wh = 0
+        self.counted_s = self.counted_wh = 0
         self._home, self._around, self._at_s = household, around, at_s
         self._pump = None if around.outdoor_c is None else household.heat_pump
         self._points, self._meter_wh = NORMAL_MODE, 0.0
@@ -172,6 +174,7 @@ class SimulatedDevices:
             self._indoor_c = tends_to_c + _kept_heat(for_s) * (self._indoor_c - tends_to_c)
         self._at_s += for_s
         if self._at_s == self._ends_s:
+            self.counted_s = self._ends_s - self._around.starts.step
             self.counted_wh, self._meter_wh = whole_wh(self._meter_wh), 0.0
             self._stored_wh, self._car_wh = whole_wh(self._stored_wh), whole_wh(self._car_wh)
             self._indoor_c = round(self._indoor_c, 3)

@@ -212,8 +212,13 @@ def serve(folder: Folder) -> None:
             tell(f"the market of {town.settings.organisation} runs; its ledger is at {endpoint.addresses[0]}")
             clock = await clock_of(town, endpoint)
             market = Market(town, records, endpoint, clock, SilentHouses())
-            async with keeping_views(market):
-                await run(market)
+            ticking = asyncio.create_task(market.hosting.keep_ticking(market.homes))
+            try:
+                async with keeping_views(market):
+                    await run(market)
+            finally:
+                ticking.cancel()
+                market.hosting.close()
 
     try:
         with town.take_duties(tell):

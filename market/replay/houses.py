@@ -1,10 +1,12 @@
-"""Houses that use and generate what was measured once."""
+"""Houses that use and generate what was measured once, with simulated devices and meters."""
 
 from collections.abc import Sequence
 
 import numpy as np
 
+from market.agents.devices import DeviceState
 from market.agents.household import Household
+from market.agents.simulated import SimulatedDevices, Surroundings
 from market.data.measurements import MeasuredDays
 from market.homes.checks import FloatArray
 from market.local_time import Ints
@@ -12,19 +14,41 @@ from market.units import to_wh
 
 
 class MeasuredHouses:
-    """Tells each slot's energy once the slot is over, and nothing before."""
+    """The `SimulatedHouses` of a replay."""
 
     def __init__(self, measured: MeasuredDays, outdoor_c: FloatArray | None = None) -> None:
-        self._outdoor_c = outdoor_c
-        self._first_s, self._slot_s, self._slots = measured.slot_start_s, measured.slot_s, measured.slots
+        self._outdoor_c, self._zone = outdoor_c, measured.zone
+        first_s, slot_s = measured.slot_start_s, measured.slot_s
+        self._starts = range(first_s, first_s + measured.slots * slot_s, slot_s)
         self._load = {home.home_id: to_wh(home.load_kwh) for home in measured.homes}
         self._sun = {home.home_id: to_wh(home.pv_kwh) for home in measured.homes}
+        self._devices: dict[str, SimulatedDevices] = {}
+
+    def devices(self, home: Household, state: DeviceState, at_s: int, /) -> SimulatedDevices:
+        """Return a home's devices, which begin in a state at a time."""
+        load_wh, sun_wh = self._load[home.meter], self._sun[home.meter]
+        around = Surroundings(self._starts, self._zone, load_wh, sun_wh, self._outdoor_c)
+        made = self._devices[home.home] = SimulatedDevices(home, around, state=state, at_s=at_s)
+        return made
+
+    async def counted_wh(self, homes: Sequence[Household], start_s: int, /) -> dict[str, int]:
+        """Return what each meter has counted in a slot; use less sun where no devices were run."""
+        if start_s not in self._starts:
+            return {}
+        place, found = self._starts.index(start_s), {}
+        for home in homes:
+            devices = self._devices.get(home.home)
+            if devices is not None and devices.counted_s == start_s:
+                found[home.home] = devices.counted_wh
+            else:
+                found[home.home] = int(self._load[home.meter][place] - self._sun[home.meter][place])
+        return found
 
     def measured(self, homes: Sequence[Household], slot_start_s: int) -> tuple[Ints, Ints] | None:
         """Return what each home used and could generate in a slot, (N,) Wh each; None after the last day."""
-        place = (slot_start_s - self._first_s) // self._slot_s
-        if place >= self._slots:
+        if slot_start_s not in self._starts:
             return None
+        place = self._starts.index(slot_start_s)
         load, sun = (
             np.array([each[home.meter][place] for home in homes]) for each in (self._load, self._sun)
         )
@@ -32,5 +56,7 @@ class MeasuredHouses:
 
     def outdoor_c(self, starts_s: Ints) -> FloatArray | None:
         """Return how warm it was outside in slots, (T,); None without weather, and after the last day."""
-        places = (starts_s - self._first_s) // self._slot_s
-        return None if self._outdoor_c is None or places.max() >= self._slots else self._outdoor_c[places]
+        places = (starts_s - self._starts.start) // self._starts.step
+        if self._outdoor_c is None or places.max() >= len(self._starts):
+            return None
+        return self._outdoor_c[places]

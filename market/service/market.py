@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Sequence
 from datetime import date
-from typing import Final, Protocol
+from typing import Final
 
 import numpy as np
 
@@ -10,44 +10,20 @@ from chaincode.api import Record
 from chaincode.metering.records import HomeTrades, PageOfPeriod, Period, PeriodRef
 from market.agents.devices import Outlook
 from market.agents.household import Household
+from market.agents.ledger import tariffs_of
 from market.endpoint import Endpoint
-from market.homes.checks import FloatArray
 from market.homes.home import SlotTariff
 from market.local_time import Ints, local_time
 from market.service.clock import Clock
-from market.service.profiles import Expected, expected_of
+from market.service.hosting import Hosting, Houses, SilentHouses
 from market.service.records import Records
 from market.service.town import Town
-from market.tariffs.planning import lay_over
 from network.client import AsyncClient, Refused, list_all_async
-from wattloom import DAY_S
+
+__all__ = ["Market", "SilentHouses", "submit_once"]
 
 PAGE = 250
 """Homes in a page of trades: in quarter hours, about half of what a result may hold."""
-
-
-class Houses(Protocol):
-    """What homes' own devices tell."""
-
-    def measured(self, homes: Sequence[Household], slot_start_s: int) -> tuple[Ints, Ints] | None:
-        """Return what each home used and could generate in a slot, (N,) Wh each; None if nobody knows."""
-        ...
-
-    def outdoor_c(self, starts_s: Ints) -> FloatArray | None:
-        """Return how warm it was outside in slots that are over, (T,); None if nobody knows."""
-        ...
-
-
-class SilentHouses:
-    """Homes whose devices tell nothing: their agents trade by what meters have counted, and steer nothing."""
-
-    def measured(self, homes: Sequence[Household], slot_start_s: int) -> None:  # noqa: ARG002 - the protocol's
-        """Know nothing."""
-        return
-
-    def outdoor_c(self, starts_s: Ints) -> None:  # noqa: ARG002 - the protocol's
-        """Know nothing."""
-        return
 
 
 class Market:
@@ -56,6 +32,7 @@ class Market:
     Attributes
     ----------
     homes : those that take part on the day that is worked on, in the order of all arrays
+    hosting : the agents of those that have none of their own
     on_ledger : names of the homes that the ledger knows
     connections_kw : the connection of each of them, as the ledger was last told
     lacks_days : whether one of the days to come could not be opened
@@ -70,6 +47,7 @@ class Market:
         self.records: Final = records
         self.clock: Final = clock
         self.houses: Final = houses
+        self.hosting: Final = Hosting(HostedLedger(self), records, houses, clock)
         self.homes: Sequence[Household] = records.households()
         self.on_ledger: set[str] = set()
         self.connections_kw: dict[str, float] = {}
@@ -78,11 +56,10 @@ class Market:
         self.tariff = town.tariff()
         self.utility: Final = endpoint.client(town.member("utility"))
         self._members: dict[str, AsyncClient] = {}
-        self._basis: tuple[date, Sequence[Household]] | None = None
-        self._expected = Expected(None, frozenset())
 
     async def close(self) -> None:
-        """Let the connection go."""
+        """Return all devices to their normal mode, and let the connection go."""
+        self.hosting.close()
         await self.utility.close()
 
     def member(self, name: str) -> AsyncClient:
@@ -108,36 +85,21 @@ class Market:
 
     def place(self, at_s: int) -> tuple[int, int]:
         """Return when the day of a slot begins, and which of its slots it is."""
-        midnight = self.slots_of(self.day(at_s)).start
-        return midnight, (at_s - midnight) // self.settings.slot_s
+        return self.settings.calendar.place(at_s)
 
     def tariffs(self, starts: range) -> list[SlotTariff]:
         """Return what energy costs each home in slots to come."""
-        calendar = self.tariff.nearest(starts)
-        by_limit = {
-            kw: lay_over(self.tariff, calendar, grid_limit_kw=kw)
-            for kw in {each.connection_kw for each in self.homes}
-        }
-        return [by_limit[each.connection_kw] for each in self.homes]
+        return tariffs_of(self.tariff, self.homes, starts)
 
-    def outlook(self, starts: range, *, at_s: int) -> Outlook:
-        """Return slots as they are expected at a time: each as warm as its time of day was last."""
-        starts_s = np.array(starts)
-        days_back = np.maximum(-((at_s - starts.step - starts_s) // DAY_S), 0)
-        return Outlook(starts, self.settings.zone, self.houses.outdoor_c(starts_s - days_back * DAY_S))
+    def outlook(self, starts: range, *, at_s: int) -> Outlook:  # noqa: ARG002
+        """Return slots that are over with their weather, in a replay."""
+        return Outlook(starts, self.settings.zone, self.houses.outdoor_c(np.array(starts)))
 
-    def expected(self, at_s: int) -> Expected:
-        """Return what is expected of homes on the day of a time and the next."""
-        basis = self.day(at_s), self.homes
-        if self._basis != basis or self._expected.silent:  # meter files may come at any time
-            self._basis, self._expected = basis, expected_of(self.town, self.records, self.homes, basis[0])
-        return self._expected
-
-    async def trades(self, day: date) -> Ints:
+    async def trades(self, day: date, homes: Sequence[Household] | None = None) -> Ints:
         """Return each home's firm trades in the slots of a day, (N, T) Wh; zero where no period is open."""
-        slots = self.slots_of(day)
-        found = np.zeros((len(self.homes), len(slots)), dtype=np.int64)
-        rows = {self.town.party(each.home): row for row, each in enumerate(self.homes)}
+        slots, homes = self.slots_of(day), self.homes if homes is None else homes
+        found = np.zeros((len(homes), len(slots)), dtype=np.int64)
+        rows = {self.town.party(each.home): row for row, each in enumerate(homes)}
         asked = PageOfPeriod(organisation=self.settings.organisation, slot_start_s=slots.start, limit=PAGE)
         try:
             async for each in list_all_async(self.utility, "metering:list_trades", asked, HomeTrades):
@@ -148,7 +110,7 @@ class Market:
                 raise
         return found
 
-    async def plans(self, day: date) -> Ints:
+    async def plans(self, day: date, homes: Sequence[Household] | None = None) -> Ints:
         """Return what each home plans to get from neighbours on a day, (N, T) Wh; negative: to give them.
 
         A plan comes from the day's masked session, and binds nobody. Without one, or for a home with its own
@@ -156,7 +118,7 @@ class Market:
         """
         slots = self.slots_of(day)
         plans = self.records.day_plans(slots.start)
-        rows = [plans.get(each.home, [0] * len(slots)) for each in self.homes]
+        rows = [plans.get(each.home, [0] * len(slots)) for each in (self.homes if homes is None else homes)]
         return np.array(rows, dtype=np.int64).reshape(len(rows), len(slots))
 
     async def period(self, day: date) -> Period | None:
@@ -168,6 +130,27 @@ class Market:
             if refusal.code != "NOT_FOUND":
                 raise
             return None
+
+
+class HostedLedger:
+    """The market as the `Ledger` port of the agents that it hosts."""
+
+    def __init__(self, market: Market) -> None:
+        self._market = market
+        self.calendar = market.settings.calendar
+        self.resale = market.settings.trading.battery_resale
+
+    def tariffs(self, homes: Sequence[Household], starts: range, /) -> list[SlotTariff]:
+        """Return what energy costs each home in slots."""
+        return tariffs_of(self._market.tariff, homes, starts)
+
+    async def trades(self, homes: Sequence[Household], day: date, /) -> Ints:
+        """Return firm trades in the slots of a day, (N, T) Wh."""
+        return await self._market.trades(day, homes)
+
+    async def plans(self, homes: Sequence[Household], day: date, /) -> Ints:
+        """Return the plans of the day's session, (N, T) Wh."""
+        return await self._market.plans(day, homes)
 
 
 async def submit_once(client: AsyncClient, function: str, argument: Record) -> bool:

@@ -13,15 +13,13 @@ from chaincode.metering.records import Period
 from chaincode.registry.records import Client, PageOfAgents
 from chaincode.transactive.terms import Terms
 from market.agents.day_ahead import open_by_admm, plan_together
-from market.agents.devices import DeviceState
-from market.agents.forecasts import Profile
-from market.agents.household import Household, home_over
+from market.agents.household import Household
+from market.agents.outlook import day_problems
 from market.agents.session import HostedHome, HostedSession
 from market.homes.home import Community, Home
 from market.service.agenda import Event
 from market.service.market import Market
 from market.service.masked_session import plan_day
-from market.service.profiles import unanswered
 from market.service.settlement_mode import plans_only
 from market.transactive.sessions import SessionCoordinator
 from market.units import NANO, WH_PER_KWH
@@ -39,7 +37,6 @@ async def agree_on_day(market: Market, event: Event) -> str:
         return "no session: neighbours share after delivery"
     day = market.day(event.subject_s)
     slots, period = market.slots_of(day), await market.period(day)
-    profile, silent = market.expected(event.at_s)
     if period is None:
         return NOTHING_KNOWN
     metered = plans_only(market.settings.trading, period)
@@ -50,13 +47,14 @@ async def agree_on_day(market: Market, event: Event) -> str:
         for each in market.homes
         if metered and not each.is_hosted and each.trades_on(day) and each.home in market.on_ledger
     ]
-    if profile is None:
+    agents = market.hosting.agents_of([market.homes[row] for row in trading])
+    unlimited = day_problems(agents, slots, at_s=event.at_s)
+    if trading and not unlimited:
         if len(at_home) < 2:
             return NOTHING_KNOWN
         return await plan_day(market, period, [], at_home)
     if len(trading) + len(at_home) < 2:
         return "no session: fewer than two homes trade"
-    unlimited = _homes(market, trading, profile, silent, slots, at_s=event.at_s)
     homes = [
         dataclasses.replace(home, trade_limit_kwh=min(home.trade_limit_kwh, limits_wh[row] / WH_PER_KWH))
         for row, home in zip(trading, unlimited, strict=True)
@@ -114,26 +112,6 @@ def _at_pace(terms: Terms, pace: int) -> Terms:
     """Let the steps of a session last as long as in life where contracts live faster."""
     wait_s = min(terms.round_s * pace, max(terms.round_s, LONGEST_STEP_S))
     return replace(terms, join_s=wait_s, round_s=wait_s, confirm_s=wait_s)
-
-
-def _homes(
-    market: Market, rows: list[int], profile: Profile, silent: frozenset[str], slots: range, *, at_s: int
-) -> list[Home]:
-    """Return the problems of some homes over a day, which they begin as their last plans leave them."""
-    load_kwh, sun_kwh = profile.at(slots)
-    plans, tariffs, outlook = market.records.plans(), market.tariffs(slots), market.outlook(slots, at_s=at_s)
-    found, resale = [], market.settings.trading.battery_resale
-    for row in rows:
-        home = market.homes[row]
-        plan = plans.get(home.home)
-        state = DeviceState() if plan is None else plan.state_at(slots.start, slots.step)
-        if plan is None or not plan.steered_wh or home.home in silent:
-            home = unanswered(home, silent)
-        load, sun = home.boldness.counted_on(load_kwh[row], sun_kwh[row])
-        found.append(
-            home_over(home, tariffs[row], outlook, load_kwh=load, sun_kwh=sun, state=state, resale=resale)
-        )
-    return found
 
 
 def _community(market: Market, homes: list[Home], slots: range) -> Community:

@@ -10,15 +10,15 @@ import numpy as np
 
 from market.agents.consent import Purpose
 from market.agents.forecasts import LOAD_DAYS, Profile
+from market.agents.history import counted_days, profile_from
 from market.agents.household import Household
+from market.agents.store import Plan, Reading, Source
 from market.homes.checks import FloatArray
 from market.portal.context import Portal
 from market.portal.today.battery import Battery, battery_of
 from market.portal.today.figures import Curve, HomeDay, Moment
 from market.portal.today.saving import saving_of
 from market.portal.today.why import why_of
-from market.service.profiles import counted_days, profile_from
-from market.service.records import Plan, Reading, Source
 from market.units import WH_PER_KWH, to_wh
 
 
@@ -39,7 +39,7 @@ def home_day(portal: Portal, household: Household) -> HomeDay:
         now = _moment(portal, household, last, heard_s)
         today = found.pop(slots.start, {}).get(household.home, today)
     else:
-        found = counted_days(portal.town, portal.records, [household], day)
+        found = counted_days(portal.town.settings.calendar, portal.records, [household], day)
     return HomeDay(
         home=household.home,
         at_s=at_s,
@@ -47,7 +47,9 @@ def home_day(portal: Portal, household: Household) -> HomeDay:
         has_consent=has_consent,
         now=now,
         heard_s=heard_s,
-        curve=_curve(portal, plan, slots, today, profile_from(portal.town, [household], found)),
+        curve=_curve(
+            portal, plan, slots, today, profile_from(portal.town.settings.calendar, [household], found)
+        ),
         battery=None if now is None else _battery(household, now),
         why=why_of(household, plan, at_s=at_s, slot_s=slots.step, is_heard=now is not None),
         sun_wh=sum(today.sun_wh),

@@ -5,7 +5,7 @@ import numpy as np
 from chaincode.registry.records import ClientId
 from chaincode.transactive.messages import Join
 from market.agents.day_ahead import plan_together
-from market.agents.devices import DeviceState
+from market.agents.devices import DeviceState, Outlook
 from market.agents.household import Household, home_over
 from market.agents.session import HostedHome, HostedSession
 from market.homes.home import Community
@@ -28,7 +28,7 @@ async def begin(market):
         home_over(
             household,
             tariff,
-            market.outlook(slots, at_s=slots.start),
+            Outlook(slots, market.settings.zone),
             load_kwh=np.full(24, 0.5),
             sun_kwh=SUN_KWH if household.home == "ann" else np.zeros(24),
             state=DeviceState(),

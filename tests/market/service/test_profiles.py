@@ -8,10 +8,10 @@ from msgspec.structs import replace
 
 from chaincode.auction.messages import SlotRef
 from chaincode.auction.records import Slot
+from market.agents.history import expected_of
 from market.agents.household import HomeBattery, Household
 from market.agents.store import Reading, Source
 from market.service.agenda import Duty, Event
-from market.service.profiles import expected_of
 from market.service.readings import take_file
 from market.service.run import run
 from market.service.slots import live_slot
@@ -49,7 +49,7 @@ def test_no_neighbour_no_own_file_and_no_single_live_slot_changes_a_forecast(tmp
         take(1, "AT9", "2.5", told_by="ann")
         live = Reading(net_wh=[1], load_wh=[1], sun_wh=[0])
         records.put_readings(start_s(OPENS), {"ann": live}, source=Source.LIVE)
-        profile, _ = expected_of(town, records, records.households(), FIRST)
+        profile, _ = expected_of(town.settings.calendar, records, records.households(), FIRST)
     assert profile.sun_kwh[0].tolist() == [0.3] * 24
 
 

@@ -1,15 +1,16 @@
 from datetime import timedelta
 
-import numpy as np
 import pytest
 
 from market.agents.devices import HeatPump, HomeCar
+from market.agents.history import expected_of
 from market.agents.household import HomeBattery, Household
+from market.agents.simulated import SimulatedDevices, Surroundings
 from market.agents.store import Source
 from market.service.agenda import Duty, Event
 from market.service.readings import readings_of
 from market.service.slots import live_slot
-from tests.market.service.town import FIRST, make_town, morning_after, opened, start_s, write_readings
+from tests.market.service.town import FIRST, ZONE, make_town, morning_after, opened, start_s, write_readings
 
 ANN = Household(
     home="ann",
@@ -21,14 +22,15 @@ ANN = Household(
 
 
 class SteadyHouses:
-    """Homes that use 500 Wh in each slot; they know up to when the weather was asked for."""
+    """Homes that use 500 Wh in each slot, at 5 °C; their meters tell nothing."""
 
-    def measured(self, homes, slot_start_s):
-        return np.full(len(homes), 500), np.zeros(len(homes), dtype=int)
+    def devices(self, home, state, at_s):
+        starts = range(start_s(FIRST), start_s(FIRST) + 96 * 3600, 3600)
+        around = Surroundings(starts, ZONE, [500] * 96, [0] * 96, [5.0] * 96)
+        return SimulatedDevices(home, around, state=state, at_s=at_s)
 
-    def outdoor_c(self, starts_s):
-        self.asked_s = starts_s.max()
-        return np.full(len(starts_s), 5.0)
+    async def counted_wh(self, homes, start_s):
+        return {}
 
 
 @pytest.fixture
@@ -45,14 +47,16 @@ async def live(market, hours):
 
 
 async def test_a_slot_that_is_lived_again_comes_out_the_same_also_after_a_gap(market):
-    market.houses = SteadyHouses()
+    market.hosting.houses = SteadyHouses()
     for hour in (2, 3, 14, 15, 19, 22, 23, 24, 25, 80):
-        assert await live(market, [hour]) == await live(market, [hour])
-        assert market.houses.asked_s == start_s(FIRST) + 3600 * hour
+        once = await live(market, [hour])
+        assert await live(market, [hour]) == once
+        market.hosting.close()
+        assert await live(market, [hour]) == once
 
 
 async def test_slots_that_nobody_lived_through_are_not_billed_as_zero(market):
-    market.houses = SteadyHouses()
+    market.hosting.houses = SteadyHouses()
     await live(market, [0, 1, 22, 23])
     assert readings_of(market.town, market.records, FIRST).missing == [ANN]
     write_readings(market.town.inbox / "day.csv", meters=["AT1"])
@@ -60,9 +64,10 @@ async def test_slots_that_nobody_lived_through_are_not_billed_as_zero(market):
 
 
 async def test_forecasts_hold_neither_gaps_nor_what_the_agent_has_steered(market):
-    market.houses = SteadyHouses()
+    market.hosting.houses = SteadyHouses()
     await live(market, [*range(26), 70, 71])
-    assert market.expected(start_s(FIRST + timedelta(days=3))).profile.load_kwh.tolist() == [[0.5] * 24]
+    profile, _ = expected_of(market.settings.calendar, market.records, [ANN], FIRST + timedelta(days=3))
+    assert profile.load_kwh.tolist() == [pytest.approx([0.5] * 24)]
 
 
 async def test_nothing_is_bought_for_a_car_that_does_not_answer(market):

@@ -1,0 +1,173 @@
+"""The agents that a utility hosts: it links them to their homes' devices, and runs them as one batch."""
+
+import asyncio
+from collections.abc import Mapping, Sequence
+from typing import Final, NoReturn, Protocol, runtime_checkable
+
+from market.agents import batch
+from market.agents.agent import Agent
+from market.agents.consent import Purpose
+from market.agents.devices import DeviceState
+from market.agents.history import recent_days, state_before
+from market.agents.household import Household
+from market.agents.ledger import Ledger
+from market.agents.ports import DeviceError, Devices
+from market.agents.store import Reading, Source, Store
+from market.data.quality import Quality
+from market.service.clock import Clock
+from wattloom.logs import log
+
+TICK_S: Final = 15
+"""So often hosted agents read and steer real devices."""
+
+
+class Houses(Protocol):
+    """The way to hosted homes' devices."""
+
+    def devices(self, home: Household, state: DeviceState, at_s: int, /) -> Devices | None:
+        """Link to a home's devices, last known in `state`; None if it has none. Raise `DeviceError`."""
+        ...
+
+
+@runtime_checkable
+class SimulatedHouses(Houses, Protocol):
+    """Houses whose devices live through a slot once it is over, and whose meters are simulated too."""
+
+    async def counted_wh(self, homes: Sequence[Household], start_s: int, /) -> Mapping[str, int]:
+        """Return what meters have counted in a slot that hosted agents have just lived through, by home."""
+        ...
+
+
+class SilentHouses:
+    """Homes without a link to devices: their agents plan by what meters have counted, and steer nothing."""
+
+    def devices(self, _home: Household, _state: DeviceState, _at_s: int, /) -> None:
+        """Open nothing."""
+
+
+class Hosting:
+    """The agents of hosted homes, which share a ledger and a store.
+
+    Attributes
+    ----------
+    signal_of : gives the community's signal in each tick; None: every home looks after itself
+    """
+
+    def __init__(self, ledger: Ledger, store: Store, houses: Houses, clock: Clock) -> None:
+        self.houses = houses
+        self.signal_of: batch.SignalOf | None = None
+        self._ledger, self._store, self._clock = ledger, store, clock
+        self._agents: dict[str, Agent] = {}
+        self._linked_as: dict[str, Household] = {}
+        self._busy = asyncio.Lock()
+
+    def agents_of(self, homes: Sequence[Household]) -> list[Agent]:
+        """Return the agents of homes, in their order."""
+        for home in homes:
+            if home.home not in self._agents:
+                self._agents[home.home] = Agent(home, self._ledger, self._store)
+            self._agents[home.home].household = home
+        return [self._agents[each.home] for each in homes]
+
+    async def end_slot(self, homes: Sequence[Household], start_s: int) -> list[Agent]:
+        """Close a slot that is over, let the hosted ones of these homes plan on, and return their agents."""
+        end_s = start_s + self._ledger.calendar.slot_s
+        async with self._busy:
+            agents = self._host(homes)
+            if isinstance(self.houses, SimulatedHouses):
+                await self._simulate(self.houses, agents, homes, start_s)
+                await batch.begin_slot(agents, end_s)
+            else:
+                await self._tick(agents)
+                await batch.begin_slot([each for each in agents if each.devices is None], end_s)
+        return agents
+
+    async def keep_ticking(self, homes: Sequence[Household]) -> NoReturn:
+        """Let agents read and steer real devices, beside the service's duties, until cancelled."""
+        async with self._busy:
+            self._host(homes)
+        while True:
+            try:
+                async with self._busy:
+                    await self._tick(list(self._agents.values()))
+            except Exception:  # a flaw must not end the market; set points expire by themselves
+                log.exception("a tick of the hosted agents fails")
+            await asyncio.sleep(TICK_S)
+
+    def close(self) -> None:
+        """Return all devices to their normal mode."""
+        self._host([])
+
+    def _host(self, homes: Sequence[Household]) -> list[Agent]:
+        """Return the agents of the homes that are hosted, and stop all others."""
+        hosted = [each for each in homes if each.is_hosted]
+        for name in self._agents.keys() - {each.home for each in hosted}:
+            self._agents.pop(name).stop()
+            self._linked_as.pop(name, None)
+        return self.agents_of(hosted)
+
+    async def _tick(self, agents: Sequence[Agent]) -> None:
+        now_s = int(self._clock.seconds())
+        if changed := [each for each in agents if self._has_changed(each)]:
+            await asyncio.to_thread(self._link, changed, now_s)
+        linked = [each for each in agents if each.devices is not None]
+        await batch.step(linked, now_s, signal_of=self.signal_of)
+
+    async def _simulate(
+        self, houses: SimulatedHouses, agents: Sequence[Agent], homes: Sequence[Household], start_s: int
+    ) -> None:
+        """Let simulated devices live through a slot, unless a stop has come after they did."""
+        end_s = start_s + self._ledger.calendar.slot_s
+        is_lived = any(each.plan is not None and each.plan.from_s == end_s for each in agents)
+        at_s = end_s if is_lived else start_s
+        elsewhen = (each for each in agents if each.telemetry is None or each.telemetry.at_s != at_s)
+        self._link(list({*elsewhen, *filter(self._has_changed, agents)}), at_s)
+        if is_lived:
+            batch.observe(agents, end_s)
+        else:
+            batch.live_through(agents, start_s, signal_of=self.signal_of)
+            self._keep_counted(await houses.counted_wh(homes, start_s), start_s)
+
+    def _keep_counted(self, counted_wh: Mapping[str, int], start_s: int) -> None:
+        """Add a slot to the day of each simulated meter; earlier slots that it did not count are missing."""
+        midnight, place = self._ledger.calendar.place(start_s)
+        known = self._store.readings(midnight, midnight + 1, source=Source.METER).get(midnight, {})
+        days = {}
+        for home, net_wh in counted_wh.items():
+            day = known.get(home, Reading(net_wh=[]))
+            gap = place - len(day.net_wh)
+            days[home] = Reading(
+                net_wh=[*day.net_wh[:place], *[0] * gap, net_wh],
+                quality=[*day.quality[:place], *[Quality.MISSING] * gap, Quality.MEASURED],
+            )
+        self._store.put_readings(midnight, days, source=Source.METER)
+
+    def _has_changed(self, agent: Agent) -> bool:
+        return self._linked_as.get(agent.household.home) != agent.household
+
+    def _link(self, agents: Sequence[Agent], at_s: int) -> None:
+        """Link agents to their devices anew, as far as their homes consent."""
+        for agent in agents:
+            agent.stop()
+            self._linked_as[agent.household.home] = agent.household
+        if asked := [each for each in agents if each.household.allows(Purpose.DEVICES)]:
+            calendar = self._ledger.calendar
+            known = recent_days(calendar, self._store, [each.household for each in asked], at_s)
+            for agent, days in zip(asked, known, strict=True):
+                state = state_before(days, calendar.start_of(at_s), calendar.slot_s)
+                try:
+                    agent.devices = self.houses.devices(agent.household, state, at_s)
+                except DeviceError as error:
+                    agent.devices = _Unreachable(str(error))
+
+
+class _Unreachable:
+    """Devices to which no link could be opened; so the agent names the cause in its plans."""
+
+    def __init__(self, cause: str) -> None:
+        self._cause = cause
+
+    def read(self, *_: object) -> NoReturn:
+        raise DeviceError(self._cause)
+
+    apply = release = close = read
