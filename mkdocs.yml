@@ -63,6 +63,7 @@ nav:
       - how-to/operator/load-tests.md
   - For families:
       - how-to/family/portal.md
+      - how-to/family/check-a-bill.md
       - how-to/family/your-data.md
       - how-to/family/private-trade.md
   - For contract authors:

@@ -81,8 +81,8 @@ rounding_nano: {en: Rounding to cents, de: Rundung auf Cent}
 
 check: {en: How to check this invoice, de: So prüfen Sie diese Rechnung}
 check_text:
-  en: "The table that comes with this invoice ({file}) has your energy and its price for each quarter hour or hour. Ask us for your statement of a day, and run: wattloom bill check STATEMENT. It computes the day's amount again and compares it with the ledger."
-  de: "Die Tabelle zu dieser Rechnung ({file}) hat Ihre Energie und ihren Preis für jede Viertelstunde oder Stunde. Verlangen Sie von uns die Abrechnungsdaten eines Tages, und starten Sie: wattloom bill check DATEI. Das berechnet den Betrag des Tages neu und vergleicht ihn mit dem Ledger."
+  en: "The table that comes with this invoice ({file}) has your energy and its price for each quarter hour or hour. Get the month's proof in the portal or from us, and run: wattloom bill check FILE --genesis HASH. It computes this invoice again, offline."
+  de: "Die Tabelle zu dieser Rechnung ({file}) hat Ihre Energie und ihren Preis für jede Viertelstunde oder Stunde. Holen Sie den Nachweis des Monats im Portal oder bei uns, und starten Sie: wattloom bill check DATEI --genesis HASH. Das rechnet diese Rechnung offline nach."
 questions: {en: "Questions? {contact}", de: "Fragen? {contact}"}
 
 # What the program itself calls lines and units; the tariff's own names stay as they are.
