@@ -18,6 +18,7 @@ from benchmarks import (
     identity,
     in_process,
     ledger_session,
+    masked_session,
     meter_file,
     network,
     page,
@@ -61,6 +62,7 @@ MEASUREMENTS: dict[str, tuple[str, Measurement]] = {
     "convergence": ("relaxed ADMM to 1e-6: iterations, and percent of the surplus lost", convergence.run),
     "second_order": ("second-order coordination: rounds, and percent of the surplus lost", second_order.run),
     "session": ("a session on a solo ledger: seconds and bytes of one iteration", ledger_session.run),
+    "masked": ("masked sessions: iterations, and percent of the joint saving lost", masked_session.run),
     "meter_file": ("checking a month of quarter hours: CPU time and memory", meter_file.run),
     "portal": ("Today of 1,000 homes with a year of data, and 1,000 open pages", portal.run),
     "network": ("signed transfers on a network of validators on this machine", network.run),
@@ -70,7 +72,7 @@ MEASUREMENTS: dict[str, tuple[str, Measurement]] = {
 USUAL = [
     name
     for name in MEASUREMENTS
-    if name not in ("meter_file", "network", "portal", "session", "simulation", "trades")
+    if name not in ("masked", "meter_file", "network", "portal", "session", "simulation", "trades")
 ]
 """What is measured without being named: networks (`ENGINE=cometbft`), long sessions and months are slow."""
 

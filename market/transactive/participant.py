@@ -6,6 +6,7 @@ writes them before it sends anything: so after a kill it sends the same again, a
 
 import secrets
 from collections.abc import Sequence
+from contextlib import aclosing
 from dataclasses import dataclass
 from enum import StrEnum
 from typing import TYPE_CHECKING, Final, Protocol
@@ -23,7 +24,7 @@ from market.coordination.errors import RosterRefused
 from market.coordination.roster import KEY_BYTES
 from market.local_time import Ints
 from market.transactive.masking import Masks, roster_hash, session_key
-from market.transactive.waiting import ENDED, Deadline, await_session, next_step, read_masked
+from market.transactive.waiting import ENDED, Deadline, await_session, read_masked, steps
 from market.units import NANO, Array, from_nano, from_pico, to_wh
 from network.client import AsyncClient, Refused
 from wattloom.errors import WattloomError
@@ -172,9 +173,10 @@ class Participant:
             )
         start = np.zeros((len(group.homes), terms.slots)) if start_kwh is None else start_kwh
         self._state, self._masks = self._recall(session_id), None
-        while view.progress.phase not in ENDED:
-            await self._act(view, group, start)
-            view = await next_step(self._client, view, pass_deadline=self._pass_deadline)
+        async with aclosing(steps(self._client, session_id, pass_deadline=self._pass_deadline)) as views:
+            async for view in views:
+                if view.progress.phase not in ENDED:
+                    await self._act(view, group, start)
         if self._state.private_key:  # blocks are kept for ever, so the key is not
             self._keep(replace(self._state, private_key=b"", numbers=[], anchors_kwh={}))
         return self._day_plan(view, group, start)
@@ -204,7 +206,7 @@ class Participant:
             is_agent = self._party_id in masking.agents and not masking.too_few_agents
             if is_agent:  # a home that cannot solve its problem must fail before others depend on it
                 _answer(view, group, start)
-            if is_agent or self._party_id == view.session.coordinator:
+            if is_agent or (self._party_id == view.session.coordinator and masking.hosted):
                 self._keep(state)
                 await self._send(
                     "join_masked", JoinMasked(session_id=state.session_id, public_key=state.public_key)

@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import AsyncGenerator, Awaitable, Callable
-from contextlib import aclosing
+from contextlib import aclosing, suppress
 from typing import Final, cast
 
 from chaincode.api import NotFound
@@ -11,9 +11,12 @@ from chaincode.metering.records import Period, PeriodRef
 from chaincode.transactive.masked_records import MaskedView
 from chaincode.transactive.messages import SessionId
 from chaincode.transactive.records import Phase
-from network.client import AsyncClient, Event, Refused
+from network.client import AsyncClient, ClientError, Event, Refused
 
 ENDED: Final = {Phase.SETTLED, Phase.VOID}
+
+LOOK_AGAIN_S: Final = 10.0
+"""Without an event a session is read again after so long: after a failover a gateway may lag behind."""
 
 Deadline = Callable[[int], Awaitable[None]]
 """Is given a step's deadline while others are awaited, for a clock that must be moved there."""
@@ -45,25 +48,41 @@ async def read_masked(client: AsyncClient, session_id: str) -> MaskedView:
     return await client.evaluate("transactive:read_masked", SessionId(session_id=session_id), MaskedView)
 
 
-async def next_step(client: AsyncClient, seen: MaskedView, *, pass_deadline: Deadline | None) -> MaskedView:
-    """Return a session once it has left the step that was seen."""
-    session_id, step = seen.session.session_id, (seen.progress.phase, seen.round)
-    height = (await client.describe()).height
-    view = await read_masked(client, session_id)
-    if (view.progress.phase, view.round) != step:
-        return view
-    moving = pass_deadline and asyncio.ensure_future(pass_deadline(view.progress.deadline_s))
+async def steps(
+    client: AsyncClient, session_id: str, *, pass_deadline: Deadline | None = None
+) -> AsyncGenerator[MaskedView]:
+    """Yield a session at its present step and at each later one; the last is its end."""
+    woken, seen = asyncio.Event(), None
+    listening = asyncio.ensure_future(
+        _listen(client, session_id, (await client.describe()).height + 1, woken)
+    )
+    moving: asyncio.Future[None] | None = None
     try:
-        async with _events(client, height + 1, contract="transactive") as events:
+        while seen is None or seen[0] not in ENDED:
+            woken.clear()
+            view = await read_masked(client, session_id)
+            if (view.progress.phase, view.round) != seen:
+                if moving is not None:
+                    moving.cancel()
+                seen, moving = (view.progress.phase, view.round), None
+                yield view
+                continue
+            if moving is None and pass_deadline is not None:
+                moving = asyncio.ensure_future(pass_deadline(view.progress.deadline_s))
+            with suppress(TimeoutError):
+                async with asyncio.timeout(LOOK_AGAIN_S):
+                    await woken.wait()
+    finally:
+        for task in filter(None, (listening, moving)):
+            task.cancel()
+
+
+async def _listen(client: AsyncClient, session_id: str, height: int, woken: asyncio.Event) -> None:
+    with suppress(ClientError):  # the reader looks again in any case, and meets the same fault
+        async with _events(client, height, contract="transactive") as events:
             async for event in events:
                 if session_id.encode() in event.payload:
-                    view = await read_masked(client, session_id)
-                    if (view.progress.phase, view.round) != step:
-                        break
-    finally:
-        if moving:
-            moving.cancel()
-    return view
+                    woken.set()
 
 
 async def until_ended(
@@ -71,9 +90,9 @@ async def until_ended(
 ) -> MaskedView:
     """Return a masked session once it is settled or void."""
     view = await read_masked(client, session_id)
-    while view.progress.phase not in ENDED:
-        view = await next_step(client, view, pass_deadline=pass_deadline)
-    return view
+    if view.progress.phase in ENDED:
+        return view
+    return [each async for each in steps(client, session_id, pass_deadline=pass_deadline)][-1]
 
 
 def _events(

@@ -1,4 +1,4 @@
-"""A relay in front of a gateway that keeps every byte that clients send."""
+"""A relay in front of a gateway that keeps every byte that clients send, and that they are told."""
 
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
@@ -24,6 +24,7 @@ class Wiretap(grpc.GenericRpcHandler):
     def __init__(self, channel):
         self._channel = channel
         self.sent: list[Sent] = []
+        self.answers: list[bytes] = []
 
     def service(self, details):
         async def relay(requests, context):
@@ -36,6 +37,7 @@ class Wiretap(grpc.GenericRpcHandler):
             call = self._channel.stream_stream(details.method)(overheard())
             try:
                 async for answer in call:
+                    self.answers.append(answer)
                     yield answer
             except grpc.aio.AioRpcError as error:
                 await context.abort(error.code(), error.details(), tuple(error.trailing_metadata()))

@@ -1,0 +1,253 @@
+"""Masked sessions, day after day on an in-memory ledger: iterations, and distance from the joint optimum.
+
+`python -m benchmarks.masked_session HOMES.CSV` takes measured homes in place of generated ones.
+"""
+
+import asyncio
+import json
+import time
+from collections.abc import AsyncIterator, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from statistics import median
+from tempfile import TemporaryDirectory
+from types import SimpleNamespace
+from typing import Annotated, Any, TypeVar, cast
+
+import numpy as np
+import typer
+
+from chaincode.accounts.contract import accounts
+from chaincode.accounts.records import Party
+from chaincode.api import Caller, ChaincodeError, Int64Array, Record
+from chaincode.api.context import Event
+from chaincode.metering.contract import metering
+from chaincode.metering.records import OpenPeriod
+from chaincode.registry.contract import registry
+from chaincode.registry.records import Home as RegisteredHome
+from chaincode.testing import MemoryLedger, caller
+from chaincode.transactive.contract import transactive
+from chaincode.transactive.masked_records import OpenMasked
+from market.agents.devices import DeviceState, Outlook
+from market.agents.household import Household, home_over
+from market.coordination.homes import Homes, run_in_process
+from market.data.measurements import MeasuredDays, read_homes
+from market.homes.checks import FloatArray
+from market.homes.community_solver import CommunitySolver, compile_solvers, solve_central
+from market.homes.home import Home, SlotTariff
+from market.homes.solver import HomeSolver
+from market.replay.generated import FIRST, write_generated
+from market.replay.town import BATTERY
+from market.transactive.agent import plan_to_keep
+from market.transactive.participant import DayPlan, Participant
+from market.transactive.terms import masked_terms
+from network.client import AsyncClient, Refused
+from wattloom import DAY_S
+
+R = TypeVar("R", bound=Record)
+
+HOST, UTILITY = caller("town.coordinator", "coordinator"), caller("town.utility", "utility")
+DAYS, FEED_IN, FEE = 7, 0.07, 0.045
+TOWNS = ((0, 5), (7, 3), (30, 10))
+"""Hosted homes, and homes with their own agent."""
+
+
+class Kept:
+    """A participant's memory that lasts as long as the process."""
+
+    state: bytes | None = None
+
+    def load(self) -> bytes | None:
+        """Return what was saved last."""
+        return self.state
+
+    def save(self, state: bytes) -> None:
+        """Replace it."""
+        self.state = state
+
+
+@dataclass(frozen=True, slots=True)
+class MemoryClient:
+    """What a participant uses of a client, on an in-memory ledger; a height counts events."""
+
+    ledger: MemoryLedger
+    who: Caller
+
+    async def evaluate(self, function: str, argument: Record, result: type[R]) -> R:
+        """Run a query."""
+        return self.ledger.evaluate(self.who, function, argument, result)
+
+    async def submit(self, function: str, argument: Record) -> None:
+        """Run a transaction."""
+        try:
+            self.ledger.submit(self.who, function, argument)
+        except ChaincodeError as error:
+            raise Refused(error.code, error.details, str(error)) from error
+
+    async def describe(self) -> SimpleNamespace:
+        """Tell how far the ledger is."""
+        return SimpleNamespace(height=len(self.ledger.events))
+
+    async def events(self, height: int, **_: str) -> AsyncIterator[Event]:
+        """Yield events from a height on, without end."""
+        while True:
+            if height <= len(self.ledger.events):
+                yield self.ledger.events[height - 1]
+                height += 1
+            else:
+                await asyncio.sleep(0)
+
+
+class NotingSolver(CommunitySolver):
+    """Keeps its last answer, before that is rounded to whole watt-hours."""
+
+    last_kwh: FloatArray
+
+    def solve_exchange(self, prices_per_kwh: FloatArray, anchors_kwh: FloatArray, rho: float) -> FloatArray:
+        """Answer as `CommunitySolver` does."""
+        self.last_kwh = super().solve_exchange(prices_per_kwh, anchors_kwh, rho)
+        return self.last_kwh
+
+
+class Street(MemoryLedger):
+    """A ledger with registered homes, of which the first have their own agent."""
+
+    def __init__(self, names: Sequence[str], *, agents: int, time_s: int) -> None:
+        super().__init__([accounts, registry, metering, transactive], time_s=time_s)
+        self.parties, self.agents = [f"town.{name}" for name in names], agents
+        self.submit(UTILITY, "accounts:open", Party(party_id=UTILITY.party_id))
+        for party_id in self.parties:
+            home = RegisteredHome(party_id=party_id, limit_wh=14_000)
+            self.submit(caller("town.office", "registrar"), "registry:register_home", home)
+
+    def open_day(self, slots: range, tariff: SlotTariff, start_price_per_kwh: FloatArray) -> str:
+        """Open a period and its session as the service does; return the session's id."""
+        period = OpenPeriod(
+            slot_start_s=slots.start,
+            slot_s=cast("Any", slots.step),
+            slots=len(slots),
+            shortfall_nano_per_wh=Int64Array([240_000]),
+            surplus_nano_per_wh=Int64Array([70_000]),
+            wait_s=600,
+            correct_s=DAY_S,
+        )
+        self.submit(UTILITY, "metering:open_period", period)
+        terms = masked_terms(tariff, slots, homes=len(self.parties), start_price_per_kwh=start_price_per_kwh)
+        opening = OpenMasked(
+            session_id=f"day-{slots.start}",
+            homes=sorted(self.parties),
+            agents=sorted(self.parties[: self.agents]),
+            terms=terms,
+            within_s=900,
+        )
+        self.submit(HOST, "transactive:open_masked", opening)
+        return opening.session_id
+
+    async def plan(self, session_id: str, homes: Sequence[Home]) -> tuple[list[DayPlan], FloatArray]:
+        """Let all take part; return what each agent and the host are left with, and all decisions (N, T)."""
+        groups = [NotingSolver.of([home]) for home in homes[: self.agents]]
+        runs = [
+            self.participant(caller(party_id, "home")).run(session_id, group)
+            for party_id, group in zip(self.parties, groups, strict=False)
+        ]
+        if hosted := homes[self.agents :]:
+            sides = Homes(hosted)
+            run_in_process(sides)
+            groups.append(NotingSolver.of(hosted))
+            runs.append(self.participant(HOST).run(session_id, groups[-1], start_kwh=sides.anchor_kwh))
+        found = await asyncio.gather(*runs)
+        return found, np.concatenate([cast("NotingSolver", group).last_kwh for group in groups])
+
+    def participant(self, who: Caller, memory: Kept | None = None) -> Participant:
+        """Return a participant that acts on this ledger."""
+        return Participant(cast("AsyncClient", MemoryClient(self, who)), who.party_id, memory or Kept())
+
+
+def example_tariff(slot_s: int) -> SlotTariff:
+    """Return a day of the replay's example tariff."""
+    hours = np.arange(0, DAY_S, slot_s) // 3_600
+    prices = np.select([(hours < 6) | (hours >= 22), (hours >= 17) & (hours < 21)], [0.16, 0.36], 0.24)
+    return SlotTariff(prices, 0.0, FEED_IN, neighbour_charge_per_kwh=FEE)
+
+
+def lost_share(homes: Sequence[Home], plans_kwh: FloatArray) -> float:
+    """Return the share of the joint saving that plans lose; the utility makes up for their imbalance."""
+    solvers, tariff, lack_kwh = list(map(HomeSolver, homes)), homes[0].tariff, plans_kwh.sum(axis=0)
+    cost = sum(
+        plan_to_keep(solver, plan, decided_kwh=plan).objective
+        for solver, plan in zip(solvers, plans_kwh, strict=True)
+    )
+    cost += float(np.where(lack_kwh > 0, tariff.energy_prices(lack_kwh.size) - FEE, FEED_IN) @ lack_kwh)
+    best, alone = solve_central(homes).objective, sum(each.stand_alone().objective for each in solvers)
+    return (cost - best) / (alone - best)
+
+
+def _problems(measured: MeasuredDays, rows: Sequence[int], slots: range) -> list[Home]:
+    first = (slots.start - measured.slot_start_s) // slots.step
+    day, outlook = slice(first, first + len(slots)), Outlook(slots, measured.zone, None)
+    return [
+        home_over(
+            Household(home=f"home{row}", meter="", battery=BATTERY if each.pv_kwh.any() else None),
+            example_tariff(slots.step),
+            outlook,
+            load_kwh=each.load_kwh[day],
+            sun_kwh=each.pv_kwh[day],
+            state=DeviceState(),
+        )
+        for row in rows
+        for each in [measured.homes[row]]
+    ]
+
+
+def measure(measured: MeasuredDays, hosted: int, agents: int, *, from_yesterday: bool) -> dict[str, Any]:
+    """Let a town plan its days; homes are taken evenly from the file, and agents evenly from those."""
+    rows = np.linspace(0, len(measured.homes) - 1, hosted + agents).astype(int).tolist()
+    at_home = [rows[at] for at in np.linspace(0, len(rows) - 1, agents).astype(int)]
+    rows = [*at_home, *(row for row in rows if row not in at_home)]
+    street = Street([f"home{row}" for row in rows], agents=agents, time_s=measured.slot_start_s - DAY_S)
+    tariff = example_tariff(measured.slot_s)
+    highest = tariff.energy_prices(DAY_S // measured.slot_s) - FEE
+    price = middle = (highest + FEED_IN) / 2
+    iterations, lost, cpu_s = [], [], []
+    for day in range(DAYS):
+        slots = range(
+            measured.slot_start_s + day * DAY_S, measured.slot_start_s + (day + 1) * DAY_S, measured.slot_s
+        )
+        homes, began_s = _problems(measured, rows, slots), time.process_time()
+        found, plans_kwh = asyncio.run(street.plan(street.open_day(slots, tariff, price), homes))
+        cpu_s.append(time.process_time() - began_s)
+        iterations.append(found[0].iterations)
+        lost.append(100 * lost_share(homes, plans_kwh))
+        price = np.clip(found[0].prices_per_kwh, FEED_IN, highest) if from_yesterday else middle
+    return {
+        "hosted": hosted,
+        "agents": agents,
+        "slots": DAY_S // measured.slot_s,
+        "start": "yesterday" if from_yesterday else "middle",
+        "iterations": median(iterations[1:]),
+        "most_iterations": max(iterations[1:]),
+        "lost_percent": round(median(lost[1:]), 2),
+        "most_lost_percent": round(max(lost[1:]), 2),
+        "cpu_s": round(median(cpu_s[1:]), 2),
+    }
+
+
+def run(file: Path | None = None) -> list[dict[str, Any]]:
+    """Measure each town from yesterday's prices and from the middle price; the first day does not count."""
+    compile_solvers()
+    with TemporaryDirectory(prefix="wattloom-") as scratch:
+        if file is None:
+            file = Path(scratch, "homes.csv")
+            write_generated(file, homes=max(map(sum, TOWNS)), days=DAYS, slot_s=900, first=FIRST)
+        measured = read_homes(file, days=DAYS, leave_out_gaps=True)
+    towns = [town for town in TOWNS if sum(town) <= len(measured.homes)]
+    return [measure(measured, *town, from_yesterday=warm) for town in towns for warm in (True, False)]
+
+
+def main(homes: Annotated[Path, typer.Argument(help="File of measured homes with seven days.")]) -> None:
+    """Print the measurements as JSON."""
+    typer.echo(json.dumps(run(homes), indent=1))
+
+
+if __name__ == "__main__":
+    typer.run(main)
