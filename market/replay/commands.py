@@ -3,13 +3,24 @@
 import asyncio
 from datetime import timedelta
 from pathlib import Path
-from typing import Annotated, Literal
+from typing import TYPE_CHECKING, Annotated, Literal
 
 import typer
 
 from market.local_time import local_time
 from market.service.agenda import Duty, Event
 from wattloom.terminal import AsJson, fail, show_facts, show_progress, show_table, tell
+
+if TYPE_CHECKING:
+    from market.replay.result import TownResult
+
+WAYS = {
+    "inverter": "alone, by the inverter's rule",
+    "alone": "alone, each with its agent",
+    "sharing": "the same, and sharing",
+    "market": "in this market",
+    "perfect": "one planner who knows the days",
+}
 
 
 def replay(
@@ -44,7 +55,8 @@ def replay(
 ) -> None:
     """Simulate a market on past meter data, and show what each home paid.
 
-    The comparison is with each home alone, and with all homes planned together, both with perfect forecasts.
+    The comparison is with each home alone with the same forecasts and devices, with an inverter's
+    self-consumption rule, with sharing alone, and with one planner who knows the days.
     """
     from market.homes.community_solver import compile_solvers
     from market.replay.generated import generated_homes
@@ -88,24 +100,45 @@ def replay(
             f"only {found.billed} of {days} days were billed; see the journal: wattloom market status {to}",
             exit_code=1,
         )
-    alone, paid = float(found.alone.sum()), float(found.paid.sum())
     last = replayed.first + timedelta(days=days - 1)
-    facts = {
-        "days": f"{replayed.first} to {last}",
-        "homes": len(found.homes),
-        "paid": round(paid, 2),
-        "alone": round(alone, 2),
-        "perfect": round(found.perfect, 2),
-        "kept_percent": round(100 * found.kept, 1),
-        "losers": found.losers,
-    }
+    _show(found, f"{replayed.first} to {last}", as_json=as_json)
+
+
+def _show(found: "TownResult", days: str, *, as_json: bool) -> None:
+    ways, saved = found.ways, float(found.saved.sum())
     if as_json:
+        facts = {
+            "days": days,
+            "homes": len(found.homes),
+            "paid": round(ways["market"].paid, 2),
+            **{name: round(cost.paid, 2) for name, cost in ways.items() if name != "market"},
+            "wear": {name: round(cost.wear, 2) for name, cost in ways.items()},
+            "invoiced": found.invoiced_cents / 100,
+            "rebate": round(float(found.rebate.sum()), 2),
+            "saved": round(saved, 2),
+            "kept_percent": round(100 * found.kept, 1),
+            "losers": found.losers,
+        }
         show_facts(facts, as_json=True)
         return
-    rows = zip(found.homes, found.alone, found.paid, found.alone - found.paid, strict=True)
+    more_wear = found.alone - found.paid - found.saved
+    rows = zip(found.homes, found.alone, found.paid, found.rebate, more_wear, found.saved, strict=True)
     show_table(
-        ("home", "alone", "paid", "saved"),
-        [(name, *(f"{each:.2f}" for each in money)) for name, *money in rows],
+        ("home", "alone", "paid", "after a rebate of", "more wear", "saved"),
+        [(name, *map(_money, amounts)) for name, *amounts in rows],
     )
-    typer.echo(f"{facts['days']}: {len(found.homes)} homes paid {paid:.2f}")
-    typer.echo(f"had they known these days before: alone {alone:.2f}, planned together {found.perfect:.2f}")
+    typer.echo()
+    show_table(
+        ("all homes", "pay", "battery wear", "of the possible saving"),
+        [
+            (WAYS[name], _money(cost.paid), _money(cost.wear), f"{round(100 * found.kept_by(name))} %")
+            for name, cost in ways.items()
+        ],
+    )
+    outcome = f"saved {_money(saved)}" if round(saved, 2) >= 0 else f"lost {_money(-saved)}"
+    typer.echo(f"{days}: {len(found.homes)} homes paid {_money(ways['market'].paid)}, and {outcome}")
+    typer.echo(f"with VAT and fixed charges, their invoices come to {_money(found.invoiced_cents / 100)}")
+
+
+def _money(amount: float) -> str:
+    return f"{amount:z.2f}"

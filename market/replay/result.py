@@ -1,24 +1,39 @@
-"""What a replayed town has paid by its ledger, beside what its homes would have paid alone."""
+"""What a replayed town was invoiced, beside what its homes would have paid without the community."""
 
 from collections import defaultdict
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field
 from datetime import date, timedelta
+from itertools import groupby
+from typing import NamedTuple
 
 import numpy as np
 
-from chaincode.metering.records import HomeBill, HomeTrades, PageOfPeriod
-from chaincode.transactive.messages import PageOfRecords
-from chaincode.transactive.records import Bill
-from market.agents.devices import DeviceState
-from market.agents.household import home_over
+from market.agents.alone import state_at_midnight
+from market.agents.household import Household
+from market.agents.ledger import Alone
+from market.agents.saving import day_of, meter_alone_wh, wear_nano
+from market.agents.simulated import Surroundings
+from market.agents.store import Reading, Source, Store
+from market.billing.billed import BilledPeriod, read_billed
+from market.billing.home_month import bill_month
 from market.homes.checks import FloatArray
-from market.homes.community_solver import solve_central
-from market.homes.home import Home
-from market.homes.solver import HomeSolver
+from market.local_time import Ints
+from market.replay.baselines import (
+    Cost,
+    Situation,
+    at_tariff,
+    bill_in_memory,
+    by_inverter,
+    by_one_planner,
+    energy_cost,
+)
 from market.service.market import Market
-from market.units import NANO, WH_PER_KWH
-from network.client import list_all_async
+from market.units import NANO
+
+
+def _no_homes() -> FloatArray:
+    return np.zeros(0)
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,10 +43,15 @@ class TownResult:
     Attributes
     ----------
     homes : names, in the order of all rows
-    paid : (N,), by the ledger: firm trades, bills for what was left, and fees on neighbours' energy
-    alone : (N,), with the utility's tariff alone, had each home known its days
-    perfect : of all homes together, had one planner known them
+    paid : (N,), the lines of each home's invoices
+    alone : (N,), at the tariff, had each home planned by itself with the same forecasts and devices
+    perfect : of all homes together, had one planner known the days
     billed : how many days have a bill of every home
+    invoiced_cents : the totals of all invoices, with VAT and fixed charges
+    rebate : (N,), what sharing took off the tariff; `paid` includes it
+    wear, alone_wear, perfect_wear : of the batteries in these three cases
+    inverter : of all homes without agents and neighbours, by the self-consumption rule
+    sharing : of all homes, had they planned as `alone` and then shared
     """
 
     homes: tuple[str, ...]
@@ -39,67 +59,180 @@ class TownResult:
     alone: FloatArray
     perfect: float
     billed: int
+    invoiced_cents: int = 0
+    rebate: FloatArray = field(default_factory=_no_homes)
+    wear: FloatArray | float = 0.0
+    alone_wear: FloatArray | float = 0.0
+    perfect_wear: float = 0.0
+    inverter: Cost = field(default_factory=Cost)
+    sharing: Cost = field(default_factory=Cost)
+
+    @property
+    def saved(self) -> FloatArray:
+        """What each home is better off than alone, after wear, (N,)."""
+        return self.alone + self.alone_wear - self.paid - self.wear
+
+    @property
+    def ways(self) -> dict[str, Cost]:
+        """The cost of all homes in each way, from no control to the best."""
+        return {
+            "inverter": self.inverter,
+            "alone": Cost(float(self.alone.sum()), float(np.sum(self.alone_wear))),
+            "sharing": self.sharing,
+            "market": Cost(float(self.paid.sum()), float(np.sum(self.wear))),
+            "perfect": Cost(self.perfect, self.perfect_wear),
+        }
 
     @property
     def kept(self) -> float:
         """The share of the possible saving that was made."""
-        possible = float(self.alone.sum()) - self.perfect
-        return (float(self.alone.sum()) - float(self.paid.sum())) / possible if possible > 0 else 0.0
+        return self.kept_by("market")
+
+    def kept_by(self, way: str) -> float:
+        """Return the share of the possible saving that one of the `ways` makes."""
+        totals = {name: cost.total for name, cost in self.ways.items()}
+        possible = totals["alone"] - totals["perfect"]
+        return (totals["alone"] - totals[way]) / possible if possible > LEAST_SAVING else 0.0
 
     @property
     def losers(self) -> list[str]:
-        """Homes that pay more than alone, by more than a cent."""
-        return [
-            home
-            for home, paid, alone in zip(self.homes, self.paid, self.alone, strict=True)
-            if paid > alone + 0.01
-        ]
+        """Homes that are worse off than alone, by more than a cent."""
+        return [home for home, saved in zip(self.homes, self.saved, strict=True) if saved < -LEAST_SAVING]
+
+    @classmethod
+    def of(cls, months: "Sequence[TownResult]") -> "TownResult":
+        """Return the sum of results of the same homes."""
+        return cls(
+            homes=months[0].homes,
+            paid=np.sum([each.paid for each in months], axis=0),
+            alone=np.sum([each.alone for each in months], axis=0),
+            perfect=sum(each.perfect for each in months),
+            billed=sum(each.billed for each in months),
+            invoiced_cents=sum(each.invoiced_cents for each in months),
+            rebate=np.sum([each.rebate for each in months], axis=0),
+            wear=np.sum([each.wear for each in months], axis=0),
+            alone_wear=np.sum([each.alone_wear for each in months], axis=0),
+            perfect_wear=sum(each.perfect_wear for each in months),
+            inverter=Cost.of([each.inverter for each in months]),
+            sharing=Cost.of([each.sharing for each in months]),
+        )
+
+
+LEAST_SAVING = 0.01
+"""Less than a cent is rounding."""
 
 
 async def result_of(market: Market, first: date, days: int) -> TownResult:
-    """Read what homes have paid for some days, and compute what they could have."""
-    parties = [market.town.party(each.home) for each in market.homes]  # without homes that have left
-    by_party, billed = defaultdict[str, float](float), 0
-    for number in range(days):
-        day = first + timedelta(days=number)
-        asked = PageOfPeriod(
-            organisation=market.settings.organisation, slot_start_s=market.slots_of(day).start, limit=1_000
+    """Read what homes were billed for some days, and compute what they could have been."""
+    ledger, months = Alone(market.settings.calendar, market.tariff), []
+    for month in by_month(first, days):
+        statements = market.records.statements(
+            market.slots_of(month[0]).start, market.slots_of(month[-1]).stop
         )
-        fees = market.tariff.prices(market.slots_of(day)).neighbours
-        session = PageOfRecords(session_id=market.town.session_of(day), limit=1_000)
-        period = await market.period(day)
-        if not (period and period.by_meter):  # rules 1 leave this fee to invoices
-            async for sold in list_all_async(market.utility, "transactive:list_bills", session, Bill):
-                by_party[sold.party_id] += float(np.maximum(sold.trades_wh.values, 0) @ fees) / NANO
-        async for each in list_all_async(market.utility, "metering:list_trades", asked, HomeTrades):
-            by_party[each.party_id] += sum(each.trades.paid_nano) / NANO
-        bills = [
-            bill async for bill in list_all_async(market.utility, "metering:list_bills", asked, HomeBill)
-        ]
-        for bill in bills:
-            by_party[bill.party_id] += bill.amount_nano / NANO
-        billed += {bill.party_id for bill in bills} >= set(parties)
-    paid = np.array([by_party[party] for party in parties])
-    homes = _homes(market, first, days)
-    alone = np.array([HomeSolver(home).stand_alone().payment - home.tariff.fixed_charge for home in homes])
-    best = solve_central(homes)
-    perfect = sum(each.payment for each in best.schedules) - sum(home.tariff.fixed_charge for home in homes)
-    return TownResult(tuple(each.home for each in market.homes), paid, alone, perfect, billed)
+        billed = await read_billed(market.utility, statements)
+        months.append(month_result(market.homes, ledger, market.records, month, billed))
+    return TownResult.of(months)
 
 
-def _homes(market: Market, first: date, days: int) -> Sequence[Home]:
-    """Return each home over all days, which it knows."""
-    slots = range(
-        market.slots_of(first).start,
-        market.slots_of(first + timedelta(days=days)).start,
-        market.settings.slot_s,
-    )
-    seen = [market.houses.measured(market.homes, at_s) for at_s in slots]
-    load, sun = (
-        np.array([each[which] for each in seen if each is not None]).T / WH_PER_KWH for which in (0, 1)
-    )
-    outlook = market.outlook(slots, at_s=slots.stop)
-    return [
-        home_over(each, tariff, outlook, load_kwh=load[row], sun_kwh=sun[row], state=DeviceState())
-        for row, (each, tariff) in enumerate(zip(market.homes, market.tariffs(slots), strict=True))
+def by_month(first: date, days: int) -> Iterator[list[date]]:
+    """Yield the days of each calendar month, as invoices take them."""
+    for _, month in groupby(
+        (first + timedelta(days=more) for more in range(days)), key=lambda day: day.month
+    ):
+        yield list(month)
+
+
+class _Day(NamedTuple):
+    """A home's day as it was lived, its meter alone, and its battery's wear in both cases."""
+
+    lived: Reading
+    alone_wh: Ints
+    wear: float
+    alone_wear: float
+
+
+def month_result(
+    homes: Sequence[Household],
+    ledger: Alone,
+    store: Store,
+    days: Sequence[date],
+    billed: Sequence[BilledPeriod],
+) -> TownResult:
+    """Return the result of a month's days; a day on which a home has no bill counts nowhere for it.
+
+    The baselines begin with the devices as they were, so that none lacks the energy that batteries held.
+    """
+    tariff, spans = ledger.tariff, [ledger.calendar.slots_of(day) for day in days]
+    slots = range(spans[0].start, spans[-1].stop, spans[0].step)
+    bills: dict[str, dict[int, BilledPeriod]] = {each.home: {} for each in homes}
+    for each in sorted(billed, key=lambda each: each.period.slot_start_s):
+        bills.setdefault(each.statement.home, {})[each.period.slot_start_s] = each
+    rows = [[_day(home, store, span, bills[home.home].get(span.start)) for span in spans] for home in homes]
+    months = [bill_month(tariff, list(own.values())) if (own := bills[each.home]) else None for each in homes]
+    situations = [
+        Situation(
+            home, _around(row, slots, ledger), state_at_midnight(home, store, ledger, days[0], Source.LIVE)
+        )
+        for home, row in zip(homes, rows, strict=True)
     ]
+    perfect = by_one_planner(tariff, situations)
+    alone_wear = np.array([sum(day.alone_wear for day in row) for row in rows])
+    return TownResult(
+        homes=tuple(each.home for each in homes),
+        paid=np.array([energy_cost(each.invoice) if each else 0.0 for each in months]),
+        alone=np.array(
+            [at_tariff(tariff, slots, np.concatenate([day.alone_wh for day in row])) for row in rows]
+        ),
+        perfect=perfect.paid,
+        billed=sum(all(span.start in bills[each.home] for each in homes) for span in spans),
+        invoiced_cents=sum(each.invoice.total_cents for each in months if each),
+        rebate=np.array([each.rebate_nano / NANO if each else 0.0 for each in months]),
+        wear=np.array([sum(day.wear for day in row) for row in rows]),
+        alone_wear=alone_wear,
+        perfect_wear=perfect.wear,
+        inverter=Cost.of([by_inverter(tariff, each) for each in situations]),
+        sharing=Cost(
+            _by_sharing(ledger, spans, [bills[each.home] for each in homes], rows), float(alone_wear.sum())
+        ),
+    )
+
+
+def _day(home: Household, store: Store, slots: range, bill: BilledPeriod | None) -> _Day:
+    """Return a day; where devices have not told all of it, the meter's import is use and its export sun."""
+    metered_wh = np.array(bill.statement.metered_wh.values if bill else [0] * len(slots))
+    lived, alone = (bill and day_of(home, store, slots, source) for source in (Source.LIVE, Source.ALONE))
+    if lived is None:
+        load_wh, sun_wh = np.maximum([metered_wh, -metered_wh], 0).tolist()
+        return _Day(Reading(net_wh=metered_wh.tolist(), load_wh=load_wh, sun_wh=sun_wh), metered_wh, 0.0, 0.0)
+    alone_wh = metered_wh if alone is None else metered_wh - lived.net_wh + meter_alone_wh(alone, lived)
+    return _Day(lived, alone_wh, wear_nano(home, lived) / NANO, wear_nano(home, alone or lived) / NANO)
+
+
+def _around(days: Sequence[_Day], slots: range, ledger: Alone) -> Surroundings:
+    outdoor_c = [each for day in days for each in day.lived.outdoor_c]
+    return Surroundings(
+        slots,
+        ledger.calendar.zone,
+        [wh for day in days for wh in day.lived.unsteered_wh],
+        [wh for day in days for wh in day.lived.sun_wh],
+        outdoor_c if len(outdoor_c) == len(slots) else None,
+    )
+
+
+def _by_sharing(
+    ledger: Alone,
+    spans: Sequence[range],
+    bills: Sequence[dict[int, BilledPeriod]],
+    rows: Sequence[Sequence[_Day]],
+) -> float:
+    """Return what all homes pay if their meters are those of their days alone, and the contract shares."""
+    by_home = defaultdict[str, list[BilledPeriod]](list)
+    for at, span in enumerate(spans):
+        there = [
+            (own[span.start], row[at]) for own, row in zip(bills, rows, strict=True) if span.start in own
+        ]
+        if there:
+            meters_wh = {bill.statement.party_id: day.alone_wh for bill, day in there}
+            for each in bill_in_memory(there[0][0].period, meters_wh):
+                by_home[each.statement.party_id].append(each)
+    return sum(energy_cost(bill_month(ledger.tariff, own).invoice) for own in by_home.values())

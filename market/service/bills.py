@@ -2,11 +2,14 @@
 
 import asyncio
 from collections.abc import Sequence
+from datetime import date
 from typing import Final
 
 import numpy as np
 
 from chaincode.metering.records import PeriodRef, Vouched
+from market.agents.alone import relive_alone
+from market.agents.ledger import Alone
 from market.billing.inputs import paid_per_slot, per_slot
 from market.billing.settlement import make_statements, settle
 from market.billing.signed_readings import commit
@@ -19,6 +22,7 @@ from market.service.private_trades import billed_otherwise, declared_trades, tra
 from market.service.readings import readings_of, take_inbox
 from market.units import NANO
 from network.client import Refused
+from wattloom.errors import WattloomError
 from wattloom.logs import log
 
 MARGIN_S: Final = 3_600
@@ -29,6 +33,7 @@ async def bill_days(market: Market, event: Event) -> str:
     """Take new readings, and bill yesterday and all days that they change; say what came of it."""
     notes = await asyncio.to_thread(take_inbox, market.town, market.records)
     notes += await asyncio.to_thread(erase_due, market.town, market.records, market.day(event.at_s))
+    await _estimate_alone(market, market.day(event.subject_s))
     with declared_trades(market.town) as declared:
         private = declared.list_complete() if declared else []
     for day_start_s in billed_otherwise(market, private, at_s=event.at_s):
@@ -48,6 +53,21 @@ async def bill_days(market: Market, event: Event) -> str:
                 market.records.settle_day(day_start_s, due[day_start_s])
         notes.append(note if day_start_s == event.subject_s else f"{market.day(day_start_s)}: {note}")
     return "; ".join(reversed(notes))
+
+
+async def _estimate_alone(market: Market, day: date) -> None:
+    """Before a day is billed, let homes whose devices neighbours could sway live it again alone."""
+    plans_together = market.settings.trading.coordination != "none"
+    swayed = [
+        each
+        for each in market.homes
+        if each.is_hosted and each.trades_on(day) and (plans_together or each.agent_orders)
+    ]
+    ledger = Alone(market.settings.calendar, market.tariff)
+    try:
+        await asyncio.to_thread(relive_alone, swayed, ledger, market.records, day)
+    except WattloomError as error:  # bills matter more
+        log.warning("a day has no estimate of savings", day=str(day), reason=str(error))
 
 
 async def bill_day(market: Market, day_start_s: int, private: Sequence[PrivateTrade]) -> str:

@@ -31,6 +31,7 @@ from market.portal.money.home_bills import (
     month_end,
     with_rebate,
 )
+from market.portal.money.savings import Savings, saved_nano, savings_of
 from market.store.records import Fact, Kind, Movement
 from market.units import NANO, WH_PER_KWH
 
@@ -66,6 +67,7 @@ class Money(msgspec.Struct, frozen=True, kw_only=True):
     due_nano : what bills will still take from it; negative: bring to it
     credit_nano : how much it may owe
     latest : the latest month that has a bill
+    saved_nano : estimate of what the community has saved the home in that month; negative: a loss
     months : what billed days came to, the latest month first
     payments : what came into the account, or left it, beside bills and trades; the latest first
     """
@@ -77,6 +79,7 @@ class Money(msgspec.Struct, frozen=True, kw_only=True):
     months: list[MonthBill]
     invoices: list[Invoice]
     payments: list[Movement]
+    saved_nano: int | None = None
 
     @property
     def left_nano(self) -> int:
@@ -101,6 +104,7 @@ def money() -> Answer[Money]:
         due_nano=sum(each.amount_nano - each.paid_nano for each in bills),
         credit_nano=0 if home is None else home.credit_limit_nano,
         latest=with_rebate(portal, household, months[0]) if months else None,
+        saved_nano=_saved_in(months[0].month) if months else None,
         months=months,
         invoices=_invoices(household.home),
         payments=[each for each in moved if each.kind not in {Kind.SESSION, Kind.ORDERS, Kind.BILL}][::-1],
@@ -108,11 +112,20 @@ def money() -> Answer[Money]:
     return show("money.html", figures)
 
 
+@bp.get("/money/savings", endpoint="savings")
+@bp.get("/money/savings.json", endpoint="savings_as_json")
+def savings() -> Answer[Savings]:
+    """Show what the community has saved the home, or cost it, by day, by month and since it joined."""
+    portal = the_portal()
+    return show("savings.html", savings_of(portal, own_household(), 0, int(portal.now_s())) or abort(404))
+
+
 @bp.get("/money/month/<month>", endpoint="month")
 @bp.get("/money/month/<month>.json", endpoint="month_as_json")
 def month(month: str) -> Answer[Month]:
     """Show what each day of a month cost."""
-    return show("month.html", with_rebate(the_portal(), own_household(), _month(month)))
+    figures = with_rebate(the_portal(), own_household(), _month(month))
+    return show("month.html", figures, saved_nano=_saved_in(figures.month))
 
 
 @bp.get("/money/month/<month>.csv")
@@ -127,7 +140,9 @@ def month_as_csv(month: str) -> ResponseReturnValue:
 @bp.get("/money/day/<day>.json", endpoint="day_as_json")
 def day(day: str) -> Answer[DayBill]:
     """Show a day's bill, slot by slot."""
-    return show("day.html", _day(day), agreed_in=_agreed_in)
+    bill = _day(day)
+    saved = saved_nano(the_portal(), own_household(), bill.day, bill.day + timedelta(days=1))
+    return show("day.html", bill, agreed_in=_agreed_in, saved_nano=saved)
 
 
 @bp.get("/money/day/<day>.csv")
@@ -279,6 +294,10 @@ def _month(month: str) -> MonthBill:
     first = date_of_address(f"{month}-01")
     found = month_bills(the_portal(), own_household(), first, month_end(first))
     return found[0] if found else abort(404)
+
+
+def _saved_in(month: date) -> int | None:
+    return saved_nano(the_portal(), own_household(), month, month_end(month))
 
 
 def _folder() -> Path:

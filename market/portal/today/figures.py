@@ -66,6 +66,7 @@ class Saving(msgspec.Struct, frozen=True, kw_only=True):
     bought_wh, sold_wh : traded with neighbours before delivery
     bought_less_nano, sold_more_nano : what these trades saved and earned beside the utility's prices
     co2_avoided_g : None unless the utility says what the grid's energy emits
+    saved_nano : estimate of what the home is better off than without the community; negative: a loss
     """
 
     day: date
@@ -78,6 +79,7 @@ class Saving(msgspec.Struct, frozen=True, kw_only=True):
     bought_less_nano: int
     sold_more_nano: int
     co2_avoided_g: int | None
+    saved_nano: int | None = None
 
 
 class HomeDay(msgspec.Struct, frozen=True, kw_only=True):

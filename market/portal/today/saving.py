@@ -11,6 +11,7 @@ from market.agents.household import Household
 from market.agents.store import Source
 from market.portal.context import Portal
 from market.portal.money.home_bills import DayBill, day_bill
+from market.portal.money.savings import saved_nano
 from market.portal.today.co2 import avoided_g
 from market.portal.today.figures import Saving
 from market.store.records import Bill
@@ -26,7 +27,7 @@ def saving_of(portal: Portal, household: Household, today: date) -> Saving | Non
     bill = portal.views.last_bill(party, first, end)
     if bill is None:
         return None
-    known, basis = _SAVINGS.setdefault(portal, {}), (bill, portal.tariff, portal.town.settings)
+    known, basis = _SAVINGS.setdefault(portal, {}), (bill, household, portal.tariff, portal.town.settings)
     if party in known and known[party][0] == basis:
         return known[party][1]
     saving = _saving_by(portal, household, bill)
@@ -75,6 +76,7 @@ def _saving_by(portal: Portal, household: Household, bill: Bill) -> Saving | Non
         bought_less_nano=less_nano,
         sold_more_nano=more_nano,
         co2_avoided_g=_co2_avoided_g(portal, household, billed),
+        saved_nano=saved_nano(portal, household, day, day + timedelta(days=1)),
     )
 
 

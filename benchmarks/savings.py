@@ -1,0 +1,157 @@
+"""What measured homes save, month by month: `python -m benchmarks.savings HOMES.csv --days 357`.
+
+It is `wattloom market replay` without ledger, databases and gRPC, and so about four times cheaper: the same
+agents, joint plans, contract arithmetic and baselines, in memory. A test holds the two together.
+"""
+
+import asyncio
+import json
+import tempfile
+import time
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field
+from datetime import date, timedelta
+from pathlib import Path
+from typing import Annotated
+
+import numpy as np
+import typer
+from msgspec.structs import asdict, replace
+
+from chaincode.api import Int64Array
+from chaincode.metering.records import Period
+from market.agents.agent import Agent
+from market.agents.alone import relive_alone
+from market.agents.batch import begin_slot, close_slots, live_through, observe
+from market.agents.household import Household
+from market.agents.ledger import Alone
+from market.agents.outlook import day_problems
+from market.agents.simulated import SimulatedDevices, Surroundings
+from market.agents.store import MemoryStore, Source
+from market.billing.billed import BilledPeriod
+from market.billing.key import SharingKey, make_period
+from market.coordination.homes import Homes, run_in_process
+from market.local_time import Ints
+from market.replay.baselines import bill_in_memory
+from market.replay.result import TownResult, by_month, month_result
+from market.replay.town import EXAMPLE_TARIFF, Replayed, open_town
+from market.service.agenda import moment_s
+from market.units import NANO, WH_PER_KWH, to_wh
+
+
+@dataclass(slots=True)
+class Sessions(Alone):
+    """A `Ledger` in memory: each day's joint plan, (N, T) Wh, and its dual variable, nano per Wh."""
+
+    planned: dict[date, tuple[Ints, Ints]] = field(default_factory=dict)
+
+    async def plans(self, homes: Sequence[Household], day: date, /) -> Ints:
+        """Return the day's joint plan; zero without one."""
+        return self.planned[day][0] if day in self.planned else await self.trades(homes, day)
+
+
+class TownInMemory:
+    """The homes of a replay that has not begun, with agents, simulated devices and no service."""
+
+    def __init__(self, replayed: Replayed, *, resale: bool = False) -> None:
+        self.replayed, self.settings = replayed, replayed.town.settings
+        self.ledger = Sessions(self.settings.calendar, replayed.town.tariff(), resale)
+        records, measured = replayed.town.records(), replayed.measured
+        self.homes = records.households()
+        self.store = MemoryStore(self.homes)
+        for start_s, told in records.readings(0, replayed.start_s, source=Source.LIVE).items():
+            self.store.put_readings(start_s, told, source=Source.LIVE)
+        records.close()
+        first_s, slot_s = measured.slot_start_s, measured.slot_s
+        starts, self.agents = range(first_s, first_s + measured.slots * slot_s, slot_s), []
+        energy = {each.home_id: (to_wh(each.load_kwh), to_wh(each.pv_kwh)) for each in measured.homes}
+        for home in self.homes:
+            around = Surroundings(starts, measured.zone, *(each.tolist() for each in energy[home.meter]))
+            devices = SimulatedDevices(home, around, at_s=replayed.start_s)
+            self.agents.append(Agent(home, self.ledger, self.store, devices))
+
+    def months(self) -> Iterator[tuple[date, TownResult]]:
+        """Live through all days; yield the first day and the result of each calendar month."""
+        first, alone = self.replayed.first, Alone(self.ledger.calendar, self.ledger.tariff)
+        observe(self.agents, self.replayed.start_s)
+        asyncio.run(self._live(first - timedelta(days=1)))
+        for days in by_month(first, self.replayed.days):
+            billed = []
+            for day in days:
+                asyncio.run(self._live(day))
+                relive_alone(self.homes, alone, self.store, day)
+                billed += self._bill(day)
+            yield days[0], month_result(self.homes, alone, self.store, days, billed)
+
+    async def _live(self, day: date) -> None:
+        slots, session_s = (
+            self.settings.slots_of(day),
+            moment_s(day, self.settings.day.session, self.settings),
+        )
+        for start_s in range(max(slots.start, self.replayed.start_s), slots.stop, slots.step):
+            await begin_slot(self.agents, start_s)
+            if start_s <= session_s < start_s + slots.step:
+                self._plan_together(day + timedelta(days=1), session_s)
+            live_through(self.agents, start_s)
+        close_slots(self.agents, slots.stop)
+
+    def _plan_together(self, day: date, at_s: int) -> None:
+        homes = Homes(day_problems(self.agents, self.settings.slots_of(day), at_s=at_s))
+        price_per_kwh = run_in_process(homes).outcome.price_per_kwh
+        self.ledger.planned[day] = (
+            to_wh(homes.trade_kwh),
+            np.rint(price_per_kwh * NANO / WH_PER_KWH).astype(int),
+        )
+
+    def _bill(self, day: date) -> list[BilledPeriod]:
+        town, slots = self.replayed.town, self.settings.slots_of(day)
+        organisation = self.settings.organisation
+        opened = make_period(
+            self.ledger.tariff, SharingKey(), first=day, days=1, slot_s=slots.step, organisation=organisation
+        )
+        period = replace(
+            Period(organisation=organisation, utility=town.party("utility"), **asdict(opened)),
+            by_meter=True,
+            sharing=opened.sharing and replace(opened.sharing, community_price=True),
+            plan_nano_per_wh=Int64Array(self.ledger.planned[day][1].tolist()),
+        )
+        lived = self.store.readings(slots.start, slots.start + 1, source=Source.LIVE)[slots.start]
+        return bill_in_memory(
+            period, {town.party(home): np.array(each.net_wh) for home, each in lived.items()}
+        )
+
+
+def figures(name: str, result: TownResult) -> dict[str, object]:
+    """Return the line that is printed of a month, or of all."""
+    return {
+        "of": name,
+        "days": result.billed,
+        "cost_with_wear": {way: round(cost.total, 2) for way, cost in result.ways.items()},
+        "paid": round(float(result.paid.sum()), 2),
+        "rebate": round(float(result.rebate.sum()), 2),
+        "kept_percent": round(100 * result.kept, 1),
+        "kept_by_sharing_percent": round(100 * result.kept_by("sharing"), 1),
+        "saved_by_home": result.saved.round(2).tolist(),
+        "cpu_s": round(time.process_time()),
+    }
+
+
+def main(
+    data: Annotated[Path, typer.Argument(help="Meter file; its first 8 days are the agents' history.")],
+    days: Annotated[int, typer.Option(min=1, help="Number of days to trade.")] = 22,
+    homes: Annotated[int, typer.Option(min=2, help="Maximum number of homes.")] = 50,
+    tariff: Annotated[str, typer.Option(help="Tariff file or published tariff.")] = str(EXAMPLE_TARIFF),
+    resale: Annotated[bool, typer.Option(help="Let batteries sell what they have bought.")] = False,
+) -> None:
+    """Print a line of JSON for each month, and one for all of them."""
+    with tempfile.TemporaryDirectory(prefix="wattloom-") as scratch:
+        replayed = open_town(Path(scratch) / "town", data, days=days, tariff=tariff, most_homes=homes)
+        months = []
+        for first, result in TownInMemory(replayed, resale=resale).months():
+            months.append(result)
+            print(json.dumps(figures(f"{first:%Y-%m}", result)), flush=True)
+        print(json.dumps(figures("all", TownResult.of(months))))
+
+
+if __name__ == "__main__":
+    typer.run(main)

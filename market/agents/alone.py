@@ -1,0 +1,60 @@
+"""A home without its community: the same agent lives a day again, with simulated devices and no neighbours.
+
+It has the real home's use, sun and forecasts. Its devices go on from its own last day.
+"""
+
+from collections.abc import Sequence
+from datetime import date, timedelta
+
+from market.agents.agent import Agent
+from market.agents.batch import close_slots, live_through, observe, plan_slot
+from market.agents.devices import DeviceState
+from market.agents.forecasts import HISTORY_DAYS
+from market.agents.history import state_before
+from market.agents.household import Household
+from market.agents.ledger import Alone
+from market.agents.saving import day_of
+from market.agents.simulated import SimulatedDevices, Surroundings
+from market.agents.store import MemoryStore, Source, Store
+
+
+def relive_alone(homes: Sequence[Household], ledger: Alone, store: Store, day: date) -> None:
+    """Keep what homes would have done on a day that is over, as readings of `Source.ALONE`.
+
+    Homes with nothing to steer are left out, and so are those whose devices have not told the whole day.
+    """
+    calendar, flexible = ledger.calendar, [each for each in homes if each.is_flexible]
+    slots = calendar.slots_of(day)
+    lived = {each.home: told for each in flexible if (told := day_of(each, store, slots, Source.LIVE))}
+    if not lived:
+        return
+    memory = MemoryStore(each for each in flexible if each.home in lived)
+    first_s = calendar.slots_of(day - timedelta(days=HISTORY_DAYS)).start
+    only = next(iter(lived)) if len(lived) == 1 else None
+    for source in (Source.LIVE, Source.METER, Source.FEED_IN_METER):
+        for start_s, told in store.readings(first_s, slots.start, source=source, home=only).items():
+            memory.put_readings(start_s, told, source=source)
+    agents = []
+    for home in memory.households.values():
+        real = lived[home.home]
+        outdoor_c = real.outdoor_c if len(real.outdoor_c) == len(slots) else None
+        around = Surroundings(slots, calendar.zone, real.unsteered_wh, real.sun_wh, outdoor_c)
+        state = state_at_midnight(home, store, ledger, day, Source.ALONE)
+        agents.append(
+            Agent(home, ledger, memory, SimulatedDevices(home, around, state=state, at_s=slots.start))
+        )
+    observe(agents, slots.start)
+    for start_s in slots:
+        plan_slot(agents, start_s)
+        live_through(agents, start_s)
+        close_slots(agents, start_s + slots.step)
+    found = memory.readings(slots.start, slots.start + 1, source=Source.LIVE)
+    store.put_readings(slots.start, found.get(slots.start, {}), source=Source.ALONE)
+
+
+def state_at_midnight(home: Household, store: Store, ledger: Alone, day: date, source: Source) -> DeviceState:
+    """Return a home's devices as a day begins, by a source; where that has no day before, as they were."""
+    before = ledger.calendar.slots_of(day - timedelta(days=1))
+    days = store.readings(before.start, before.start + 1, source=source, home=home.home)
+    days = days or store.readings(before.start, before.start + 1, source=Source.LIVE, home=home.home)
+    return state_before({at_s: told[home.home] for at_s, told in days.items()}, before.stop, before.step)

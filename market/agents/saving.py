@@ -1,0 +1,67 @@
+"""What a community saves a home: what its bill takes off the tariff, and what steering for neighbours costs.
+
+The first part is exact. The second compares the day that the home lived with the same day alone; see `alone`.
+"""
+
+import numpy as np
+
+from market.agents.household import Household
+from market.agents.store import Reading, Source, Store
+from market.local_time import Ints
+from market.units import NANO, WH_PER_KWH
+
+
+def steering_nano(household: Household, store: Store, slots: range, buy: Ints, sell: Ints) -> int:
+    """Return how much less a day's energy and wear cost at the tariff than alone; mostly negative.
+
+    It is zero for a day that was not lived again alone.
+
+    Parameters
+    ----------
+    slots : of one day
+    buy, sell : (T,), the utility's prices, nano per Wh
+    """
+    alone = day_of(household, store, slots, Source.ALONE)
+    lived = alone and day_of(household, store, slots, Source.LIVE)
+    if alone is None or lived is None:
+        return 0
+    costs = [
+        net_wh @ np.where(net_wh > 0, buy, sell)
+        for net_wh in (meter_alone_wh(alone, lived), np.array(lived.net_wh))
+    ]
+    return int(costs[0] - costs[1]) + wear_nano(household, alone) - wear_nano(household, lived)
+
+
+def day_of(household: Household, store: Store, slots: range, source: Source) -> Reading | None:
+    """Return what a home's devices did on a day; None unless all of it is known."""
+    found = store.readings(slots.start, slots.start + 1, source=source, home=household.home)
+    day = found.get(slots.start, {}).get(household.home)
+    return day if day is not None and len(day.load_wh) == len(slots) and not day.missing else None
+
+
+def wear_nano(household: Household, day: Reading) -> int:
+    """Return what charging and discharging have worn off a home's battery."""
+    if household.battery is None:
+        return 0
+    moved_wh = np.abs(np.array(day.net_wh) - day.load_wh + day.sun_wh).sum()
+    return round(float(moved_wh) * household.battery.wear_per_kwh * NANO / WH_PER_KWH)
+
+
+def meter_alone_wh(alone: Reading, lived: Reading) -> Ints:
+    """Return the meter of a day alone if car and heat pump take as much as they did, at its times.
+
+    A simulated car comes home every day and a simulated house is an average one. Without this, a real car
+    that stayed away would count as a saving.
+    """
+    net_wh = np.array(alone.net_wh, dtype=np.float64)
+    for simulated_wh, real_wh in zip(_car_and_heat_pump(alone), _car_and_heat_pump(lived), strict=True):
+        total_wh = simulated_wh.sum()
+        net_wh += (simulated_wh * real_wh.sum() / total_wh if total_wh else real_wh) - simulated_wh
+    return np.rint(net_wh).astype(np.int64)
+
+
+def _car_and_heat_pump(day: Reading) -> tuple[Ints, Ints]:
+    steered_wh, pump_wh = (
+        np.array([*row, *[0] * (len(day.net_wh) - len(row))]) for row in (day.steered_wh, day.heat_pump_wh)
+    )
+    return steered_wh - pump_wh, pump_wh

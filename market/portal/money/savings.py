@@ -1,0 +1,113 @@
+"""What the community has saved a home, as an estimate; in 1e-9 of the currency, and negative for a loss.
+
+VAT, fixed charges and peak charges are left out, as on a day's bill.
+"""
+
+from collections import defaultdict
+from datetime import date
+from functools import lru_cache
+
+import msgspec
+import numpy as np
+
+from market.agents.household import Household
+from market.agents.saving import steering_nano
+from market.portal.context import Portal
+from market.portal.money.home_bills import slot_figures
+from market.store.records import Bill
+
+
+class Saved(msgspec.Struct, frozen=True, kw_only=True):
+    """A saving and its parts.
+
+    Fields
+    ------
+    saved_nano : beside the home alone with the same devices and forecasts; the sum of the other three
+    rebate_nano : as on its bills
+    trades_nano : what orders and firm trades have gained beside the tariff; private trades are left out
+    devices_nano : estimate of what devices gained at the tariff by running otherwise, battery wear included
+    """
+
+    saved_nano: int
+    rebate_nano: int
+    trades_nano: int
+    devices_nano: int
+
+
+class SavedDay(Saved, frozen=True, kw_only=True):
+    """The saving of a billed day."""
+
+    day: date
+
+
+class SavedMonth(Saved, frozen=True, kw_only=True):
+    """The saving of a month's billed days; `month` is its first day."""
+
+    month: date
+    days: list[SavedDay]
+
+
+class Savings(Saved, frozen=True, kw_only=True):
+    """The saving since a home has joined, and its months, the latest first.
+
+    Fields
+    ------
+    corrected : days that are left out while their bills are being corrected
+    """
+
+    months: list[SavedMonth]
+    corrected: list[date]
+
+
+class _BeingCorrected(Exception):
+    """A bill has no figures now; raised, so that no cache keeps that."""
+
+
+def savings_of(portal: Portal, household: Household, first_s: int, end_s: int) -> Savings | None:
+    """Return the saving of the days that begin within a time.
+
+    None without a bill, and for a home with its own agent: the utility does not know its devices.
+    """
+    bills = portal.views.bills(portal.town.party(household.home), first_s, end_s)
+    if not bills or not household.is_hosted:
+        return None
+    by_month, corrected = defaultdict[date, list[SavedDay]](list), []
+    for bill in bills:
+        day = portal.local(bill.slot_start_s).date()
+        try:
+            by_month[day.replace(day=1)].append(_saved_on(portal, household, day, bill))
+        except _BeingCorrected:
+            corrected.append(day)
+    months = [SavedMonth(month=month, days=days, **_sums(days)) for month, days in by_month.items()]
+    return Savings(months=months[::-1], corrected=corrected, **_sums(months))
+
+
+def saved_nano(portal: Portal, household: Household, first: date, end: date) -> int | None:
+    """Return the saving from a day on until another; None unless it is known of all their bills."""
+    found = savings_of(portal, household, portal.slots_of(first).start, portal.slots_of(end).start)
+    return None if found is None or found.corrected else found.saved_nano
+
+
+@lru_cache(32_000)  # a month of 1,000 homes; a day is lived again alone before it is billed
+def _saved_on(portal: Portal, household: Household, day: date, bill: Bill) -> SavedDay:
+    slots, basis = slot_figures(portal, household.home, bill), portal.views.basis(bill)
+    if slots is None or basis is None:
+        raise _BeingCorrected
+    buy, sell = slots.shortfall_nano_per_wh, slots.surplus_nano_per_wh
+    private_nano = slots.private_wh * np.where(slots.private_wh > 0, buy - slots.fee_nano_per_wh, sell)
+    on_bill_nano = int((slots.tariff_nano - slots.total_nano - private_nano + slots.private_nano).sum())
+    if not basis.period.by_meter:  # rules 1 leave this fee to the invoice
+        on_bill_nano -= int(np.maximum(slots.agreed_wh, 0) @ slots.fee_nano_per_wh)
+    rebate_nano = int(slots.rebate_nano.sum())
+    devices_nano = steering_nano(household, portal.records, portal.slots_of(day), buy, sell)
+    return SavedDay(
+        day=day,
+        saved_nano=on_bill_nano + devices_nano,
+        rebate_nano=rebate_nano,
+        trades_nano=on_bill_nano - rebate_nano,
+        devices_nano=devices_nano,
+    )
+
+
+def _sums(parts: list[SavedDay] | list[SavedMonth]) -> dict[str, int]:
+    return {name: sum(getattr(each, name) for each in parts) for name in Saved.__struct_fields__}

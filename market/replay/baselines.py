@@ -1,0 +1,135 @@
+"""What a town's result is compared with: the same homes and days under other controls, or other bills."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import NamedTuple
+
+import numpy as np
+
+from chaincode.api import Int64Array
+from chaincode.metering.billing import costs_of, sums_of
+from chaincode.metering.records import HomeBill, Period, Quality, Trades
+from market.agents.devices import DeviceState, Outlook
+from market.agents.household import Household, home_over
+from market.agents.ledger import tariffs_of
+from market.agents.simulated import SimulatedDevices, Surroundings
+from market.billing.billed import BilledPeriod
+from market.billing.statement import Statement
+from market.homes.community_solver import solve_central
+from market.local_time import Ints
+from market.tariffs.invoice import Delivered, Invoice, make_invoice
+from market.tariffs.tariff import Tariff
+from market.units import NANO, WH_PER_KWH
+
+
+class Cost(NamedTuple):
+    """What homes pay without VAT and fixed charges, and their batteries' wear, in the currency."""
+
+    paid: float = 0.0
+    wear: float = 0.0
+
+    @property
+    def total(self) -> float:
+        """Both together, which is what agents minimise."""
+        return self.paid + self.wear
+
+    @classmethod
+    def of(cls, parts: "Sequence[Cost]") -> "Cost":
+        """Return the sum of costs."""
+        return cls(sum(each.paid for each in parts), sum(each.wear for each in parts))
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class Situation:
+    """A home over some days: what nobody steers, and its devices at the start."""
+
+    household: Household
+    around: Surroundings
+    start: DeviceState
+
+
+def energy_cost(invoice: Invoice) -> float:
+    """Return the sum of an invoice's lines without VAT and fixed charges, before it is rounded to cents."""
+    return (
+        sum(line.amount_nano for line in (*invoice.charges, *invoice.income) if line.part != "fixed") / NANO
+    )
+
+
+def at_tariff(tariff: Tariff, slots: range, net_wh: Ints) -> float:
+    """Return the `energy_cost` of a meter's slots without neighbours."""
+    return energy_cost(make_invoice(tariff, Delivered.alone(slots.start, slots.step, net_wh)))
+
+
+def by_inverter(tariff: Tariff, home: Situation) -> Cost:
+    """Return the cost without agent and neighbours: the battery follows the self-consumption rule."""
+    slots, battery = home.around.starts, home.household.battery
+    devices = SimulatedDevices(home.household, home.around, state=home.start, at_s=slots.start)
+    net_wh, moved_kwh = [], 0.0
+    for start_s in slots:
+        moved_kwh += abs(devices.read(start_s + slots.step).battery_w or 0.0) * slots.step / 3600 / WH_PER_KWH
+        net_wh.append(devices.counted_wh)
+    return Cost(
+        at_tariff(tariff, slots, np.array(net_wh)), moved_kwh * battery.wear_per_kwh if battery else 0.0
+    )
+
+
+def by_one_planner(tariff: Tariff, homes: Sequence[Situation]) -> Cost:
+    """Return the least cost of all homes together, had one planner known the days; batteries may resell."""
+    problems = []
+    for each in homes:
+        around = each.around
+        [prices] = tariffs_of(tariff, [each.household], around.starts)
+        outdoor_c = None if around.outdoor_c is None else np.array(around.outdoor_c)
+        load_kwh, sun_kwh = np.array([around.load_wh, around.sun_wh]) / WH_PER_KWH
+        outlook = Outlook(around.starts, around.zone, outdoor_c)
+        problems.append(
+            home_over(
+                each.household,
+                prices,
+                outlook,
+                load_kwh=load_kwh,
+                sun_kwh=sun_kwh,
+                state=each.start,
+                resale=True,
+            )
+        )
+    costs = []
+    for each, plan in zip(homes, solve_central(problems).schedules, strict=True):
+        battery = each.household.battery
+        wear = battery.wear_per_kwh * float(np.abs(plan.net_demand_kwh["battery"]).sum()) if battery else 0.0
+        costs.append(Cost(plan.payment - plan.fixed_cost, wear))
+    return Cost.of(costs)
+
+
+def bill_in_memory(period: Period, metered_wh: Mapping[str, Ints]) -> list[BilledPeriod]:
+    """Return the bills that the contract makes of these meters, by party id, where nobody has traded."""
+    nothing = Int64Array([0] * period.slots)
+    trades = Trades(energy_wh=nothing, paid_nano=nothing)
+    statements = [
+        Statement(
+            party_id=party_id,
+            slot_start_s=period.slot_start_s,
+            salt="00" * 16,
+            metered_wh=Int64Array(wh.tolist()),
+        )
+        for party_id, wh in metered_wh.items()
+    ]
+    sums = sums_of(period, [each.energy(trades) for each in statements])
+    bills = [
+        HomeBill(
+            party_id=each.party_id,
+            utility=period.utility,
+            slot_start_s=period.slot_start_s,
+            end_s=period.end_s,
+            version=1,
+            sums=1,
+            quality=Quality.STATED,
+            digest=each.digest,
+            official_digest=None,
+            amount_nano=sum(costs_of(period, sums, each.energy(trades))),
+        )
+        for each in statements
+    ]
+    return [
+        BilledPeriod(told, period, sums, trades, bill) for told, bill in zip(statements, bills, strict=True)
+    ]

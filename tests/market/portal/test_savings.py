@@ -1,0 +1,67 @@
+"""The estimate beside the same home without the community; the first home has sun and a battery."""
+
+from dataclasses import replace
+
+import pytest
+from msgspec import structs
+
+from market.agents.store import Source
+from tests.market.portal.conftest import copy_of
+
+CENTS = {hour: 35 if 16 <= hour < 21 else 20 for hour in range(24)}
+
+
+@pytest.fixture
+def own_portal(portal, app, tmp_path):
+    """The portal with records that a test may change."""
+    records = copy_of(portal.town, tmp_path).records()
+    changed = replace(portal, records=records)
+    changed.attach(app)
+    yield changed
+    records.close()
+
+
+def day_alone(portal):
+    [(start_s, told)] = portal.records.readings(0, 2**40, source=Source.ALONE).items()
+    return start_s, told
+
+
+def test_a_home_without_steered_devices_saves_exactly_its_rebate(sign_in):
+    browser = sign_in("home0002")
+    savings, money = browser.get("/money/savings.json").json, browser.get("/money.json").json
+    assert savings["saved_nano"] == money["saved_nano"] == money["latest"]["rebate_nano"] > 0
+    assert "No device of yours ran differently" in browser.get("/money/savings").text
+
+
+def test_a_battery_home_saves_what_its_day_alone_would_have_cost_more(sign_in, portal):
+    def worn_nano(day):
+        return 10_000 * sum(
+            map(lambda net, load, sun: abs(net - load + sun), day.net_wh, day.load_wh, day.sun_wh)
+        )
+
+    browser, (start_s, told) = sign_in("home0001"), day_alone(portal)
+    alone = told["home0001"]
+    lived = portal.records.readings(start_s, start_s + 1, source=Source.LIVE)[start_s]["home0001"]
+    alone_nano = sum(10_000 * wh * (CENTS[hour] if wh > 0 else 6) for hour, wh in enumerate(alone.net_wh))
+    today = browser.get("/today.json").json["saving"]
+    [month] = browser.get("/money/savings.json").json["months"]
+    expected_nano = alone_nano + worn_nano(alone) - today["paid_nano"] - worn_nano(lived)
+    assert today["saved_nano"] == month["days"][0]["saved_nano"] == expected_nano < today["rebate_nano"]
+
+
+def test_a_loss_is_shown_on_every_page(sign_in, own_portal):
+    start_s, told = day_alone(own_portal)
+    better = structs.replace(told["home0001"], net_wh=[-3_000] * 24, load_wh=[0] * 24, sun_wh=[3_000] * 24)
+    own_portal.records.put_readings(start_s, {"home0001": better}, source=Source.ALONE)
+    browser, day = sign_in("home0001"), own_portal.local(start_s).date()
+    lost = -browser.get("/money/savings.json").json["saved_nano"] / 1e9
+    for path in ("/today", "/money", f"/money/day/{day}", f"/money/month/{day:%Y-%m}", "/money/savings"):
+        assert f"€{lost:.2f} worse off" in browser.get(path).text, path
+
+
+def test_the_utility_estimates_nothing_for_a_home_with_its_own_agent(sign_in, own_portal):
+    own_portal.records.change_household("home0001", own_agent="00", battery=None)
+    browser = sign_in("home0001")
+    assert browser.get("/money.json").json["saved_nano"] is None
+    assert "estimate" not in browser.get("/money").text
+    assert browser.get("/money/savings").status_code == 404

@@ -1,0 +1,85 @@
+"""A replay's figures: they are the invoices', and every saving in them is one that a home made."""
+
+import asyncio
+import json
+import subprocess
+import sys
+from datetime import datetime
+
+import pytest
+
+from benchmarks.savings import Sessions, TownInMemory
+from market.billing.documents import read_issued
+from market.replay.result import TownResult
+from market.replay.run import replay
+from market.replay.town import open_town
+from market.service.town import Town
+from tests.market.replay.days import JUNE, settled_by, write_days
+from tests.market.service.test_invoices import CUSTOMERS
+
+MORE_CHARGES = """
+fixed:
+  - {name: Metering, per_month: 2.40}
+peak:
+  - {name: Capacity, per_kw_month: 0.37, energy_from: utility}
+"""
+
+
+HOMES = CUSTOMERS.partition("homes:")[0] + "homes:\n" + "".join(f"  home000{n}: {{name: H}}\n" for n in "123")
+
+
+def opened(folder, data, *, days, **settings):
+    """Return a town in which some settings have other values than their usual ones."""
+    given = {"days": days, "tariff": str(data / "tariff.yaml"), "most_homes": 3}
+    file = open_town(folder, data, **given).town.path / "market.toml"
+    for name, (usual, value) in settings.items():
+        assert f"{name} = {usual}" in file.read_text()
+        file.write_text(file.read_text().replace(f"{name} = {usual}", f"{name} = {value}"))
+    return open_town(folder, data, **given)
+
+
+def lived(town):
+    return asyncio.run(replay(town, speed=0, told=lambda *_: None))
+
+
+def test_without_joint_plans_each_home_saves_exactly_its_rebate(tmp_path, monkeypatch):
+    town = opened(tmp_path / "town", write_days(tmp_path / "data", days=10), days=1)
+    in_memory = TownInMemory(town)
+    monkeypatch.setattr(Sessions, "plans", Sessions.trades)
+    [(_, found)] = in_memory.months()
+    assert found.saved == pytest.approx(found.rebate, abs=1e-6)
+    assert found.rebate.min() > 0
+    assert found.ways["market"] == pytest.approx(found.sharing)
+    assert found.ways["perfect"].total < found.ways["market"].total < found.inverter.total
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("settlement", ["metered", "firm"])
+def test_the_sums_of_a_replay_are_those_of_its_invoices(tmp_path, settlement):
+    data = write_days(tmp_path / "data", days=12, start=datetime(2024, 6, 21, tzinfo=JUNE.tzinfo))
+    (data / "tariff.yaml").write_text((data / "tariff.yaml").read_text() + MORE_CHARGES)
+    folder = opened(tmp_path / "town", data, days=3, invoices_on=(5, 2)).town.path
+    (settled_by(Town(folder), settlement).path / "customers.yaml").write_text(HOMES)
+    lived(opened(folder, data, days=3))
+    june = ["--data", str(data), "--to", str(folder), "--days", "2", "--json"]
+    command = [sys.executable, "-m", "wattloom", "market", "replay", *june]
+    told = json.loads(subprocess.run(command, capture_output=True, check=True).stdout)
+    issued = read_issued(folder / "invoices")
+    lines = [line for each in issued for line in (*each.invoice.charges, *each.invoice.income)]
+    assert {"fixed", "peak"} < {line.part for line in lines}
+    assert round(100 * told["invoiced"]) == sum(each.invoice.total_cents for each in issued)
+    assert told["paid"] == round(sum(line.amount_nano for line in lines if line.part != "fixed") / 1e9, 2)
+    assert told["rebate"] == round(sum(each.rebate_nano for each in issued) / 1e9, 2)
+    assert told["perfect"] + told["wear"]["perfect"] <= told["paid"] + told["wear"]["market"]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("resale", [False, True])
+def test_the_benchmark_in_memory_gives_what_the_service_gives(tmp_path, resale):
+    data = write_days(tmp_path / "data", days=12)
+    town = opened(tmp_path / "town", data, days=3, battery_resale=("false", json.dumps(resale)))
+    in_memory = TownResult.of([month for _, month in TownInMemory(town, resale=resale).months()])
+    found = lived(town)
+    assert in_memory.paid == pytest.approx(found.paid, abs=0.01)
+    assert in_memory.saved == pytest.approx(found.saved, abs=0.01)
+    assert in_memory.kept == pytest.approx(found.kept, abs=0.005)
