@@ -6,6 +6,7 @@ import time
 import pytest
 
 from chaincode.api.versions import NEWEST_RULES
+from chaincode.governance.keys import seat
 from chaincode.governance.messages import Parameters
 from chaincode.installed import RULES
 from identity.certificates import Authority
@@ -18,6 +19,7 @@ from network.consortium.create import create_network
 from network.consortium.governance import administrator_client
 from network.consortium.spec import NodeKind, parse_spec
 from network.consortium.status import network_status
+from network.proofs import verify_state
 from tests.network.consortium.conftest import until
 from tests.network.consortium.shell import assert_mistake, run
 from tests.network.waiting import wait_for
@@ -319,6 +321,10 @@ def test_a_validator_that_is_voted_out_signs_nothing_from_the_second_block_on(fi
     assert max(signed) <= voted + 1
     assert powers == [5, 4]
     assert validators(five) == ["a-1", "b-1", "c-1", "d-1"]
+    with administrator_client(five, "a") as client:
+        proof = client.prove_state([("governance", seat("a-1")), ("governance", seat("nobody"))])
+    assert (proof.lineage.handovers[-1].height, len(proof.values)) == (voted + 1, 1)
+    assert verify_state(proof, five.genesis().hash).height > voted + 1
 
 
 def signers(rpc, height):

@@ -1,0 +1,117 @@
+"""A town of release 861bf0a goes on under the new rules on four validators, by the real `market serve`."""
+
+import json
+from contextlib import closing
+from datetime import datetime, timedelta
+from pathlib import Path
+
+import pytest
+
+from chaincode.api import Page
+from chaincode.metering.prices import prices_of
+from chaincode.metering.records import HomeBill, PageOfPeriod, PageOfPeriods, Period
+from identity.certificates import Authority
+from market.service.membership import GATEWAY_CA, membership
+from market.service.town import SETTINGS, Town
+from network.consortium.checks import with_free_ports
+from network.consortium.from_solo import network_from_solo, read_solo
+from network.consortium.layout import NetworkFolder
+from network.consortium.spec import ClockSpec, NetworkSpec, Parameters
+from network.ledger_options import LedgerOptions
+from tests.market.replay.days import JUNE, write_days
+from tests.network.waiting import wait_for
+from tests.releases.shell import ask, attempt, run, serving, unpack
+
+MEMBERS = ["town", "east", "south", "west"]
+TRADED = datetime(2024, 7, 3, tzinfo=JUNE.tzinfo)
+"""The release has held this day's session, and has opened days until 9 July."""
+
+CLOCK = ClockSpec(start=TRADED + timedelta(days=5, hours=12), speed=1_200)
+
+
+def move_to_network():
+    """Make the town's state the genesis of four validators, and let the town use them."""
+    town = Town(Path("town"))
+    spec = NetworkSpec(
+        chain_id=town.settings.chain_id,
+        organisations=[*MEMBERS],
+        parameters=Parameters(heartbeat_s=1),
+        market_clock=CLOCK,
+    )
+    solo, authority = read_solo(town.ledger()), Authority.load(town.keys / "ca")
+    network_from_solo(solo, Path("net"), spec=with_free_ports(spec), authorities=[authority])
+    place, settings = membership(Path("net"), "town"), town.path / SETTINGS
+    settings.write_text(place.settings(settings.read_text()))
+    (town.path / GATEWAY_CA).write_bytes(place.gateway_ca)
+    for file in town.path.glob("views.db*"):
+        file.unlink()
+
+
+def vote_for_rules_2(client):
+    run("network readiness net --rules 2 --declare")
+    upgrade = {"type": "upgrade", "version": 2, "from_height": client.describe().height + 45}
+    Path("upgrade.json").write_text(json.dumps(upgrade))
+    number = run("network propose net upgrade.json --as town").split()[1]
+    for member in MEMBERS[:3]:
+        run(f"network vote net {number} --as {member}")
+    wait_for(lambda: client.describe().rules_version == 2, "rules 2 are in force", patience_s=300)
+
+
+def bills_of(client, start_s):
+    asked = PageOfPeriod(organisation="town", slot_start_s=start_s)
+    return client.evaluate("metering:list_bills", asked, Page[HomeBill]).items
+
+
+def first_planned_and_billed(client):
+    periods = client.evaluate("metering:list_periods", PageOfPeriods(organisation="town"), Page[Period]).items
+    planned = (each for each in periods if each.plan_nano_per_wh)
+    return next((each for each in planned if len(bills_of(client, each.slot_start_s)) == 3), None)
+
+
+def check_offline(period):
+    """Return what the proof of the second home's bills shows."""
+    Path("proof.json").unlink(missing_ok=True)
+    run(f"market proof town --home home0002 --period {period} --to proof.json")
+    return ask("bill check proof.json --genesis net/genesis.json")
+
+
+@pytest.mark.soak
+@pytest.mark.usefixtures("engine_program")
+def test_a_stored_town_votes_for_the_new_rules_and_bills_by_the_meter_on_four_validators(
+    tmp_path, monkeypatch
+):
+    monkeypatch.chdir(unpack("861bf0a/stored.tar.xz", tmp_path, "town") / "town")
+    (write_days(Path("measured"), days=20, start=TRADED) / "homes.csv").rename("town/readings/july.csv")
+    move_to_network()
+    try:
+        run("network up net --ready-within 300")
+        with LedgerOptions(town=Path("town"), member="auditor").client() as client:
+            assert client.describe().rules_version == 1
+            vote_for_rules_2(client)
+            with serving("market serve town", "runs; its ledger is at"):
+                period = wait_for(lambda: first_planned_and_billed(client), "a day is billed", patience_s=600)
+            bills, [old, *_] = (
+                bills_of(client, period.slot_start_s),
+                bills_of(client, int(TRADED.timestamp())),
+            )
+        day = datetime.fromtimestamp(period.slot_start_s, TRADED.tzinfo).date()
+        new, traded, june = (check_offline(each) for each in (day, TRADED.date(), "2024-06"))
+    finally:
+        run("network down net")
+
+    assert (period.by_meter, period.has_community_price, old.sums) == (True, True, 1)
+    with closing(Town(Path("town")).records()) as records:
+        statements = records.statements(period.slot_start_s, period.end_s)
+    for statement, bill in zip(statements, bills, strict=True):
+        slots = zip(statement.metered_wh, prices_of(period), strict=True)
+        tariff_nano = sum(wh * (price.shortfall if wh > 0 else price.surplus) for wh, price in slots)
+        assert bill.amount_nano < tariff_nano
+        assert not bill.traded_days
+    assert (new["total_nano"], new["wrong"], new["unproven"]) == (bills[1].amount_nano, [], [])
+    assert (traded["wrong"], len(traded["unproven"])) == ([], 1)
+    assert june["invoice_cents"] == june["invoice"]["total_cents"]
+    assert json.loads(attempt("market status town --json").stdout)["genesis_hash"] == new["genesis_hash"]
+    assert new["genesis_hash"] != NetworkFolder.open(Path("net")).genesis().hash.hex(), (
+        "it has homes' records"
+    )
+    assert ask("ledger verify net/nodes/town-1")["transactions"]
