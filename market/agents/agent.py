@@ -10,15 +10,15 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from market.agents.balance import Signal
+from market.agents.balance import Report, Signal
 from market.agents.consent import Purpose
 from market.agents.course import Course
 from market.agents.devices import DeviceState, Outlook
-from market.agents.following import set_points
+from market.agents.following import report_of, set_points
 from market.agents.history import Expected
 from market.agents.household import Household
 from market.agents.ledger import Ledger
-from market.agents.ports import DeviceError, Devices, SetPoints, Telemetry
+from market.agents.ports import DeviceError, Devices, Forecasting, SetPoints, Telemetry, Weather
 from market.agents.store import Fault, Store
 from market.agents.tally import Tally, whole_wh
 from market.units import WH_PER_KWH
@@ -46,6 +46,7 @@ class Agent:
     plan : the last one
     telemetry : the newest; None while devices do not answer
     set_points : the last that devices were given; None while they are left in their normal mode
+    weather, weather_fault : the home's own solar and weather forecast, and why it is not used
     tallies : what has happened in slots that are not closed yet, by their start
     planned_for : what the plan depends on besides forecasts and prices; see `circumstances`
     """
@@ -64,6 +65,9 @@ class Agent:
         self.plan = store.plans(household.home).get(household.home)
         self.telemetry: Telemetry | None = None
         self.set_points: SetPoints | None = None
+        self.weather: Weather | None = None
+        self.weather_fault = ""
+        self._weather_s: int | None = None
         self.tallies: dict[int, Tally] = {}
         self.learned: Learned | None = None
         self.planned_for: tuple[object, ...] = ()
@@ -79,7 +83,15 @@ class Agent:
     def device_faults(self) -> list[Fault]:
         """What is wrong with the devices now."""
         notes = () if self.telemetry is None else self.telemetry.notes
-        return [Fault("devices", each) for each in (self._read_fault, self._steer_fault, *notes) if each]
+        sentences = self._read_fault, self._steer_fault, self.weather_fault, *notes
+        return [Fault("devices", each) for each in sentences if each]
+
+    @property
+    def report(self) -> Report | None:
+        """What the home tells the community's live balance now; None without consent or telemetry."""
+        if self.telemetry is None or not self.household.allows(Purpose.BALANCE):
+            return None
+        return report_of(self.course, self.telemetry)
 
     @property
     def faults(self) -> list[Fault]:
@@ -91,6 +103,7 @@ class Agent:
         """Read the devices, and count their energy since the last reading; without consent ask nothing."""
         if self.devices is None or not self.household.allows(Purpose.DEVICES):
             self.telemetry, self._heard_s, self._read_fault = None, None, ""
+            self.weather, self._weather_s, self.weather_fault = None, None, ""
             return
         try:
             seen = self.telemetry = self.devices.read(at_s)
@@ -98,6 +111,7 @@ class Agent:
             self.telemetry, self._read_fault = None, self._noted(error, self._read_fault)
             return
         calendar, longest_s = self.ledger.calendar, max(seen.mean_s, self.hold_s)
+        self._ask_weather(at_s)
         from_s = at_s - seen.mean_s if self._heard_s is None else max(self._heard_s, at_s - longest_s)
         self._heard_s, self._read_fault = at_s, ""
         while from_s < at_s:
@@ -114,6 +128,7 @@ class Agent:
         if self.devices is None or course is None or seen is None:
             self._release()
             return
+        signal = signal if self.household.allows(Purpose.BALANCE) else None
         points = set_points(course, seen, signal, until_s=at_s + self.hold_s if until_s is None else until_s)
         if (car_w := self._at_once_w(course, seen, at_s)) is not None:
             points = replace(points, car_w=car_w)
@@ -163,6 +178,18 @@ class Agent:
         """Return what calls for a new plan when it changes: slot, settings, wishes, and who answers."""
         seen = self.telemetry
         return start_s, self.answering(), seen is None, seen and seen.car_is_plugged_in
+
+    def _ask_weather(self, at_s: int) -> None:
+        """Ask for the home's forecast once a slot."""
+        start_s = self.ledger.calendar.start_of(at_s)
+        if self._weather_s == start_s:
+            return
+        self.weather, self._weather_s, self.weather_fault = None, start_s, ""
+        if hasattr(self.devices, "weather") and isinstance(self.devices, Forecasting):  # the first is faster
+            try:
+                self.weather = self.devices.weather(at_s)
+            except DeviceError as error:
+                self.weather_fault = str(error)
 
     def _tally(self, start_s: int, seen: Telemetry) -> Tally:
         if start_s not in self.tallies:

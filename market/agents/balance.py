@@ -2,7 +2,7 @@
 
 A report leaves out what the home does because of the signal. So the signal is feed-forward: no delay or lost
 message can make batteries chase each other. Only a meter at the transformer closes a loop, and a slow one.
-Nothing here reaches the ledger or a disk. Power is in W, and positive where it is drawn.
+Nothing of this reaches the ledger. Power is in W, and positive where it is drawn.
 """
 
 import math
@@ -25,7 +25,7 @@ MOST_W: Final = 2e6
 """Twice the largest grid connection."""
 
 
-class Report(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+class Report(msgspec.Struct, frozen=True, kw_only=True):
     """All that a home tells the community.
 
     Fields
@@ -45,7 +45,7 @@ class Signal(msgspec.Struct, frozen=True, kw_only=True):
 
     Fields
     ------
-    at_s : Unix seconds, by the clock of the agent that follows it
+    at_s : when it was made, Unix seconds
     share : of the home's own offer; -1 asks for all of `less_w`, 1 for all of `more_w`
     """
 
@@ -55,6 +55,13 @@ class Signal(msgspec.Struct, frozen=True, kw_only=True):
     def is_fresh(self, at_s: int) -> bool:
         """Tell whether it may be followed at a time."""
         return abs(at_s - self.at_s) <= FRESH_S
+
+
+class Answer(msgspec.Struct, frozen=True, kw_only=True):
+    """What the portal answers to a report; without the home's consent it has not taken it."""
+
+    signal: Signal | None = None
+    has_consent: bool = True
 
 
 class _Sums(NamedTuple):

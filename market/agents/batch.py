@@ -13,7 +13,7 @@ import numpy as np
 from msgspec.structs import replace
 
 from market.agents.agent import Agent
-from market.agents.balance import Signal
+from market.agents.balance import Balance, Signal
 from market.agents.course import course_of
 from market.agents.history import recent_days, state_before
 from market.agents.ledger import Exchange, exchange_over
@@ -97,6 +97,17 @@ def steer(
     signal = None if signal_of is None else signal_of(agents, at_s)
     for agent in agents:
         agent.steer(at_s, signal, until_s=until_s)
+
+
+def signal_in(balance: Balance, agents: Sequence[Agent], at_s: int) -> Signal | None:
+    """Tell a balance the reports of agents, and return its signal; see `SignalOf`."""
+    for agent in agents:
+        home = agent.household
+        if (report := agent.report) is None:
+            balance.forget(home.home)
+        else:
+            balance.tell(home.home, report, at_s=at_s, connection_kw=home.connection_kw)
+    return balance.signal(at_s)
 
 
 def live_through(
@@ -184,7 +195,8 @@ def plan_slot(
                 starts,
                 net_kwh=ahead.load_kwh[row] - ahead.sun_kwh[row],
                 aims_wh=aims_wh[row],
-                firm_wh=int(exchange.trades_wh[row, 0]),
+                trades_wh=exchange.trades_wh[row],
+                shared_per_kwh=exchange.shared_per_kwh,
                 may_resell=ledger.resale,
             )
         failed = [_no_plan(planned.failure)] if planned.failure else []

@@ -19,6 +19,8 @@ class Purpose(StrEnum):
     """Its agent trades before delivery, which all members of the market can see."""
     SUPPORT = "support"
     """Staff and auditors open all its pages, and not only those about money."""
+    BALANCE = "balance"
+    """Its agent tells the utility its power several times a minute, and follows the community's signal."""
 
 
 class Consent(msgspec.Struct, frozen=True, kw_only=True):

@@ -25,7 +25,7 @@ ERRORS: Final = np.array([-0.5, 0.0, 0.5])
 """Levels are found for the mean of three futures, in which use less sun is off by these shares."""
 
 AIM_SHARE: Final = 0.7
-"""A later exchange with neighbours counts by this share, since their forecasts are uncertain too."""
+"""An exchange that is only planned counts by this share, since neighbours' forecasts are uncertain too."""
 
 TIE_PER_KWH: Final = 1e-5
 """Decides between slots of one price."""
@@ -95,7 +95,7 @@ def course_of(
     *,
     net_kwh: FloatArray,
     aims_wh: Ints,
-    firm_wh: int = 0,
+    trades_wh: Ints,
     shared_per_kwh: float | None = None,
     may_resell: bool = False,
 ) -> Course:
@@ -104,7 +104,7 @@ def course_of(
     Parameters
     ----------
     net_kwh : (H,), the forecast of load less sun that the plan was made with
-    aims_wh : (H,), the exchange with neighbours that it aims at; `firm_wh` of the first is a firm trade
+    aims_wh, trades_wh : (H,), the exchange with neighbours that it aims at, and the firm trades in that
     shared_per_kwh : the price between neighbours if they balance in this slot; None: the middle price
     may_resell : whether the battery may give neighbours energy that it has bought
     """
@@ -119,7 +119,7 @@ def course_of(
         tariff = at_one_meter(tariff, net_kwh=need_kwh, steered_kwh=battery.power_kw * slot_h) or tariff
     prices = _prices(tariff, slots, shared_per_kwh)
     if battery is not None:
-        counted_kwh = (1.0 if firm_wh else AIM_SHARE) * aims_wh / WH_PER_KWH
+        counted_kwh = (trades_wh + AIM_SHARE * (aims_wh - trades_wh)) / WH_PER_KWH
         free_kwh = peak_w * slot_h / WH_PER_KWH - need_kwh
         beyond_kwh = need_kwh - counted_kwh + ERRORS[:, None] * np.abs(net_kwh)
         buying, feeding_in, taking, giving = _levels(battery, tariff, prices, beyond_kwh, free_kwh, slot_h)
@@ -141,7 +141,7 @@ def course_of(
         connection_w=connection_w,
         peak_w=peak_w,
         aim_w=int(aims_wh[0]) / slot_h,
-        firm_w=firm_wh / slot_h,
+        firm_w=int(trades_wh[0]) / slot_h,
         battery=battery_course,
         car=car_course,
         heat_pump_c=min(max(indoor_c[0], pump.low_c), pump.high_c) if pump and indoor_c else None,

@@ -37,8 +37,10 @@ class _Choices(NamedTuple):
     car: _Choice | None
 
 
-def report_of(course: Course, telemetry: Telemetry) -> Report:
+def report_of(course: Course | None, telemetry: Telemetry) -> Report:
     """Return what a home tells the community; it does not depend on how the home answers the signal."""
+    if course is None:
+        return Report(draw_w=float(round(telemetry.grid_w)))
     rest_w, battery, car = _choices(course, telemetry)
     choices = [each for each in (battery, car) if each is not None]
     return Report(
@@ -75,9 +77,10 @@ def _choices(course: Course, telemetry: Telemetry) -> _Choices:
     if not _holds(course, telemetry):
         return _Choices(rest_w, None, None)
     has_battery = None not in (course.battery, telemetry.battery_w, telemetry.stored_wh)
+    has_battery &= "battery" not in telemetry.by_hand
     if has_battery:
         rest_w -= telemetry.battery_w or 0.0
-    if course.car is not None and telemetry.car_is_plugged_in is not False:
+    if course.car is not None and telemetry.car_is_plugged_in is not False and "car" not in telemetry.by_hand:
         drawn_w = telemetry.car_w or 0.0
         rest_w -= drawn_w
         own_w = _clip(course.firm_w - rest_w, course.car.planned_w, course.car.with_sun_w)

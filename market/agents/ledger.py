@@ -7,13 +7,16 @@ from typing import NamedTuple, Protocol
 
 import numpy as np
 
-from chaincode.metering.records import HomePeriod, Trades
+from chaincode.metering.prices import community_price, prices_of
+from chaincode.metering.records import HomePeriod, Period, PeriodRef, Trades
 from market.agents.household import Household
 from market.endpoint import LedgerClient
+from market.homes.checks import FloatArray
 from market.homes.home import SlotTariff
 from market.local_time import Ints, SlotCalendar
 from market.tariffs.planning import lay_over
 from market.tariffs.tariff import Tariff
+from market.units import NANO, WH_PER_KWH
 from network.client import Refused
 
 
@@ -42,17 +45,25 @@ class Ledger(Protocol):
         """Return what the day's session plans that each home gets from neighbours, (N, T) Wh."""
         ...
 
+    async def shared_prices(self, day: date, /) -> FloatArray | None:
+        """Return the price between neighbours where they balance, (T,) per kWh; None if it is unknown."""
+        ...
+
 
 class Exchange(NamedTuple):
-    """What N homes get from neighbours in H slots, (N, H) Wh: by firm trades, and by sessions' plans."""
+    """What N homes get from neighbours in H slots, (N, H) Wh: by firm trades, and by sessions' plans.
+
+    `shared_per_kwh` is the price between neighbours in the first slot, if they balance.
+    """
 
     trades_wh: Ints
     planned_wh: Ints
+    shared_per_kwh: float | None = None
 
     @property
     def aims_wh(self) -> Ints:
         """What devices aim at; an order makes a part of the plan firm."""
-        trades_wh, planned_wh = self
+        trades_wh, planned_wh, _ = self
         is_larger = (trades_wh * planned_wh >= 0) & (np.abs(planned_wh) > np.abs(trades_wh))
         return np.where(is_larger, planned_wh, trades_wh)
 
@@ -66,7 +77,23 @@ async def exchange_over(ledger: Ledger, homes: Sequence[Household], starts: rang
         np.concatenate([await read(homes, day) for day in days], axis=1)[:, place : place + len(starts)]
         for read in (ledger.trades, ledger.plans)
     ]
-    return Exchange(trades_wh, planned_wh)
+    prices = await ledger.shared_prices(first)
+    return Exchange(trades_wh, planned_wh, None if prices is None else float(prices[place]))
+
+
+def shared_prices_of(period: Period | None) -> FloatArray | None:
+    """Return what neighbours pay each other in each slot of a period if they balance, (T,) per kWh.
+
+    A seller gets more while the community lacks energy, and a buyer pays less while it has too much.
+    """
+    if period is None:
+        return None
+    stated = prices_of(period)
+    nano_per_wh = [each.inside for each in stated]
+    if period.has_community_price and period.plan_nano_per_wh:
+        both = zip(stated, period.plan_nano_per_wh, strict=True)
+        nano_per_wh = [community_price(price, plan, drawn_wh=1, spare_wh=1) for price, plan in both]
+    return np.array(nano_per_wh) * WH_PER_KWH / NANO
 
 
 def tariffs_of(tariff: Tariff, homes: Sequence[Household], starts: range) -> list[SlotTariff]:
@@ -95,6 +122,10 @@ class Alone:
         return np.zeros((len(homes), len(self.calendar.slots_of(day))), dtype=np.int64)
 
     plans = trades
+
+    async def shared_prices(self, _day: date, /) -> FloatArray | None:
+        """Know no neighbours."""
+        return None
 
 
 @dataclass(slots=True)
@@ -131,6 +162,17 @@ class OwnLedger:
     async def plans(self, _homes: Sequence[Household], day: date, /) -> Ints:
         """Return the home's plan of a day, (1, T) Wh."""
         return self._row(self.planned(day), day)
+
+    async def shared_prices(self, day: date, /) -> FloatArray | None:
+        """Return the price between neighbours where they balance, (T,) per kWh; raise `ClientError`."""
+        organisation, start_s = self.party_id.partition(".")[0], self.calendar.slots_of(day).start
+        asked = PeriodRef(organisation=organisation, slot_start_s=start_s)
+        try:
+            return shared_prices_of(await self.client.evaluate("metering:read_period", asked, Period))
+        except Refused as refusal:
+            if refusal.code != "NOT_FOUND":
+                raise
+            return None
 
     def _row(self, energy_wh: Sequence[int] | None, day: date) -> Ints:
         slots = len(self.calendar.slots_of(day))

@@ -11,6 +11,8 @@ from market.agents.devices import DeviceState, Outlook
 from market.agents.forecasts import with_surprise
 from market.agents.history import Days, expected_of, outdoor_over, recent_days, seen_in, state_before
 from market.agents.household import Household, home_over
+from market.agents.ports import DeviceError
+from market.agents.weather import outdoor_with, sun_with
 from market.homes.checks import FloatArray
 from market.homes.home import Home
 from market.units import WH_PER_KWH
@@ -43,6 +45,8 @@ def foresee(agents: Sequence[Agent], starts: range) -> Foreseen:
         load_kwh[rows], sun_kwh[rows] = with_surprise(
             load_kwh[rows], sun_kwh[rows], (used, shone), slot_h=slot_s / 3600
         )
+    for row, agent in enumerate(agents):
+        sun_kwh[row, 1:] = _sun(agent, learned[row], sun_kwh[row, 1:], starts, seen_s=starts.start - slot_s)
     return Foreseen(
         homes=[
             _unanswered(each) if agent.telemetry is None else agent.answering()
@@ -74,7 +78,8 @@ def day_problems(agents: Sequence[Agent], slots: range, *, at_s: int) -> list[Ho
         if plan is None or not plan.steered_wh or home.home in learned[row].expected.silent:
             home = _unanswered(learned[row])
         state = DeviceState() if plan is None else plan.state_at(slots.start, slots.step)
-        load, sun = home.boldness.counted_on(load_kwh[row], sun_kwh[row])
+        sun = _sun(agent, learned[row], sun_kwh[row], slots, seen_s=at_s)
+        load, sun = home.boldness.counted_on(load_kwh[row], sun)
         outlook = _outlook(agent, known[row], slots)
         found.append(
             home_over(
@@ -116,6 +121,19 @@ def _usual(learned: Sequence[Learned], starts: range) -> tuple[FloatArray, Float
     return load_kwh, sun_kwh
 
 
+def _sun(agent: Agent, learned: Learned, sun_kwh: FloatArray, starts: range, *, seen_s: int) -> FloatArray:
+    """Return a home's sun (H,) by its own forecast, if it has one; a meter's history has the sun in it."""
+    profile, silent = learned.expected
+    if agent.weather is None or profile is None or agent.household.home in silent:
+        return sun_kwh
+    try:
+        told_kwh = sun_with(agent.weather, sun_kwh, profile.clear(starts)[learned.row], starts, seen_s=seen_s)
+    except DeviceError as error:
+        agent.weather_fault = str(error)
+        return sun_kwh
+    return np.minimum(told_kwh, np.maximum(sun_kwh, agent.household.connection_kw * starts.step / 3600))
+
+
 def _unanswered(learned: Learned) -> Household:
     """Return a home as it is planned while its devices do not answer.
 
@@ -129,4 +147,6 @@ def _unanswered(learned: Learned) -> Household:
 def _outlook(agent: Agent, days: Days, starts: range) -> Outlook:
     now_c = None if agent.telemetry is None else agent.telemetry.outdoor_c
     outdoor_c = None if agent.household.heat_pump is None else outdoor_over(days, starts, now_c=now_c)
+    if agent.weather is not None and agent.household.heat_pump is not None:
+        outdoor_c = outdoor_with(agent.weather, outdoor_c, starts)
     return Outlook(starts, agent.ledger.calendar.zone, outdoor_c)

@@ -20,7 +20,7 @@ from market.local_time import Ints, SlotCalendar, time_zone
 from market.tariffs.tariff import Tariff
 
 PAIR, START, LEAVE = "/agent/pair", "/agent/start", "/agent/leave"
-MARKET, BILLS = "/agent/market", "/agent/bills"
+MARKET, BILLS, BALANCE = "/agent/market", "/agent/bills", "/agent/balance"
 
 HOME_HEADER, TIME_HEADER, SIGNATURE_HEADER = "Wattloom-Home", "Wattloom-Time", "Wattloom-Signature"
 

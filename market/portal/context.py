@@ -71,6 +71,11 @@ class Portal:
         return Throttle(most=5, within_s=3_600)
 
     @cached_property
+    def reports(self) -> Throttle:
+        """How often an agent at home reports to the live balance; each report is a write."""
+        return Throttle(most=12, within_s=60)
+
+    @cached_property
     def zone(self) -> tzinfo:
         """The community's time zone."""
         return self.town.settings.zone

@@ -12,9 +12,11 @@ from market.agents.history import recent_days, state_before
 from market.agents.household import Household
 from market.agents.ledger import Ledger
 from market.agents.ports import DeviceError, Devices
-from market.agents.store import Reading, Source, Store
+from market.agents.store import Reading, Source
 from market.data.quality import Quality
 from market.service.clock import Clock
+from market.service.live_balance import LiveBalance
+from market.service.records import Records
 from wattloom.logs import log
 
 TICK_S: Final = 15
@@ -46,16 +48,11 @@ class SilentHouses:
 
 
 class Hosting:
-    """The agents of hosted homes, which share a ledger and a store.
+    """The agents of hosted homes, which share a ledger and a store, and follow the live balance."""
 
-    Attributes
-    ----------
-    signal_of : gives the community's signal in each tick; None: every home looks after itself
-    """
-
-    def __init__(self, ledger: Ledger, store: Store, houses: Houses, clock: Clock) -> None:
+    def __init__(self, ledger: Ledger, store: Records, houses: Houses, clock: Clock) -> None:
         self.houses = houses
-        self.signal_of: batch.SignalOf | None = None
+        self.balance = LiveBalance(store)
         self._ledger, self._store, self._clock = ledger, store, clock
         self._agents: dict[str, Agent] = {}
         self._linked_as: dict[str, Household] = {}
@@ -97,9 +94,11 @@ class Hosting:
     def close(self) -> None:
         """Return all devices to their normal mode."""
         self._host([])
+        self.balance.close()
 
     def _host(self, homes: Sequence[Household]) -> list[Agent]:
         """Return the agents of the homes that are hosted, and stop all others."""
+        self.balance.expect(homes)
         hosted = [each for each in homes if each.is_hosted]
         for name in self._agents.keys() - {each.home for each in hosted}:
             self._agents.pop(name).stop()
@@ -110,8 +109,10 @@ class Hosting:
         now_s = int(self._clock.seconds())
         if changed := [each for each in agents if self._has_changed(each)]:
             await asyncio.to_thread(self._link, changed, now_s)
-        linked = [each for each in agents if each.devices is not None]
-        await batch.step(linked, now_s, signal_of=self.signal_of)
+        if linked := [each for each in agents if each.devices is not None]:
+            await batch.step(linked, now_s, signal_of=self.balance.signal)
+        else:  # agents at home still need it
+            await asyncio.to_thread(self.balance.signal, [], now_s)
 
     async def _simulate(
         self, houses: SimulatedHouses, agents: Sequence[Agent], homes: Sequence[Household], start_s: int
@@ -125,7 +126,7 @@ class Hosting:
         if is_lived:
             batch.observe(agents, end_s)
         else:
-            batch.live_through(agents, start_s, signal_of=self.signal_of)
+            batch.live_through(agents, start_s, signal_of=self.balance.signal)
             self._keep_counted(await houses.counted_wh(homes, start_s), start_s)
 
     def _keep_counted(self, counted_wh: Mapping[str, int], start_s: int) -> None:

@@ -10,8 +10,9 @@ from chaincode.api import Record
 from chaincode.metering.records import HomeTrades, PageOfPeriod, Period, PeriodRef
 from market.agents.devices import Outlook
 from market.agents.household import Household
-from market.agents.ledger import tariffs_of
+from market.agents.ledger import shared_prices_of, tariffs_of
 from market.endpoint import Endpoint
+from market.homes.checks import FloatArray
 from market.homes.home import SlotTariff
 from market.local_time import Ints, local_time
 from market.service.clock import Clock
@@ -138,6 +139,7 @@ class HostedLedger:
     def __init__(self, market: Market) -> None:
         self._market = market
         self.calendar = market.settings.calendar
+        self._prices: tuple[date | None, FloatArray | None] = None, None
         self.resale = market.settings.trading.battery_resale
 
     def tariffs(self, homes: Sequence[Household], starts: range, /) -> list[SlotTariff]:
@@ -151,6 +153,13 @@ class HostedLedger:
     async def plans(self, homes: Sequence[Household], day: date, /) -> Ints:
         """Return the plans of the day's session, (N, T) Wh."""
         return await self._market.plans(day, homes)
+
+    async def shared_prices(self, day: date, /) -> FloatArray | None:
+        """Return the price between neighbours where they balance, (T,) per kWh."""
+        if self._prices[0] != day:  # a day's session ends before it begins
+            prices = shared_prices_of(await self._market.period(day))
+            self._prices = None if prices is None else day, prices
+        return self._prices[1]
 
 
 async def submit_once(client: AsyncClient, function: str, argument: Record) -> bool:

@@ -28,6 +28,7 @@ from sqlalchemy import (
 )
 
 from chaincode.api.records import decode, encode
+from market.agents.balance import Report, Signal
 from market.agents.household import Household
 from market.agents.store import Plan, Reading, Source
 from market.billing.statement import Statement
@@ -88,6 +89,19 @@ session_memory = Table(
     metadata,
     Column("number", Integer, primary_key=True, autoincrement=False),
     Column("state", LargeBinary, nullable=False),
+)
+live_reports = Table(
+    "live_reports",
+    metadata,
+    Column("home", String(64), primary_key=True),
+    Column("at_s", BigInteger, nullable=False),
+    Column("report", LargeBinary, nullable=False),
+)
+live_signal = Table(
+    "live_signal",
+    metadata,
+    Column("number", Integer, primary_key=True, autoincrement=False),
+    Column("signal", LargeBinary, nullable=False),
 )
 journal = Table(
     "journal",
@@ -276,6 +290,29 @@ class Records:
     def put_session_memory(self, state: bytes) -> None:
         """Keep them, before the ledger hears of them."""
         self._put(session_memory, [{"number": 1, "state": state}], "number")
+
+    def put_report(self, home: str, report: Report, *, at_s: int) -> None:
+        """Keep what an agent at home tells the live balance, in the place of its last report."""
+        self._put(live_reports, [{"home": home, "at_s": at_s, "report": _encode(report)}], "home")
+
+    def fresh_reports(self, from_s: int) -> dict[str, tuple[int, Report]]:
+        """Delete reports from before a time, and return the others with their times, by home."""
+        with self._database.writing() as connection:
+            connection.execute(delete(live_reports).where(live_reports.c.at_s < from_s))
+            rows = connection.execute(select(live_reports))
+            return {row.home: (row.at_s, msgspec.json.decode(row.report, type=Report)) for row in rows}
+
+    def signal(self) -> Signal | None:
+        """Return the community's newest signal."""
+        rows = self._database.rows(select(live_signal))
+        return msgspec.json.decode(rows[0].signal, type=Signal) if rows else None
+
+    def put_signal(self, signal: Signal | None) -> None:
+        """Keep the community's signal in the place of the last; None: there is none."""
+        with self._database.writing() as connection:
+            connection.execute(delete(live_signal))
+            if signal is not None:
+                connection.execute(insert(live_signal), {"number": 0, "signal": _encode(signal)})
 
     def last_entry(self) -> Entry | None:
         """Return the newest entry of the journal."""

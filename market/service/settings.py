@@ -14,6 +14,7 @@ from identity.digests import CHAIN_ID, CHAIN_ID_RULE
 from market.data.columns import Label, Unit
 from market.data.moments import DateOrder
 from market.data.recording import Answers
+from market.devices.settings import DevicesSettings
 from market.local_time import SlotCalendar, UnknownTimeZone, time_zone
 from wattloom.errors import WattloomError
 from wattloom.form import FieldError, Place, WrongField, as_text
@@ -156,6 +157,7 @@ class MarketSettings(_Section, frozen=True, kw_only=True):
     trading: TradingSettings = TradingSettings()
     readings: ReadingsSettings = ReadingsSettings()
     mail: MailSettings | None = None
+    transformer: DevicesSettings | None = None
 
     def __post_init__(self) -> None:
         if not CHAIN_ID.fullmatch(self.chain_id):
@@ -229,6 +231,10 @@ gate_closure_minutes = 5      # until so long before delivery
 # label = "end"               # the end of an interval that its time names
 # unit = "kWh"
 # dates = "day-first"
+
+# [transformer]               # a meter for the live balance; see docs/explanation/live-balance.md
+# link = "mqtt"               # it publishes {"grid_w": 12500} to wattloom/grid.transformer/telemetry
+# mqtt = { host = "broker.example.org" }
 
 # [mail]                      # lets people choose notices in the portal; see docs/how-to/utility/portal.md
 # host = "smtp.example.org"   # on port 587, with STARTTLS

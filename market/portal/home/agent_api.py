@@ -16,6 +16,8 @@ from msgspec.structs import replace
 from identity.errors import IdentityRejected
 from identity.signatures import VerifyingKey
 from market.agents import pairing
+from market.agents.balance import Answer, Report
+from market.agents.consent import Purpose
 from market.agents.forecasts import HISTORY_DAYS
 from market.agents.household import Household
 from market.agents.pairing import HomeModel, KnownBills, MarketFacts, Member, Nothing, Problem, SettledDay
@@ -129,6 +131,21 @@ def bills() -> Response:
                 )
             )
     return answer(pairing.NewBills(days=days))
+
+
+@bp.post(pairing.BALANCE)
+@public
+def balance() -> Response:
+    """Take an agent's report for the live balance, and tell it the community's signal."""
+    portal, (household, report) = the_portal(), signed(Report)
+    if not household.allows(Purpose.BALANCE):
+        return answer(Answer(has_consent=False))
+    if not portal.reports.allows(household.home):
+        _refuse(429, "too many reports for the live balance; send one every five seconds at most")
+    now_s = int(portal.now_s())
+    portal.records.put_report(household.home, report, at_s=now_s)
+    signal = portal.records.signal()
+    return answer(Answer(signal=signal if signal is not None and signal.is_fresh(now_s) else None))
 
 
 @bp.errorhandler(ClientError)

@@ -6,7 +6,8 @@ from flask import Blueprint, g, redirect, request, url_for
 from flask.typing import ResponseReturnValue
 from werkzeug.exceptions import Forbidden
 
-from market.agents.consent import Consent, Purpose
+from market.agents.consent import Consent, Purpose, chosen
+from market.agents.household import Household
 from market.portal.context import own_household, the_portal
 from market.portal.people.accounts import OFFICE
 
@@ -24,14 +25,16 @@ class NoConsent(Forbidden):
 def choose() -> ResponseReturnValue:
     """Give consent to what is ticked, and withdraw it from the rest; keep when each has changed."""
     portal, household, ticked = the_portal(), own_household(), request.form.getlist("purpose")
-    consents = tuple(
-        each
-        if each.is_given == (each.purpose in ticked)
-        else Consent(purpose=each.purpose, is_given=not each.is_given, since_s=int(portal.now_s()))
-        for each in household.consents
-    )
+    consents = chosen(household.consents, ticked, at_s=int(portal.now_s()))
     portal.records.change_household(household.home, consents=consents)
     return redirect(url_for("home.show", saved="consent", _anchor="consent"), code=303)
+
+
+@bp.app_template_global()
+def consents_of(household: Household) -> list[Consent]:
+    """Return a home's word on every purpose; one that it has never named is refused."""
+    known = {each.purpose: each for each in household.consents}
+    return [known.get(each, Consent(purpose=each, is_given=False)) for each in Purpose]
 
 
 @bp.app_template_global()

@@ -1,0 +1,98 @@
+"""A solar or weather forecast that the home has, laid over what its own past lets it expect."""
+
+from typing import Final
+
+import numpy as np
+
+from market.agents.ports import DeviceError, Weather
+from market.homes.checks import FloatArray
+from market.units import WH_PER_KWH
+
+LONGEST_GAP_S: Final = 3 * 3_600
+"""Between points that are further apart a forecast says nothing."""
+
+OWN_MEMORY: Final = 0.5
+"""Weight of the home's own reading after an hour: about the next minutes it knows more than any service."""
+
+PLAUSIBLE: Final = (0.005, 5.0)
+"""A solar forecast's highest slot lies between these multiples of the home's clear noon."""
+
+CLEAR_ENOUGH_KW: Final = 0.3
+"""A home that has never generated so much cannot judge a forecast."""
+
+OUTDOOR_C: Final = (-60.0, 60.0)
+
+
+def sun_with(
+    weather: Weather, sun_kwh: FloatArray, clear_kwh: FloatArray, starts: range, *, seen_s: int
+) -> FloatArray:
+    """Return the sun of H slots, kWh: by the solar forecast, else by clouds, else as it was expected.
+
+    Clouds dim the clear day by 0.75 c^3.4 (Kasten and Czeplak 1980).
+
+    Parameters
+    ----------
+    sun_kwh, clear_kwh : (H,), what the home expects by itself, and under a clear sky
+    seen_s : when the last slot began that it has measured
+
+    Raises
+    ------
+    DeviceError : the solar forecast does not fit the home's panels
+    """
+    slot_h = starts.step / 3600
+    solar_kwh = _slot_means(weather.sun_w, starts) * slot_h / WH_PER_KWH
+    _check(solar_kwh / slot_h, clear_kwh / slot_h)
+    clouded_kwh = clear_kwh * (1 - 0.75 * np.clip(_at_middles(weather.cloud_share, starts), 0.0, 1.0) ** 3.4)
+    told_kwh = np.where(np.isnan(solar_kwh), clouded_kwh, np.maximum(solar_kwh, 0.0))
+    own = OWN_MEMORY ** (np.maximum(np.array(starts) - seen_s, 0) / 3600)
+    return np.where(np.isnan(told_kwh), sun_kwh, own * sun_kwh + (1 - own) * told_kwh)
+
+
+def outdoor_with(weather: Weather, outdoor_c: FloatArray | None, starts: range) -> FloatArray | None:
+    """Return how warm H slots will be; where the forecast is silent or implausible, as it was expected."""
+    low_c, high_c = OUTDOOR_C
+    told_c = _at_middles(tuple(each for each in weather.outdoor_c if low_c <= each[1] <= high_c), starts)
+    known = np.flatnonzero(~np.isnan(told_c))
+    if outdoor_c is None:
+        return np.interp(np.arange(len(starts)), known, told_c[known]) if known.size else None
+    return np.where(np.isnan(told_c), outdoor_c, told_c)
+
+
+def _check(solar_kw: FloatArray, clear_kw: FloatArray) -> None:
+    known = ~np.isnan(solar_kw)
+    told_kw, noon_kw = float(solar_kw.max(initial=0.0, where=known)), float(clear_kw.max())
+    is_too_low = 0 < told_kw < PLAUSIBLE[0] * clear_kw.max(initial=0.0, where=known)
+    if noon_kw >= CLEAR_ENOUGH_KW and (is_too_low or told_kw > PLAUSIBLE[1] * noon_kw):
+        raise DeviceError(
+            f"The solar forecast is left out: it peaks at {told_kw:.3g} kW, and the panels at {noon_kw:.3g} "
+            "kW on a clear day. Check its unit (W or kW), and that it is for this roof."
+        )
+
+
+def _arrays(points: tuple[tuple[int, float], ...]) -> tuple[FloatArray, FloatArray]:
+    found = np.array(sorted(dict(points).items()), dtype=np.float64).reshape(-1, 2)
+    times_s, values = found[np.isfinite(found).all(axis=1)].T
+    return times_s, values
+
+
+def _slot_means(points: tuple[tuple[int, float], ...], starts: range) -> FloatArray:
+    """Return the mean in each slot of values that hold until the next point; not-a-number if none do."""
+    times_s, values = _arrays(points)
+    if times_s.size < 2:
+        return np.full(len(starts), np.nan)
+    edges_s, spans_s = np.array([*starts, starts[-1] + starts.step]), np.diff(times_s)
+    spans_s = spans_s * ((spans_s <= LONGEST_GAP_S) | (values[:-1] == 0))  # many forecasts skip the night
+    sums, known_s = (
+        np.diff(np.interp(edges_s, times_s, np.r_[0.0, np.cumsum(each)]))
+        for each in (values[:-1] * spans_s, spans_s)
+    )
+    return np.where(known_s >= starts.step / 2, sums / np.maximum(known_s, 1.0), np.nan)
+
+
+def _at_middles(points: tuple[tuple[int, float], ...], starts: range) -> FloatArray:
+    """Return the value in the middle of each slot; not-a-number where no point is near."""
+    times_s, values = _arrays(points)
+    middles_s = np.array(starts) + starts.step / 2
+    nearest_s = np.abs(middles_s[:, None] - times_s).min(axis=1, initial=np.inf)
+    found = np.interp(middles_s, times_s, values) if times_s.size else np.zeros(len(starts))
+    return np.where(nearest_s <= LONGEST_GAP_S / 2, found, np.nan)

@@ -1,0 +1,80 @@
+"""The live balance of a running market: hosted agents, agents at home, and the meter at the transformer.
+
+The portal is another process. It leaves the reports of agents at home in the records, and finds the signal
+there; each is overwritten by the next, and deleted when it is stale.
+"""
+
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Final
+
+from market.agents.agent import Agent
+from market.agents.balance import FRESH_S, Balance, Signal
+from market.agents.batch import signal_in
+from market.agents.household import Household
+from market.agents.ports import DeviceError, Devices
+from market.service.records import Records
+from market.service.settings import MarketSettings
+from wattloom.logs import log
+
+TRANSFORMER: Final = Household(home="grid.transformer", meter="transformer", connection_kw=1_000)
+"""The meter is read as a home without devices, under a name that no home can have."""
+
+
+def open_transformer(settings: MarketSettings, folder: Path) -> Devices | None:
+    """Return the meter that the settings name, to which nothing is ever sent; raise `DeviceError`."""
+    if settings.transformer is None:
+        return None
+    from market.devices.opening import open_devices
+
+    return open_devices(settings.transformer, TRANSFORMER, folder=folder, zone=settings.zone, dry_run=True)
+
+
+class LiveBalance:
+    """Makes the community's signal in each tick of the hosted agents.
+
+    Attributes
+    ----------
+    meter : at the transformer; None: reports alone make the balance
+    """
+
+    def __init__(self, records: Records) -> None:
+        self.meter: Devices | None = None
+        self._records, self._balance = records, Balance()
+        self._at_home: dict[str, Household] = {}
+        self._may_have_rows, self._meter_fault = True, ""
+
+    def expect(self, homes: Sequence[Household]) -> None:
+        """Take note of the homes that take part now; those with their own agent may report."""
+        self._at_home = {each.home: each for each in homes if not each.is_hosted}
+
+    def signal(self, agents: Sequence[Agent], at_s: int) -> Signal | None:
+        """Return the signal, and leave it for agents at home; this is a `SignalOf`."""
+        uses_records = bool(self._at_home) or self._may_have_rows
+        if uses_records:
+            reports = self._records.fresh_reports(at_s - FRESH_S)
+            self._may_have_rows = bool(reports)
+            for home, (told_s, report) in reports.items():
+                if known := self._at_home.get(home):
+                    self._balance.tell(home, report, at_s=told_s, connection_kw=known.connection_kw)
+        signal = signal_in(self._balance, agents, at_s)
+        if self.meter is not None:
+            self._read(self.meter, at_s)
+            signal = self._balance.signal(at_s)
+        if uses_records:
+            self._records.put_signal(signal if self._may_have_rows else None)
+        return signal
+
+    def close(self) -> None:
+        """Let the meter go."""
+        if self.meter is not None:
+            self.meter.close()
+
+    def _read(self, meter: Devices, at_s: int) -> None:
+        fault = ""
+        try:
+            self._balance.meter(meter.read(at_s).grid_w, at_s=at_s)
+        except DeviceError as error:
+            if (fault := str(error)) != self._meter_fault:
+                log.warning("the live balance goes on without the transformer's meter", reason=fault)
+        self._meter_fault = fault
