@@ -96,6 +96,11 @@ def number(value: float) -> str:
     return str(format_decimal(value, "0.##", locale=locale()))
 
 
+def time_field(at_s: int) -> str:
+    """Return the time of day as a form's field holds it."""
+    return f"{local_time(at_s, the_place().zone):%H:%M}"
+
+
 def date_of(at_s: int) -> date:
     """Return the local day of a time."""
     return local_time(at_s, the_place().zone).date()
@@ -124,6 +129,7 @@ WORDS: Final = (
     percent,
     clock,
     number,
+    time_field,
     date_of,
     day_of,
     weekday,

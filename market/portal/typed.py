@@ -1,15 +1,16 @@
-"""Numbers as people type them: with a point or a comma, and with or without the field's unit."""
+"""Times and numbers as people type them: with a point or a comma, and with or without the field's unit."""
 
 import math
 import re
 from collections.abc import Mapping
+from datetime import time
 from typing import Final
 
 from babel.numbers import get_currency_symbol
 from flask import request
 
 from market.portal.formats import the_place
-from market.portal.language import locale
+from market.portal.language import gettext, locale
 
 Units = Mapping[str, int]
 """The units that a field takes, in lower case, and how many of each make one of the field's own."""
@@ -20,6 +21,10 @@ PERCENT: Final[Units] = dict.fromkeys(("%", "percent", "prozent"), 1)
 CELSIUS: Final[Units] = dict.fromkeys(("°", "°c", "º", "ºc", "℃", "c", "degrees", "grad"), 1)
 
 NUMBER: Final = re.compile(r"(?P<sign>[-+]?)(?P<before>[^\d.]*)(?P<digits>[\d.]+)(?P<after>\D*)")
+
+
+class FormError(Exception):
+    """A field cannot be used; the sentence is for who typed it."""
 
 
 def read_number(name: str, units: Units) -> float | None:
@@ -34,6 +39,17 @@ def read_number(name: str, units: Units) -> float | None:
     except (KeyError, ValueError):
         return None
     return value if math.isfinite(value) else None
+
+
+def read_time(name: str) -> time:
+    """Read a time of day of the form; raise `FormError` if it is none."""
+    try:
+        typed = time.fromisoformat(request.form.get(name, "").strip().zfill(5))
+    except ValueError:
+        typed = None
+    if typed is None or ":" not in request.form.get(name, ""):
+        raise FormError(gettext("Give the times in hours and minutes, such as 07:30."))
+    return time(typed.hour, typed.minute)
 
 
 def read_price(name: str) -> float | None:

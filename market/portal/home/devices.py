@@ -1,7 +1,6 @@
 """Devices and tariff: what people tell their agent, which plans with it from the next slot on."""
 
 from collections.abc import Callable
-from datetime import time
 from itertools import groupby
 from typing import Final
 
@@ -15,15 +14,11 @@ from market.agents.household import Boldness, HomeBattery, Household
 from market.portal.answers import Answer, show
 from market.portal.context import own_household, the_portal
 from market.portal.language import gettext
-from market.portal.typed import CELSIUS, KW, KWH, PERCENT, Units, read_number
+from market.portal.typed import CELSIUS, KW, KWH, PERCENT, FormError, Units, read_number, read_time
 
 bp = Blueprint("devices", __name__)
 
 USUAL_BATTERY: Final = HomeBattery(capacity_kwh=5.0, power_kw=2.5)
-
-
-class FormError(Exception):
-    """A field cannot be used; the sentence is for who typed it."""
 
 
 class PricedTime(msgspec.Struct, frozen=True, kw_only=True):
@@ -94,9 +89,9 @@ def _car(_: Household) -> HomeCar:
             "need_kwh", KWH, 0.1, 200, gettext("Give the energy for a day in kWh, from 0.1 to 200.")
         ),
         power_kw=_power_kw(),
-        returns=_time("returns"),
-        leaves=_time("leaves"),
-        leaves_at_weekends=_time("leaves_at_weekends"),
+        returns=read_time("returns"),
+        leaves=read_time("leaves"),
+        leaves_at_weekends=read_time("leaves_at_weekends"),
     )
 
 
@@ -135,16 +130,6 @@ def _number(name: str, units: Units, low: float, high: float, problem: str) -> f
     if value is None or not low <= value <= high:
         raise FormError(problem)
     return value
-
-
-def _time(name: str) -> time:
-    try:
-        typed = time.fromisoformat(request.form.get(name, "").strip().zfill(5))
-    except ValueError:
-        typed = None
-    if typed is None or ":" not in request.form.get(name, ""):
-        raise FormError(gettext("Give the times in hours and minutes, such as 07:30."))
-    return time(typed.hour, typed.minute)
 
 
 def _devices() -> Devices:

@@ -4,22 +4,38 @@ import "./passkeys.js";
 
 const RETRY_MS = 3000;
 const SPREAD_MS = 50000; // after a restart, 1,000 pages come back at 20 a second
+const TYPING_MS = 20000; // so long after a key an update waits: it would close the phone's keyboard
 const main = document.getElementById("main");
 document.documentElement.classList.add("scripts");
 
+let typesUntil = 0;
+let postponed;
+for (const kind of ["focusin", "input"]) {
+  main.addEventListener(kind, ({ target }) => {
+    if (target.matches("input")) typesUntil = performance.now() + TYPING_MS;
+  });
+}
+
 async function renew() {
   const answer = await fetch(location.href, { cache: "reload" });
+  if (main.dataset.pollS && answer.status >= 500) throw new Error(answer.statusText); // a proxy's answer would not ask again
   if (!answer.ok || answer.redirected) return location.reload();
   const fresh = new DOMParser().parseFromString(await answer.text(), "text/html").getElementById("main");
+  clearTimeout(postponed);
+  if (performance.now() < typesUntil) return void (postponed = setTimeout(renew, TYPING_MS));
+  for (const field of main.querySelectorAll("input[name]")) {
+    const same = fresh.querySelector(`input[name="${field.name}"]`);
+    if (same && field.value !== field.defaultValue) same.value = field.value;
+  }
   const opened = [...main.querySelectorAll("details[open] > summary")].map(nameOf);
   const focused = main.contains(document.activeElement) && nameOf(document.activeElement);
   for (const summary of fresh.querySelectorAll("summary")) summary.parentElement.open = opened.includes(nameOf(summary));
   main.replaceChildren(...fresh.childNodes);
-  [...main.querySelectorAll("a, summary")].find((each) => nameOf(each) === focused)?.focus({ preventScroll: true });
+  [...main.querySelectorAll("a, summary, button, .scrolls")].find((each) => nameOf(each) === focused)?.focus({ preventScroll: true });
 }
 
 // Tells what is the same thing before and after an update, wherever it stands then.
-const nameOf = (element) => `${element.tagName} ${element.textContent}`;
+const nameOf = (element) => `${element.tagName} ${element.ariaLabel ?? element.textContent}`;
 
 // Browsers give up for good when a proxy answers with an error, so the page connects again by itself.
 function listen() {
@@ -44,7 +60,16 @@ async function leaveIfSignedOut() {
   if (answer?.status === 401) location.reload();
 }
 
+// The page of an agent at home has new telemetry every few seconds, so it asks while somebody looks at it.
+function poll(every_ms) {
+  const offline = document.getElementById("offline");
+  const ask = () => document.hidden || renew().then(() => (offline.hidden = true), () => (offline.hidden = false));
+  setInterval(ask, every_ms);
+  document.addEventListener("visibilitychange", ask);
+}
+
 if (main.dataset.live !== undefined) listen();
+if (main.dataset.pollS) poll(1000 * main.dataset.pollS);
 
 main.addEventListener("pointermove", read);
 main.addEventListener("pointerdown", read);

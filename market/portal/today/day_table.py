@@ -1,6 +1,7 @@
 """The day's curves as a table by hour: for those who cannot see the curves, and for a finger on them."""
 
 from collections.abc import Sequence
+from itertools import zip_longest
 from typing import NamedTuple
 
 from market.portal.formats import clock, percent, power, price
@@ -8,11 +9,13 @@ from market.portal.today.figures import Curve, HomeDay
 
 
 class Hour(NamedTuple):
-    """An hour as a table shows it; what does not concern a home is empty."""
+    """An hour as a table shows it; what does not concern a home is empty, and `use` is the rest of it."""
 
     time: str
     sun: str
     use: str
+    car: str
+    heat_pump: str
     battery: str
     price: str
 
@@ -25,6 +28,8 @@ def day_table(figures: HomeDay) -> list[Hour]:
         [*measured, *expected[len(measured) :]]
         for measured, expected in ((curve.sun_w, curve.expected_sun_w), (curve.use_w, curve.expected_use_w))
     )
+    steered = zip_longest(use, curve.car_w[: len(use)], curve.heat_pump_w[: len(use)], fillvalue=0)
+    use = [max(0, all_w - car_w - pump_w) for all_w, car_w, pump_w in steered]
     stored = [*curve.stored_wh, *curve.planned_wh]
     has_sun = any(sun)
     return [
@@ -32,8 +37,10 @@ def day_table(figures: HomeDay) -> list[Hour]:
             time=clock(curve.start_s + first * curve.slot_s),
             sun=_mean(sun, first, per_hour, curve.missing) if has_sun else "",
             use=_mean(use, first, per_hour, curve.missing),
+            car=_mean(curve.car_w, first, per_hour, curve.missing),
+            heat_pump=_mean(curve.heat_pump_w, first, per_hour, curve.missing),
             battery=percent(stored[first], capacity_wh) if capacity_wh and first < len(stored) else "",
-            price=price(curve.price_nano_per_wh[first]),
+            price=price(curve.price_nano_per_wh[first]) if curve.price_nano_per_wh else "",
         )
         for first in _hours(curve)
     ]

@@ -8,14 +8,16 @@ from datetime import date
 import msgspec
 
 from market.portal.today.battery import Battery
+from market.portal.today.car import Car
 from market.portal.today.why import Why
 
 
 class Moment(msgspec.Struct, frozen=True, kw_only=True):
-    """The last slot that is over.
+    """The last slot that is over; at home, the newest telemetry, which begins and ends at once.
 
     Fields
     ------
+    car_w, heat_pump_w : parts of `use_w`
     charge_w : into the battery; negative: out of it
     stored_wh : what the battery holds
     neighbours_w, grid_w : what comes into the home from there; negative: what goes there
@@ -25,10 +27,17 @@ class Moment(msgspec.Struct, frozen=True, kw_only=True):
     until_s: int
     sun_w: int
     use_w: int
+    car_w: int
+    heat_pump_w: int
     charge_w: int
     stored_wh: int
     neighbours_w: int
     grid_w: int
+
+    @property
+    def rest_w(self) -> int:
+        """The home's use without car and heat pump."""
+        return max(0, self.use_w - self.car_w - self.heat_pump_w)
 
 
 class Curve(msgspec.Struct, frozen=True, kw_only=True):
@@ -39,6 +48,7 @@ class Curve(msgspec.Struct, frozen=True, kw_only=True):
     expected_sun_w, expected_use_w : the forecast of the whole day, the mean of each hour; use with what
         car and heat pump are planned to take
     planned_wh : what the battery will hold at the end of each slot to come
+    car_w, heat_pump_w : of the whole day, as measured and then as planned; empty without the device
     price_nano_per_wh : of the utility's energy
     missing : slots that are over, and of which nothing is known
     """
@@ -52,6 +62,8 @@ class Curve(msgspec.Struct, frozen=True, kw_only=True):
     expected_sun_w: list[int]
     expected_use_w: list[int]
     planned_wh: list[int]
+    car_w: list[int]
+    heat_pump_w: list[int]
     price_nano_per_wh: list[int]
     missing: list[int]
 
@@ -88,6 +100,7 @@ class HomeDay(msgspec.Struct, frozen=True, kw_only=True):
     Fields
     ------
     has_consent : whether its devices may tell what they measure
+    agent_is_elsewhere : the home runs its own agent, so the portal knows its meter and bills alone
     now : None while its devices tell nothing; the curve then expects what its meter has counted
     heard_s : until when readings have come
     sun_wh, kept_sun_wh : what its roof has made today, and what of that did not leave the home
@@ -97,10 +110,12 @@ class HomeDay(msgspec.Struct, frozen=True, kw_only=True):
     at_s: int
     day: date
     has_consent: bool
+    agent_is_elsewhere: bool
     now: Moment | None
     heard_s: int | None
     curve: Curve
     battery: Battery | None
+    car: Car | None
     why: Why
     sun_wh: int
     kept_sun_wh: int

@@ -1,10 +1,8 @@
-"""A home's day in figures: what is, what was, what is planned, and what it costs.
+"""A home's day in figures, from its agent's store alone: the portal and the agent at home both show it."""
 
-Power is in whole watts, the mean of a slot; energy in whole Wh; money in 1e-9 of the currency (nano).
-"""
-
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from datetime import timedelta
+from itertools import zip_longest
 
 import numpy as np
 
@@ -12,73 +10,75 @@ from market.agents.consent import Purpose
 from market.agents.forecasts import LOAD_DAYS, Profile
 from market.agents.history import counted_days, profile_from
 from market.agents.household import Household
-from market.agents.store import Plan, Reading, Source
+from market.agents.store import Plan, Reading, Source, Store
 from market.homes.checks import FloatArray
-from market.portal.context import Portal
+from market.local_time import SlotCalendar
 from market.portal.today.battery import Battery, battery_of
-from market.portal.today.figures import Curve, HomeDay, Moment
-from market.portal.today.saving import saving_of
+from market.portal.today.car import car_of
+from market.portal.today.figures import Curve, HomeDay, Moment, Saving
 from market.portal.today.why import why_of
 from market.units import WH_PER_KWH, to_wh
 
 
-def home_day(portal: Portal, household: Household) -> HomeDay:
-    """Return the figures of a home at the market's time."""
-    at_s = int(portal.now_s())
-    day = portal.local(at_s).date()
-    slots = portal.slots_of(day)
-    before = portal.slots_of(day - timedelta(days=LOAD_DAYS)).start
-    found = portal.records.readings(before, slots.start + 1, source=Source.LIVE, home=household.home)
-    today = Reading(net_wh=[])
-    plan = portal.records.plans(household.home).get(household.home)
-    now = heard_s = None
-    has_consent = household.allows(Purpose.DEVICES)
-    if found and has_consent:
-        last = found[max(found)][household.home]
-        heard_s = max(found) + len(last.net_wh) * slots.step
-        now = _moment(portal, household, last, heard_s)
-        today = found.pop(slots.start, {}).get(household.home, today)
-    else:
-        found = counted_days(portal.town.settings.calendar, portal.records, [household], day)
+def live_days(household: Household, store: Store, calendar: SlotCalendar, at_s: int) -> dict[int, Reading]:
+    """Return what a home's devices have told today and in the week before, by midnight."""
+    if not (household.allows(Purpose.DEVICES) and household.is_hosted):
+        return {}
+    day = calendar.day(at_s)
+    first_s, last_s = (calendar.slots_of(day - timedelta(days=days)).start for days in (LOAD_DAYS, 0))
+    found = store.readings(first_s, last_s + 1, source=Source.LIVE, home=household.home)
+    return {start_s: told[household.home] for start_s, told in found.items()}
+
+
+def heard_until(days: Mapping[int, Reading], slot_s: int) -> int | None:
+    """Return when the last slot with a reading ends."""
+    return max(days) + len(days[max(days)].net_wh) * slot_s if days else None
+
+
+def home_day(
+    household: Household,
+    store: Store,
+    calendar: SlotCalendar,
+    *,
+    at_s: int,
+    days: Mapping[int, Reading],
+    now: Moment | None,
+    price_nano_per_wh: list[int],
+    saving: Saving | None,
+) -> HomeDay:
+    """Return the figures of a home, of which `days` are the `live_days`."""
+    day = calendar.day(at_s)
+    slots = calendar.slots_of(day)
+    today = days.get(slots.start, Reading(net_wh=[]))
+    plan = store.plans(household.home).get(household.home) if household.is_hosted else None
+    before = {start_s: {household.home: each} for start_s, each in days.items() if start_s < slots.start}
+    if not days and now is None:
+        before = counted_days(calendar, store, [household], day)
+    profile = profile_from(calendar, [household], before)
     return HomeDay(
         home=household.home,
         at_s=at_s,
         day=day,
-        has_consent=has_consent,
+        has_consent=household.allows(Purpose.DEVICES),
+        agent_is_elsewhere=not household.is_hosted,
         now=now,
-        heard_s=heard_s,
-        curve=_curve(
-            portal, plan, slots, today, profile_from(portal.town.settings.calendar, [household], found)
-        ),
+        heard_s=heard_until(days, slots.step) if now is None else now.until_s,
+        curve=_curve(household, plan, slots, today, profile, price_nano_per_wh),
         battery=None if now is None else _battery(household, now),
+        car=car_of(household, calendar, days, at_s=at_s, car_w=0 if now is None else now.car_w),
         why=why_of(household, plan, at_s=at_s, slot_s=slots.step, is_heard=now is not None),
         sun_wh=sum(today.sun_wh),
         kept_sun_wh=max(0, sum(today.sun_wh) + sum(min(wh, 0) for wh in today.net_wh)),
-        saving=saving_of(portal, household, day),
+        saving=saving,
     )
 
 
-def _moment(portal: Portal, household: Household, reading: Reading, heard_s: int) -> Moment:
-    slot_s = portal.town.settings.slot_s
-    slot = range(heard_s - slot_s, heard_s, slot_s)
-    trades = portal.views.trades(portal.town.party(household.home), slot)
-    traded_wh = trades.session.energy_wh[0] + trades.orders.energy_wh[0]
-    net_wh = reading.net_wh[-1]
-    sun_wh, load_wh = (row[-1] if row else 0 for row in (reading.sun_wh, reading.load_wh))
-    # What a home has promised and does not send comes from the grid, so the two may flow against each other.
-    sun_w, load_w, net_w, traded_w = (
-        wh * 3600 // slot_s for wh in (sun_wh, load_wh, net_wh, _kept(traded_wh, net_wh))
-    )
-    return Moment(
-        from_s=slot.start,
-        until_s=heard_s,
-        sun_w=sun_w,
-        use_w=load_w,
-        charge_w=net_w + sun_w - load_w,
-        stored_wh=reading.stored_wh[-1] if reading.stored_wh else 0,
-        neighbours_w=traded_w,
-        grid_w=net_w - traded_w,
-    )
+def car_and_heat_pump(household: Household, rows: Reading | Plan) -> tuple[list[int], list[int]]:
+    """Return what each of the two takes in the slots of a reading or plan, Wh; rows may end early."""
+    if household.car is None:
+        return [], rows.steered_wh
+    both = zip_longest(rows.steered_wh, rows.heat_pump_wh, fillvalue=0)
+    return [steered_wh - pump_wh for steered_wh, pump_wh in both], rows.heat_pump_wh
 
 
 def _battery(household: Household, now: Moment) -> Battery | None:
@@ -93,17 +93,27 @@ def _battery(household: Household, now: Moment) -> Battery | None:
     )
 
 
-def _kept(traded_wh: int, net_wh: int) -> int:
-    """Return what of a trade has flowed through the meter."""
-    return max(min(traded_wh, net_wh), 0) if net_wh > 0 else min(max(traded_wh, net_wh), 0)
+def _curve(
+    household: Household,
+    plan: Plan | None,
+    slots: range,
+    today: Reading,
+    profile: Profile | None,
+    price_nano_per_wh: list[int],
+) -> Curve:
+    plan = plan or Plan(from_s=slots.start, net_wh=[], stored_wh=[])
+    first, done = (plan.from_s - slots.start) // slots.step, len(today.net_wh)
 
-
-def _curve(portal: Portal, plan: Plan | None, slots: range, today: Reading, profile: Profile | None) -> Curve:
     def watts(row: Sequence[int]) -> list[int]:
         return [wh * 3600 // slots.step for wh in row]
 
-    planned = [] if plan is None else plan.stored_wh[max(0, (slots.start - plan.from_s) // slots.step) :]
-    steered = dict(enumerate(plan.steered_wh, (plan.from_s - slots.start) // slots.step)) if plan else {}
+    def whole_day(measured: Sequence[int], planned: Sequence[int]) -> list[int]:
+        known = {place: wh for place, wh in enumerate(planned, first) if place >= done}
+        known.update(enumerate(measured))
+        return watts([known.get(place, 0) for place in range(len(slots))])
+
+    steered = dict(enumerate(plan.steered_wh, first))
+    car_w, heat_pump_w = map(whole_day, *(car_and_heat_pump(household, each) for each in (today, plan)))
     usual_wh: list[int] = []
     sun_wh: list[int] = []
     if profile is not None and (profile.load_kwh.any() or profile.sun_kwh.any()):
@@ -118,8 +128,10 @@ def _curve(portal: Portal, plan: Plan | None, slots: range, today: Reading, prof
         missing=today.missing,
         expected_sun_w=watts(sun_wh),
         expected_use_w=watts([wh + steered.get(place, 0) for place, wh in enumerate(usual_wh)]),
-        planned_wh=planned[: len(slots) - len(today.stored_wh)],
-        price_nano_per_wh=portal.prices(slots).utility.tolist(),
+        planned_wh=plan.stored_wh[max(0, -first) :][: len(slots) - len(today.stored_wh)],
+        car_w=car_w if household.car else [],
+        heat_pump_w=heat_pump_w if household.heat_pump else [],
+        price_nano_per_wh=price_nano_per_wh,
     )
 
 

@@ -1,15 +1,16 @@
 """Today: what happens now, the day's curve, and what yesterday has cost."""
 
-from flask import Blueprint, Response, g, redirect, request, url_for
+from flask import Blueprint, Response, abort, g, redirect, render_template, request, url_for
 from flask.typing import ResponseReturnValue
 
 from market.portal.answers import Answer, show
 from market.portal.context import own_household, the_account, the_portal
 from market.portal.language import language
 from market.portal.other_sites import READING
-from market.portal.today.day_table import day_table
+from market.portal.today.car import read_wish
 from market.portal.today.figures import HomeDay
-from market.portal.today.home_day import home_day
+from market.portal.today.hosted import hosted_day
+from market.portal.typed import FormError
 
 bp = Blueprint("today", __name__)
 
@@ -28,10 +29,25 @@ def today() -> Answer[HomeDay]:
     page = portal.pages.page(
         account.home,
         (request.path, account.role, language()),
-        lambda: show("today.html", home_day(portal, own_household()), day_table=day_table).get_data(),
+        lambda: show("today.html", hosted_day(portal, own_household())).get_data(),
         fresh="no-cache" in request.headers.get("Cache-Control", ""),
     )
     return Answer(page, mimetype="application/json" if request.path.endswith(".json") else "text/html")
+
+
+@bp.post("/today/car")
+def wish() -> ResponseReturnValue:
+    """Have the car charge now, or be ready by a time, or go back to its usual plan."""
+    portal = the_portal()
+    figures = hosted_day(portal, own_household())
+    if figures.car is None or not figures.has_consent:
+        abort(404)
+    try:
+        wished = read_wish(figures.car, portal.town.settings.calendar, figures.at_s)
+    except FormError as error:
+        return render_template("today.html", figures=figures, problem=str(error)), 422
+    portal.records.change_household(figures.home, car_wish=wished)
+    return redirect(url_for("today.show", _anchor="car"), code=303)
 
 
 @bp.after_app_request

@@ -6,9 +6,9 @@ import msgspec
 
 from market.agents.household import Household
 from market.agents.reasons import Action, DeviceName, Reason
+from market.agents.store import Plan
 from market.portal.formats import clock, degrees, price
 from market.portal.language import gettext
-from market.service.records import Plan
 
 LATE_SLOTS: Final = 3
 """An agent plans in every slot; after so many without a plan it counts as offline."""
@@ -22,6 +22,7 @@ class Why(msgspec.Struct, frozen=True, kw_only=True):
     offline_since_s : when it was made, if a newer one is overdue
     low_c : the low end of the comfort band
     unplanned : devices that it leaves out, because they are new or do not answer
+    at_once_until_s : until when the car charges at any price, because its people wish it
     """
 
     actions: list[Action]
@@ -29,6 +30,7 @@ class Why(msgspec.Struct, frozen=True, kw_only=True):
     offline_since_s: int | None
     low_c: float | None
     unplanned: list[DeviceName]
+    at_once_until_s: int | None
 
 
 def why_of(household: Household, plan: Plan | None, *, at_s: int, slot_s: int, is_heard: bool) -> Why:
@@ -41,12 +43,14 @@ def why_of(household: Household, plan: Plan | None, *, at_s: int, slot_s: int, i
         unplanned.append("car")
     if household.heat_pump and not plan.indoor_c:
         unplanned.append("heat_pump")
+    wish = household.car_wish
     return Why(
         actions=[each for each in plan.actions if each.until_s > at_s and getattr(household, each.device)],
         has_devices=household.is_flexible,
         offline_since_s=plan.from_s if at_s - plan.from_s >= LATE_SLOTS * slot_s else None,
         low_c=household.heat_pump.low_c if household.heat_pump else None,
         unplanned=unplanned,
+        at_once_until_s=wish.until_s if wish and wish.at_once and wish.holds(at_s) else None,
     )
 
 
@@ -59,6 +63,8 @@ def device_name(device: DeviceName) -> str:
 
 def action_because(action: Action, why: Why) -> str:
     """Say what a device will do, and what decided it."""
+    if action.device == "car" and action.from_s < (why.at_once_until_s or 0):
+        return gettext("Charges at once, because you asked for it.")
     if action.energy_wh < 0:
         sentences = {
             Reason.NEIGHBOURS: gettext("Mostly delivers energy that you have sold to neighbours."),

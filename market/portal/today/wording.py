@@ -13,6 +13,7 @@ from market.portal import charts, formats
 from market.portal.formats import clock, date_of, power, weekday
 from market.portal.language import gettext, language, locale
 from market.portal.today.battery import LEAST_W, Battery, Does
+from market.portal.today.day_table import day_table
 from market.portal.today.figures import Curve, HomeDay, Moment
 from market.portal.today.why import action_because, device_name
 
@@ -32,6 +33,7 @@ def speak(app: Flask) -> None:
         flow_sentence,
         silence,
         cheap_hours,
+        day_table,
     )
     app.jinja_env.globals.update({word.__name__: word for word in (*formats.WORDS, *sentences)})
     app.jinja_env.globals.update(charts=charts, language=language, locale=locale, _=gettext)
@@ -59,6 +61,12 @@ def flow_sentence(now: Moment) -> str:
     come = [words % {"power": power(watts)} for watts, words, _ in ways if watts >= LEAST_W]
     go = [words % {"power": power(watts)} for watts, _, words in ways if watts <= -LEAST_W]
     sentences = [gettext("Your home uses %(power)s.", power=power(now.use_w))]
+    parts = (
+        (now.car_w, gettext("%(power)s for the car")),
+        (now.heat_pump_w, gettext("%(power)s for the heat pump")),
+    )
+    if steered := [words % {"power": power(watts)} for watts, words in parts if watts >= LEAST_W]:
+        sentences.append(gettext("This includes %(ways)s.", ways=_all_of(steered)))
     if come:
         sentences.append(gettext("It gets %(ways)s.", ways=_all_of(come)))
     if go:

@@ -3,8 +3,10 @@ from pathlib import Path
 
 from babel.messages.extract import extract_from_dir
 
+import market.at_home.page
 import market.portal
 from market.portal.language import LOCALES, catalogue
+from market.transactive.participant import Standing
 
 WORDS = {"gettext": None, "_": None, "AccountError": None}
 VALUE = r"%\(\w+\)s"
@@ -12,8 +14,9 @@ READERS = [("**.py", "python"), ("**.html", "jinja2")]
 
 
 def test_every_sentence_has_a_translation_and_no_translation_is_left_over():
-    folder = Path(market.portal.__file__).parent
-    sentences = {found[2] for found in extract_from_dir(folder, READERS, keywords=WORDS)}
+    folders = [Path(each.__file__).parent for each in (market.portal, market.at_home.page)]
+    sentences = {found[2] for each in folders for found in extract_from_dir(each, READERS, keywords=WORDS)}
+    sentences |= {each.sentence for each in Standing}
     assert len(sentences) > 50
     for language in LOCALES.keys() - {"en"}:
         assert catalogue(language).keys() == sentences

@@ -2,9 +2,11 @@ from dataclasses import replace
 
 from msgspec import structs
 
+from market.agents.devices import HomeCar
 from market.agents.household import Household
 from market.agents.store import Reading, Source
 from market.data.quality import Quality
+from market.portal.people.accounts import Role
 from wattloom import DAY_S
 
 
@@ -79,3 +81,29 @@ def test_the_page_tells_the_co2_that_was_avoided_once_the_utility_says_what_the_
     from_grid_wh = sum(max(0, wh) for wh in reading.net_wh)
     assert 0 < saving["co2_avoided_g"] <= sum(reading.sun_wh) + from_grid_wh
     assert "of CO₂" in browser.get("/today").text
+
+
+def test_a_home_has_its_car_charge_now_and_a_guest_cannot(sign_in, portal):
+    portal.records.put_households([Household(home="driver", meter="driver", car=HomeCar())])
+    browser, guest = sign_in("driver"), sign_in("driver", Role.GUEST)
+    form = {"wish": "now", "energy_kwh": "12"}
+    assert guest.post("/today/car", data=form).status_code == 403
+    assert "from 0.1 to 200" in browser.post("/today/car", data=form | {"energy_kwh": "12000"}).text
+    assert portal.records.household("driver").car_wish is None
+    assert "You asked for 12 kWh more" in browser.post("/today/car", data=form, follow_redirects=True).text
+    wish = portal.records.household("driver").car_wish
+    assert (wish.need_wh, wish.at_once) == (12_000, True)
+
+
+def test_of_a_home_with_its_own_agent_the_portal_shows_meter_and_bills_alone(sign_in, portal):
+    own = Household(home="own", meter="own", own_agent="ab")
+    midnight = portal.slots_of(portal.local(portal.now_s()).date()).start
+    counted = Reading(net_wh=[400] * 24, quality=[Quality.MEASURED] * 24)
+    portal.records.put_households([own])
+    portal.records.put_readings(midnight - DAY_S, {"own": counted}, source=Source.METER)
+    browser = sign_in("own")
+    page = browser.get("/today").text
+    assert "your plans and devices are on its own page" in page
+    assert "a usual day by your meter" in page
+    assert "What comes next" not in page
+    assert browser.post("/today/car", data={"wish": "none"}).status_code == 404

@@ -1,0 +1,53 @@
+"""A home's day as its utility knows it: the agent's store, and trades and bills from the read model."""
+
+from market.agents.household import Household
+from market.agents.store import Reading
+from market.portal.context import Portal
+from market.portal.today.figures import HomeDay, Moment
+from market.portal.today.home_day import car_and_heat_pump, heard_until, home_day, live_days
+from market.portal.today.saving import saving_of
+
+
+def hosted_day(portal: Portal, household: Household) -> HomeDay:
+    """Return the figures of a home at the market's time."""
+    at_s, calendar = int(portal.now_s()), portal.town.settings.calendar
+    day, days = calendar.day(at_s), live_days(household, portal.records, calendar, at_s)
+    heard_s = heard_until(days, calendar.slot_s)
+    return home_day(
+        household,
+        portal.records,
+        calendar,
+        at_s=at_s,
+        days=days,
+        now=None if heard_s is None else _moment(portal, household, days[max(days)], heard_s),
+        price_nano_per_wh=portal.prices(calendar.slots_of(day)).utility.tolist(),
+        saving=saving_of(portal, household, day),
+    )
+
+
+def _moment(portal: Portal, household: Household, reading: Reading, heard_s: int) -> Moment:
+    slot_s, last = portal.town.settings.slot_s, len(reading.net_wh) - 1
+    slot = range(heard_s - slot_s, heard_s, slot_s)
+    trades = portal.views.trades(portal.town.party(household.home), slot)
+    traded_wh = trades.session.energy_wh[0] + trades.orders.energy_wh[0]
+    rows = reading.sun_wh, reading.load_wh, reading.net_wh, *car_and_heat_pump(household, reading)
+    sun_w, load_w, net_w, car_w, heat_pump_w = (sum(row[last:]) * 3600 // slot_s for row in rows)
+    # What a home has promised and does not send comes from the grid, so the two may flow against each other.
+    traded_w = _kept(traded_wh, reading.net_wh[last]) * 3600 // slot_s
+    return Moment(
+        from_s=slot.start,
+        until_s=heard_s,
+        sun_w=sun_w,
+        use_w=load_w,
+        car_w=car_w,
+        heat_pump_w=heat_pump_w,
+        charge_w=net_w + sun_w - load_w,
+        stored_wh=reading.stored_wh[-1] if reading.stored_wh else 0,
+        neighbours_w=traded_w,
+        grid_w=net_w - traded_w,
+    )
+
+
+def _kept(traded_wh: int, net_wh: int) -> int:
+    """Return what of a trade has flowed through the meter."""
+    return max(min(traded_wh, net_wh), 0) if net_wh > 0 else min(max(traded_wh, net_wh), 0)
