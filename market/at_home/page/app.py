@@ -1,0 +1,101 @@
+"""The page's web application: the portal's Today, its figures as JSON, and prices for evcc."""
+
+from http import HTTPStatus
+from typing import Final, cast
+
+from flask import Blueprint, Flask, Response, abort, jsonify, redirect, render_template, request, url_for
+from flask.typing import ResponseReturnValue
+from jinja2 import ChoiceLoader, PackageLoader
+from werkzeug.exceptions import HTTPException
+
+from market.agents.household import Household
+from market.at_home.page import access, wording
+from market.at_home.page.figures import AgentDay, agent_day
+from market.at_home.page.prices import expected_prices
+from market.at_home.page.settings import PageSettings
+from market.at_home.page.status import Source
+from market.devices.evcc import tariff_forecast
+from market.portal.answers import Answer, show
+from market.portal.formats import EXTENSION, the_place
+from market.portal.today.car import read_wish
+from market.portal.today.wording import speak
+from market.portal.typed import FormError
+
+LONGEST_FORM: Final = 4 * 1024
+
+bp = Blueprint("today", __name__)
+
+
+def create_page(source: Source, settings: PageSettings, *, code: str | None) -> Flask:
+    """Return the application of one home; with a `code`, browsers and programs must show it."""
+    app = Flask("market.portal")  # for its stylesheet and scripts
+    app.config.update(MAX_CONTENT_LENGTH=LONGEST_FORM)
+    app.jinja_loader = ChoiceLoader([PackageLoader("market.at_home.page"), PackageLoader("market.portal")])
+    app.jinja_env.trim_blocks = app.jinja_env.lstrip_blocks = True
+    app.jinja_env.globals.update(at_home=True, portal_url=source.portal_url, **wording.WORDS)
+    app.extensions[EXTENSION] = source
+    speak(app)
+    access.protect(app, settings, code)
+    app.register_blueprint(bp)
+    app.register_error_handler(HTTPException, _explain)
+    return app
+
+
+@bp.get("/")
+def start() -> ResponseReturnValue:
+    """Lead to the page."""
+    return redirect(url_for("today.show"))
+
+
+@bp.get("/today", endpoint="show")
+@bp.get("/today.json", endpoint="as_json")
+def today() -> Answer[AgentDay]:
+    """Show the home's day, its devices and its agent."""
+    return show("at_home.html", agent_day(_source(), _household()))
+
+
+@bp.post("/today/car")
+def wish() -> ResponseReturnValue:
+    """Have the car charge now, or be ready by a time, or go back to its usual plan."""
+    source = _source()
+    figures = agent_day(source, _household())
+    if figures.car is None or not figures.has_consent:
+        abort(404)
+    try:
+        wished = read_wish(figures.car, source.calendar, figures.at_s)
+    except FormError as error:
+        if _is_program():
+            return jsonify(error=str(error)), 422
+        return render_template("at_home.html", figures=figures, problem=str(error)), 422
+    source.set_wish(wished)
+    return redirect(url_for("today.show", _anchor="car"), code=303)
+
+
+@bp.get("/evcc/<any(grid, feedin):kind>")
+def evcc(kind: str) -> Response:
+    """Tell what a kWh is expected to cost, or to earn, until the end of tomorrow."""
+    starts, buy, sell = expected_prices(_source())
+    if not starts:
+        abort(503)
+    return jsonify(tariff_forecast(starts, buy if kind == "grid" else sell))
+
+
+def _source() -> Source:
+    return cast("Source", the_place())
+
+
+def _household() -> Household:
+    return _source().store.household(_source().home) or abort(404)
+
+
+def _is_program() -> bool:
+    asks_for_data = request.path.endswith(".json") or request.path.startswith("/evcc/")
+    return asks_for_data or "Authorization" in request.headers
+
+
+def _explain(error: HTTPException) -> ResponseReturnValue:
+    """Say what is wrong in the form that was asked for."""
+    code = error.code or 500
+    if _is_program():
+        return jsonify(error=HTTPStatus(code).phrase, remedy=wording.remedy(code)), code
+    return render_template("at_home_error.html", code=code), code

@@ -1,0 +1,121 @@
+"""The page's figures: the portal's Today with the newest telemetry, and what only the agent knows."""
+
+from collections.abc import Sequence
+from contextlib import suppress
+from datetime import date
+
+import msgspec
+
+from market.agents.consent import Purpose
+from market.agents.household import Household
+from market.agents.pairing import SettledDay
+from market.agents.ports import Telemetry
+from market.agents.saving import steering_nano
+from market.at_home.page.status import Source, Status
+from market.portal.today.figures import HomeDay, Moment
+from market.portal.today.home_day import home_day, live_days
+from market.portal.today.why import LATE_SLOTS
+from market.tariffs.tariff import NoPrice
+
+
+class DayCost(msgspec.Struct, frozen=True, kw_only=True):
+    """A billed day, without VAT and fixed charges; `paid_nano` has the rebate taken off.
+
+    Fields
+    ------
+    tariff_nano : the utility's price of the same energy
+    saved_nano : estimate of what the community has saved it; negative: a loss. None on a day with trades
+    """
+
+    day: date
+    paid_nano: int
+    rebate_nano: int
+    tariff_nano: int
+    saved_nano: int | None
+
+
+class Rebates(msgspec.Struct, frozen=True, kw_only=True):
+    """The sum of the rebates on the bills that the agent has, and the first day with one."""
+
+    since: date
+    days: int
+    total_nano: int
+
+
+class AgentDay(HomeDay, frozen=True, kw_only=True):
+    """All that the page at home tells; `curve` has no prices while the tariff has none for today.
+
+    Fields
+    ------
+    bill : the newest billed day; it stands for `saving`, whose trades only the portal knows
+    """
+
+    agent: Status
+    bill: DayCost | None
+    rebates: Rebates | None
+
+
+def agent_day(source: Source, household: Household) -> AgentDay:
+    """Return the figures at the agent's time."""
+    at_s, calendar, status = int(source.now_s()), source.calendar, source.status()
+    seen, day = status.telemetry, calendar.day(at_s)
+    is_late = seen is not None and at_s - seen.at_s >= LATE_SLOTS * calendar.slot_s
+    if is_late or not household.allows(Purpose.DEVICES):
+        seen, status = None, msgspec.structs.replace(status, telemetry=None, set_points=None)
+    try:
+        prices = source.tariff().prices(calendar.slots_of(day)).utility.tolist()
+    except NoPrice:
+        prices = []
+    bills = sorted(source.bills(), key=lambda bill: bill.day)
+    figures = home_day(
+        household,
+        source.store,
+        calendar,
+        at_s=at_s,
+        days=live_days(household, source.store, calendar, at_s),
+        now=None if seen is None else _moment(seen),
+        price_nano_per_wh=prices,
+        saving=None,
+    )
+    bill = _cost(source, household, bills[-1]) if bills else None
+    return AgentDay(**msgspec.structs.asdict(figures), agent=status, bill=bill, rebates=_rebates(bills))
+
+
+def _moment(seen: Telemetry) -> Moment:
+    car_w, heat_pump_w = round(seen.car_w or 0), round(seen.heat_pump_w or 0)
+    return Moment(
+        from_s=seen.at_s,
+        until_s=seen.at_s,
+        sun_w=round(seen.sun_w),
+        use_w=round(seen.load_w) + car_w + heat_pump_w,
+        car_w=car_w,
+        heat_pump_w=heat_pump_w,
+        charge_w=round(seen.battery_w or 0),
+        stored_wh=round(seen.stored_wh or 0),
+        neighbours_w=0,
+        grid_w=round(seen.grid_w),
+    )
+
+
+def _cost(source: Source, household: Household, bill: SettledDay) -> DayCost:
+    paid_nano, rebate_nano, saved_nano = sum(bill.total_nano), sum(bill.rebate_nano), None
+    # A private trade lowers the bill by what the home pays elsewhere, and looks like any other trade here.
+    if bill.tariff_nano == paid_nano + rebate_nano:
+        with suppress(NoPrice):
+            slots = source.calendar.slots_of(bill.day)
+            prices = source.tariff().prices(slots)
+            saved_nano = rebate_nano + steering_nano(
+                household, source.store, slots, prices.utility, prices.feed_in
+            )
+    return DayCost(
+        day=bill.day,
+        paid_nano=paid_nano,
+        rebate_nano=rebate_nano,
+        tariff_nano=bill.tariff_nano,
+        saved_nano=saved_nano,
+    )
+
+
+def _rebates(bills: Sequence[SettledDay]) -> Rebates | None:
+    days = {bill.day: nano for bill in bills if (nano := sum(bill.rebate_nano))}
+    return Rebates(since=min(days), days=len(days), total_nano=sum(days.values())) if days else None

@@ -1,0 +1,91 @@
+"""Serves the page from a thread of the agent's process; while nobody asks, that thread sleeps."""
+
+import asyncio
+import os
+import socket
+import threading
+from collections.abc import Iterator
+from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import contextmanager
+from ipaddress import ip_address
+from pathlib import Path
+from typing import Final, NamedTuple
+
+import uvicorn
+
+from market.at_home.page.access import PageError, access_code
+from market.at_home.page.app import create_page
+from market.at_home.page.settings import PageSettings
+from market.at_home.page.status import Source
+from market.portal.asgi import Message, Receive, Send, show_page
+
+CODE_FILE: Final = "page-code"
+MOST_CONNECTIONS: Final = 100
+CLOSING_S: Final = 2
+"""So long an agent that ends waits for pages that are being drawn."""
+
+
+class Page(NamedTuple):
+    """Where the page is, and the file with its access code if it asks for one."""
+
+    url: str
+    code_file: Path | None
+
+
+class _Uvicorn(uvicorn.Server):
+    def __init__(self, config: uvicorn.Config) -> None:
+        super().__init__(config)
+        self.ended = Future[None]()
+
+    async def main_loop(self) -> None:
+        """Sleep until the end; uvicorn's own loop wakes ten times a second."""
+        await asyncio.wrap_future(self.ended)
+
+
+@contextmanager
+def serving_page(source: Source, settings: PageSettings, folder: Path) -> Iterator[Page]:
+    """Serve the page of the home in a folder; raise `WattloomError` if its address or code cannot be used."""
+    code_file = folder / CODE_FILE if settings.needs_code else None
+    app = create_page(source, settings, code=None if code_file is None else access_code(code_file))
+    with _listening(settings) as listener, ThreadPoolExecutor(1, "page") as drawing:
+
+        async def answer(scope: Message, receive: Receive, send: Send) -> None:
+            await show_page(app, drawing, scope, receive, send)
+
+        server = _Uvicorn(
+            uvicorn.Config(
+                answer,
+                ws="none",
+                lifespan="off",
+                log_config=None,
+                log_level="error",
+                proxy_headers=False,
+                limit_concurrency=MOST_CONNECTIONS,
+                timeout_graceful_shutdown=CLOSING_S,
+            )
+        )
+        url = _url(settings, listener.getsockname()[1])
+        thread = threading.Thread(target=server.run, args=([listener],), name="page-server")
+        thread.start()
+        try:
+            yield Page(url, code_file)
+        finally:
+            server.ended.set_result(None)
+            thread.join()
+
+
+def _listening(settings: PageSettings) -> socket.socket:
+    family = socket.AF_INET6 if ":" in settings.host else socket.AF_INET
+    try:
+        return socket.create_server((settings.host, settings.port), family=family)
+    except OSError as error:
+        reason = os.strerror(error.errno) if error.errno and error.errno > 0 else error.strerror
+        raise PageError(
+            f"the page cannot listen on {settings.listen} ({reason}); change `listen` in the table [page]"
+        ) from error
+
+
+def _url(settings: PageSettings, port: int) -> str:
+    if ip_address(settings.host).is_unspecified:
+        return f"http://{next(iter(settings.names), socket.gethostname())}:{port}"
+    return f"http://{settings.listen.rpartition(':')[0]}:{port}"

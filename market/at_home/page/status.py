@@ -1,0 +1,74 @@
+"""What the agent's process hands to its page."""
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from datetime import date, tzinfo
+
+import msgspec
+
+from market.agents.devices import CarWish
+from market.agents.pairing import SettledDay
+from market.agents.ports import SetPoints, Telemetry
+from market.agents.store import Store
+from market.local_time import SlotCalendar
+from market.tariffs.tariff import Tariff
+from market.transactive.participant import Standing
+
+
+class SessionDay(msgspec.Struct, frozen=True, kw_only=True):
+    """How the session for a day has ended for this home; `prices_per_kwh` are its prices, slot by slot."""
+
+    day: date
+    standing: Standing
+    prices_per_kwh: list[float] = []
+
+
+class Status(msgspec.Struct, frozen=True, kw_only=True):
+    """The agent after its last step.
+
+    Fields
+    ------
+    telemetry : None while the devices do not answer
+    set_points : what is in force; in a dry run, what would be
+    has_link : whether the settings name a link to devices
+    faults : a sentence for each thing that is wrong now
+    sessions : those for today and tomorrow that have ended
+    """
+
+    telemetry: Telemetry | None = None
+    set_points: SetPoints | None = None
+    has_link: bool = True
+    dry_run: bool = False
+    faults: list[str] = []
+    sessions: list[SessionDay] = []
+
+
+@dataclass(frozen=True, kw_only=True)
+class Source:
+    """One home as its page sees it. The page's thread calls these, so none may wait for ledger or devices.
+
+    Attributes
+    ----------
+    bills : the days that the utility has billed, in any order
+    set_wish : keeps the family's wish for the car, and has the agent plan again; None withdraws it
+    """
+
+    home: str
+    calendar: SlotCalendar
+    store: Store
+    now_s: Callable[[], float]
+    tariff: Callable[[], Tariff]
+    status: Callable[[], Status]
+    bills: Callable[[], Sequence[SettledDay]]
+    set_wish: Callable[[CarWish | None], None]
+    portal_url: str = ""
+
+    @property
+    def zone(self) -> tzinfo:
+        """The community's time zone."""
+        return self.calendar.zone
+
+    @property
+    def currency(self) -> str:
+        """The tariff's currency."""
+        return self.tariff().currency

@@ -1,0 +1,91 @@
+"""Sentences of the page at home; their German is in the portal's catalogue."""
+
+from typing import Final, NamedTuple
+
+from market.agents.reasons import DeviceName
+from market.at_home.page.figures import AgentDay
+from market.portal.formats import degrees, percent, power
+from market.portal.language import gettext
+from market.portal.today.battery import LEAST_W
+
+
+class DeviceRow(NamedTuple):
+    """A device: what it reports, and what the agent has told it."""
+
+    device: DeviceName
+    state: str
+    told: str
+
+
+def device_rows(figures: AgentDay) -> list[DeviceRow]:
+    """Return a row for each device of the home that reports."""
+    seen, points = figures.agent.telemetry, figures.agent.set_points
+    if seen is None:
+        return []
+    rows = []
+    if (battery := figures.battery) is not None:
+        level = "" if seen.stored_wh is None else percent(battery.stored_wh, battery.capacity_wh)
+        rows.append(DeviceRow("battery", level, _charging(points.battery_w if points else None)))
+    if figures.car is not None:
+        plugs = {True: gettext("plugged in"), False: gettext("not plugged in"), None: ""}
+        rows.append(
+            DeviceRow("car", plugs[seen.car_is_plugged_in], _charging(points.car_w if points else None))
+        )
+    if figures.curve.heat_pump_w:
+        rooms = (
+            "" if seen.indoor_c is None else gettext("%(degrees)s indoors", degrees=degrees(seen.indoor_c))
+        )
+        target_c = points.heat_pump_c if points else None
+        told = "" if target_c is None else gettext("keep the rooms at %(degrees)s", degrees=degrees(target_c))
+        rows.append(DeviceRow("heat_pump", rooms, told))
+    return [row._replace(told=_told(row, figures, seen.by_hand)) for row in rows]
+
+
+def _charging(watts: float | None) -> str:
+    if watts is None:
+        return ""
+    if abs(watts) < LEAST_W:
+        return gettext("wait")
+    words = gettext("charge with %(power)s") if watts > 0 else gettext("discharge with %(power)s")
+    return words % {"power": power(round(watts))}
+
+
+def _told(row: DeviceRow, figures: AgentDay, by_hand: tuple[str, ...]) -> str:
+    if row.device in by_hand:
+        return gettext("Somebody has set it by hand, so your agent leaves it alone.")
+    if not row.told:
+        return gettext("It runs in its normal mode.")
+    if figures.agent.dry_run:
+        return gettext("It would be set to %(what)s.", what=row.told)
+    return gettext("It is set to %(what)s.", what=row.told)
+
+
+def car_hint_of(figures: AgentDay) -> str:
+    """Say why a wish for the car has no effect now; empty if it has."""
+    seen = figures.agent.telemetry
+    if figures.agent.dry_run:
+        return gettext("In a dry run, a wish changes the plan alone.")
+    if seen is None:
+        return gettext("Your agent cannot reach the charger now.")
+    if "car" in seen.by_hand:
+        return gettext("Somebody has set it by hand, so your agent leaves it alone.")
+    return gettext("It is not plugged in.") if seen.car_is_plugged_in is False else ""
+
+
+def remedy(code: int) -> str:
+    """Say what helps against an HTTP status; empty if nothing does."""
+    sentences = {
+        401: gettext("Sign in with the access code. Programs send it as a bearer token."),
+        403: gettext("This form came from another site. Nothing was changed."),
+        421: gettext(
+            "The page is not served under this name, or through a proxy. "
+            "Add the name to “names” in the table [page] of home.toml."
+        ),
+        500: gettext("Try again in a minute. If this stays, read the agent's log."),
+        503: gettext("Your agent has no prices for today. Ask your utility to enter its tariff."),
+    }
+    return sentences.get(code, "")
+
+
+WORDS: Final = {each.__name__: each for each in (device_rows, car_hint_of, remedy)}
+"""What templates see."""

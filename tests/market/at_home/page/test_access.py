@@ -1,0 +1,152 @@
+import json
+import socket
+import subprocess
+import sys
+from http.client import HTTPConnection
+
+import msgspec
+import pytest
+
+from market.at_home.page.access import PageError, access_code
+from market.at_home.page.server import serving_page
+from market.at_home.page.settings import PageSettings
+from tests.market.at_home.page.family import Family
+
+CODE = "7K2MQ9XD41TR0ABC"
+CHARGE = {"wish": "now", "energy_kwh": "5"}
+
+
+@pytest.fixture
+def family():
+    return Family().lived()
+
+
+@pytest.mark.parametrize(
+    ("host", "without_code", "with_code"),
+    [
+        ("localhost:8380", 200, 200),
+        ("127.0.0.1:8380", 200, 200),
+        ("[::1]:8380", 200, 200),
+        ("192.0.2.7:8380", 421, 200),
+        ("Wattloom.Home.Arpa", 421, 200),
+        ("rebound.example:8380", 421, 421),
+        ("localhost.rebound.example", 421, 421),
+        ("127.0.0.1.rebound.example", 421, 421),
+    ],
+)
+def test_only_known_names_are_answered(family, host, without_code, with_code):
+    headers = {"Host": host, "Authorization": f"Bearer {CODE}"}
+    assert family.browser().get("/today.json", headers=headers).status_code == without_code
+    named = family.browser(CODE, names=("wattloom.home.arpa",))
+    assert named.get("/today.json", headers=headers).status_code == with_code
+
+
+def test_a_proxy_does_not_open_a_page_that_has_no_code(family):
+    answer = family.browser().get("/today", headers={"X-Forwarded-For": "192.0.2.7"})
+    assert answer.status_code == 421
+    assert "in the table [page]" in answer.text
+
+
+@pytest.mark.parametrize(
+    "headers",
+    [
+        {"Sec-Fetch-Site": "cross-site"},
+        {"Sec-Fetch-Site": "same-site"},
+        {"Origin": "http://localhost:8123"},
+        {"Origin": "null"},
+    ],
+)
+def test_another_site_cannot_charge_the_car(family, headers):
+    assert family.browser().post("/today/car", data=CHARGE, headers=headers).status_code == 403
+    assert family.household.car_wish is None
+
+
+def test_with_a_code_nothing_is_shown_or_changed_without_it(family):
+    browser = family.browser(CODE)
+    assert browser.get("/today").location == "/sign-in"
+    for typed in ("", CODE[:-1], "Ü" * 16):
+        assert browser.post("/sign-in", data={"code": typed}).status_code == 401
+    for headers in ({}, {"Authorization": "Bearer wrong"}, {"Authorization": "Basic YTpi"}):
+        for path in ("/today.json", "/evcc/grid"):
+            assert browser.get(path, headers=headers).status_code == 401
+        assert browser.post("/today/car", data=CHARGE, headers=headers).status_code == 401
+    assert family.household.car_wish is None
+
+
+def test_a_browser_stays_signed_in_until_it_signs_out_or_the_code_changes(family):
+    browser = family.browser(CODE)
+    browser.post("/sign-in", data={"code": " 7k2m-q9xd-4Itr-oabc "})
+    assert browser.post("/today/car", data=CHARGE).status_code == 303
+    for code, status in ((CODE, 200), (CODE[::-1], 401)):
+        restarted = family.browser(code)
+        restarted.set_cookie("wattloom-home", browser.get_cookie("wattloom-home").value)
+        assert restarted.get("/today.json").status_code == status
+    browser.post("/sign-out")
+    assert browser.get("/today.json").status_code == 401
+
+
+def test_the_code_is_made_once_and_kept_private_and_a_weak_one_is_refused(tmp_path):
+    file = tmp_path / "page-code"
+    assert access_code(file) == access_code(file) != access_code(tmp_path / "other")
+    assert file.stat().st_mode & 0o777 == 0o600
+    file.write_text("1234")
+    with pytest.raises(PageError, match="delete the file"):
+        access_code(file)
+
+
+@pytest.mark.parametrize(
+    ("table", "needs_code"),
+    [
+        ({}, False),
+        ({"listen": "[::1]:80"}, False),
+        ({"listen": "0.0.0.0:8380"}, True),
+        ({"listen": "192.0.2.7:8380"}, True),
+        ({"names": ["home.example"]}, True),
+    ],
+)
+def test_all_that_reaches_beyond_this_computer_needs_the_code(table, needs_code):
+    assert msgspec.convert(table, PageSettings).needs_code is needs_code
+
+
+@pytest.mark.parametrize(
+    "table",
+    [{"listen": text} for text in ("8380", ":8380", "pi:8380", "::1:8380", "127.0.0.1", "127.0.0.1:65536")]
+    + [{"names": [text]} for text in ("", "*", "http://pi", "pi:8380")],
+)
+def test_a_wrong_setting_is_named(table):
+    with pytest.raises(msgspec.ValidationError, match=f"{next(iter(table))}: .* write"):
+        msgspec.convert(table, PageSettings)
+
+
+def test_the_server_asks_for_the_code_of_its_folder_and_ends_beside_a_silent_client(family, tmp_path):
+    settings = PageSettings(listen="127.0.0.1:0", names=("localhost",))
+    with socket.socket() as silent, serving_page(family.source, settings, tmp_path) as page:
+        port = int(page.url.rpartition(":")[2])
+        silent.connect(("127.0.0.1", port))
+        client = HTTPConnection("127.0.0.1", port, timeout=60)
+        client.request("GET", "/today.json")
+        assert json.load(client.getresponse())["error"] == "Unauthorized"
+        token = page.code_file.read_text().strip()
+        client.request("GET", "/today.json", headers={"Authorization": f"Bearer {token}"})
+        assert json.load(client.getresponse())["home"] == "ours"
+        client.close()
+        with pytest.raises(PageError, match=r"already in use.*change `listen`"):
+            serving_page(family.source, PageSettings(listen=f"127.0.0.1:{port}"), tmp_path).__enter__()
+    with socket.create_server(("127.0.0.1", port)):
+        pass
+
+
+@pytest.mark.long
+def test_the_page_loads_nothing_of_the_utility():
+    program = "import sys, market.at_home.page.server; print(*sys.modules)"
+    loaded = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True)
+    heavy = {
+        "market.service",
+        "market.store",
+        "market.portal.context",
+        "sqlalchemy",
+        "webauthn",
+        "matplotlib",
+    }
+    assert "market.portal.today.home_day" in loaded.stdout.split()
+    assert not heavy & set(loaded.stdout.split())

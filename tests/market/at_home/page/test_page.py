@@ -1,0 +1,171 @@
+import re
+from datetime import date
+
+import pytest
+from msgspec.structs import replace
+
+from market.agents.devices import CarWish
+from market.agents.household import Household
+from market.agents.store import Source
+from market.at_home.page.status import SessionDay
+from market.transactive.participant import Standing
+from tests.market.at_home.page.family import DAY, Family, at, reading
+
+GERMAN = {"Accept-Language": "de"}
+
+
+@pytest.fixture
+def family():
+    return Family().lived()
+
+
+@pytest.fixture
+def browser(family):
+    return family.browser()
+
+
+def row(page, time):
+    return re.findall("<td>(.*?)</td>", re.search(f'<th scope="row">{time}</th>.*', page)[0])
+
+
+def test_the_flow_shows_car_and_heat_pump_apart_and_adds_up(browser):
+    now = browser.get("/today.json").json["now"]
+    assert (now["use_w"], now["car_w"], now["heat_pump_w"]) == (4_200, 3_000, 700)
+    assert now["sun_w"] + now["grid_w"] == now["use_w"] + now["charge_w"]
+    page = browser.get("/", follow_redirects=True).text
+    nodes = dict(re.findall(r'<text class="name"[^>]*>(.*?)</text>\s*<text[^>]*>(.*?)</text>', page))
+    assert (nodes["Home"], nodes["Car"], nodes["Heating"]) == ("0.5 kW", "3.0 kW", "0.7 kW")
+    assert "This includes 3.0 kW for the car and 0.7 kW for the heat pump." in page
+    assert "Charges with sun that you have to spare." in page
+
+
+def test_the_table_has_car_and_heat_pump_as_measured_and_then_as_planned(browser):
+    page = browser.get("/today").text
+    assert row(page, "11:00")[1:4] == ["0.5 kW", "2.0 kW", "0.3 kW"]
+    assert row(page, "13:00")[1:4] == ["0.5 kW", "3.0 kW", "0.7 kW"]
+
+
+def test_devices_show_their_set_points_and_a_dry_run_says_that_they_are_not_sent(family, browser):
+    page = browser.get("/today").text
+    assert "It is set to charge with 1.0 kW." in page
+    assert "It is set to keep the rooms at 21.0 °C." in page
+    assert "Dry run" not in page
+    family.report(dry_run=True, telemetry=replace(family.status.telemetry, by_hand=("heat_pump",)))
+    page = browser.get("/today").text
+    assert "Dry run" in page
+    assert "It would be set to charge with 1.0 kW." in page
+    assert "It is set to" not in page
+    assert "Somebody has set it by hand" in page
+    assert "keep the rooms" not in page
+
+
+def test_a_fault_is_shown_as_text(family, browser):
+    family.report(telemetry=None, set_points=None, faults=["sensor.<b>grid</b> does not exist"])
+    page = browser.get("/today").text
+    assert "sensor.&lt;b&gt;grid&lt;/b&gt; does not exist" in page
+    assert "Your devices do not answer now" in page
+    assert "cannot reach the charger" in page
+
+
+def test_old_telemetry_is_not_shown_as_now(family, browser):
+    family.at_s += 3 * 3600
+    assert browser.get("/today.json").json["now"] is None
+    page = browser.get("/today").text
+    assert "has made no plan since Wednesday, 10 June, 12:00" in page
+    assert "It is set to" not in page
+
+
+@pytest.mark.parametrize("standing", Standing)
+def test_the_family_is_told_whether_it_took_part_in_either_language(family, browser, standing):
+    family.report(sessions=[SessionDay(day=DAY, standing=standing)])
+    first_words = standing.sentence.partition("'")[0]
+    assert first_words in browser.get("/today").text
+    assert first_words not in browser.get("/today", headers=GERMAN).text
+    family.at_s += 86_400
+    assert "in no joint plan for today" in browser.get("/today").text
+
+
+def test_the_newest_bill_and_the_sum_of_rebates_are_shown(browser):
+    page = browser.get("/today").text
+    assert "€2.40" in page
+    assert "This includes a rebate of €0.25." in page
+    assert "Your rebates since Monday, 8 June add up to €0.75." in page
+
+
+def test_the_saving_counts_what_steering_has_cost_and_is_left_out_on_a_day_with_trades(family, browser):
+    alone = reading(24)
+    alone.net_wh[20] -= 800  # alone, the battery would have given 0.8 kWh, and worn by 0.8 ct
+    family.store.put_readings(at(0) - 86_400, {"ours": alone}, source=Source.ALONE)
+    assert browser.get("/today.json").json["bill"]["saved_nano"] == 250_000_000 - 800 * 294_118 + 8_000_000
+    assert "€0.02 better off" in browser.get("/today").text
+    family.bills = [replace(each, tariff_nano=each.tariff_nano + 10**9) for each in family.bills]
+    assert browser.get("/today.json").json["bill"]["saved_nano"] is None
+
+
+def test_a_new_home_without_devices_has_a_page():
+    family = Family(Household(home="ours", meter="ours"))
+    assert "Nothing has come from your home" in family.browser().get("/today").text
+    family.report(has_link=False)
+    page = family.browser().get("/today").text
+    assert "only shares" in page
+    assert "Charge now" not in page
+    assert family.browser().post("/today/car", data={"wish": "none"}).status_code == 404
+
+
+def test_without_prices_the_page_says_so_and_still_shows_the_devices(family, browser):
+    family.tariff = replace(family.tariff, valid_until=date(2026, 6, 9))
+    page = browser.get("/today").text
+    assert "no prices for today" in page
+    assert "It is set to charge" in page
+    assert "no prices for today" in browser.get("/evcc/grid").json["remedy"]
+
+
+def test_charge_now_adds_to_what_the_car_has_taken_and_lapses(family, browser):
+    page = browser.post(
+        "/today/car", data={"wish": "now", "energy_kwh": "10 kWh"}, follow_redirects=True
+    ).text
+    taken_wh = 2_000 + 3_000 // 2
+    assert family.household.car_wish == CarWish(until_s=at(17), need_wh=taken_wh + 10_000, at_once=True)
+    assert "You asked for 10 kWh more, at once and at any price. This ends by 17:00." in page
+    family.at_s = at(17)
+    assert browser.get("/today.json").json["car"]["wish"] is None
+
+
+def test_ready_by_means_the_next_such_time_and_can_be_withdrawn(family, browser):
+    def until_s(time):
+        browser.post("/today/car", data={"wish": "ready-by", "energy_kwh": "7,5", "time": time})
+        return family.household.car_wish.until_s
+
+    assert [until_s("18:15"), until_s("6:30")] == [at(18, 15), at(6, 30) + 86_400]
+    assert "You asked for 7.5 kWh more by 06:30 tomorrow." in browser.get("/today").text
+    family.at_s = at(22, day=date(2026, 10, 24))  # that night is an hour longer
+    assert until_s("07:00") - family.at_s == 10 * 3600
+    browser.post("/today/car", data={"wish": "none"})
+    assert family.household.car_wish is None
+
+
+@pytest.mark.parametrize(
+    ("form", "told"),
+    [
+        ({"wish": "now", "energy_kwh": "8000"}, "from 0.1 to 200"),
+        ({"wish": "now", "energy_kwh": "11 kW"}, "from 0.1 to 200"),
+        ({"wish": "now", "energy_kwh": "nan"}, "from 0.1 to 200"),
+        ({"wish": "ready-by", "energy_kwh": "8", "time": "25:00"}, "such as 07:30"),
+        ({"wish": "ready-by", "energy_kwh": "8"}, "such as 07:30"),
+        ({"energy_kwh": "8"}, "Choose whether"),
+    ],
+)
+def test_a_wrong_wish_is_named_and_changes_nothing(family, browser, form, told):
+    family.change(car_wish=(wish := CarWish(until_s=at(20), need_wh=5_000)))
+    answer = browser.post("/today/car", data=form)
+    assert (answer.status_code, family.household.car_wish) == (422, wish)
+    assert told in answer.text
+    assert f'value="{form["energy_kwh"]}"' in answer.text
+
+
+def test_evcc_gets_the_sessions_prices_and_never_worse_ones_than_the_tariff(browser):
+    tariff, charges = 0.294118, 0.12206  # the sums of the tariff's file
+    bought, sold = browser.get("/evcc/grid").json, browser.get("/evcc/feedin").json
+    assert (bought[0]["start"], bought[-1]["end"]) == ("2026-06-10T10:00:00Z", "2026-06-11T22:00:00Z")
+    assert [bought[at]["value"] for at in (0, 4, -1)] == pytest.approx([0.05 + charges, tariff, tariff])
+    assert [sold[at]["value"] for at in (0, 4, -1)] == pytest.approx([0.05, tariff - charges, 0])
