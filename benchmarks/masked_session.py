@@ -170,8 +170,8 @@ def example_tariff(slot_s: int) -> SlotTariff:
     return SlotTariff(prices, 0.0, FEED_IN, neighbour_charge_per_kwh=FEE)
 
 
-def lost_share(homes: Sequence[Home], plans_kwh: FloatArray) -> float:
-    """Return the share of the joint saving that plans lose; the utility makes up for their imbalance."""
+def lost_and_possible(homes: Sequence[Home], plans_kwh: FloatArray) -> tuple[float, float]:
+    """Return what plans cost above the joint optimum, and what that saves; the utility balances the plans."""
     solvers, tariff, lack_kwh = list(map(HomeSolver, homes)), homes[0].tariff, plans_kwh.sum(axis=0)
     cost = sum(
         plan_to_keep(solver, plan, decided_kwh=plan).objective
@@ -179,7 +179,7 @@ def lost_share(homes: Sequence[Home], plans_kwh: FloatArray) -> float:
     )
     cost += float(np.where(lack_kwh > 0, tariff.energy_prices(lack_kwh.size) - FEE, FEED_IN) @ lack_kwh)
     best, alone = solve_central(homes).objective, sum(each.stand_alone().objective for each in solvers)
-    return (cost - best) / (alone - best)
+    return cost - best, alone - best
 
 
 def _problems(measured: MeasuredDays, rows: Sequence[int], slots: range) -> list[Home]:
@@ -208,7 +208,7 @@ def measure(measured: MeasuredDays, hosted: int, agents: int, *, from_yesterday:
     tariff = example_tariff(measured.slot_s)
     highest = tariff.energy_prices(DAY_S // measured.slot_s) - FEE
     price = middle = (highest + FEED_IN) / 2
-    iterations, lost, cpu_s = [], [], []
+    iterations, money, cpu_s = [], [], []
     for day in range(DAYS):
         slots = range(
             measured.slot_start_s + day * DAY_S, measured.slot_start_s + (day + 1) * DAY_S, measured.slot_s
@@ -217,8 +217,9 @@ def measure(measured: MeasuredDays, hosted: int, agents: int, *, from_yesterday:
         found, plans_kwh = asyncio.run(street.plan(street.open_day(slots, tariff, price), homes))
         cpu_s.append(time.process_time() - began_s)
         iterations.append(found[0].iterations)
-        lost.append(100 * lost_share(homes, plans_kwh))
+        money.append(lost_and_possible(homes, plans_kwh))
         price = np.clip(found[0].prices_per_kwh, FEED_IN, highest) if from_yesterday else middle
+    lost, possible = np.array(money[1:]).T
     return {
         "hosted": hosted,
         "agents": agents,
@@ -226,8 +227,8 @@ def measure(measured: MeasuredDays, hosted: int, agents: int, *, from_yesterday:
         "start": "yesterday" if from_yesterday else "middle",
         "iterations": median(iterations[1:]),
         "most_iterations": max(iterations[1:]),
-        "lost_percent": round(median(lost[1:]), 2),
-        "most_lost_percent": round(max(lost[1:]), 2),
+        "lost_percent": round(100 * float(lost.sum() / possible.sum()), 2),
+        "most_cents_a_home": round(100 * float(lost.max()) / len(rows), 3),
         "cpu_s": round(median(cpu_s[1:]), 2),
     }
 

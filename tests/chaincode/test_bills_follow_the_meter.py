@@ -14,6 +14,7 @@ from chaincode.auction.records import OrderTerms, Request, Side
 from chaincode.installed import CONTRACTS
 from chaincode.metering.billing import HomeEnergy, costs_of, settle_slots, sums_of
 from chaincode.metering.records import HomePeriod, Part, Period, PeriodRef, Rule, StateSums, Summed, Trades
+from chaincode.transactive.masked_records import JoinMasked, OpenMasked, SubmitMasked
 from chaincode.transactive.messages import Confirm, Join, OpenSession, SubmitDecision
 from chaincode.transactive.terms import Billing
 from tests.chaincode import settling
@@ -95,6 +96,20 @@ class Street(RuleBasedStateMachine):
         with suppress(ChaincodeError):
             self.session(pair, energy_wh, metered=True, start_price_pico_per_kwh=Int64Array([price * MICRO]))
         assert list(map(self.world.account, self.world.homes)) == before
+
+    @rule(total=st.integers(-(10**10), 10**10) | st.integers(-(2**63), 2**63 - 1))
+    def plan_by_masked_nonsense(self, total):
+        name, homes = f"s{self.world.height}", [each.party_id for each in self.world.homes]
+        agreed = terms(slot_start_s=self.start_s, max_iterations=2, metered=True, rho_nano=10**12)
+        with suppress(ChaincodeError):
+            opening = OpenMasked(session_id=name, homes=homes, agents=[], terms=agreed, within_s=60)
+            self.world.submit(COORDINATOR, "transactive:open_masked", opening)
+            self.world.submit(
+                COORDINATOR, "transactive:join_masked", JoinMasked(session_id=name, public_key=bytes(32))
+            )
+            for number in (1, 2):
+                answer = SubmitMasked(session_id=name, round=number, numbers=Int64Array([total, 0, 0, HOMES]))
+                self.world.submit(COORDINATOR, "transactive:submit_masked", answer)
 
     @rule(pair=PAIRS, energy_wh=ENERGY, price=PRICES)
     def trade_firmly(self, pair, energy_wh, price):

@@ -21,7 +21,9 @@ from market.portal.people.passwords import DEVICE_COOKIE, require_password
 from market.portal.trading.private_trades import declared_by
 from market.service.erasure import ask_for_erasure, erasure_day, last_day
 from market.service.invoices import CUSTOMERS
+from market.service.records import DAY_PLANS_KEPT_S
 from market.store.records import HomeTrades
+from wattloom import DAY_S
 
 bp = Blueprint("home_data", __name__)
 
@@ -116,6 +118,7 @@ def _of_home(portal: Portal, household: Household) -> dict[str, object]:
             for source, found in readings.items()
         },
         "plan": records.plans(name),
+        "day_plans": _day_plans(portal, name),
         "trades": {} if registered is None else _trades(portal, party, registered.registered.at_s),
         "private_trades": declared_by(portal, name),
         "statements": records.statements(0, ALWAYS_S, home=name),
@@ -125,6 +128,13 @@ def _of_home(portal: Portal, household: Household) -> dict[str, object]:
         "payments": portal.views.movements(party, 0, ALWAYS_S),
         "agents": portal.views.agents(party),
     }
+
+
+def _day_plans(portal: Portal, name: str) -> dict[date, list[int]]:
+    """Return what a hosted home has planned to get from neighbours, on the days that are still kept."""
+    days = (_today(portal) + timedelta(days=number) for number in range(-DAY_PLANS_KEPT_S // DAY_S - 1, 2))
+    found = {day: portal.records.day_plans(portal.slots_of(day).start).get(name) for day in days}
+    return {day: plan for day, plan in found.items() if plan is not None}
 
 
 def _trades(portal: Portal, party: str, since_s: int) -> dict[date, HomeTrades]:

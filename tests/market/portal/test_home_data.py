@@ -50,6 +50,7 @@ def files_with(folder, text):
 def test_the_export_has_trades_and_people_but_no_secrets(sign_in):
     guest, found = sign_in("home0001", Role.GUEST), exported(sign_in("home0001"))
     assert json.loads(found["trades.json"])["2024-06-09"]["session"]["energy_wh"] == [0] * 24  # it only plans
+    assert len(json.loads(found["day_plans.json"])["2024-06-09"]) == 24
     assert "First Street" in found["customer.json"]
     assert "guest@home0001" in found["accounts.json"]
     assert "scrypt" not in str(found)

@@ -8,7 +8,7 @@ import numpy as np
 import pytest
 from msgspec.structs import replace
 
-from benchmarks.masked_session import HOST, Kept, MemoryClient, Street, example_tariff, lost_share
+from benchmarks.masked_session import HOST, Kept, MemoryClient, Street, example_tariff, lost_and_possible
 from chaincode.testing import caller
 from chaincode.transactive.masked_records import JoinMasked, MaskedView
 from chaincode.transactive.messages import SessionId
@@ -79,7 +79,8 @@ async def test_agents_and_hosted_homes_find_the_joint_optimum_and_its_prices():
     assert found[0].neighbours == ("town.bob", "town.cleo")
     assert found[0].iterations > 5
     assert np.abs(np.concatenate([each.plans_wh for each in found]) - 1_000 * decisions_kwh).max() <= 0.5
-    assert 0 <= lost_share(homes, decisions_kwh) < 0.01
+    lost, possible = lost_and_possible(homes, decisions_kwh)
+    assert 0 <= lost < 0.01 * possible
     assert np.median(np.abs(found[0].prices_per_kwh - solve_central(homes).price_per_kwh)) < 0.001
 
 
