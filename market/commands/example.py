@@ -8,6 +8,7 @@ from typing import Final
 
 import numpy as np
 
+from chaincode.transactive.masked_records import MIN_AGENTS
 from market.agents.devices import HeatPump, HomeCar
 from market.agents.forecasts import LOAD_DAYS
 from market.data.folder import find_pairs
@@ -15,6 +16,7 @@ from market.data.table import NotMeasured
 from market.local_time import day_start_s
 from market.portal.people.accounts import Accounts, Role
 from market.replay.generated import generated_homes
+from market.replay.own_agents import move_home
 from market.replay.town import EXAMPLE_TARIFF, Replayed, open_town
 from market.service.records import Records
 from market.service.settings import SettingsError
@@ -63,13 +65,16 @@ def _longest(path: Path, data: Path, homes: int) -> Replayed:
 
 
 def _equip(example: Replayed) -> None:
-    """Give the home that is shown, and every fifth, a car and a heat pump; let some agents order."""
+    """Give the shown home and every fifth a car and a heat pump; let some order, and three plan at home."""
     records = example.town.records()
     pump = None if example.houses.outdoor_c(np.array([example.start_s])) is None else HeatPump()
     for each in _sunny_first(example, records)[::5]:
         records.change_household(each, car=HomeCar(), heat_pump=pump)
     for each in _ordering(_sunny_first(example, records)):
         records.change_household(each, agent_orders=True)
+    if len(at_home := _sunny_first(example, records)[2::2][:MIN_AGENTS]) == MIN_AGENTS:
+        for each in at_home:
+            move_home(example.town, records, each)
     records.close()
 
 

@@ -3,6 +3,7 @@
 from collections.abc import Callable
 
 from market.endpoint import Endpoint
+from market.replay.own_agents import own_agents
 from market.replay.result import TownResult, result_of
 from market.replay.town import Replayed
 from market.service.clock import Clock, ReplayClock
@@ -36,7 +37,7 @@ async def replay(
         from_s = replayed.start_s if isinstance(clock, ReplayClock) else None  # it may have jumped already
         market = Market(replayed.town, records, endpoint, clock, replayed.houses)
         try:
-            async with keeping_views(market) as keeper:
+            async with keeping_views(market) as keeper, own_agents(market, replayed.houses):
                 await run(market, from_s=from_s, until_s=replayed.end_s, told=told)
                 await keeper.caught_up()
             return await result_of(market, replayed.first, replayed.days)

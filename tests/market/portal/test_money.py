@@ -35,13 +35,15 @@ def test_energy_on_a_bill_is_what_the_meter_has_counted(sign_in, day):
     )
 
 
-def test_a_table_has_every_slot_of_a_month(sign_in, day):
+def test_a_table_has_every_slot_of_a_month_in_which_energy_flowed(sign_in, day):
     browser = sign_in("home0001")
     rows = list(csv.DictReader(browser.get(f"/money/month/{day:%Y-%m}.csv").text.splitlines()))
     month = browser.get(f"/money/month/{day:%Y-%m}.json").json
     total = sum(each["total_nano"] for each in month["days"])
     assert sum(float(row["amount"]) for row in rows) == pytest.approx(total / 1e9, abs=1e-3)
-    assert len({row["slot_start"] for row in rows}) == 24
+    told = decode(browser.get(f"/money/day/{day}/statement").data, Statement)
+    flowed = {f"{day}T{hour:02d}:00+01:00" for hour, wh in enumerate(told.metered_wh) if wh}
+    assert {row["slot_start"] for row in rows} == flowed
 
 
 def test_pages_lead_from_the_account_to_a_slot(sign_in, day):

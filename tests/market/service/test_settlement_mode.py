@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from chaincode.metering.prices import prices_of
+from market.agents.store import Source
 from market.commands.example import open_example
 from market.replay.run import replay
 from market.replay.town import open_town
@@ -51,9 +52,11 @@ async def test_firm_trades_sharing_alone_and_a_fixed_price_have_no_community_pri
 
 
 @pytest.mark.long
-async def test_in_the_example_of_make_serve_books_clear_among_the_homes_that_have_chosen_orders(tmp_path):
+async def test_in_the_example_of_make_serve_books_clear_and_three_homes_plan_by_masked_decisions(tmp_path):
     example = replace(open_example(tmp_path / "town", homes=10), days=1)
-    await replay(example, speed=0, told=lambda *_: None)
+    notes = []
+    assert (await replay(example, speed=0, told=lambda _, note: notes.append(note))).billed == 1
+    assert sum("3 of them by masked decisions" in note for note in notes) == 2, notes
     slots = example.town.settings.slots_of(example.first)
     with closing(open_views(example.town)) as database, closing(example.town.records()) as records:
         views, homes = Views(database), records.households()
@@ -61,6 +64,10 @@ async def test_in_the_example_of_make_serve_books_clear_among_the_homes_that_hav
         have_traded = [any(views.firm_trades(f"town.{each.home}", slots).energy_wh) for each in homes]
         assert have_traded == [each.agent_orders for each in homes]
         assert views.totals(slots.start, slots.stop)[0].shared_wh > 0
+        at_home = {each.home for each in homes if not each.is_hosted}
+        told = records.readings(slots.start, slots.stop, source=Source.LIVE)[slots.start]
+        assert len(at_home) == 3
+        assert at_home.isdisjoint([*records.plans(), *records.day_plans(slots.start), *told])
 
 
 @pytest.mark.long

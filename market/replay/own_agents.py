@@ -1,0 +1,155 @@
+"""Simulated homes that run their own agent: in the replay's process, but apart from the utility's records.
+
+Each has a database of its own in the town's folder, reaches the ledger under its agent's key, and takes part
+in sessions by masked decisions. The utility learns only what its meter counts.
+"""
+
+import asyncio
+from collections.abc import AsyncIterator, Mapping, Sequence
+from contextlib import asynccontextmanager, closing
+from datetime import date, timedelta
+from pathlib import Path
+from typing import Final
+
+from msgspec.structs import replace
+
+from market.agents.devices import DeviceState
+from market.agents.household import Household
+from market.agents.ledger import OwnLedger
+from market.agents.outlook import day_problems
+from market.agents.ports import Devices
+from market.agents.store import Source
+from market.homes.community_solver import CommunitySolver
+from market.replay.houses import MeasuredHouses
+from market.service.hosting import Hosting
+from market.service.market import Market
+from market.service.opening import prepare
+from market.service.records import Records
+from market.service.town import Town
+from market.transactive.participant import Participant, await_session
+from wattloom.logs import log
+
+FOLDER: Final = "simulated-homes"
+
+FOR_EVER_S: Final = 2**40
+
+
+def move_home(town: Town, records: Records, name: str) -> None:
+    """Give a simulated home its own agent, which takes its devices and readings from the utility."""
+    home = records.household(name)
+    if home is None or not home.is_hosted:
+        return
+    (town.path / FOLDER).mkdir(exist_ok=True)
+    with closing(_store(_file(town, name))) as own:
+        own.put_households([home])
+        for midnight, told in records.readings(0, FOR_EVER_S, source=Source.LIVE, home=name).items():
+            own.put_readings(midnight, told, source=Source.LIVE)
+    key = town.agent(name).key.public_key.spki.hex()
+    records.put_households([replace(home, own_agent=key, battery=None, car=None, heat_pump=None)])
+
+
+@asynccontextmanager
+async def own_agents(market: Market, houses: MeasuredHouses) -> AsyncIterator[None]:
+    """Let the town's simulated homes with their own agent live beside the hosted ones."""
+    names = [each.home for each in market.records.households() if not each.is_hosted]
+    homes = {name: _Home(market, houses, name) for name in names if _file(market.town, name).exists()}
+    market.hosting.houses = _Street(houses, homes)
+    try:
+        if homes:
+            await prepare(market)  # the ledger answers only agents that it knows
+        for each in homes.values():
+            each.await_session(int(market.clock.seconds()))
+        yield
+    finally:
+        for each in homes.values():
+            await each.close()
+
+
+class _Home:
+    """One home's agent and store; it is the `Memory` of its participant, too."""
+
+    def __init__(self, market: Market, houses: MeasuredHouses, name: str) -> None:
+        self._market, self._name, self._store = market, name, _store(_file(market.town, name))
+        self._client, self._party_id = market.agent(name), market.town.party(name)
+        settings = market.settings
+        self._ledger = OwnLedger(
+            settings.calendar,
+            market.tariff,
+            self._client,
+            self._party_id,
+            lambda day: self._store.day_plans(settings.slots_of(day).start).get(name),
+            settings.trading.battery_resale,
+        )
+        self._hosting = Hosting(self._ledger, self._store, houses, market.clock)
+        self._sessions: dict[date, asyncio.Task[None]] = {}
+        self._in_session = asyncio.Lock()
+
+    def load(self) -> bytes | None:
+        return self._store.session_memory()
+
+    def save(self, state: bytes) -> None:
+        self._store.put_session_memory(state)
+
+    async def live(self, start_s: int) -> int:
+        """Live through a slot; return what the meter has counted in it."""
+        async with self._in_session:  # the service may be quicker to see that a session has ended
+            self._ledger.tariff = self._market.tariff
+            await self._hosting.end_slot(self._store.households(), start_s)
+        self.await_session(start_s + self._ledger.calendar.slot_s)
+        midnight, place = self._ledger.calendar.place(start_s)
+        days = self._store.readings(midnight, midnight + 1, source=Source.METER)
+        return days[midnight][self._name].net_wh[place]
+
+    def await_session(self, at_s: int) -> None:
+        """Begin to wait for the session of the day after a time, and for no earlier one."""
+        day = self._ledger.calendar.day(at_s) + timedelta(days=1)
+        if day not in self._sessions:
+            for each in self._sessions.values():
+                each.cancel()
+            self._sessions = {day: asyncio.create_task(self._take_part(day))}
+
+    async def close(self) -> None:
+        for each in self._sessions.values():
+            each.cancel()
+        await asyncio.gather(*self._sessions.values(), return_exceptions=True)
+        self._hosting.close()
+        self._store.close()
+
+    async def _take_part(self, day: date) -> None:
+        slots = self._ledger.calendar.slots_of(day)
+        if self._store.day_plans(slots.start):
+            return
+        try:
+            session_id = await await_session(self._client, self._party_id, slots.start)
+            async with self._in_session:
+                agents = self._hosting.agents_of(self._store.households())
+                group = CommunitySolver.of(day_problems(agents, slots, at_s=slots.start - 1))
+                found = await Participant(self._client, self._party_id, self).run(session_id, group)
+                self._store.put_day_plans(slots.start, {self._name: found.plans_wh[0].tolist()})
+        except Exception:  # as at home, the session goes on without it
+            log.exception("a simulated home misses its session", home=self._name)
+
+
+class _Street:
+    """The `SimulatedHouses` of the hosted homes, and the meters of the others."""
+
+    def __init__(self, houses: MeasuredHouses, homes: Mapping[str, _Home]) -> None:
+        self._houses, self._homes = houses, homes
+
+    def devices(self, home: Household, state: DeviceState, at_s: int, /) -> Devices:
+        return self._houses.devices(home, state, at_s)
+
+    async def counted_wh(self, homes: Sequence[Household], start_s: int, /) -> dict[str, int]:
+        counted_wh = await self._houses.counted_wh(homes, start_s)
+        for name in (each.home for each in homes if not each.is_hosted):
+            if name in self._homes and name in counted_wh:
+                counted_wh[name] = await self._homes[name].live(start_s)
+        return counted_wh
+
+
+def _file(town: Town, name: str) -> Path:
+    return town.path.resolve() / FOLDER / f"{name}.db"
+
+
+def _store(file: Path) -> Records:
+    return Records(f"sqlite:///{file}")
