@@ -219,7 +219,9 @@ class _Findings:
         tariff, spot = unseal(told.tariff, period.slot_start_s, period.end_s)
         day = local_time(period.slot_start_s, tariff.zone).date()
         signed = self._find(keys.commitment(bill.party_id, bill.slot_start_s, Quality.SIGNED), Commitment)
-        check = compare(statement, bill, period, billed.sums, billed.trades, signed=signed and signed.digest)
+        check = compare(
+            statement, bill, period, billed.sums, billed.trades, signed=signed.digest if signed else None
+        )
         self.wrong += [f"{day}: {sentence}" for sentence in check.wrong]
         for sentence, holds in ((UNSEALED, not period.tariff_digest), (RULES_1, not bill.tx_id)):
             if holds:

@@ -25,7 +25,7 @@ from chaincode.metering.records import (
     Trades,
 )
 from identity.existence.receipts import reading_digest
-from market.auction.market_feed import LedgerClient
+from market.endpoint import LedgerClient
 from network.client import Refused
 
 Salt = Annotated[str, Meta(pattern=r"\A([0-9a-f]{2}){16,32}\Z", description="16 to 32 bytes, hexadecimal")]

@@ -10,7 +10,7 @@ from chaincode.metering.records import Period
 from identity import files
 from market.billing.proof import BillProof, Invoiced, make_proof
 from market.billing.statement import Statement
-from market.day.trading import Endpoint
+from market.endpoint import Endpoint
 from market.local_time import local_time
 from market.service.town import Town
 from market.tariffs.sealed import seal

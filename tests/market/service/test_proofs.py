@@ -16,7 +16,7 @@ from chaincode.metering.records import BillHomes, HomeAmount
 from identity.credentials import load_roots
 from market.agents.household import Household
 from market.billing.proof import ProofInvalid, check_proof
-from market.day.trading import Endpoint
+from market.endpoint import Endpoint
 from market.service.proofs import latest_invoice, prove_bills
 from market.service.spot_prices import set_prices
 from network.chain.header import Header
