@@ -16,13 +16,13 @@ from identity.credentials import AgentIdentity, SigningKey
 from identity.tls import TlsIdentity
 from market.agents.devices import DeviceState, Outlook
 from market.agents.household import Household, home_over
+from market.agents.store import Reading, Source
 from market.homes.community_solver import CommunitySolver
 from market.service import masked_session
 from market.service.clock import ReplayClock
 from market.service.ledger import running_ledger
 from market.service.market import Market, SilentHouses
 from market.service.opening import prepare, usual_mandate
-from market.service.records import Reading, Source
 from market.service.run import run
 from market.transactive import masking
 from market.transactive.participant import Participant, Standing, await_session
