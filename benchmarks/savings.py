@@ -11,8 +11,9 @@ import time
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from datetime import date, timedelta
+from functools import partial
 from pathlib import Path
-from typing import Annotated
+from typing import Annotated, Final
 
 import numpy as np
 import typer
@@ -22,15 +23,18 @@ from chaincode.api import Int64Array
 from chaincode.metering.records import Period
 from market.agents.agent import Agent
 from market.agents.alone import relive_alone
-from market.agents.batch import begin_slot, close_slots, live_through, observe
+from market.agents.balance import Balance
+from market.agents.batch import TICKS, begin_slot, close_slots, live_through, observe, signal_in
+from market.agents.consent import WITH_BALANCE
 from market.agents.household import Household
-from market.agents.ledger import Alone
+from market.agents.ledger import Alone, shared_prices_of
 from market.agents.outlook import day_problems
 from market.agents.simulated import SimulatedDevices, Surroundings
 from market.agents.store import MemoryStore, Source
 from market.billing.billed import BilledPeriod
 from market.billing.key import SharingKey, make_period
 from market.coordination.homes import Homes, run_in_process
+from market.homes.checks import FloatArray
 from market.local_time import Ints
 from market.replay.baselines import bill_in_memory
 from market.replay.result import TownResult, by_month, month_result
@@ -38,26 +42,46 @@ from market.replay.town import EXAMPLE_TARIFF, Replayed, open_town
 from market.service.agenda import moment_s
 from market.units import NANO, WH_PER_KWH, to_wh
 
+RESTLESS_S: Final = 300
+RESTLESS_SHAPES: Final = (2.0, 16.0)
+"""Of gamma distributions: within a slot, use varies by 70 % and sun by 25 %, anew every five minutes."""
+
 
 @dataclass(slots=True)
 class Sessions(Alone):
-    """A `Ledger` in memory: each day's joint plan, (N, T) Wh, and its dual variable, nano per Wh."""
+    """A `Ledger` in memory: each day's joint plan, (N, T) Wh, and the period that has its price."""
 
-    planned: dict[date, tuple[Ints, Ints]] = field(default_factory=dict)
+    planned: dict[date, tuple[Ints, Period]] = field(default_factory=dict)
 
     async def plans(self, homes: Sequence[Household], day: date, /) -> Ints:
         """Return the day's joint plan; zero without one."""
         return self.planned[day][0] if day in self.planned else await self.trades(homes, day)
 
+    async def shared_prices(self, day: date, /) -> FloatArray | None:
+        """Return the price between neighbours where they balance."""
+        return shared_prices_of(self.planned[day][1] if day in self.planned else None)
+
+
+def _restless(energy_wh: Ints, parts: int, shape: float, chance: np.random.Generator) -> Ints:
+    """Split each slot's energy into uneven parts."""
+    shares = np.cumsum(chance.dirichlet([shape] * parts, size=energy_wh.size), axis=1)
+    return np.diff(np.rint(shares * energy_wh[:, None]), prepend=0).astype(np.int64).ravel()
+
 
 class TownInMemory:
-    """The homes of a replay that has not begun, with agents, simulated devices and no service."""
+    """The homes of a replay that has not begun, with agents, simulated devices and no service; see `main`."""
 
-    def __init__(self, replayed: Replayed, *, resale: bool = False) -> None:
+    def __init__(
+        self, replayed: Replayed, *, resale: bool = False, live_balance: bool = False, restless: bool = False
+    ) -> None:
         self.replayed, self.settings = replayed, replayed.town.settings
         self.ledger = Sessions(self.settings.calendar, replayed.town.tariff(), resale)
         records, measured = replayed.town.records(), replayed.measured
-        self.homes = records.households()
+        self.homes = [
+            replace(each, consents=WITH_BALANCE) if live_balance else each for each in records.households()
+        ]
+        self.ticks = measured.slot_s // RESTLESS_S if restless else TICKS
+        self.signal_of = partial(signal_in, Balance())
         self.store = MemoryStore(self.homes)
         for start_s, told in records.readings(0, replayed.start_s, source=Source.LIVE).items():
             self.store.put_readings(start_s, told, source=Source.LIVE)
@@ -65,6 +89,11 @@ class TownInMemory:
         first_s, slot_s = measured.slot_start_s, measured.slot_s
         starts, self.agents = range(first_s, first_s + measured.slots * slot_s, slot_s), []
         energy = {each.home_id: (to_wh(each.load_kwh), to_wh(each.pv_kwh)) for each in measured.homes}
+        if restless:
+            starts, chance = range(starts.start, starts.stop, RESTLESS_S), np.random.default_rng(0)
+            for meter, both in energy.items():
+                load, sun = map(partial(_restless, chance=chance), both, [self.ticks] * 2, RESTLESS_SHAPES)
+                energy[meter] = load, sun
         for home in self.homes:
             around = Surroundings(starts, measured.zone, *(each.tolist() for each in energy[home.meter]))
             devices = SimulatedDevices(home, around, at_s=replayed.start_s)
@@ -92,29 +121,44 @@ class TownInMemory:
             await begin_slot(self.agents, start_s)
             if start_s <= session_s < start_s + slots.step:
                 self._plan_together(day + timedelta(days=1), session_s)
-            live_through(self.agents, start_s)
+            live_through(self.agents, start_s, ticks=self.ticks, signal_of=self.signal_of)
         close_slots(self.agents, slots.stop)
 
     def _plan_together(self, day: date, at_s: int) -> None:
         homes = Homes(day_problems(self.agents, self.settings.slots_of(day), at_s=at_s))
         price_per_kwh = run_in_process(homes).outcome.price_per_kwh
-        self.ledger.planned[day] = (
-            to_wh(homes.trade_kwh),
-            np.rint(price_per_kwh * NANO / WH_PER_KWH).astype(int),
-        )
+        plan_nano_per_wh = np.rint(price_per_kwh * NANO / WH_PER_KWH).astype(int)
+        self.ledger.planned[day] = to_wh(homes.trade_kwh), self._period(day, plan_nano_per_wh)
 
-    def _bill(self, day: date) -> list[BilledPeriod]:
+    def _period(self, day: date, plan_nano_per_wh: Ints) -> Period:
         town, slots = self.replayed.town, self.settings.slots_of(day)
         organisation = self.settings.organisation
         opened = make_period(
             self.ledger.tariff, SharingKey(), first=day, days=1, slot_s=slots.step, organisation=organisation
         )
-        period = replace(
+        return replace(
             Period(organisation=organisation, utility=town.party("utility"), **asdict(opened)),
             by_meter=True,
             sharing=opened.sharing and replace(opened.sharing, community_price=True),
-            plan_nano_per_wh=Int64Array(self.ledger.planned[day][1].tolist()),
+            plan_nano_per_wh=Int64Array(plan_nano_per_wh.tolist()),
         )
+
+    def peaks_kw(self) -> dict[str, tuple[float, float]]:
+        """Return the community's highest draw and feed-in in a slot so far, in the market and alone."""
+        first_s, found = self.settings.slots_of(self.replayed.first).start, {}
+        lived = self.store.readings(first_s, 2**62, source=Source.LIVE)
+        for way, source in (("market", Source.LIVE), ("alone", Source.ALONE)):
+            days = self.store.readings(first_s, 2**62, source=source)
+            net_wh = [
+                np.sum([each.net_wh for each in (told | days.get(start_s, {})).values()], axis=0)
+                for start_s, told in lived.items()
+            ]
+            net_kw = np.concatenate(net_wh) * 3600 / WH_PER_KWH / self.settings.slot_s
+            found[way] = round(float(net_kw.max()), 1), round(-float(net_kw.min()), 1)
+        return found
+
+    def _bill(self, day: date) -> list[BilledPeriod]:
+        town, slots, period = self.replayed.town, self.settings.slots_of(day), self.ledger.planned[day][1]
         lived = self.store.readings(slots.start, slots.start + 1, source=Source.LIVE)[slots.start]
         return bill_in_memory(
             period, {town.party(home): np.array(each.net_wh) for home, each in lived.items()}
@@ -142,15 +186,23 @@ def main(
     homes: Annotated[int, typer.Option(min=2, help="Maximum number of homes.")] = 50,
     tariff: Annotated[str, typer.Option(help="Tariff file or published tariff.")] = str(EXAMPLE_TARIFF),
     resale: Annotated[bool, typer.Option(help="Let batteries sell what they have bought.")] = False,
+    live_balance: Annotated[bool, typer.Option(help="Let all homes follow the live balance.")] = False,
+    restless: Annotated[
+        bool,
+        typer.Option(help="Add noise within each slot, and steer by readings that are five minutes old."),
+    ] = False,
 ) -> None:
     """Print a line of JSON for each month, and one for all of them."""
     with tempfile.TemporaryDirectory(prefix="wattloom-") as scratch:
         replayed = open_town(Path(scratch) / "town", data, days=days, tariff=tariff, most_homes=homes)
+        town = TownInMemory(replayed, resale=resale, live_balance=live_balance, restless=restless)
         months = []
-        for first, result in TownInMemory(replayed, resale=resale).months():
+        for first, result in town.months():
             months.append(result)
             print(json.dumps(figures(f"{first:%Y-%m}", result)), flush=True)
-        print(json.dumps(figures("all", TownResult.of(months))))
+        print(
+            json.dumps(figures("all", TownResult.of(months)) | {"peak_draw_and_feed_in_kw": town.peaks_kw()})
+        )
 
 
 if __name__ == "__main__":

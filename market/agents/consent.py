@@ -36,6 +36,9 @@ ON_JOINING: Final = tuple(
 )
 """A purpose that a home's consents do not name is refused."""
 
+WITH_BALANCE: Final = (*ON_JOINING, Consent(purpose=Purpose.BALANCE))
+"""For simulated homes alone: a family gives this consent itself."""
+
 
 def chosen(consents: tuple[Consent, ...], given: Collection[str], *, at_s: int) -> tuple[Consent, ...]:
     """Return the consents of a home that now gives just these; each keeps when it has last changed."""
