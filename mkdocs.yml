@@ -64,6 +64,7 @@ nav:
   - For families:
       - how-to/family/portal.md
       - how-to/family/check-a-bill.md
+      - how-to/family/evcc-and-mqtt.md
       - how-to/family/your-data.md
       - how-to/family/private-trade.md
   - For contract authors:
@@ -85,6 +86,7 @@ nav:
       - reference/commands.md
       - reference/meter-files.md
       - reference/tariffs.md
+      - reference/devices.md
       - reference/stored-formats.md
       - reference/python.md
       - Gateway API: reference/gateway.md

@@ -24,7 +24,7 @@ LANES: dict[bool, Lanes] = {
             "tests/market/service",
             "tests/market/holds",
         ),
-        "others": ("tests",),
+        "others": ("tests", "examples"),
     },
     True: {
         "networks": (
@@ -49,10 +49,14 @@ SERVICES = {
 }
 """What some tests run against, and the command that installs it."""
 
+LONG_SERVICES = {
+    "Home Assistant and mosquitto, for tests of devices": ["bash", "tools/install_home_assistant.sh"]
+}
 
-def install_services() -> None:
+
+def install_services(*, long: bool) -> None:
     """Install what is missing; where that fails, say what is skipped for it, and go on."""
-    for what, command in SERVICES.items():
+    for what, command in (SERVICES | (LONG_SERVICES if long else {})).items():
         done = subprocess.run(command, capture_output=True, text=True, check=False)
         if done.returncode:
             reason = "\n  ".join((done.stdout + done.stderr).strip().splitlines()[-4:])
@@ -101,7 +105,7 @@ def main(arguments: list[str]) -> int:
     Path("build").mkdir(exist_ok=True)
     for report in reports.values():
         report.unlink(missing_ok=True)
-    install_services()
+    install_services(long=long)
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)  # else hundreds of processes compile the same sources
     os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")  # lanes fill the cores, and its idle threads spin
     began_s = time.monotonic()

@@ -2,7 +2,10 @@
 
 import asyncio
 import shutil
+import signal
 import time
+from collections.abc import Coroutine
+from contextlib import closing
 from datetime import date, datetime, timedelta
 from pathlib import Path
 from typing import Annotated
@@ -194,24 +197,28 @@ app.command("readings")(readings)
 def serve(folder: Folder) -> None:
     """Run the market until interrupted: trade, import readings, and bill, day after day.
 
-    This process plans for all homes, so it holds their data and keys. It controls no devices. Run `wattloom
-    market portal` beside it for the web pages.
+    This process plans for all homes, so it holds their data and keys. It steers their devices if
+    market.toml names an MQTT broker. Run `wattloom market portal` beside it for the web pages.
     """
+    from market.devices.hosted import MqttHouses
     from market.service.clock import LiveClock
+    from market.service.hosting import Houses, SilentHouses
     from market.service.ledger import clock_of, running_ledger
-    from market.service.market import Market, SilentHouses
+    from market.service.live_balance import open_transformer
+    from market.service.market import Market
     from market.service.run import run
     from market.service.views import keeping_views
 
     logs.configure("info")
     town = Town(folder)
 
-    async def main() -> None:
+    async def main(houses: Houses) -> None:
         records = town.records()
         async with running_ledger(town, LiveClock()) as endpoint:
             tell(f"the market of {town.settings.organisation} runs; its ledger is at {endpoint.addresses[0]}")
             clock = await clock_of(town, endpoint)
-            market = Market(town, records, endpoint, clock, SilentHouses())
+            market = Market(town, records, endpoint, clock, houses)
+            market.hosting.balance.meter = open_transformer(town.settings, town.path)
             ticking = asyncio.create_task(market.hosting.keep_ticking(market.homes))
             try:
                 async with keeping_views(market):
@@ -222,9 +229,20 @@ def serve(folder: Folder) -> None:
 
     try:
         with town.take_duties(tell):
-            asyncio.run(main())
-    except KeyboardInterrupt:
+            if (broker := town.settings.mqtt) is None:
+                asyncio.run(main(SilentHouses()))
+            else:
+                with closing(MqttHouses(broker, town.path, town.settings.zone)) as houses:
+                    asyncio.run(_until_terminated(main(houses)))
+    except (KeyboardInterrupt, asyncio.CancelledError):
         tell("stopped; the next start goes on from here")
+
+
+async def _until_terminated(work: Coroutine[None, None, None]) -> None:
+    """Let SIGTERM cancel the work, so that it releases its devices."""
+    task = asyncio.create_task(work)
+    asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, task.cancel)
+    await task
 
 
 app.command("status")(status)

@@ -34,6 +34,9 @@ DEAD_BAND: Final = {BATTERY: 50.0, CAR: 50.0, HEAT_PUMP: 0.2}
 PAUSE_S: Final = 900
 """Nothing is steered for so long after a device has misbehaved."""
 
+TRIP_S: Final = 1_800
+"""A car that was not seen for longer may have been away."""
+
 
 class Status(msgspec.Struct, frozen=True, kw_only=True):
     """What is in force (None: every device is in its normal mode), and sentences for the family."""
@@ -92,6 +95,7 @@ class Guard:
         self._pause = 0, ""
         self._fault = ""
         self._at_s = 0
+        self._car_seen_s: int | None = None
         self.status = Status(dry_run=dry_run)
 
     def read(self, at_s: int) -> Telemetry:
@@ -183,7 +187,10 @@ class Guard:
 
     def _count_car(self, before: Telemetry | None, now: Telemetry) -> None:
         """Count the car's energy, and in doubt too little: then it charges earlier, never too late."""
-        if now.car_is_plugged_in is False:
+        unseen_s = 0 if self._car_seen_s is None else now.at_s - self._car_seen_s
+        if now.car_is_plugged_in is not None:
+            self._car_seen_s = now.at_s
+        if now.car_is_plugged_in is False or unseen_s > TRIP_S:
             self._car_wh = 0.0
         elif before is not None and 0 < now.at_s - before.at_s <= self._timeout_s:
             self._car_wh += (

@@ -12,7 +12,7 @@ from market.devices.settings import BrokerSettings
 
 
 class MqttHouses:
-    """Links each home that has a battery, car or heat pump; files of the settings are relative to `folder`."""
+    """Links each home with a battery, car or heat pump; the settings' files are relative to `folder`."""
 
     def __init__(self, settings: BrokerSettings, folder: Path, zone: tzinfo) -> None:
         self._broker, self._zone = Broker(settings, folder), zone

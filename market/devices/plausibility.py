@@ -23,7 +23,7 @@ SKEW_S: Final = 180
 JUMP_BELIEVED_AFTER_S: Final = 900
 
 STUCK_SHARE: Final = 0.1
-"""A level must change while this share of the capacity flows: a sensor's age does not show that it is dead."""
+"""A level must change while this share of the capacity flows; its age does not show a dead sensor."""
 
 READINGS: Final = 3
 """A doubt must also last for so many readings."""
@@ -55,7 +55,8 @@ class Plausibility:
                 f" (grid: {now.grid_w:g} W); they look like kW given as W, so correct their unit"
             )
         used_w = now.grid_w + now.sun_w - sum(powers_w[2:])
-        is_complete = household.battery is None or now.battery_w is not None
+        # A mere meter, such as a transformer's, may count solar power that nobody reports.
+        is_complete = household.is_flexible and (household.battery is None or now.battery_w is not None)
         if self._lasts("balance", is_complete and used_w < -NOISE_W - 0.1 * largest_w, now.at_s, SKEW_S):
             raise DeviceError(
                 f"the readings do not add up: with grid {now.grid_w:,.0f} W, sun {now.sun_w:,.0f} W and"

@@ -14,7 +14,7 @@ from identity.digests import CHAIN_ID, CHAIN_ID_RULE
 from market.data.columns import Label, Unit
 from market.data.moments import DateOrder
 from market.data.recording import Answers
-from market.devices.settings import DevicesSettings
+from market.devices.settings import BrokerSettings, DevicesSettings
 from market.local_time import SlotCalendar, UnknownTimeZone, time_zone
 from wattloom.errors import WattloomError
 from wattloom.form import FieldError, Place, WrongField, as_text
@@ -157,6 +157,7 @@ class MarketSettings(_Section, frozen=True, kw_only=True):
     trading: TradingSettings = TradingSettings()
     readings: ReadingsSettings = ReadingsSettings()
     mail: MailSettings | None = None
+    mqtt: BrokerSettings | None = None
     transformer: DevicesSettings | None = None
 
     def __post_init__(self) -> None:
@@ -231,6 +232,10 @@ gate_closure_minutes = 5      # until so long before delivery
 # label = "end"               # the end of an interval that its time names
 # unit = "kWh"
 # dates = "day-first"
+
+# [mqtt]                      # steers hosted homes' devices; see docs/how-to/family/evcc-and-mqtt.md
+# host = "broker.example.org" # on port 8883, with TLS
+# user = "market"             # its password stands in keys/mqtt.password
 
 # [transformer]               # a meter for the live balance; see docs/explanation/live-balance.md
 # link = "mqtt"               # it publishes {"grid_w": 12500} to wattloom/grid.transformer/telemetry

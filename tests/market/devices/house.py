@@ -60,7 +60,15 @@ class House:
         """Return to a quiet evening with every device in its normal mode."""
         self.deaf.clear()
         self.writes.clear()
-        self.set(load_w=400, sun_w=0, stored_wh=5_000, mode=NORMAL, set_point_w=0, is_online=True)
+        self.set(
+            load_w=400,
+            sun_w=0,
+            stored_wh=5_000,
+            mode=NORMAL,
+            set_point_w=0,
+            is_online=True,
+            car_is_full=False,
+        )
         self.set(is_plugged_in=False, current_a=16, charger="ON", target_c=20.5, indoor_c=20.4, outdoor_c=5)
 
     def set(self, **values):
@@ -81,7 +89,11 @@ class House:
 
     @property
     def car_w(self):
-        return CAR_W_PER_A * self.current_a * (self.is_plugged_in and self.charger == "ON")
+        return (
+            CAR_W_PER_A
+            * self.current_a
+            * (self.is_plugged_in and self.charger == "ON" and not self.car_is_full)
+        )
 
     @property
     def battery_w(self):

@@ -119,6 +119,12 @@ def test_a_wish_moves_the_time_at_which_the_car_must_be_ready(wish, after_h, car
     assert tick(guard, 3_600 * after_h, car_w=0, battery_w=0).car_w == car_w
 
 
+def test_a_car_that_was_long_unseen_may_be_empty_again():
+    guard = guarded(Link(), car_wh=20_000)
+    assert tick(guard, 10 * 3_600, car_w=0).car_w == 0
+    assert tick(guard, 11 * 3_600, car_w=0) is None
+
+
 def test_a_level_that_is_stuck_does_not_empty_the_battery():
     guard = guarded(Link(battery_w=-4_000, grid_w=-3_600))
     for minute in range(16):
@@ -196,6 +202,11 @@ def test_a_contradiction_counts_once_it_has_lasted(reading, sentence, minutes):
     with pytest.raises(DeviceError, match=sentence):
         guard.read(EVENING_S + 60 * minutes)
     assert link.sent[-1] is None
+
+
+def test_a_meter_without_devices_may_feed_in_for_long():
+    guard = Guard(Link(grid_w=-2_000), Household(home="transformer", meter=""), zone=BERLIN)
+    assert [guard.read(EVENING_S + 60 * minute).grid_w for minute in range(10)] == [-2_000] * 10
 
 
 def test_a_battery_that_runs_the_wrong_way_is_not_tried_again_at_once():
