@@ -14,6 +14,7 @@ import typer
 
 from market.agents.household import HomeBattery, Household
 from market.commands import portal as portal_commands
+from market.commands.proof import proof
 from market.local_time import local_time
 from market.local_time import time_zone as zone_named
 from market.replay.commands import replay
@@ -35,7 +36,7 @@ app = Commands(
     help="Run a community's energy market and its web portal, or simulate one.",
     panels={
         "Try it (simulations only)": ("demo", "replay"),
-        "Run a real market": ("init", "serve", "portal", "status", "readings", "bills"),
+        "Run a real market": ("init", "serve", "portal", "status", "readings", "bills", "proof"),
         "Homes and people": ("add-home", "change-home", "homes", "invite"),
     },
 )
@@ -247,4 +248,5 @@ async def _until_terminated(work: Coroutine[None, None, None]) -> None:
 
 app.command("status")(status)
 app.command("bills")(bills)
+app.command("proof")(proof)
 app.command("replay")(replay)

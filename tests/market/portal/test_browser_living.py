@@ -88,6 +88,8 @@ def test_a_line_of_a_bill_leads_to_its_transaction_and_its_proof(page, living):
         page.get_by_role("link", name="Download the statement").click()
     [kept] = living[0].records.statements(0, 2**40, home="home0001")
     assert decode(download.value.path().read_bytes(), Statement) == kept
+    page.get_by_role("link", name="Check this bill").click()
+    page.get_by_text("The amount is right.").wait_for()
 
 
 def test_negotiations_are_shown_and_never_leave_the_browser(page, tmp_path):

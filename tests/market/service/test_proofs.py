@@ -228,3 +228,10 @@ def test_the_command_needs_the_file_and_the_hash_alone(month, tmp_path, monkeypa
     ):
         done = attempt(f"bill check {line}")
         assert (done.exit_code, words in done.output) == (code, True), done.output
+
+
+def test_the_utility_is_shown_the_hash_and_told_of_a_period_without_bills(month, tmp_path):
+    town = month.genesis.parents[1]
+    assert json.loads(run("market status --json", town))["genesis_hash"] == month.hash.hex()
+    done = attempt("market proof --home ann --period 2024-05", town, "--to", tmp_path / "proof.json")
+    assert (done.exit_code, "ann has no bill in 2024-05" in done.output) == (2, True)
