@@ -1,0 +1,69 @@
+"""The real `wattloom market serve` steers a hosted home through the real mosquitto."""
+
+import subprocess
+import sys
+from contextlib import ExitStack, closing
+from datetime import UTC, datetime, timedelta
+
+import pytest
+from typer.testing import CliRunner
+
+from market.agents.household import HomeBattery
+from market.service.town import Town
+from tests.market.devices.rig import Mosquitto, eventually
+from tests.market.devices.test_mqtt import RELEASE, Bridge
+from wattloom.cli import app
+from wattloom.ports import free_address
+
+pytestmark = pytest.mark.long
+
+TARIFF = """\
+name: Flat
+source: made up for this test
+currency: EUR
+time_zone: UTC
+valid_from: 2025-01-01
+vat_percent: 20
+charges:
+  - {name: Energy, part: energy, energy_from: utility, cents_per_kwh: 25}
+feed_in:
+  - {cents_per_kwh: 8}
+"""
+
+
+def test_a_hosted_battery_is_held_at_its_reserve_and_released_when_the_service_stops(tmp_path):
+    folder, mosquitto = tmp_path / "town", Mosquitto(tmp_path / "mosquitto")
+    (tmp_path / "flat.yaml").write_text(TARIFF)
+    since = str(datetime.now(UTC).date() - timedelta(days=1))
+    for arguments in (
+        ["init", str(folder), "--time-zone", "UTC", "--tariff", str(tmp_path / "flat.yaml")],
+        *(["add-home", str(folder), home, "--since", since] for home in ("anna", "bob")),
+    ):
+        done = CliRunner().invoke(app, ["market", *arguments])
+        assert done.exit_code == 0, done.output
+    with closing(Town(folder).records()) as records:
+        records.change_household("anna", battery=HomeBattery(capacity_kwh=10, power_kw=5, reserve_share=0.5))
+    settings = (folder / "market.toml").read_text().replace("127.0.0.1:7460", free_address())
+    broker = f'[mqtt]\nhost = "127.0.0.1"\nport = {mosquitto.port}\nsecurity = "none"\n'
+    (folder / "market.toml").write_text(settings + broker)
+    program = "import market.service.hosting as h; h.TICK_S = 0.2; from wattloom.cli import main; main()"
+
+    with ExitStack() as stack:
+        stack.callback(mosquitto.kill)
+        mosquitto.start()
+        bridge = stack.enter_context(closing(Bridge(mosquitto.port)))
+        log = stack.enter_context((tmp_path / "log").open("w"))
+        command = [sys.executable, "-c", program, "market", "serve", folder]
+        service = stack.enter_context(subprocess.Popen(command, stdout=log, stderr=log))
+        stack.callback(service.kill)
+
+        def is_held():
+            assert service.poll() is None, (tmp_path / "log").read_text()
+            bridge.publish({"grid_w": 0, "battery_w": -800, "stored_wh": 5_000})
+            return ("wattloom/anna/set", RELEASE | {"battery_w": 0, "valid_s": 180}) in bridge.heard
+
+        eventually(is_held)
+        service.terminate()
+        assert service.wait() == 0
+        eventually(lambda: bridge.heard[-1] == ("wattloom/anna/set", RELEASE))
+    assert {topic for topic, _ in bridge.heard} == {"wattloom/anna/set"}
