@@ -1,7 +1,7 @@
 """What measured homes save, month by month: `python -m benchmarks.savings HOMES.csv --days 357`.
 
-It is `wattloom market replay` without ledger, databases and gRPC, and so about four times cheaper: the same
-agents, joint plans, contract arithmetic and baselines, in memory. A test holds the two together.
+It is `wattloom market replay` without ledger, databases and gRPC, and so cheaper: the same agents, joint
+plans, contract arithmetic and baselines, in memory. A test holds the two together.
 """
 
 import asyncio
@@ -35,6 +35,7 @@ from market.billing.billed import BilledPeriod
 from market.billing.key import SharingKey, make_period
 from market.coordination.homes import Homes, run_in_process
 from market.homes.checks import FloatArray
+from market.homes.home import Home
 from market.local_time import Ints
 from market.replay.baselines import bill_in_memory
 from market.replay.result import TownResult, by_month, month_result
@@ -124,8 +125,12 @@ class TownInMemory:
             live_through(self.agents, start_s, ticks=self.ticks, signal_of=self.signal_of)
         close_slots(self.agents, slots.stop)
 
+    def problems(self, day: date, at_s: int) -> list[Home]:
+        """Return what homes tell the session of a day."""
+        return day_problems(self.agents, self.settings.slots_of(day), at_s=at_s)
+
     def _plan_together(self, day: date, at_s: int) -> None:
-        homes = Homes(day_problems(self.agents, self.settings.slots_of(day), at_s=at_s))
+        homes = Homes(self.problems(day, at_s))
         price_per_kwh = run_in_process(homes).outcome.price_per_kwh
         plan_nano_per_wh = np.rint(price_per_kwh * NANO / WH_PER_KWH).astype(int)
         self.ledger.planned[day] = to_wh(homes.trade_kwh), self._period(day, plan_nano_per_wh)
