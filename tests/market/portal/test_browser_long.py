@@ -15,6 +15,7 @@ PAGES = [
     "/market/orders",
     "/market/private",
     "/money",
+    "/money/savings",
     "/money/month/2024-06",
     "/money/day/2024-06-09",
     "/history",
