@@ -60,7 +60,9 @@ def _longest(path: Path, data: Path, homes: int) -> Replayed:
     for days in DAYS:
         for file in files:
             with suppress(NotMeasured):
-                return open_town(path, file, days=days, tariff=str(EXAMPLE_TARIFF), most_homes=homes)
+                return open_town(
+                    path, file, days=days, tariff=str(EXAMPLE_TARIFF), most_homes=homes, live_balance=True
+                )
     raise SettingsError(f"{data}: has too few days; a market needs {LOAD_DAYS + 1 + DAYS[-1]} in a row")
 
 

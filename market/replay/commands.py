@@ -52,6 +52,14 @@ def replay(
         ),
     ] = "solo",
     as_json: AsJson = False,
+    live_balance: Annotated[
+        bool,
+        typer.Option(
+            "--live-balance",
+            help="Let all homes of a new replay follow the community's live balance within each slot. "
+            "Default: each keeps to its own plan.",
+        ),
+    ] = False,
 ) -> None:
     """Simulate a market on past meter data, and show what each home paid.
 
@@ -77,6 +85,7 @@ def replay(
             tariff=tariff or str(EXAMPLE_TARIFF),
             most_homes=homes,
             network_speed=network_speed,
+            live_balance=live_balance,
         )
         zone = replayed.town.settings.zone
 

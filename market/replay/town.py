@@ -13,6 +13,7 @@ from typing import Final
 import yaml
 from msgspec.structs import replace
 
+from market.agents.consent import WITH_BALANCE
 from market.agents.forecasts import LOAD_DAYS
 from market.agents.household import HomeBattery, Household
 from market.agents.store import Reading, Source
@@ -68,11 +69,19 @@ class Replayed:
 
 
 def open_town(
-    path: Path, data: Path, *, days: int, tariff: str, most_homes: int, network_speed: int | None = None
+    path: Path,
+    data: Path,
+    *,
+    days: int,
+    tariff: str,
+    most_homes: int,
+    network_speed: int | None = None,
+    live_balance: bool = False,
 ) -> Replayed:
     """Return the town in a folder, made of the homes of a file if it is new.
 
     With a `network_speed` it gets a network whose contracts live so much faster; 0: as fast as they can.
+    With `live_balance` the homes of a new town consent to follow it.
 
     Raises
     ------
@@ -95,6 +104,8 @@ def open_town(
     if network_speed is not None:
         place = _join_network(path, whole, first, network_speed or fitting_speed(whole.slot_s, len(homes)))
     households = [_household(number, home, whole.slot_s) for number, home in enumerate(homes, start=1)]
+    if live_balance:
+        households = [replace(each, consents=WITH_BALANCE) for each in households]
     with _whole_folder(path) as folder:
         made = Replayed(_make(folder, whole, tariff, first, place), houses, whole, first, days)
         made.town.add_homes(households, now_s=made.start_s if place is None else int(time.time()))

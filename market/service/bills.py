@@ -9,6 +9,7 @@ import numpy as np
 
 from chaincode.metering.records import PeriodRef, Vouched
 from market.agents.alone import relive_alone
+from market.agents.consent import Purpose
 from market.agents.ledger import Alone
 from market.billing.inputs import paid_per_slot, per_slot
 from market.billing.settlement import make_statements, settle
@@ -61,7 +62,8 @@ async def _estimate_alone(market: Market, day: date) -> None:
     swayed = [
         each
         for each in market.homes
-        if each.is_hosted and each.trades_on(day) and (plans_together or each.agent_orders)
+        if each.is_hosted
+        and (each.allows(Purpose.BALANCE) or (each.trades_on(day) and (plans_together or each.agent_orders)))
     ]
     ledger = Alone(market.settings.calendar, market.tariff)
     try:
