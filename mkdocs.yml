@@ -77,6 +77,7 @@ nav:
       - Security: explanation/security.md
       - explanation/crash-safety.md
       - Coordination: explanation/coordination.md
+      - explanation/live-balance.md
       - explanation/auction-rounds.md
       - explanation/private-trades.md
       - explanation/existence.md

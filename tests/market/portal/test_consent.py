@@ -8,7 +8,7 @@ from tests.market.portal.test_living import SUNDAY, go_on, living, portal  # noq
 
 
 def withdraw(browser, *purposes):
-    given = {"devices", "trading", "support"} - set(purposes)
+    given = {"devices", "trading", "support", "balance"} - set(purposes)
     return browser.post("/home/consent", data={"purpose": list(given)}, follow_redirects=True)
 
 
