@@ -32,8 +32,8 @@ def relive_alone(homes: Sequence[Household], ledger: Alone, store: Store, day: d
     first_s = calendar.slots_of(day - timedelta(days=HISTORY_DAYS)).start
     only = next(iter(lived)) if len(lived) == 1 else None
     for source in (Source.LIVE, Source.METER, Source.FEED_IN_METER):
-        for start_s, told in store.readings(first_s, slots.start, source=source, home=only).items():
-            memory.put_readings(start_s, told, source=source)
+        for start_s, known in store.readings(first_s, slots.start, source=source, home=only).items():
+            memory.put_readings(start_s, known, source=source)
     agents = []
     for home in memory.households.values():
         real = lived[home.home]

@@ -110,8 +110,8 @@ class TownResult:
             billed=sum(each.billed for each in months),
             invoiced_cents=sum(each.invoiced_cents for each in months),
             rebate=np.sum([each.rebate for each in months], axis=0),
-            wear=np.sum([each.wear for each in months], axis=0),
-            alone_wear=np.sum([each.alone_wear for each in months], axis=0),
+            wear=sum((each.wear for each in months), start=np.zeros(1)),
+            alone_wear=sum((each.alone_wear for each in months), start=np.zeros(1)),
             perfect_wear=sum(each.perfect_wear for each in months),
             inverter=Cost.of([each.inverter for each in months]),
             sharing=Cost.of([each.sharing for each in months]),
@@ -199,12 +199,16 @@ def month_result(
 
 def _day(home: Household, store: Store, slots: range, bill: BilledPeriod | None) -> _Day:
     """Return a day; where devices have not told all of it, the meter's import is use and its export sun."""
-    metered_wh = np.array(bill.statement.metered_wh.values if bill else [0] * len(slots))
-    lived, alone = (bill and day_of(home, store, slots, source) for source in (Source.LIVE, Source.ALONE))
-    if lived is None:
+    metered_wh: Ints = np.array(bill.statement.metered_wh.values if bill else [0] * len(slots))
+    lived, alone = (day_of(home, store, slots, source) for source in (Source.LIVE, Source.ALONE))
+    if bill is None or lived is None:
         load_wh, sun_wh = np.maximum([metered_wh, -metered_wh], 0).tolist()
         return _Day(Reading(net_wh=metered_wh.tolist(), load_wh=load_wh, sun_wh=sun_wh), metered_wh, 0.0, 0.0)
-    alone_wh = metered_wh if alone is None else metered_wh - lived.net_wh + meter_alone_wh(alone, lived)
+    alone_wh = (
+        metered_wh
+        if alone is None
+        else metered_wh - np.array(lived.net_wh, dtype=np.int64) + meter_alone_wh(alone, lived)
+    )
     return _Day(lived, alone_wh, wear_nano(home, lived) / NANO, wear_nano(home, alone or lived) / NANO)
 
 
