@@ -172,6 +172,7 @@ class HomeAssistant:
         try:
             yield
         except ssl.SSLCertVerificationError as error:
+            self._connection.close()
             reason = f"is not trusted ({error.verify_message}); name its root certificate as `ca`"
             raise DeviceError(f"the certificate of {self._url} {reason}") from None
         except OSError as error:
