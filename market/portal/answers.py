@@ -1,6 +1,5 @@
 """Answers: each page's figures are one record, shown as HTML, or as JSON if the address ends with .json."""
 
-from collections.abc import Callable
 from typing import Generic, TypeVar
 
 import msgspec
@@ -13,10 +12,10 @@ class Answer(Response, Generic[Figures]):
     """A page made of a record. The view's signature names it, and `/openapi.json` has it from there."""
 
 
-def show(template: str, figures: Figures, **words: Callable[..., object]) -> Answer[Figures]:
+def show(template: str, figures: Figures, **words: object) -> Answer[Figures]:
     """Return a page made of `figures`, or the figures themselves.
 
-    Its template sees them under this name, and `words`, functions that put them into a form for people.
+    Its template sees them under this name, and `words`: what else it needs to put them into a form for people.
     """
     if request.path.endswith(".json"):
         return Answer(msgspec.json.encode(figures), mimetype="application/json")
