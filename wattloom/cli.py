@@ -28,6 +28,7 @@ COMMANDS: Final = {
     "compare": "market.studies.comparison:app",
     "demo": "market.day.commands:app",
     "hold": "market.holds.node_commands:app",
+    "home": "market.at_home.commands:app",
     "identity": "network.identity_commands:app",
     "ledger": "network.commands:app",
     "lint-chaincode": "chaincode.lint.commands:app",
@@ -55,6 +56,7 @@ SUMMARIES: Final = {
     "compare": "Simulate one day three ways: grid only, auction and ADMM.",
     "demo": "Simulate one day of trading by ADMM on a new ledger.",
     "hold": "Run a hold node, which reserves private payments off the ledger.",
+    "home": "Run a home's own agent, which plans privately and steers its devices.",
     "identity": "Manage keys and certificates, and run the service that enrols meters.",
     "ledger": "Create, serve, inspect and verify a solo ledger, which is one process.",
     "lint-chaincode": "Find contract code that could give validators different results.",
@@ -77,7 +79,7 @@ SUMMARIES: Final = {
 
 PANELS: Final[Panels] = {
     "Run a market": ("market", "tariff", "readings", "bill"),
-    "At home": ("account", "meter"),
+    "At home": ("home", "account", "meter"),
     "Ledger and network": ("ledger", "network", "identity", "submit", "query", "lint-chaincode", "loadtest"),
     "Private trades": ("negotiate", "purse", "hold"),
     "Research (simulations only)": ("demo", "auction", "compare", "reproduce", "simulate"),

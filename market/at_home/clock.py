@@ -1,0 +1,98 @@
+"""The agent's time, and whether this machine's clock is right: a small computer may have no battery."""
+
+import asyncio
+import time
+from contextlib import suppress
+from typing import Final
+
+from chaincode.api.context import MarketClock
+from market.agents.pairing import MOST_SKEW_S
+from market.at_home.utility import clock_sentence
+
+OLDEST_BLOCK_S: Final = 120
+"""A running ledger's newest block is younger: it makes one in a minute at least."""
+
+SHORTEST_PAUSE_S: Final = 0.25
+
+REPLAY_PACE: Final = 60
+"""Assumed of a replay, whose clock jumps: the usual speed of `wattloom market demo`."""
+
+
+class HomeClock:
+    """The market's time: this machine's, unless the market is a simulation.
+
+    Attributes
+    ----------
+    fast : the clock of a test ledger
+    is_replayed : time is that of the ledger's newest block, and stands still in between
+    not_before_s : a time that this machine has seen confirmed before
+    """
+
+    def __init__(
+        self, *, fast: MarketClock | None = None, is_replayed: bool = False, not_before_s: int = 0
+    ) -> None:
+        self.fast, self.is_replayed, self.not_before_s = fast, is_replayed, not_before_s
+        self._block_time_s = 0
+        self._moved = asyncio.Event()
+        self._witnesses: dict[str, float] = {}  # their time less the monotonic clock's, which nobody sets
+
+    @property
+    def pace(self) -> int:
+        """The market's seconds in one of this machine."""
+        return REPLAY_PACE if self.is_replayed else 1 if self.fast is None else self.fast.speed
+
+    @property
+    def is_known(self) -> bool:
+        """Whether there is a time; of a replay only the ledger tells it."""
+        return not self.is_replayed or self._block_time_s > 0
+
+    @property
+    def is_confirmed(self) -> bool:
+        """Whether the portal or the ledger has the time of this machine."""
+        return bool(self._witnesses) and not self.problem()
+
+    def now_s(self) -> int:
+        """Return the market's Unix seconds."""
+        if self.is_replayed:
+            return self._block_time_s
+        if self.fast is None:
+            return int(time.time())
+        return int(self.fast.start_s + (time.time() - self.fast.since_s) * self.fast.speed)
+
+    def signing_s(self) -> float:
+        """Return the time by which transactions are signed."""
+        return self._block_time_s if self.is_replayed else time.time()
+
+    async def sleep(self, seconds: float) -> None:
+        """Wait for seconds of the market, and in a simulation for a moment at least."""
+        if not self.is_replayed:
+            await asyncio.sleep(max(seconds / self.pace, SHORTEST_PAUSE_S))
+            return
+        until_s = self._block_time_s + seconds
+        with suppress(TimeoutError):
+            async with asyncio.timeout(seconds):  # the simulation may stand still
+                await asyncio.sleep(SHORTEST_PAUSE_S)
+                while self._block_time_s < until_s:
+                    await self._moved.wait()
+
+    def see_block(self, block_time_s: int) -> None:
+        """Take note of the ledger's newest block, whose time is the market's."""
+        if self.is_replayed:
+            if block_time_s > self._block_time_s:
+                self._block_time_s = block_time_s
+                self._moved.set()
+                self._moved.clear()
+            return
+        made_s = block_time_s if self.fast is None else self.fast.machine_s(block_time_s)
+        if made_s > time.time() - OLDEST_BLOCK_S:  # an older one may be of a ledger that stands still
+            self.witness("ledger", max(made_s, time.time()))
+
+    def witness(self, name: str, now_s: float) -> None:
+        """Take note of another machine's time."""
+        self._witnesses[name] = now_s - time.monotonic()
+
+    def problem(self) -> str:
+        """Say how this machine's clock is wrong; "" if one witness agrees, or none disagrees."""
+        offsets_s = [time.time() - time.monotonic() - each for each in self._witnesses.values()]
+        ahead_s = min(offsets_s, key=abs, default=min(time.time() - self.not_before_s, 0.0))
+        return clock_sentence(ahead_s) if abs(ahead_s) > MOST_SKEW_S else ""

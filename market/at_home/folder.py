@@ -1,0 +1,125 @@
+"""A home's folder: its settings, its agent's key, what it knows of its market, and its store."""
+
+import time
+from contextlib import suppress
+from functools import cached_property
+from pathlib import Path
+from typing import IO, Final
+
+import msgspec
+from msgspec.structs import asdict
+
+from identity import files
+from identity.credentials import SigningKey
+from market.agents.consent import Consent, Purpose
+from market.agents.household import Household
+from market.agents.pairing import HomeModel, MarketFacts, Member
+from market.at_home.settings import HomeError, HomeSettings, read_settings, settings_text
+from market.at_home.store import HomeStore
+from wattloom.formats import FORMAT_FILE, FolderFormat
+
+HOME_FOLDER: Final = FolderFormat("home")
+
+SETTINGS: Final = "home.toml"
+
+LOCK, LOCK_TRIES = "agent.lock", 5
+
+
+class HomeFolder:
+    """One home's agent on disk; readers raise `HomeError`, `KeyFileError` or `FormatRefused`."""
+
+    def __init__(self, path: Path) -> None:
+        self.path: Final = path
+        if HOME_FOLDER.require(path).get("kind") != HOME_FOLDER.kind:
+            raise HomeError(
+                f"{path}: is not the folder of a home's agent; make one with `wattloom home init`"
+            )
+
+    @classmethod
+    def create(cls, path: Path) -> "HomeFolder":
+        """Make a folder with a new key; one that was made before stays as it is."""
+        if not (path / FORMAT_FILE).exists():
+            if path.exists() and any(path.iterdir()):
+                raise HomeError(f"{path}: is not empty; name a new folder")
+            files.make_folder(path)
+            path.chmod(0o700)
+            HOME_FOLDER.write(path)
+        folder = cls(path)
+        if not folder.key_file.exists():
+            SigningKey.generate().save(folder.key_file)
+        return folder
+
+    @property
+    def key_file(self) -> Path:
+        """Where the agent's key is."""
+        return self.path / "keys" / "agent.key"
+
+    @property
+    def settings_file(self) -> Path:
+        """Where the settings are."""
+        return self.path / SETTINGS
+
+    @property
+    def status_file(self) -> Path:
+        """Where a running agent tells what it does."""
+        return self.path / "status.json"
+
+    @cached_property
+    def key(self) -> SigningKey:
+        """The agent's key."""
+        return SigningKey.load(self.key_file)
+
+    def settings(self) -> HomeSettings:
+        """Read the settings."""
+        if not self.settings_file.exists():
+            raise HomeError(f"{self.path}: is not paired yet; run `wattloom home init {self.path}` again")
+        return read_settings(self.settings_file)
+
+    def put_settings(self, settings: HomeSettings) -> None:
+        """Write the settings; earlier ones, which may have the family's remarks, are kept beside them."""
+        if self.settings_file.exists():
+            files.replace(self.path / f"{SETTINGS}.old", self.settings_file.read_bytes(), mode=files.PRIVATE)
+        files.replace(self.settings_file, settings_text(settings).encode(), mode=files.PRIVATE)
+
+    def facts(self) -> MarketFacts:
+        """Read what the portal has told last."""
+        file = self.path / "market.json"
+        try:
+            return msgspec.json.decode(file.read_bytes(), type=MarketFacts)
+        except (FileNotFoundError, msgspec.DecodeError) as error:
+            remedy = f"get a pairing code, and run `wattloom home init {self.path}` with it"
+            raise HomeError(f"{file}: is missing or damaged; {remedy}") from error
+
+    def put_facts(self, facts: MarketFacts) -> None:
+        """Keep what the portal tells."""
+        files.replace(self.path / "market.json", msgspec.json.encode(facts), mode=files.PRIVATE)
+
+    def store(self, settings: HomeSettings, facts: MarketFacts) -> HomeStore:
+        """Open the store."""
+        return HomeStore(self.path / "home.db", self.household(facts.member, settings.model))
+
+    def household(self, member: Member, model: HomeModel) -> Household:
+        """Return the household as its own agent knows it; devices need no consent, as only it hears them."""
+        allowed = {*member.consents, Purpose.DEVICES}
+        return Household(
+            **asdict(member)
+            | {"consents": tuple(Consent(purpose=p, is_given=p in allowed) for p in Purpose)},
+            **asdict(model),
+            own_agent=self.key.public_key.spki.hex(),
+        )
+
+    def lock(self) -> IO[str]:
+        """Return the lock of the one process that may act for the home."""
+        for _ in range(LOCK_TRIES):  # `is_running` takes it for a moment
+            with suppress(BlockingIOError):
+                return files.lock(self.path / LOCK)
+            time.sleep(0.05)
+        raise HomeError(f"{self.path}: its agent runs already; stop that `wattloom home run` first")
+
+    def is_running(self) -> bool:
+        """Tell whether an agent runs on this folder."""
+        try:
+            files.lock(self.path / LOCK).close()
+        except BlockingIOError:
+            return True
+        return False

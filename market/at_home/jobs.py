@@ -1,0 +1,67 @@
+"""Jobs that repeat. One that fails leaves a sentence for the family, and holds up no other."""
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from typing import Final
+
+from market.at_home.clock import HomeClock
+from market.at_home.utility import NotAdmitted
+from wattloom.errors import WattloomError
+from wattloom.logs import log
+
+RETRY_S: Final = 10
+"""Pause after a job has failed; it doubles each time, up to the job's own."""
+
+WELL_AFTER_S: Final = 15
+"""A job that waits for news has found its server if it has not failed within so many real seconds."""
+
+Job = Callable[[], Awaitable[None]]
+
+
+class Jobs:
+    """Runs jobs; `faults` has what is wrong with each, by its name."""
+
+    def __init__(self, clock: HomeClock) -> None:
+        self._clock = clock
+        self.faults: dict[str, str] = {}
+
+    async def repeat(self, name: str, job: Job, pause_s: int, *, waits: bool = False) -> None:
+        """Do a job with pauses by the market's clock; one that `waits` lasts for hours while all is well."""
+        retry_s = RETRY_S
+        while True:
+            healing = asyncio.get_running_loop().call_later(WELL_AFTER_S, self.faults.pop, name, "")
+            if not waits:
+                healing.cancel()
+            is_done = await self.attempt(name, job)
+            healing.cancel()
+            await self._clock.sleep(pause_s if is_done else retry_s)
+            retry_s = RETRY_S if is_done else min(2 * retry_s, pause_s)
+
+    async def attempt(self, name: str, job: Job) -> bool:
+        """Do a job once, and tell whether it went well; raise only `NotAdmitted`, which ends the agent."""
+        try:
+            await job()
+        except NotAdmitted:
+            raise
+        except Exception as error:  # a flaw in one job must not end the others
+            is_foreseen = isinstance(error, WattloomError | OSError)
+            sentence = str(error) if is_foreseen else f"{name}: {type(error).__name__}: {error}"
+            if not is_foreseen and self.faults.get(name) != sentence:
+                log.exception("a job of the agent has a flaw", job=name)
+            self.faults[name] = sentence
+            return False
+        self.faults.pop(name, "")
+        return True
+
+
+async def until_first(*jobs: Awaitable[object]) -> None:
+    """Do jobs until one ends, cancel the others, and raise what it has raised."""
+    tasks = [asyncio.ensure_future(each) for each in jobs]
+    try:
+        done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+    finally:
+        for task in tasks:
+            task.cancel()
+        await asyncio.gather(*tasks, return_exceptions=True)
+    for task in done:
+        task.result()

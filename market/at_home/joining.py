@@ -1,0 +1,84 @@
+"""Joining and leaving: a new key uses a pairing code, and takes the agent over once all is ready for it."""
+
+import asyncio
+import time
+from collections.abc import Callable
+from contextlib import suppress
+from typing import Final
+
+from msgspec.structs import asdict, replace
+
+from identity.digests import agent_id
+from market.agents import pairing
+from market.agents.pairing import MarketFacts, Nothing, Started, Welcome
+from market.agents.store import Source
+from market.at_home.folder import HomeFolder
+from market.at_home.link import MarketLink, utility_of
+from market.at_home.settings import HomeError, HomeSettings
+from market.at_home.utility import NotAdmitted
+from network.client import NotAnswered
+
+ASK_AGAIN_S: Final = 2.0
+
+
+def is_paired(folder: HomeFolder, settings: HomeSettings) -> bool:
+    """Tell whether the portal knows the folder's key as its home's agent; if so, take over its facts."""
+    with suppress(HomeError, NotAdmitted):
+        utility = utility_of(folder, settings, folder.facts().member.home)
+        folder.put_facts(utility.call(pairing.MARKET, Nothing(), MarketFacts))
+        return True
+    return False
+
+
+def pair(folder: HomeFolder, settings: HomeSettings, code: str) -> HomeSettings:
+    """Use a code, and keep what the portal hands over; return the settings with the home's model.
+
+    Nothing changes at the utility, and the same folder may use the code again for an hour.
+    """
+    asked = pairing.Pair(code=code, public_key=folder.key.public_key.spki.hex())
+    welcome = utility_of(folder, settings).call(pairing.PAIR, asked, Welcome)
+    with suppress(HomeError):
+        before = folder.facts()
+        if (before.chain_id, before.party_id) != (welcome.market.chain_id, welcome.market.party_id):
+            raise NotAdmitted(
+                f"{folder.path}: holds the data of {before.party_id}, and the code is of "
+                f"{welcome.market.party_id}; get a new code, and name a new folder"
+            )
+    folder.put_facts(welcome.market)
+    store, home = folder.store(settings, welcome.market), welcome.market.member.home
+    for start_s, reading in welcome.readings.items():
+        if not store.readings(start_s, start_s + 1, source=Source.LIVE):
+            store.put_readings(start_s, {home: reading}, source=Source.LIVE)
+    return settings if folder.settings_file.exists() else replace(settings, **asdict(welcome.model))
+
+
+def start(folder: HomeFolder, settings: HomeSettings, tell: Callable[[str], None]) -> None:
+    """Get the mandate, if the ledger can be reached from here; the utility then drops the home's model."""
+    try:
+        asyncio.run(_reach_ledger(folder, settings))
+    except NotAnswered as error:
+        remedy = "ask your utility for its public address, and run this again with --gateway HOST:PORT"
+        raise NotAnswered(f"{error}; {remedy}. Your utility still runs your agent") from error
+    facts = folder.facts()
+    utility, is_told = utility_of(folder, settings, facts.member.home), False
+    while not utility.call(pairing.START, Nothing(), Started).has_mandate:
+        if not is_told:
+            key_id = agent_id(facts.party_id, folder.key.public_key.spki)[:8]
+            tell(f"open {settings.portal}/home/agent in the browser that keeps your home's key,")
+            tell(f"and confirm the key {key_id}; this command waits for that")
+        is_told = True
+        time.sleep(ASK_AGAIN_S)
+
+
+def leave(folder: HomeFolder) -> None:
+    """Hand the agent back to the utility, with the model of the home's devices."""
+    settings = folder.settings()
+    utility_of(folder, settings, folder.facts().member.home).call(pairing.LEAVE, settings.model, Nothing)
+
+
+async def _reach_ledger(folder: HomeFolder, settings: HomeSettings) -> None:
+    link = MarketLink(folder, settings)
+    try:
+        await link.ask_ledger()
+    finally:
+        await link.close()

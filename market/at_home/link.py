@@ -1,0 +1,112 @@
+"""A home's link to its market: the portal's facts and bills, and the ledger. Either may be away for days."""
+
+import asyncio
+import time
+from typing import Final
+
+from chaincode.api.context import MarketClock
+from identity.credentials import AgentIdentity
+from market.agents import pairing
+from market.agents.pairing import KnownBills, MarketFacts, NewBills, Nothing
+from market.at_home.clock import HomeClock
+from market.at_home.folder import HomeFolder
+from market.at_home.settings import HomeError, HomeSettings
+from market.at_home.status import DayCost, cost_in_words
+from market.at_home.utility import Utility, WrongClock
+from network.client import AsyncClient, NotAnswered
+from wattloom.logs import log
+
+PATIENCE_S: Final = 5.0
+"""So long a call waits for a ledger that is away; devices wait for the plan in the meantime."""
+
+
+def utility_of(folder: HomeFolder, settings: HomeSettings, home: str = "") -> Utility:
+    """Return the portal that a home's settings name."""
+    ca = folder.path / settings.portal_ca if settings.portal_ca else None
+    return Utility(settings.portal, folder.key, home=home, ca=ca)
+
+
+class MarketLink:
+    """What a home knows of its market, starting from what it has kept on disk; make it in the event loop."""
+
+    def __init__(self, folder: HomeFolder, settings: HomeSettings) -> None:
+        self.folder: Final = folder
+        self.settings: Final = settings
+        self.facts = folder.facts()
+        self.tariff = self.facts.priced_tariff()
+        self.store: Final = folder.store(settings, self.facts)
+        self.bills = self.store.bills()
+        self.utility: Final = utility_of(folder, settings, self.facts.member.home)
+        self.clock: Final = HomeClock(
+            fast=self.store.note("fast_clock", MarketClock),
+            is_replayed=self.facts.is_replayed,
+            not_before_s=self.store.note("confirmed_s", int) or 0,
+        )
+        self.client = self._connect()
+
+    async def close(self) -> None:
+        """Let the ledger's connection go."""
+        await self.client.close()
+
+    async def ask_portal(self) -> None:
+        """Take over today's gateways, prices and choices, and new bills; raises as `Utility.call`."""
+        try:
+            facts = await asyncio.to_thread(self.utility.call, pairing.MARKET, Nothing(), MarketFacts)
+        except WrongClock as wrong:
+            self.clock.witness("portal", wrong.now_s)
+            raise
+        self.clock.witness("portal", time.time())
+        if facts != self.facts:
+            await self._take(facts)
+        known = KnownBills(marks={each.day: each.mark for each in self.bills})
+        if new := (await asyncio.to_thread(self.utility.call, pairing.BILLS, known, NewBills)).days:
+            self.store.put_bills(new)
+            self.bills = self.store.bills()
+            for each in new:
+                log.info(f"billed {cost_in_words(DayCost.of(each), self.tariff.currency)}")
+
+    async def ask_ledger(self) -> int:
+        """Take note of the ledger's time, and return its height; raise `ClientError` or `HomeError`."""
+        gateways = ", ".join(self._gateways)
+        try:
+            found = await self.client.describe()
+        except NotAnswered as error:
+            raise NotAnswered(f"the ledger at {gateways} cannot be reached ({error})") from error
+        if found.chain_id != self.facts.chain_id:
+            raise HomeError(f"{gateways}: is the ledger {found.chain_id!r}, not {self.facts.chain_id!r}")
+        if found.market_clock != self.clock.fast:
+            self.clock.fast = found.market_clock
+            self.store.put_note("fast_clock", found.market_clock)
+        self.clock.see_block(found.block_time_s)
+        return found.height
+
+    async def follow_ledger(self) -> None:
+        """Look at the ledger's time; in a replay, whose clock it is, at each block until the ledger goes."""
+        height = await self.ask_ledger()
+        if self.clock.is_replayed:
+            async for block in self.client.blocks(height):
+                self.clock.see_block(block.block_time_s)
+
+    async def _take(self, facts: MarketFacts) -> None:
+        before = self.facts
+        tariff, _ = facts.priced_tariff(), facts.calendar  # what cannot be used replaces nothing
+        self.folder.put_facts(facts)
+        self.facts, self.tariff = facts, tariff
+        self.store.known = self.folder.household(facts.member, self.settings.model)
+        if (before.gateways, before.gateway_ca) != (facts.gateways, facts.gateway_ca):
+            old, self.client = self.client, self._connect()
+            await old.close()
+
+    @property
+    def _gateways(self) -> tuple[str, ...]:
+        return self.settings.gateways or self.facts.gateways
+
+    def _connect(self) -> AsyncClient:
+        return AsyncClient(
+            self._gateways,
+            ca_certificate=self.facts.gateway_ca.encode(),
+            identity=AgentIdentity(self.folder.key, self.facts.party_id),
+            chain_id=self.facts.chain_id,
+            patience_s=PATIENCE_S,
+            clock=self.clock.signing_s,
+        )

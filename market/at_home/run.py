@@ -1,0 +1,288 @@
+"""The process at home: it steers each tick, and beside that follows portal, ledger and sessions."""
+
+import asyncio
+import signal
+import time
+from collections.abc import Callable
+from contextlib import suppress
+from datetime import date, timedelta
+from typing import Final
+
+import msgspec
+
+from market.agents import store
+from market.agents.agent import HOLD_S, Agent
+from market.agents.alone import relive_alone
+from market.agents.batch import step
+from market.agents.devices import CarWish
+from market.agents.history import recent_days, state_before
+from market.agents.ledger import Alone, OwnLedger
+from market.at_home.folder import HomeFolder
+from market.at_home.jobs import Jobs, until_first
+from market.at_home.link import MarketLink
+from market.at_home.page.server import serving_page
+from market.at_home.page.status import Source, Status
+from market.at_home.sessions import OwnSessions
+from market.at_home.status import LastStep
+from market.at_home.utility import WrongClock
+from market.devices.opening import HomeDevices, open_devices
+from market.devices.sensors import Figures
+from market.devices.statistics import SettledSlot
+from market.homes.community_solver import CommunitySolver
+from market.units import NANO, WH_PER_KWH
+from wattloom.errors import WattloomError
+from wattloom.logs import log
+
+PORTAL_S, LEDGER_S, SESSION_S, BILLS_S = 600, 600, 300, 60
+"""Pauses of the jobs, by the market's clock."""
+
+FIRST_LOOK_S: Final = 10
+"""So long the first step waits for somebody to confirm the time."""
+
+SIMULATED_HOLD_S: Final = 30
+"""On a fast clock a set point lasts so many real seconds: a step may take longer than a slot."""
+
+NOT_STEERED: Final = "Nothing is steered: devices are in their normal mode."
+ONLY_SHARES: Final = "None are linked, so the home only shares what it has to spare."
+
+
+class HomeProcess:
+    """One home's agent with all that it needs; make it in the event loop."""
+
+    def __init__(self, link: MarketLink, *, dry_run: bool) -> None:
+        self._link, self._dry_run, self._home = link, dry_run, link.facts.member.home
+        self._sessions = OwnSessions(link.store)
+        self._devices = self._open_devices()
+        hold_s = max(HOLD_S, SIMULATED_HOLD_S * link.clock.pace)
+        self._agent = Agent(link.store.known, self._ledger(), link.store, self._devices, hold_s=hold_s)
+        self._jobs = Jobs(link.clock)
+        self._told: list[str] = []
+        self._doing, self._page_url = "", ""
+        self._recorded: list[tuple[object, str]] = []
+        self._relived = date.min
+        self._woken, self._looked = asyncio.Event(), asyncio.Event()
+        self._loop = asyncio.get_running_loop()
+
+    async def run(self, stop: asyncio.Event, tell: Callable[[str], None]) -> None:
+        """Run until `stop` is set, and leave all devices in their normal mode.
+
+        Raises
+        ------
+        NotAdmitted : the home's agent has moved elsewhere, and two must not steer the same devices
+        """
+        link = self._link
+        try:
+            with serving_page(self._source(), link.settings.page, link.folder.path) as page:
+                self._page_url = page.url
+                code = f", with the code in {page.code_file}" if page.code_file else ""
+                tell(f"the agent of {link.facts.party_id} runs; its page is at {page.url}{code}")
+                jobs = [
+                    self._jobs.repeat("portal", self._ask_portal, PORTAL_S),
+                    self._jobs.repeat("ledger", link.follow_ledger, LEDGER_S, waits=True),
+                    self._steer(),
+                    stop.wait(),
+                ]
+                if self._devices is not None and not self._dry_run:
+                    jobs += [self._jobs.repeat("session", self._take_part, SESSION_S, waits=True)]
+                    jobs += [self._jobs.repeat("statistics", self._record_bills, BILLS_S)]
+                await until_first(*jobs)
+        finally:
+            await asyncio.to_thread(self._agent.stop)
+
+    async def _ask_portal(self) -> None:
+        try:
+            await self._link.ask_portal()
+        except WrongClock:
+            if self._link.clock.problem():
+                raise
+            raise WattloomError(
+                "the portal's clock is wrong, so prices may be old; tell your utility"
+            ) from None
+        finally:
+            self._looked.set()
+
+    async def _steer(self) -> None:
+        with suppress(TimeoutError):
+            await asyncio.wait_for(self._looked.wait(), FIRST_LOOK_S)
+        while True:
+            self._woken.clear()
+            if not await self._jobs.attempt("step", self._step) and self._devices is not None:
+                with suppress(WattloomError):  # set points expire by themselves
+                    await asyncio.to_thread(self._devices.release)
+            await self._jobs.attempt("status", self._report)
+            if "step" not in self._jobs.faults and not self._dry_run:
+                await self._jobs.attempt("saving", self._relive_yesterday)  # now, while set points are fresh
+            await until_first(self._link.clock.sleep(self._link.settings.tick_s), self._woken.wait())
+
+    async def _step(self) -> None:
+        link, clock = self._link, self._link.clock
+        if problem := clock.problem():
+            raise WattloomError(problem)
+        if not clock.is_known:
+            raise WattloomError("the simulated market has not told its time yet")
+        self._agent.ledger, now_s = self._ledger(), clock.now_s()
+        if self._devices is not None:
+            self._devices.household = link.store.household(self._home) or link.store.known
+        await step([self._agent], now_s)
+        if self._devices is not None:
+            await asyncio.to_thread(self._devices.show, self._figures(now_s))
+        if clock.is_confirmed and abs(time.time() - clock.not_before_s) > 3_600:
+            clock.not_before_s = int(time.time())
+            link.store.put_note("confirmed_s", clock.not_before_s)
+            link.store.forget_old(now_s, link.facts.calendar.day(now_s))
+
+    async def _relive_yesterday(self) -> None:
+        """Once a day, find what the home would have done alone: the page estimates its saving by that."""
+        link, calendar = self._link, self._link.facts.calendar
+        day = calendar.day(link.clock.now_s()) - timedelta(days=1)
+        if day != self._relived:
+            self._relived, start_s = day, calendar.slots_of(day).start
+            if not link.store.readings(start_s, start_s + 1, source=store.Source.ALONE):
+                alone = Alone(calendar, link.tariff, link.facts.battery_resale)
+                relive_alone([link.store.known], alone, link.store, day)
+
+    async def _take_part(self) -> None:
+        while not self._link.clock.is_known or self._link.clock.problem():
+            await asyncio.sleep(1)
+        await self._sessions.take_part(self._link, self._agent)
+
+    async def _record_bills(self) -> None:
+        """Hand bills to Home Assistant's statistics, from the first on that is new or corrected."""
+        bills, facts = self._link.bills, self._link.facts
+        marks: list[tuple[object, str]] = [(each.day, each.mark) for each in bills]
+        first = next((at for at, each in enumerate(marks) if each not in self._recorded), None)
+        if first is not None and self._devices is not None:
+            slots = [
+                SettledSlot(day.start_s + at * facts.slot_s, *row)
+                for day in bills[first:]
+                for at, row in enumerate(zip(day.metered_wh, day.total_nano, day.rebate_nano, strict=True))
+            ]
+            await asyncio.to_thread(
+                self._devices.record, slots, slot_s=facts.slot_s, currency=facts.tariff.currency
+            )
+        self._recorded = marks
+
+    async def _report(self) -> None:
+        """Log what has changed, and write down the status."""
+        status, doing = self._status(), self._doing_now()
+        for sentence in status.faults:
+            if sentence not in self._told:
+                log.warning(sentence)
+        if self._told and not status.faults:
+            log.info("all is well again")
+        if doing != self._doing and (self._dry_run or not self._doing):
+            log.info(doing)
+        self._told, self._doing = status.faults, doing
+        newest = next(reversed(status.sessions), None)
+        last = LastStep(
+            at_s=self._link.clock.now_s(),
+            written_s=int(time.time()),
+            dry_run=self._dry_run,
+            doing=doing,
+            telemetry=status.telemetry,
+            set_points=status.set_points,
+            faults=status.faults,
+            page_url=self._page_url,
+            session=newest and newest.day,
+            standing=newest.standing.value if newest else "",
+            standing_sentence=newest.standing.sentence if newest else "",
+        )
+        file = self._link.folder.status_file
+        file.with_suffix(".new").write_bytes(msgspec.json.encode(last))  # not synced: that wears memory cards
+        file.with_suffix(".new").replace(file)
+
+    def _doing_now(self) -> str:
+        if self._devices is None:
+            return ONLY_SHARES
+        return NOT_STEERED if "step" in self._jobs.faults else str(self._devices.status)
+
+    def _status(self) -> Status:
+        devices, own = self._devices, dict(self._jobs.faults)
+        is_said = (
+            {"session", "ledger"} if "ledger" in own else set()
+        )  # one sentence for a ledger that is away
+        sentences = [sentence for job, sentence in own.items() if job == "ledger" or job not in is_said]
+        if "step" not in own:
+            sentences += [each.sentence for each in self._agent.faults if each.kind not in is_said]
+            sentences += devices.status.notes if devices else ()
+        return Status(
+            telemetry=None if "step" in own else self._agent.telemetry,
+            set_points=devices.status.set_points if devices else None,
+            has_link=devices is not None,
+            dry_run=self._dry_run,
+            faults=list(dict.fromkeys(sentences)),
+            sessions=[each.session for each in self._sessions.days],
+        )
+
+    def _figures(self, now_s: int) -> Figures:
+        link, month = self._link, self._link.facts.calendar.day(now_s).replace(day=1)
+        start_s = link.facts.calendar.start_of(now_s)
+        prices = link.tariff.prices_at(link.tariff.nearest([start_s, start_s + link.facts.slot_s]))
+        return Figures(
+            price_per_kwh=int(prices.utility[0]) * WH_PER_KWH / NANO,
+            feed_in_per_kwh=int(prices.feed_in[0]) * WH_PER_KWH / NANO,
+            rebate=sum(sum(each.rebate_nano) for each in link.bills if each.day >= month) / NANO,
+            currency=link.tariff.currency,
+        )
+
+    def _ledger(self) -> OwnLedger:
+        link, facts = self._link, self._link.facts
+        return OwnLedger(
+            facts.calendar,
+            link.tariff,
+            link.client,
+            facts.party_id,
+            self._sessions.planned,
+            facts.battery_resale,
+        )
+
+    def _open_devices(self) -> HomeDevices | None:
+        link = self._link
+        if link.settings.devices is None:
+            return None
+        calendar, home = link.facts.calendar, link.store.known
+        start_s = calendar.start_of(link.clock.now_s())
+        [days] = recent_days(calendar, link.store, [home], start_s)
+        return open_devices(
+            link.settings.devices,
+            home,
+            folder=link.folder.path,
+            zone=calendar.zone,
+            car_wh=state_before(days, start_s, calendar.slot_s).car_wh,
+            dry_run=self._dry_run,
+            pace=link.clock.pace,
+        )
+
+    def _source(self) -> Source:
+        link = self._link
+
+        def set_wish(wish: CarWish | None) -> None:
+            link.store.change_household(self._home, car_wish=wish)
+            self._loop.call_soon_threadsafe(self._woken.set)
+
+        return Source(
+            home=self._home,
+            calendar=link.facts.calendar,
+            store=link.store,
+            now_s=lambda: link.clock.now_s() or int(time.time()),
+            tariff=lambda: link.tariff,
+            status=self._status,
+            bills=lambda: link.bills,
+            set_wish=set_wish,
+            portal_url=link.settings.portal,
+        )
+
+
+async def run_home(folder: HomeFolder, *, dry_run: bool, tell: Callable[[str], None]) -> None:
+    """Run a home's agent until the process is told to end."""
+    stop = asyncio.Event()
+    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+        if signal.getsignal(number) is not signal.SIG_IGN:  # as under nohup
+            asyncio.get_running_loop().add_signal_handler(number, stop.set)
+    CommunitySolver.uses_batches = False
+    folder.status_file.unlink(missing_ok=True)
+    link = MarketLink(folder, folder.settings())
+    try:
+        await HomeProcess(link, dry_run=dry_run).run(stop, tell)
+    finally:
+        await link.close()

@@ -1,0 +1,81 @@
+"""The day before: the home's own agent takes part in the session, and keeps the plan that comes of it."""
+
+import asyncio
+from collections.abc import Sequence
+from datetime import date, timedelta
+from typing import Final
+
+import msgspec
+
+from market.agents.agent import Agent
+from market.agents.outlook import day_problems
+from market.at_home.link import MarketLink
+from market.at_home.page.status import SessionDay
+from market.at_home.store import HomeStore
+from market.homes.community_solver import CommunitySolver
+from market.transactive.participant import Participant
+from market.transactive.waiting import await_session
+from wattloom.logs import log
+
+KEPT_DAYS: Final = 3
+LOOK_S: Final = 300
+"""So often a home that waits for a session looks whether the day has begun without one."""
+
+
+class PlannedDay(msgspec.Struct, frozen=True, kw_only=True):
+    """How a session has ended, and what the home means to get from neighbours, (T,) Wh."""
+
+    session: SessionDay
+    plan_wh: list[int]
+
+
+class OwnSessions:
+    """A home's sessions; it is the `Memory` of its participant, too."""
+
+    def __init__(self, store: HomeStore) -> None:
+        self._store = store
+        self.days = store.note("sessions", list[PlannedDay]) or []
+
+    def load(self) -> bytes | None:
+        """Return the participant's state."""
+        return self._store.note("participant", bytes)
+
+    def save(self, state: bytes) -> None:
+        """Replace the participant's state, durably."""
+        self._store.put_note("participant", state)
+
+    def planned(self, day: date) -> Sequence[int] | None:
+        """Return the home's plan of a day; None if it has none."""
+        return next((each.plan_wh for each in self.days if each.session.day == day), None)
+
+    async def take_part(self, link: MarketLink, agent: Agent) -> None:
+        """Take part in tomorrow's session, if the home trades then; return when that or the day is over."""
+        calendar, clock = link.facts.calendar, link.clock
+        day = calendar.day(clock.now_s()) + timedelta(days=1)
+        if self.planned(day) is not None or not link.store.known.trades_on(day):
+            return
+        slots = calendar.slots_of(day)
+        session = asyncio.ensure_future(await_session(link.client, link.facts.party_id, slots.start))
+        try:
+            while not session.done():
+                if calendar.day(clock.now_s()) != day - timedelta(days=1):
+                    return
+                pause = asyncio.ensure_future(clock.sleep(LOOK_S))
+                try:
+                    await asyncio.wait({session, pause}, return_when=asyncio.FIRST_COMPLETED)
+                finally:
+                    pause.cancel()
+        finally:
+            session.cancel()
+        session_id = session.result()
+        if not (problems := day_problems([agent], slots, at_s=clock.now_s())):
+            return  # no day of the home is known yet
+        participant = Participant(link.client, link.facts.party_id, self)
+        found = await participant.run(session_id, CommunitySolver.of(problems))
+        prices = [] if found.prices_per_kwh is None else found.prices_per_kwh.tolist()
+        ended = SessionDay(day=day, standing=found.standing, prices_per_kwh=prices)
+        self.days = [*self.days, PlannedDay(session=ended, plan_wh=found.plans_wh[0].tolist())][-KEPT_DAYS:]
+        self._store.put_note("sessions", self.days)
+        log.info(
+            found.standing.sentence, day=str(day), standing=found.standing.value, rounds=found.iterations
+        )

@@ -1,0 +1,118 @@
+"""`home.toml`: what a family tells its agent. None of it leaves the home."""
+
+from datetime import time
+from pathlib import Path
+from typing import Annotated, Final
+from urllib.parse import urlsplit
+
+import msgspec
+from msgspec import Meta
+
+from market.agents.devices import HeatPump, HomeCar
+from market.agents.household import Boldness, HomeBattery
+from market.agents.pairing import HomeModel
+from market.at_home.page.settings import PageSettings
+from market.devices.settings import DevicesSettings, as_toml
+from market.tariffs.spot import is_loopback
+from wattloom.errors import WattloomError
+from wattloom.form import FieldError, WrongField, read_text
+from wattloom.terminal import is_address
+from wattloom.toml_form import parse_form
+
+REMARKS: Final = {
+    "portal": "your utility's portal, which tells gateways, tariff and bills",
+    "portal_ca": "root certificate (PEM) of the portal, if this system lacks it",
+    "gateways": "host:port of the ledger, in the place of those that the portal names",
+    "tick_s": "seconds between two looks at the devices, 5 to 60",
+    "boldness": 'how far plans rely on forecasts: "careful", "balanced" or "bold"',
+    "efficiency": "one way, 0 to 1",
+    "wear_per_kwh": "what a kWh through the battery costs you, in the tariff's currency",
+    "reserve_share": "the part that always stays in it, 0 to 1",
+    "need_kwh": "what it takes on a usual day",
+    "low_c": "rooms stay between these two temperatures",
+    "listen": "address of your page; 0.0.0.0:8380 opens it to your network, behind an access code",
+    "names": "host names under which you open it, such as pi.local",
+}
+
+
+class HomeError(WattloomError):
+    """The home's folder or settings cannot be used; the message names the file and the remedy."""
+
+
+class HomeSettings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """All of `home.toml`; `REMARKS` explains the fields to its readers."""
+
+    portal: Annotated[str, Meta(max_length=500, description="a URL such as https://energy.example.org")]
+    portal_ca: str = ""
+    gateways: Annotated[tuple[str, ...], Meta(max_length=20)] = ()
+    tick_s: Annotated[int, Meta(ge=5, le=60)] = 20
+    boldness: Boldness = Boldness.BOLD
+    battery: HomeBattery | None = None
+    car: HomeCar | None = None
+    heat_pump: HeatPump | None = None
+    page: PageSettings = PageSettings()
+    devices: DevicesSettings | None = None
+
+    def __post_init__(self) -> None:
+        if problem := portal_problem(self.portal):
+            raise WrongField("portal", problem)
+        for each in self.gateways:
+            if not is_address(each):
+                raise WrongField("gateways", f"{each!r} is no host:port, such as node.example.org:7460")
+        if self.heat_pump is not None and self.heat_pump.high_c <= self.heat_pump.low_c:
+            raise WrongField(("heat_pump", "high_c"), "must be above low_c")
+        if self.devices is not None and 2 * self.tick_s > self.devices.timeout_s:
+            remedy = f"write {self.devices.timeout_s // 2} or less, or raise devices.timeout_s"
+            raise WrongField("tick_s", f"lets set points expire between two looks; {remedy}")
+
+    @property
+    def model(self) -> HomeModel:
+        """The devices that are planned for."""
+        return HomeModel(battery=self.battery, car=self.car, heat_pump=self.heat_pump, boldness=self.boldness)
+
+
+def portal_problem(url: str) -> str:
+    """Say what is wrong with a portal's URL; "" if nothing is."""
+    try:
+        parts = urlsplit(url)
+        is_plain = (
+            parts.port != 0 and parts.hostname and not (parts.username or parts.query or parts.fragment)
+        )
+    except ValueError:
+        is_plain = False
+    if not is_plain or parts.scheme not in {"http", "https"} or parts.path.strip("/") or " " in url:
+        return (
+            "is not a portal's address; write it as the portal shows it, such as https://energy.example.org"
+        )
+    if parts.scheme == "http" and not is_loopback(url):
+        return "http:// would show your data to others on the way; write https://"
+    return ""
+
+
+def read_settings(file: Path) -> HomeSettings:
+    """Read `home.toml`; raise `HomeError`, which names file, line, field and remedy."""
+    try:
+        return parse_form(read_text(file).encode(), HomeSettings)
+    except FieldError as error:
+        raise HomeError(error.in_file(file)) from error
+
+
+def settings_text(settings: HomeSettings) -> str:
+    """Return settings as `home.toml`, with remarks."""
+    lines = ["# Your agent's settings. After a change, start `wattloom home run` again.", ""]
+    tables = {name: getattr(settings, name) for name in ("battery", "car", "heat_pump", "page")}
+    lines += _fields(settings, without={*tables, "devices"})
+    for name, table in tables.items():
+        if table is not None:
+            lines += ["", f"[{name}]", *_fields(table, without=set())]
+    return "\n".join([*lines, "", as_toml(settings.devices) if settings.devices else ""])
+
+
+def _fields(record: msgspec.Struct, *, without: set[str]) -> list[str]:
+    lines = []
+    for name, value in msgspec.structs.asdict(record).items():
+        if name not in without:
+            text = value.isoformat() if isinstance(value, time) else msgspec.json.encode(value).decode()
+            line = f"{name} = {text}"
+            lines.append(f"{line:<28} # {REMARKS[name]}" if name in REMARKS else line)
+    return lines

@@ -1,0 +1,129 @@
+"""What an agent has done last, for `wattloom home status`; it needs neither the network nor a solver."""
+
+import time
+from datetime import date
+from typing import Final
+
+import msgspec
+
+from market.agents.pairing import SettledDay
+from market.agents.ports import SetPoints, Telemetry
+from market.at_home.folder import HomeFolder
+from market.local_time import local_time
+from market.units import NANO, WH_PER_KWH
+
+SILENT_S: Final = 300
+"""An agent whose last step is older than this hangs."""
+
+
+class LastStep(msgspec.Struct, frozen=True, kw_only=True):
+    """What a running agent writes down after each step.
+
+    Fields
+    ------
+    at_s, written_s : by the market's clock, and by this machine's
+    doing : what the devices are told, in words
+    session, standing : the newest session's day and how it has ended, as a word and as a sentence
+    """
+
+    at_s: int
+    written_s: int
+    dry_run: bool
+    doing: str
+    telemetry: Telemetry | None
+    set_points: SetPoints | None
+    faults: list[str]
+    page_url: str
+    session: date | None = None
+    standing: str = ""
+    standing_sentence: str = ""
+
+
+class DayCost(msgspec.Struct, frozen=True, kw_only=True):
+    """A billed day, without VAT and fixed charges; the rebate is taken off `total_nano`."""
+
+    day: date
+    total_nano: int
+    rebate_nano: int
+
+    @classmethod
+    def of(cls, bill: SettledDay) -> "DayCost":
+        """Return the sums of a bill."""
+        return cls(day=bill.day, total_nano=sum(bill.total_nano), rebate_nano=sum(bill.rebate_nano))
+
+
+class HomeStatus(msgspec.Struct, frozen=True, kw_only=True):
+    """A home's agent; `last_step` is None unless it runs, and `bills` are those of the last week."""
+
+    home: str
+    portal: str
+    time_zone: str
+    tariff: str
+    currency: str
+    is_running: bool
+    last_step: LastStep | None
+    bills: list[DayCost]
+
+    @property
+    def problems(self) -> list[str]:
+        """A sentence for each thing that is wrong."""
+        if not self.is_running:
+            return ["the agent does not run; start `wattloom home run`"]
+        if self.last_step is None:
+            return ["the agent is starting"]
+        silent_s = int(time.time()) - self.last_step.written_s
+        hangs = [f"the agent has done nothing for {silent_s} seconds; restart it"] * (silent_s > SILENT_S)
+        return [*hangs, *self.last_step.faults]
+
+
+def status_of(folder: HomeFolder) -> HomeStatus:
+    """Read what a folder tells of its agent."""
+    settings, facts, is_running = folder.settings(), folder.facts(), folder.is_running()
+    try:
+        step = msgspec.json.decode(folder.status_file.read_bytes(), type=LastStep) if is_running else None
+    except (FileNotFoundError, msgspec.DecodeError):
+        step = None
+    return HomeStatus(
+        home=facts.party_id,
+        portal=settings.portal,
+        time_zone=facts.time_zone,
+        tariff=facts.tariff.name,
+        currency=facts.tariff.currency,
+        is_running=is_running,
+        last_step=step,
+        bills=[DayCost.of(each) for each in folder.store(settings, facts).bills()[-7:]],
+    )
+
+
+def in_words(status: HomeStatus, folder: HomeFolder) -> dict[str, str]:
+    """Return a status as lines for people."""
+    lines = {"home": f"{status.home}, at {status.portal}", "tariff": status.tariff}
+    lines["agent"] = "runs" if status.is_running else "does not run"
+    if (step := status.last_step) is not None:
+        shown = f"{local_time(step.at_s, folder.facts().calendar.zone):%Y-%m-%d %H:%M}"
+        lines["agent"] = f"runs{', as a dry run' * step.dry_run}; last step at {shown}"
+        lines["page"], lines["devices"] = step.page_url, step.doing
+        if step.telemetry is not None:
+            lines["power"] = _power(step.telemetry)
+        lines["session"] = f"for {step.session}: {step.standing_sentence}" if step.session else "none yet"
+    lines["last bill"] = cost_in_words(status.bills[-1], status.currency) if status.bills else "none yet"
+    return lines
+
+
+def cost_in_words(bill: DayCost, currency: str) -> str:
+    """Say what a day has cost."""
+    total, rebate = (f"{nano / NANO:.2f} {currency}" for nano in (bill.total_nano, bill.rebate_nano))
+    return f"{bill.day}: {total}, after a rebate of {rebate}"
+
+
+def _power(seen: Telemetry) -> str:
+    powers = {
+        "grid": seen.grid_w,
+        "sun": seen.sun_w,
+        "battery": seen.battery_w,
+        "car": seen.car_w,
+        "heat pump": seen.heat_pump_w,
+    }
+    told = [f"{name} {watts / 1_000:.1f} kW" for name, watts in powers.items() if watts is not None]
+    stored = [] if seen.stored_wh is None else [f"{seen.stored_wh / WH_PER_KWH:.1f} kWh stored"]
+    return ", ".join([*told, *stored])

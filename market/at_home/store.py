@@ -1,0 +1,128 @@
+"""`home.db`: the agent's store at home, in one small SQLite file that any thread may use."""
+
+import sqlite3
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import closing, contextmanager
+from datetime import date
+from pathlib import Path
+from typing import Any, Final, TypeVar
+
+import msgspec
+from msgspec.structs import replace
+
+from market.agents.devices import CarWish
+from market.agents.household import Household
+from market.agents.pairing import BILLED_DAYS, SettledDay
+from market.agents.store import Plan, Reading, Source
+from wattloom import DAY_S
+from wattloom.errors import MachineFault
+from wattloom.formats import SqliteFormat
+
+T = TypeVar("T")
+
+HOME_STORE: Final = SqliteFormat(
+    "CREATE TABLE readings (source TEXT, day_start_s INTEGER, reading BLOB NOT NULL,"
+    " PRIMARY KEY (source, day_start_s));"
+    "CREATE TABLE bills (day TEXT PRIMARY KEY, bill BLOB NOT NULL);"
+    "CREATE TABLE notes (name TEXT PRIMARY KEY, note BLOB NOT NULL)"
+)
+
+KEPT_S: Final = 400 * DAY_S
+"""Readings are kept so long: a year of them takes 2 MB."""
+
+
+class StoreFault(MachineFault):
+    """The store cannot be read or written, as on a full disk."""
+
+    exit_code = 1
+
+
+class HomeStore:
+    """One home's readings, plan, wish and bills; it has the methods of `market.agents.store.Store`.
+
+    Attributes
+    ----------
+    known : the household by its settings and its utility; only its wish is stored here
+    """
+
+    def __init__(self, path: Path, known: Household) -> None:
+        self._path, self.known = path, known
+        path.touch(mode=0o600)  # it holds a session's private key
+        HOME_STORE.open(path).close()
+
+    def household(self, home: str) -> Household | None:
+        """Return the home with its wish; None for another name."""
+        return replace(self.known, car_wish=self.note("wish", CarWish)) if home == self.known.home else None
+
+    def change_household(self, home: str, *, car_wish: CarWish | None) -> Household:  # noqa: ARG002 - as `Records`
+        """Keep a wish, or with None cancel it."""
+        self.put_note("wish", car_wish)
+        return replace(self.known, car_wish=car_wish)
+
+    def readings(
+        self, first_s: int, end_s: int, *, source: Source, home: str | None = None
+    ) -> dict[int, dict[str, Reading]]:
+        """Return the days that begin within a time."""
+        if home not in {None, self.known.home}:
+            return {}
+        asked = "SELECT day_start_s, reading FROM readings WHERE source = ? AND day_start_s BETWEEN ? AND ?"
+        with self._open() as db:
+            rows = sorted(db.execute(asked, (source.value, first_s, end_s - 1)))
+        return {start_s: {self.known.home: msgspec.json.decode(row, type=Reading)} for start_s, row in rows}
+
+    def put_readings(self, day_start_s: int, found: Mapping[str, Reading], *, source: Source) -> None:
+        """Keep a day in the place of what was known of it."""
+        if (reading := found.get(self.known.home)) is not None:
+            row = source.value, day_start_s, msgspec.json.encode(reading)
+            with self._open() as db:
+                db.execute("REPLACE INTO readings VALUES (?, ?, ?)", row)
+
+    def plans(self, home: str | None = None) -> dict[str, Plan]:
+        """Return the last plan, by the home's name."""
+        plan = self.note("plan", Plan) if home in {None, self.known.home} else None
+        return {} if plan is None else {self.known.home: plan}
+
+    def put_plans(self, made: Mapping[str, Plan]) -> None:
+        """Keep a new plan."""
+        if self.known.home in made:
+            self.put_note("plan", made[self.known.home])
+
+    def bills(self) -> list[SettledDay]:
+        """Return the newest bills, the oldest of them first."""
+        with self._open() as db:
+            rows = db.execute(
+                "SELECT bill FROM bills ORDER BY day DESC LIMIT ?", (BILLED_DAYS + 1,)
+            ).fetchall()
+        return [msgspec.json.decode(row, type=SettledDay) for (row,) in reversed(rows)]
+
+    def put_bills(self, days: Iterable[SettledDay]) -> None:
+        """Keep bills in the place of earlier ones of their days."""
+        rows = [(each.day.isoformat(), msgspec.json.encode(each)) for each in days]
+        with self._open() as db:
+            db.executemany("REPLACE INTO bills VALUES (?, ?)", rows)
+
+    def forget_old(self, now_s: int, today: date) -> None:
+        """Delete readings and bills that are older than `KEPT_S`."""
+        with self._open() as db:
+            db.execute("DELETE FROM readings WHERE day_start_s < ?", (now_s - KEPT_S,))
+            db.execute("DELETE FROM bills WHERE day < date(?, ?)", (str(today), f"-{KEPT_S} seconds"))
+
+    def note(self, name: str, kind: type[T]) -> T | None:
+        """Return a single value; None if there is none."""
+        with self._open() as db:
+            row = db.execute("SELECT note FROM notes WHERE name = ?", (name,)).fetchone()
+        return None if row is None or row[0] == b"null" else msgspec.json.decode(row[0], type=kind)
+
+    def put_note(self, name: str, value: Any) -> None:  # noqa: ANN401 - whatever msgspec encodes
+        """Keep a single value, durably."""
+        with self._open() as db:
+            db.execute("REPLACE INTO notes VALUES (?, ?)", (name, msgspec.json.encode(value)))
+
+    @contextmanager
+    def _open(self) -> Iterator[sqlite3.Connection]:
+        """Give a connection of this thread's own, with one transaction."""
+        try:
+            with closing(sqlite3.connect(self._path, timeout=30)) as db, db:
+                yield db
+        except sqlite3.Error as error:
+            raise StoreFault(f"{self._path}: cannot be used ({error}); is the disk full?") from error

@@ -1,0 +1,107 @@
+"""The utility's portal as an agent at home calls it: JSON over HTTPS, signed with the agent's key."""
+
+import ssl
+import time
+from contextlib import closing
+from http import HTTPStatus
+from http.client import HTTPException
+from pathlib import Path
+from typing import Final, TypeVar
+from urllib.error import URLError
+from urllib.request import HTTPHandler, HTTPSHandler, OpenerDirector, ProxyHandler, Request
+
+import msgspec
+
+from identity.credentials import SigningKey
+from market.agents import pairing
+from market.at_home.settings import HomeError
+from market.tariffs.spot import is_loopback
+from wattloom.errors import WattloomError
+
+RecordT = TypeVar("RecordT", bound=msgspec.Struct)
+
+TIMEOUT_S: Final = 30.0
+MAX_ANSWER_BYTES: Final = 4 * 1024 * 1024
+"""A month of readings takes 0.2 MB."""
+
+
+class PortalAway(WattloomError):
+    """The portal gives no answer that can be used; asking again is safe."""
+
+    exit_code = 1
+
+
+class PortalRefuses(WattloomError):
+    """The portal says no."""
+
+
+class NotAdmitted(PortalRefuses):
+    """The code is not valid, or the key is not the home's agent."""
+
+
+class WrongClock(PortalRefuses):
+    """The portal's clock differs from this machine's; it showed `now_s`."""
+
+    def __init__(self, now_s: int) -> None:
+        super().__init__(clock_sentence(time.time() - now_s))
+        self.now_s = now_s
+
+
+def clock_sentence(ahead_s: float) -> str:
+    """Say by how much this machine's clock is wrong."""
+    units = (("days", 86_400), ("hours", 3_600), ("minutes", 60), ("seconds", 1))
+    unit, size_s = next(each for each in units if abs(ahead_s) >= 2 * each[1] or each[1] == 1)
+    side = "ahead of" if ahead_s > 0 else "behind"
+    return (
+        f"this computer's clock is {abs(ahead_s) / size_s:.0f} {unit} {side} the market's; "
+        "set it, such as with `timedatectl set-ntp true`"
+    )
+
+
+class Utility:
+    """A portal at `url`, whose certificate leads to the system's roots or to those in the file `ca`."""
+
+    def __init__(self, url: str, key: SigningKey, *, home: str = "", ca: Path | None = None) -> None:
+        self.url, self._key, self.home = url.rstrip("/"), key, home
+        self._opener = OpenerDirector()  # which follows no redirect: a code goes to the named server alone
+        self._opener.add_handler(ProxyHandler({} if is_loopback(url) else None))
+        try:
+            secure = url.startswith("https:") and HTTPSHandler(context=ssl.create_default_context(cafile=ca))
+        except OSError as error:
+            raise HomeError(f"{ca}: cannot be read as certificates in PEM ({error.strerror})") from error
+        self._opener.add_handler(secure or HTTPHandler())
+
+    def call(
+        self, path: str, record: msgspec.Struct, result_type: type[RecordT], *, timeout_s: float = TIMEOUT_S
+    ) -> RecordT:
+        """Send a signed request, and return its answer; raise `PortalAway` or `PortalRefuses`."""
+        body, at_s = msgspec.json.encode(record), int(time.time())
+        headers = {
+            "Content-Type": "application/json",
+            pairing.HOME_HEADER: self.home,
+            pairing.TIME_HEADER: str(at_s),
+            pairing.SIGNATURE_HEADER: self._key.sign(pairing.signed_bytes(path, self.home, at_s, body)).hex(),
+        }
+        try:
+            request = Request(self.url + path, body, headers)  # noqa: S310 - the opener knows only HTTP
+            with closing(self._opener.open(request, timeout=timeout_s)) as answer:
+                status, data = answer.status, answer.read(MAX_ANSWER_BYTES)
+        except (OSError, HTTPException, ValueError) as error:
+            reason = error.reason if isinstance(error, URLError) else error
+            raise PortalAway(f"the portal at {self.url} cannot be reached ({reason})") from None
+        try:
+            if status == HTTPStatus.OK:
+                return msgspec.json.decode(data, type=result_type)
+            problem = msgspec.json.decode(data, type=pairing.Problem)
+        except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
+            what = f"({error})" if isinstance(error, msgspec.ValidationError) else f"(HTTP status {status})"
+            raise PortalAway(f"{self.url} does not answer as a portal of this release does {what}") from None
+        raise self._refusal(status, problem)
+
+    def _refusal(self, status: int, problem: pairing.Problem) -> WattloomError:
+        sentence = "".join(filter(str.isprintable, problem.error[:500]))
+        if problem.now_s is not None:
+            return WrongClock(problem.now_s)
+        if status >= HTTPStatus.INTERNAL_SERVER_ERROR:
+            return PortalAway(f"the portal at {self.url} has a fault: {sentence}")
+        return NotAdmitted(sentence) if problem.is_final else PortalRefuses(sentence)

@@ -1,0 +1,110 @@
+# ruff: noqa: F811 - fixtures of other files
+"""`wattloom home` against a portal and a ledger in this process."""
+
+import json
+import shutil
+import subprocess
+import threading
+import time
+from unittest.mock import patch
+
+import pytest
+from werkzeug.serving import make_server
+
+from market.agents.store import Source
+from market.at_home.folder import HomeFolder
+from market.portal.app import create_app
+from tests.market.at_home.harness import pairing_code, wattloom_home
+from tests.market.portal.conftest import billed_town, copy_of, portal, with_ledger  # noqa: F401
+from wattloom.ports import LOOPBACK, free_ports
+
+HOME = "home0001"
+
+
+@pytest.fixture(scope="module")
+def made(tmp_path_factory):
+    return billed_town(tmp_path_factory.mktemp("made"), "metered")
+
+
+@pytest.fixture
+def town(made, tmp_path):
+    return copy_of(made, tmp_path)
+
+
+@pytest.fixture
+def url(portal):
+    with with_ledger(portal) as beside_ledger:
+        server = make_server(LOOPBACK, 0, create_app(beside_ledger))
+        threading.Thread(target=server.serve_forever, args=(0.01,)).start()
+        yield f"http://{LOOPBACK}:{server.port}"
+        server.shutdown()
+
+
+@pytest.mark.long
+def test_init_changes_nothing_until_it_reaches_the_ledger_and_goes_on_with_the_same_code(
+    portal, url, tmp_path
+):
+    before, folder = portal.records.household(HOME), tmp_path / "my home"
+    init = ("init", folder, "--portal", url, "--code")
+    assert "the pairing code is wrong" in wattloom_home(*init, "7K2M-Q9XD-41TR").output
+    code = pairing_code(url, portal.accounts, HOME)
+    assert "is not paired yet" in wattloom_home("status", folder).output
+    with patch("market.at_home.link.PATIENCE_S", 0.1):
+        failed = wattloom_home(*init, code, "--gateway", f"{LOOPBACK}:{free_ports(1)[0]}")
+    assert (failed.exit_code, "Your utility still runs your agent" in failed.output) == (1, True)
+    assert portal.records.household(HOME) == before
+
+    home = HomeFolder(folder)
+    home.settings_file.write_text(home.settings_file.read_text().replace("gateways", "# gateways"))
+    with patch("market.at_home.link.PATIENCE_S", 60):
+        done = wattloom_home("init", folder, "--ask", typed=f"{code}\n\n")
+    assert "this computer is the agent of town.home0001" in done.output
+    assert (home.settings().battery, portal.records.household(HOME).battery) == (before.battery, None)
+    told = portal.records.readings(0, 2**40, source=Source.LIVE, home=HOME)
+    assert home.store(home.settings(), home.facts()).readings(0, 2**40, source=Source.LIVE) == told
+    assert {each.stat().st_mode & 0o077 for each in (folder, home.key_file, folder / "home.db")} == {0}
+    assert wattloom_home("init", folder).exit_code == 0
+    shown = wattloom_home("status", folder, "--json")
+    assert (shown.exit_code, json.loads(shown.stdout)["is_running"]) == (1, False)
+
+    with patch("market.at_home.utility.time") as clock:
+        clock.time.return_value = time.time() - 3 * 3_600
+        assert "clock is 3 hours behind" in wattloom_home("leave", folder).output
+    assert wattloom_home("leave", folder).exit_code == 0
+    assert portal.records.household(HOME) == before
+    of_another = pairing_code(url, portal.accounts, "home0002")
+    assert "holds the data of town.home0001" in wattloom_home(*init, of_another).output
+
+
+@pytest.mark.parametrize(
+    ("words", "sentence"),
+    [
+        ((), "add --portal"),
+        (("--portal", "http://example.org"), "write https://"),
+        (("--portal", "example.org"), "is not a portal's address"),
+        (("--portal", "https://example.org", "--page", "here"), "--page: 'here' is not an IP address"),
+        (("--set", "grid"), "write NAME=VALUE"),
+        (("--set", "grid=sensor.grid"), "need --home-assistant"),
+    ],
+)
+def test_a_wrong_option_is_named_and_leaves_no_folder(tmp_path, words, sentence):
+    failed = wattloom_home("init", tmp_path / "home", *words)
+    assert (failed.exit_code, sentence in failed.output, (tmp_path / "home").exists()) == (2, True, False)
+
+
+def test_a_portal_that_is_away_and_a_foreign_folder_are_named(tmp_path):
+    init = ("--portal", f"http://{LOOPBACK}:{free_ports(1)[0]}", "--code", "X")
+    assert "cannot be reached" in wattloom_home("init", tmp_path / "home", *init).output
+    assert "is not empty" in wattloom_home("init", tmp_path, *init).output
+    assert "is not the folder of a home's agent" in wattloom_home("run", tmp_path).output
+
+
+@pytest.mark.skipif(shutil.which("systemd-analyze") is None, reason="this machine has no systemd to ask")
+def test_systemd_takes_the_unit(tmp_path):
+    analyze = "systemd-analyze"
+    home, unit = HomeFolder.create(tmp_path / "100% home"), tmp_path / "wattloom-home.service"
+    home.settings_file.write_text('portal = "https://example.org"')
+    unit.write_text(wattloom_home("unit", home.path).stdout)
+    assert f'home run "{tmp_path}/100%% home"' in unit.read_text()
+    subprocess.run([analyze, "verify", "--man=no", "--recursive-errors=no", unit], check=True)
+    subprocess.run([analyze, "security", "--offline=true", "--threshold=30", unit], check=True)
