@@ -5,6 +5,7 @@ from contextlib import suppress
 from datetime import date
 
 import msgspec
+from msgspec.structs import asdict, replace
 
 from market.agents.consent import Purpose
 from market.agents.household import Household
@@ -61,7 +62,7 @@ def agent_day(source: Source, household: Household) -> AgentDay:
     seen, day = status.telemetry, calendar.day(at_s)
     is_late = seen is not None and at_s - seen.at_s >= LATE_SLOTS * calendar.slot_s
     if is_late or not household.allows(Purpose.DEVICES):
-        seen, status = None, msgspec.structs.replace(status, telemetry=None, set_points=None)
+        seen, status = None, replace(status, telemetry=None, set_points=None)
     try:
         prices = source.tariff().prices(calendar.slots_of(day)).utility.tolist()
     except NoPrice:
@@ -77,8 +78,10 @@ def agent_day(source: Source, household: Household) -> AgentDay:
         price_nano_per_wh=prices,
         saving=None,
     )
+    if figures.car is not None and (taken_wh := source.car_wh()) is not None:
+        figures = replace(figures, car=replace(figures.car, taken_wh=taken_wh))
     bill = _cost(source, household, bills[-1]) if bills else None
-    return AgentDay(**msgspec.structs.asdict(figures), agent=status, bill=bill, rebates=_rebates(bills))
+    return AgentDay(**asdict(figures), agent=status, bill=bill, rebates=_rebates(bills))
 
 
 def _moment(seen: Telemetry) -> Moment:

@@ -50,6 +50,7 @@ class Source:
     Attributes
     ----------
     bills : the days that the utility has billed, in any order
+    car_wh : what the car has taken since it was plugged in, the running slot included; None: unknown
     set_wish : keeps the family's wish for the car, and has the agent plan again; None withdraws it
     """
 
@@ -61,6 +62,7 @@ class Source:
     status: Callable[[], Status]
     bills: Callable[[], Sequence[SettledDay]]
     set_wish: Callable[[CarWish | None], None]
+    car_wh: Callable[[], int | None] = lambda: None
     portal_url: str = ""
 
     @property

@@ -4,9 +4,11 @@ from typing import Final, NamedTuple
 
 from market.agents.reasons import DeviceName
 from market.at_home.page.figures import AgentDay
+from market.at_home.page.status import Status
 from market.portal.formats import degrees, percent, power
 from market.portal.language import gettext
 from market.portal.today.battery import LEAST_W
+from market.portal.today.why import device_name
 
 
 class DeviceRow(NamedTuple):
@@ -72,6 +74,22 @@ def car_hint_of(figures: AgentDay) -> str:
     return gettext("It is not plugged in.") if seen.car_is_plugged_in is False else ""
 
 
+def device_names(devices: list[DeviceName]) -> str:
+    """Return devices as a list in a sentence."""
+    return ", ".join(map(device_name, devices))
+
+
+def no_session(status: Status) -> str:
+    """Say why the home is in no joint plan for today."""
+    if status.dry_run:
+        return gettext("In a dry run, your home takes no part in the joint plan.")
+    if not status.has_link:
+        return gettext("Without devices, your home has nothing to plan with its neighbours.")
+    return gettext(
+        "Your home is in no joint plan for today. Homes plan together once a day, for the next day."
+    )
+
+
 def remedy(code: int) -> str:
     """Say what helps against an HTTP status; empty if nothing does."""
     sentences = {
@@ -87,5 +105,5 @@ def remedy(code: int) -> str:
     return sentences.get(code, "")
 
 
-WORDS: Final = {each.__name__: each for each in (device_rows, car_hint_of, remedy)}
+WORDS: Final = {each.__name__: each for each in (device_rows, device_names, car_hint_of, no_session, remedy)}
 """What templates see."""

@@ -90,7 +90,7 @@ def test_a_home_has_its_car_charge_now_and_a_guest_cannot(sign_in, portal):
     assert guest.post("/today/car", data=form).status_code == 403
     assert "from 0.1 to 200" in browser.post("/today/car", data=form | {"energy_kwh": "12000"}).text
     assert portal.records.household("driver").car_wish is None
-    assert "You asked for 12 kWh more" in browser.post("/today/car", data=form, follow_redirects=True).text
+    assert "Still to charge: 12 kWh" in browser.post("/today/car", data=form, follow_redirects=True).text
     wish = portal.records.household("driver").car_wish
     assert (wish.need_wh, wish.at_once) == (12_000, True)
 

@@ -69,7 +69,7 @@ def test_the_page_renews_itself_keeps_what_is_typed_and_says_when_the_agent_is_g
         page.clock.install()
         with serving_page(family.source, PageSettings(listen="127.0.0.1:0"), tmp_path) as served:
             page.goto(served.url)
-            page.get_by_label("kWh more").fill("12")
+            page.get_by_label("More kWh").fill("12")
             family.report(dry_run=True)
             page.clock.fast_forward(30_000)
             page.get_by_role("heading", name="Dry run").wait_for()

@@ -126,7 +126,7 @@ def test_charge_now_adds_to_what_the_car_has_taken_and_lapses(family, browser):
     ).text
     taken_wh = 2_000 + 3_000 // 2
     assert family.household.car_wish == CarWish(until_s=at(17), need_wh=taken_wh + 10_000, at_once=True)
-    assert "You asked for 10 kWh more, at once and at any price. This ends by 17:00." in page
+    assert "Still to charge: 10 kWh, at once and at any price. Your wish ends by 17:00." in page
     family.at_s = at(17)
     assert browser.get("/today.json").json["car"]["wish"] is None
 
@@ -137,7 +137,7 @@ def test_ready_by_means_the_next_such_time_and_can_be_withdrawn(family, browser)
         return family.household.car_wish.until_s
 
     assert [until_s("18:15"), until_s("6:30")] == [at(18, 15), at(6, 30) + 86_400]
-    assert "You asked for 7.5 kWh more by 06:30 tomorrow." in browser.get("/today").text
+    assert "Still to charge: 7.5 kWh, by 06:30 tomorrow." in browser.get("/today").text
     family.at_s = at(22, day=date(2026, 10, 24))  # that night is an hour longer
     assert until_s("07:00") - family.at_s == 10 * 3600
     browser.post("/today/car", data={"wish": "none"})
