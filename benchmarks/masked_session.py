@@ -218,7 +218,8 @@ def measure(measured: MeasuredDays, hosted: int, agents: int, *, from_yesterday:
         cpu_s.append(time.process_time() - began_s)
         iterations.append(found[0].iterations)
         money.append(lost_and_possible(homes, plans_kwh))
-        price = np.clip(found[0].prices_per_kwh, FEED_IN, highest) if from_yesterday else middle
+        agreed = found[0].prices_per_kwh
+        price = np.clip(agreed, FEED_IN, highest) if from_yesterday and agreed is not None else middle
     lost, possible = np.array(money[1:]).T
     return {
         "hosted": hosted,
