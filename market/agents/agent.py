@@ -185,7 +185,7 @@ class Agent:
         if self._weather_s == start_s:
             return
         self.weather, self._weather_s, self.weather_fault = None, start_s, ""
-        if hasattr(self.devices, "weather") and isinstance(self.devices, Forecasting):  # the first is faster
+        if isinstance(self.devices, Forecasting):
             try:
                 self.weather = self.devices.weather(at_s)
             except DeviceError as error:

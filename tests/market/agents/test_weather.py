@@ -1,8 +1,11 @@
 import numpy as np
 import pytest
 
+from market.agents.batch import plan_slot
 from market.agents.ports import DeviceError, Weather
+from market.agents.simulated import SimulatedDevices
 from market.agents.weather import outdoor_with, sun_with
+from tests.market.agents.test_agent import ANN, at, ledger, started, store_of  # noqa: F401 - a fixture
 
 STARTS, USUAL, CLEAR = range(0, 4 * 3_600, 3_600), np.full(4, 1.0), np.full(4, 2.0)
 
@@ -31,3 +34,20 @@ def test_values_that_cannot_be_are_left_out():
     kelvin = Weather(outdoor_c=((1_800, 4.0), (12_600, 277.0)))
     assert outdoor_with(kelvin, np.full(4, 9.0), STARTS).tolist() == [4.0, 4.0, 9.0, 9.0]
     assert outdoor_with(Weather(), None, STARTS) is None
+
+
+def test_an_agent_buys_at_the_low_price_when_its_forecast_has_no_sun_and_names_a_wrong_one(ledger):  # noqa: F811
+    def planned(sun_w):
+        class WithForecast(SimulatedDevices):
+            def weather(self, _at_s):
+                return Weather(sun_w=tuple((at(hour), sun_w) for hour in range(48)))
+
+        agent = started(ledger, store_of(ANN), 3, SimulatedDevices if sun_w is None else WithForecast)
+        agent.observe(at(3))
+        plan_slot([agent], at(3))
+        return sum(agent.plan.net_wh[:13]), [each.sentence for each in agent.faults]
+
+    (usual_wh, _), (dark_wh, faults), (wrong_wh, [fault]) = map(planned, (None, 0.0, 2.0))
+    assert dark_wh > usual_wh + 8_000
+    assert (faults, wrong_wh) == ([], usual_wh)
+    assert "W or kW" in fault
