@@ -15,7 +15,7 @@ class Answer(Response, Generic[Figures]):
 def show(template: str, figures: Figures, **words: object) -> Answer[Figures]:
     """Return a page made of `figures`, or the figures themselves.
 
-    Its template sees them under this name, and `words`: what else it needs to put them into a form for people.
+    Its template sees them under this name, and `words`: what else it needs to show them to people.
     """
     if request.path.endswith(".json"):
         return Answer(msgspec.json.encode(figures), mimetype="application/json")
