@@ -10,13 +10,15 @@ from typing import Final
 
 import msgspec
 
-from market.agents import store
+from market.agents import pairing, store
 from market.agents.agent import HOLD_S, Agent
 from market.agents.alone import relive_alone
+from market.agents.balance import Answer
 from market.agents.batch import step
 from market.agents.devices import CarWish
 from market.agents.history import recent_days, state_before
 from market.agents.ledger import Alone, OwnLedger
+from market.at_home.balance_link import BALANCE_S, BalanceLink
 from market.at_home.folder import HomeFolder
 from market.at_home.jobs import Jobs, until_first
 from market.at_home.link import MarketLink
@@ -56,6 +58,7 @@ class HomeProcess:
         hold_s = max(HOLD_S, SIMULATED_HOLD_S * link.clock.pace)
         self._agent = Agent(link.store.known, self._ledger(), link.store, self._devices, hold_s=hold_s)
         self._jobs = Jobs(link.clock)
+        self._balance = BalanceLink(lambda report: link.utility.call(pairing.BALANCE, report, Answer))
         self._told: list[str] = []
         self._doing, self._page_url = "", ""
         self._recorded: list[tuple[object, str]] = []
@@ -84,6 +87,7 @@ class HomeProcess:
                 ]
                 if self._devices is not None and not self._dry_run:
                     jobs += [self._jobs.repeat("session", self._take_part, SESSION_S, waits=True)]
+                    jobs += [self._jobs.repeat("balance", self._follow_balance, BALANCE_S)]
                     jobs += [self._jobs.repeat("statistics", self._record_bills, BILLS_S)]
                 await until_first(*jobs)
         finally:
@@ -123,7 +127,7 @@ class HomeProcess:
         self._agent.ledger, now_s = self._ledger(), clock.now_s()
         if self._devices is not None:
             self._devices.household = link.store.household(self._home) or link.store.known
-        await step([self._agent], now_s)
+        await step([self._agent], now_s, signal_of=self._balance.signal_of)
         if self._devices is not None:
             await asyncio.to_thread(self._devices.show, self._figures(now_s))
         if clock.is_confirmed and abs(time.time() - clock.not_before_s) > 3_600:
@@ -140,6 +144,13 @@ class HomeProcess:
             if not link.store.readings(start_s, start_s + 1, source=store.Source.ALONE):
                 alone = Alone(calendar, link.tariff, link.facts.battery_resale)
                 relive_alone([link.store.known], alone, link.store, day)
+
+    async def _follow_balance(self) -> None:
+        """Report to the live balance; on a fast clock every signal would be stale."""
+        clock = self._link.clock
+        is_live = clock.is_known and clock.pace == 1 and not clock.is_replayed
+        if is_live and not await self._balance.exchange(self._agent, clock.now_s()):
+            await self._ask_portal()  # to learn that the consent is withdrawn
 
     async def _take_part(self) -> None:
         while not self._link.clock.is_known or self._link.clock.problem():
