@@ -22,13 +22,11 @@ class Figures(msgspec.Struct, frozen=True, kw_only=True):
     Fields
     ------
     price_per_kwh, feed_in_per_kwh : the prices of this slot
-    community_w : what the community draws from the grid
     rebate : the community rebate of this month
     """
 
     price_per_kwh: float | None = None
     feed_in_per_kwh: float | None = None
-    community_w: float | None = None
     rebate: float | None = None
     currency: str = "EUR"
 
@@ -72,7 +70,6 @@ def _sensors(currency: str) -> dict[str, dict[str, Any]]:
     return {
         "price_per_kwh": {"name": "Price", **price},
         "feed_in_per_kwh": {"name": "Feed-in price", **price},
-        "community_w": {"name": "Community balance", **power},
         "rebate": {"name": "Rebate", "unit_of_measurement": currency, "device_class": "monetary"},
         "battery_w": {"name": "Battery set point", **power},
         "car_w": {"name": "Car set point", **power},
