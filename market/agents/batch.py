@@ -16,7 +16,7 @@ from market.agents.agent import Agent
 from market.agents.balance import Balance, Signal
 from market.agents.course import course_of
 from market.agents.history import recent_days, state_before
-from market.agents.ledger import Exchange, exchange_over
+from market.agents.ledger import Exchange, exchange_over, planned_over
 from market.agents.outlook import foresee
 from market.agents.planning import Planned, plan_on
 from market.agents.store import Fault, Plan, Reading, Source
@@ -33,7 +33,7 @@ TICKS: Final = 2
 """Of a simulated slot. Use and sun are constant in it, so more of them change little."""
 
 LEDGER_WITHIN_S: Final = 20
-"""So long `step` waits for the ledger before homes plan alone; set points must not expire meanwhile."""
+"""So long `step` waits for the ledger before homes plan without it; set points must not expire meanwhile."""
 
 SignalOf = Callable[[Sequence[Agent], int], Signal | None]
 """Gives the community's signal at a time, once all agents have read their devices."""
@@ -58,14 +58,18 @@ async def step(agents: Sequence[Agent], at_s: int, *, signal_of: SignalOf | None
 
 
 async def _plan_safely(agents: Sequence[Agent], start_s: int) -> None:
-    exchange, faults = None, []
+    faults = []
     try:
         async with asyncio.timeout(LEDGER_WITHIN_S):
             exchange = await _exchange(agents, start_s)
     except (WattloomError, TimeoutError) as error:
         cause = str(error) or f"no answer within {LEDGER_WITHIN_S} seconds"
-        log.warning("homes plan without their neighbours", reason=cause)
-        faults.append(Fault("ledger", f"The ledger cannot be asked, so the home plans alone: {cause}"))
+        log.warning("homes plan without their firm trades", reason=cause)
+        faults.append(
+            Fault("ledger", f"The ledger cannot be asked, so the plan leaves out firm trades: {cause}")
+        )
+        homes = [each.household for each in agents]
+        exchange = await planned_over(agents[0].ledger, homes, _ahead(agents, start_s))
     try:
         plan_slot(agents, start_s, exchange, faults=faults)
     except WattloomError as error:  # such as a tariff that has ended

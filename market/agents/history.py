@@ -6,7 +6,7 @@ Forecasts come from the days that a home's devices have told, or else from those
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from datetime import date, timedelta
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 import numpy as np
 
@@ -21,6 +21,9 @@ from market.homes.own_sun import own_sun_wh
 from market.local_time import SlotCalendar
 from market.units import WH_PER_KWH
 from wattloom import DAY_S
+
+SHORT_GAP_S: Final = 3_600
+"""A car is not driven far within so long, so an agent that restarts goes on from what it had taken."""
 
 Days = dict[int, Reading]
 """One home's readings by the midnight with which each begins."""
@@ -38,15 +41,16 @@ def state_before(
 ) -> DeviceState:
     """Return a home's devices as a slot begins, from its last days by their midnight.
 
-    Over a gap a battery keeps its energy; of car and rooms nothing is known then.
+    Over a gap a battery keeps its energy, and over a short one the car; of the rooms nothing is known then.
     """
     for midnight in sorted(days, reverse=True):
         reading, place = days[midnight], (slot_start_s - midnight) // slot_s
         if stored_wh := reading.stored_wh[: max(place, 0)]:
+            taken_wh = reading.car_wh[max(place - 1 - SHORT_GAP_S // slot_s, 0) : place]
             return DeviceState(
                 stored_wh=stored_wh[-1],
                 own_sun_wh=0 if battery is None else _own_sun_wh(days, slot_start_s, slot_s, battery),
-                car_wh=next(iter(reading.car_wh[place - 1 :]), 0),
+                car_wh=next(reversed(taken_wh), 0),
                 indoor_c=next(iter(reading.indoor_c[place - 1 :]), None),
             )
     return DeviceState()

@@ -1,6 +1,6 @@
 """The market as an agent sees it: what energy costs, and what its home is to exchange with neighbours."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from datetime import date, timedelta
 from typing import NamedTuple, Protocol
@@ -42,7 +42,10 @@ class Ledger(Protocol):
         ...
 
     async def plans(self, homes: Sequence[Household], day: date, /) -> Ints:
-        """Return what the day's session plans that each home gets from neighbours, (N, T) Wh."""
+        """Return what the day's session plans that each home gets from neighbours, (N, T) Wh.
+
+        Plans stay with the agent, so this needs no network.
+        """
         ...
 
     async def shared_prices(self, day: date, /) -> FloatArray | None:
@@ -70,15 +73,30 @@ class Exchange(NamedTuple):
 
 async def exchange_over(ledger: Ledger, homes: Sequence[Household], starts: range) -> Exchange:
     """Return trades and plans in slots that may reach into the next days; raises as the ledger does."""
+    trades_wh, planned_wh = [
+        await _over(ledger, homes, starts, read) for read in (ledger.trades, ledger.plans)
+    ]
+    prices = await ledger.shared_prices(ledger.calendar.day(starts[0]))
+    place = ledger.calendar.place(starts[0])[1]
+    return Exchange(trades_wh, planned_wh, None if prices is None else float(prices[place]))
+
+
+async def planned_over(ledger: Ledger, homes: Sequence[Household], starts: range) -> Exchange:
+    """Return the sessions' plans alone, which are known while the ledger is away."""
+    planned_wh = await _over(ledger, homes, starts, ledger.plans)
+    return Exchange(np.zeros_like(planned_wh), planned_wh)
+
+
+async def _over(
+    ledger: Ledger,
+    homes: Sequence[Household],
+    starts: range,
+    read: Callable[[Sequence[Household], date], Awaitable[Ints]],
+) -> Ints:
     first, last = (ledger.calendar.day(starts[at]) for at in (0, -1))  # a day of 23 hours fits between them
     days = [first + timedelta(days=more) for more in range((last - first).days + 1)]
     place = ledger.calendar.place(starts[0])[1]
-    trades_wh, planned_wh = [
-        np.concatenate([await read(homes, day) for day in days], axis=1)[:, place : place + len(starts)]
-        for read in (ledger.trades, ledger.plans)
-    ]
-    prices = await ledger.shared_prices(first)
-    return Exchange(trades_wh, planned_wh, None if prices is None else float(prices[place]))
+    return np.concatenate([await read(homes, day) for day in days], axis=1)[:, place : place + len(starts)]
 
 
 def shared_prices_of(period: Period | None) -> FloatArray | None:

@@ -20,6 +20,7 @@ class MeasuredHouses:
         self._outdoor_c, self._zone = outdoor_c, measured.zone
         first_s, slot_s = measured.slot_start_s, measured.slot_s
         self._starts = range(first_s, first_s + measured.slots * slot_s, slot_s)
+        self.ends_s = self._starts.stop
         self._load = {home.home_id: to_wh(home.load_kwh) for home in measured.homes}
         self._sun = {home.home_id: to_wh(home.pv_kwh) for home in measured.homes}
         self._devices: dict[str, SimulatedDevices] = {}
@@ -33,8 +34,6 @@ class MeasuredHouses:
 
     async def counted_wh(self, homes: Sequence[Household], start_s: int, /) -> dict[str, int]:
         """Return what each meter has counted in a slot; use less sun where no devices were run."""
-        if start_s not in self._starts:
-            return {}
         place, found = self._starts.index(start_s), {}
         for home in homes:
             devices = self._devices.get(home.home)

@@ -134,16 +134,15 @@ class _Street:
     """The `SimulatedHouses` of the hosted homes, and the meters of the others."""
 
     def __init__(self, houses: MeasuredHouses, homes: Mapping[str, _Home]) -> None:
-        self._houses, self._homes = houses, homes
+        self._houses, self._homes, self.ends_s = houses, homes, houses.ends_s
 
     def devices(self, home: Household, state: DeviceState, at_s: int, /) -> Devices:
         return self._houses.devices(home, state, at_s)
 
     async def counted_wh(self, homes: Sequence[Household], start_s: int, /) -> dict[str, int]:
         counted_wh = await self._houses.counted_wh(homes, start_s)
-        for name in (each.home for each in homes if not each.is_hosted):
-            if name in self._homes and name in counted_wh:
-                counted_wh[name] = await self._homes[name].live(start_s)
+        for name in (each.home for each in homes if not each.is_hosted and each.home in self._homes):
+            counted_wh[name] = await self._homes[name].live(start_s)
         return counted_wh
 
 

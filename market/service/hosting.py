@@ -35,6 +35,11 @@ class Houses(Protocol):
 class SimulatedHouses(Houses, Protocol):
     """Houses whose devices live through a slot once it is over, and whose meters are simulated too."""
 
+    @property
+    def ends_s(self) -> int:
+        """When their measurements end, Unix seconds."""
+        ...
+
     async def counted_wh(self, homes: Sequence[Household], start_s: int, /) -> Mapping[str, int]:
         """Return what meters have counted in a slot that hosted agents have just lived through, by home."""
         ...
@@ -81,12 +86,14 @@ class Hosting:
 
     async def keep_ticking(self, homes: Sequence[Household]) -> NoReturn:
         """Let agents read and steer real devices, beside the service's duties, until cancelled."""
-        async with self._busy:
-            self._host(homes)
+        self.agents_of([each for each in homes if each.is_hosted])
         while True:
             try:
                 async with self._busy:
-                    await self._tick(list(self._agents.values()))
+                    today = self._ledger.calendar.day(int(self._clock.seconds()))
+                    await self._tick(
+                        [each for each in self._agents.values() if each.household.takes_part(today)]
+                    )
             except Exception:  # a flaw must not end the market; set points expire by themselves
                 log.exception("a tick of the hosted agents fails")
             await asyncio.sleep(TICK_S)
@@ -119,6 +126,10 @@ class Hosting:
     ) -> None:
         """Let simulated devices live through a slot, unless a stop has come after they did."""
         end_s = start_s + self._ledger.calendar.slot_s
+        if start_s >= houses.ends_s:  # a replay goes on until its last day is billed
+            for each in agents:
+                each.stop()
+            return
         is_lived = any(each.plan is not None and each.plan.from_s == end_s for each in agents)
         at_s = end_s if is_lived else start_s
         elsewhen = (each for each in agents if each.telemetry is None or each.telemetry.at_s != at_s)

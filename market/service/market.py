@@ -8,7 +8,6 @@ import numpy as np
 
 from chaincode.api import Record
 from chaincode.metering.records import HomeTrades, PageOfPeriod, Period, PeriodRef
-from market.agents.devices import Outlook
 from market.agents.household import Household
 from market.agents.ledger import shared_prices_of, tariffs_of
 from market.endpoint import Endpoint
@@ -47,7 +46,6 @@ class Market:
         self.settings: Final = town.settings
         self.records: Final = records
         self.clock: Final = clock
-        self.houses: Final = houses
         self.hosting: Final = Hosting(HostedLedger(self), records, houses, clock)
         self.homes: Sequence[Household] = records.households()
         self.on_ledger: set[str] = set()
@@ -91,10 +89,6 @@ class Market:
     def tariffs(self, starts: range) -> list[SlotTariff]:
         """Return what energy costs each home in slots to come."""
         return tariffs_of(self.tariff, self.homes, starts)
-
-    def outlook(self, starts: range, *, at_s: int) -> Outlook:  # noqa: ARG002
-        """Return slots that are over with their weather, in a replay."""
-        return Outlook(starts, self.settings.zone, self.houses.outdoor_c(np.array(starts)))
 
     async def trades(self, day: date, homes: Sequence[Household] | None = None) -> Ints:
         """Return each home's firm trades in the slots of a day, (N, T) Wh; zero where no period is open."""

@@ -23,6 +23,7 @@ class Why(msgspec.Struct, frozen=True, kw_only=True):
     low_c : the low end of the comfort band
     unplanned : devices that it leaves out, because they are new or do not answer
     at_once_until_s : until when the car charges at any price, because its people wish it
+    faults : sentences that say why it is only a safe plan
     """
 
     actions: list[Action]
@@ -31,6 +32,7 @@ class Why(msgspec.Struct, frozen=True, kw_only=True):
     low_c: float | None
     unplanned: list[DeviceName]
     at_once_until_s: int | None
+    faults: list[str]
 
 
 def why_of(household: Household, plan: Plan | None, *, at_s: int, slot_s: int, is_heard: bool) -> Why:
@@ -51,6 +53,7 @@ def why_of(household: Household, plan: Plan | None, *, at_s: int, slot_s: int, i
         low_c=household.heat_pump.low_c if household.heat_pump else None,
         unplanned=unplanned,
         at_once_until_s=wish.until_s if wish and wish.at_once and wish.holds(at_s) else None,
+        faults=[each.sentence for each in plan.faults],
     )
 
 

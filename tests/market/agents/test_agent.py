@@ -11,7 +11,7 @@ from market.agents.batch import close_slots, live_through, plan_slot, step
 from market.agents.devices import CarWish, HeatPump, HomeCar
 from market.agents.history import recent_days, state_before
 from market.agents.household import HomeBattery, Household
-from market.agents.ledger import Alone
+from market.agents.ledger import Alone, OwnLedger
 from market.agents.ports import DeviceError
 from market.agents.simulated import SimulatedDevices, Surroundings
 from market.agents.store import MemoryStore, Reading, Source
@@ -174,9 +174,7 @@ async def test_a_home_without_a_solution_is_left_in_normal_mode_and_told_why(led
     ("call", "error", "kind"),
     [("trades", ClientError("no gateway answers"), "ledger"), ("tariffs", TariffError("has ended"), "plan")],
 )
-async def test_a_home_plans_alone_without_its_ledger_and_steers_nothing_without_prices(
-    ledger, call, error, kind
-):
+async def test_a_home_is_steered_without_its_ledger_but_not_without_prices(ledger, call, error, kind):
     def fail(*_):
         raise error
 
@@ -192,3 +190,22 @@ async def test_a_home_without_a_link_to_devices_plans_none(ledger):
     await step([agent], at(18))
     assert (agent.faults, agent.plan.actions) == ([], [])
     assert agent.plan.net_wh == np.roll([500 - wh for wh in SUN_WH], -18).tolist()
+
+
+async def test_a_home_keeps_to_its_sessions_plan_while_the_ledger_is_away(ledger):
+    class Away:
+        async def evaluate(self, *_):
+            raise ClientError("no gateway answers")
+
+    own = OwnLedger(CALENDAR, ledger.tariff, Away(), "town.ann", lambda _day: [700] * 24)
+    agent = started(own, store_of(DRIVER), 18)
+    await step([agent], at(18))
+    assert ([each.kind for each in agent.faults], agent.course.aim_w) == (["ledger"], 700)
+
+
+@pytest.mark.parametrize(("back", "level_wh"), [(25, 8_000), (27, 0)], ids=["an hour", "three hours"])
+def test_what_a_car_has_taken_outlasts_a_short_stop_of_its_agent(ledger, back, level_wh):
+    store = store_of(replace(DRIVER, car_wish=CarWish(until_s=at(24), need_wh=8_000)))
+    replayed(started(ledger, store, 20), range(20, 24))
+    [days] = recent_days(CALENDAR, store, [DRIVER], at(back))
+    assert state_before(days, at(back), HOUR_S).car_wh == pytest.approx(level_wh, abs=2)

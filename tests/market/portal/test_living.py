@@ -55,6 +55,13 @@ def test_the_home_lives_by_the_departure_and_the_comfort_band_that_its_people_se
     assert night.net_wh == pytest.approx(night.load_wh, abs=1)
 
 
+def test_a_home_without_a_plan_reads_why_and_is_steered_no_more(sign_in, portal, go_on):
+    portal.records.change_household("home0001", connection_kw=0.01, battery=None)
+    go_on(1)
+    assert "No plan was found, so devices stay in their normal mode" in sign_in("home0001").get("/today").text
+    assert [each.course is None for each in portal.records.plans().values()].count(True) == 1
+
+
 def test_a_careful_agent_agrees_on_less(tmp_path):
     bought_wh = {}
     for boldness in ("bold", "careful"):
