@@ -185,9 +185,10 @@ class Agent:
         if self._weather_s == start_s:
             return
         self.weather, self._weather_s, self.weather_fault = None, start_s, ""
-        if isinstance(self.devices, Forecasting):
+        devices: object = self.devices  # mypy takes two protocols for exclusive
+        if isinstance(devices, Forecasting):
             try:
-                self.weather = self.devices.weather(at_s)
+                self.weather = devices.weather(at_s)
             except DeviceError as error:
                 self.weather_fault = str(error)
 
