@@ -194,7 +194,7 @@ class HomeProcess:
             set_points=status.set_points,
             faults=status.faults,
             page_url=self._page_url,
-            session=newest and newest.day,
+            session=newest.day if newest else None,
             standing=newest.standing.value if newest else "",
             standing_sentence=newest.standing.sentence if newest else "",
         )
@@ -271,6 +271,14 @@ class HomeProcess:
             link.store.change_household(self._home, car_wish=wish)
             self._loop.call_soon_threadsafe(self._woken.set)
 
+        def car_wh() -> int | None:
+            if (seen := self._agent.telemetry) is None:
+                return None
+            calendar = link.facts.calendar
+            start_s = calendar.start_of(seen.at_s)
+            [days] = recent_days(calendar, link.store, [self._agent.household], start_s)
+            return self._agent.state(state_before(days, start_s, calendar.slot_s), start_s).car_wh
+
         return Source(
             home=self._home,
             calendar=link.facts.calendar,
@@ -280,6 +288,7 @@ class HomeProcess:
             status=self._status,
             bills=lambda: link.bills,
             set_wish=set_wish,
+            car_wh=car_wh,
             portal_url=link.settings.portal,
         )
 

@@ -3,6 +3,7 @@
 from typing import Final
 
 import msgspec
+from msgspec.structs import replace
 
 from market.agents.household import Household
 from market.agents.reasons import Action, DeviceName, Reason
@@ -45,14 +46,20 @@ def why_of(household: Household, plan: Plan | None, *, at_s: int, slot_s: int, i
         unplanned.append("car")
     if household.heat_pump and not plan.indoor_c:
         unplanned.append("heat_pump")
-    wish = household.car_wish
+    actions = [each for each in plan.actions if each.until_s > at_s and getattr(household, each.device)]
+    wish = household.car_wish if household.car_wish and household.car_wish.holds(at_s) else None
+    if wish is not None:  # the car may stay longer, but its deadline is the wish's
+        actions = [
+            replace(each, leaves_s=wish.until_s) if each.leaves_s and each.from_s < wish.until_s else each
+            for each in actions
+        ]
     return Why(
-        actions=[each for each in plan.actions if each.until_s > at_s and getattr(household, each.device)],
+        actions=actions,
         has_devices=household.is_flexible,
         offline_since_s=plan.from_s if at_s - plan.from_s >= LATE_SLOTS * slot_s else None,
         low_c=household.heat_pump.low_c if household.heat_pump else None,
         unplanned=unplanned,
-        at_once_until_s=wish.until_s if wish and wish.at_once and wish.holds(at_s) else None,
+        at_once_until_s=wish.until_s if wish and wish.at_once else None,
         faults=[each.sentence for each in plan.faults],
     )
 

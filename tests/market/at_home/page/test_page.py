@@ -4,12 +4,18 @@ from datetime import date
 import pytest
 from msgspec.structs import replace
 
-from market.agents.devices import CarWish
+from market.agents.agent import Agent
+from market.agents.batch import step
+from market.agents.devices import CarWish, HomeCar
 from market.agents.household import Household
+from market.agents.ledger import Alone
+from market.agents.simulated import SimulatedDevices, Surroundings
 from market.agents.store import Source
 from market.at_home.page.status import SessionDay
+from market.tariffs.tariff import read_tariff
 from market.transactive.participant import Standing
-from tests.market.at_home.page.family import DAY, Family, at, reading
+from tests.market.at_home.page.family import CALENDAR, DAY, Family, at, reading
+from tests.market.replay.days import TARIFF as DEAR_EVENINGS
 
 GERMAN = {"Accept-Language": "de"}
 
@@ -169,3 +175,30 @@ def test_evcc_gets_the_sessions_prices_and_never_worse_ones_than_the_tariff(brow
     assert (bought[0]["start"], bought[-1]["end"]) == ("2026-06-10T10:00:00Z", "2026-06-11T22:00:00Z")
     assert [bought[at]["value"] for at in (0, 4, -1)] == pytest.approx([0.05 + charges, tariff, tariff])
     assert [sold[at]["value"] for at in (0, 4, -1)] == pytest.approx([0.05, tariff - charges, 0])
+
+
+@pytest.mark.long
+async def test_a_real_agent_obeys_the_wishes_of_the_page(tmp_path):
+    family = Family(Household(home="ours", meter="ours", car=HomeCar(need_kwh=8, power_kw=4)))
+    (tmp_path / "tariff.yaml").write_text(DEAR_EVENINGS)
+    family.tariff = read_tariff(tmp_path / "tariff.yaml")
+    family.at_s, starts = at(18), range(at(0), at(0) + 2 * 86_400, 3600)
+    around = Surroundings(starts, CALENDAR.zone, [500] * 48, [0] * 48)
+    devices = SimulatedDevices(family.household, around, at_s=family.at_s)
+    agent = Agent(family.household, Alone(CALENDAR, family.tariff), family.store, devices)
+
+    async def after(**form):
+        family.browser().post("/today/car", data=form)
+        family.at_s += 30
+        await step([agent], family.at_s)
+        family.report(telemetry=agent.telemetry, set_points=agent.set_points)
+        return agent.set_points.car_w, family.browser().get("/today").text
+
+    assert (await after(wish="none"))[0] == 0
+    car_w, page = await after(wish="now", energy_kwh="6")
+    assert car_w == 4_000
+    assert "Charges at once, because you asked for it." in page
+    car_w, page = await after(wish="ready-by", energy_kwh="30", time="20:00")
+    assert car_w == pytest.approx(4_000, abs=10)
+    assert "will not have enough by 20:00" in page
+    assert (await after(wish="none"))[0] == 0
