@@ -1,0 +1,43 @@
+# ruff: noqa: F811 - fixtures of other files
+"""The process at home and the live balance, over HTTP to a portal."""
+
+import asyncio
+
+import pytest
+
+from market.agents.balance import Report, Signal
+from market.agents.consent import ON_JOINING, WITH_BALANCE, Purpose
+from market.agents.ports import Telemetry
+from market.at_home.folder import HomeFolder
+from market.at_home.link import MarketLink
+from market.at_home.run import HomeProcess
+from tests.market.at_home.harness import pairing_code, wattloom_home
+from tests.market.at_home.test_commands import HOME, made, portal, town, url  # noqa: F401
+
+
+@pytest.mark.long
+def test_an_agent_at_home_reports_and_stops_once_the_consent_is_withdrawn(portal, url, tmp_path):
+    path, records = tmp_path / "home", portal.records
+    records.change_household(HOME, consents=WITH_BALANCE)
+    code = pairing_code(url, portal.accounts, HOME)
+    assert wattloom_home("init", path, "--portal", url, "--code", code).exit_code == 0
+    folder = HomeFolder(path)
+    signal = Signal(at_s=int(portal.now_s()), share=-0.5)
+    records.put_signal(signal)
+
+    async def report_twice():
+        link = MarketLink(folder, folder.settings())
+        link.clock.is_replayed = False
+        process = HomeProcess(link, dry_run=False)
+        try:
+            for grid_w, expected in ((700, signal), (900, None)):
+                process._agent.telemetry = Telemetry(at_s=link.clock.now_s(), grid_w=grid_w)
+                await process._follow_balance()
+                assert process._balance.signal_of([], 0) == expected
+                records.change_household(HOME, consents=ON_JOINING)
+            assert not link.store.household(HOME).allows(Purpose.BALANCE)
+        finally:
+            await link.close()
+
+    asyncio.run(report_twice())
+    assert records.fresh_reports(0) == {HOME: (signal.at_s, Report(draw_w=700))}
