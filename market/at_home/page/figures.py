@@ -58,6 +58,7 @@ class AgentDay(HomeDay, frozen=True, kw_only=True):
 
 def agent_day(source: Source, household: Household) -> AgentDay:
     """Return the figures at the agent's time."""
+    household = replace(household, own_agent="")  # seen from here, its agent is not elsewhere
     at_s, calendar, status = int(source.now_s()), source.calendar, source.status()
     seen, day = status.telemetry, calendar.day(at_s)
     is_late = seen is not None and at_s - seen.at_s >= LATE_SLOTS * calendar.slot_s

@@ -25,6 +25,7 @@ TARIFF = read_tariff("de-energy-sharing-2026")
 HOUSEHOLD = Household(
     home="ours",
     meter="ours",
+    own_agent="ab",
     battery=HomeBattery(capacity_kwh=10, power_kw=5),
     car=HomeCar(need_kwh=8, power_kw=4),
     heat_pump=HeatPump(),
