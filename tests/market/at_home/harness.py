@@ -61,7 +61,7 @@ def pairing_code(url, accounts, home):
         accounts.accept(accounts.invite(Role.HOME, home, now_s=0), home, PASSWORD, now_s=0)
     browser = build_opener(ProxyHandler({}), HTTPCookieProcessor(CookieJar()))
     form = urlencode({"name": home, "password": PASSWORD, "next": "/home/agent"}).encode()
-    browser.open(f"{url}/sign-in", form).close()
+    browser.open(f"{url}/sign-in?next=/home/agent", form).close()
     with browser.open(f"{url}/home/agent/code", form) as page:
         return re.search(r'id="pairing-code">([\w-]+)<', page.read().decode())[1]
 
@@ -159,7 +159,8 @@ class FastTown:
         for each in filter(None, (self.ledger, self.service)):
             self._stack.callback(self._end, each)
             each.start()
-        self.service.until(self.town.tariffs.first_days, "the first open day")  # homes are registered by then
+        with closing(self.town.records()) as records:  # the portal's time is that of the journal
+            self.service.until(records.last_entry, "the first duty")
         self._stack.callback(self.portal.kill)
         self.portal.start()
         self.portal.until(lambda: build_opener(ProxyHandler({})).open(f"{self.url}/sign-in").close() is None)
