@@ -65,6 +65,7 @@ nav:
       - how-to/family/portal.md
       - how-to/family/check-a-bill.md
       - how-to/family/agent-at-home.md
+      - how-to/family/page-at-home.md
       - how-to/family/evcc-and-mqtt.md
       - how-to/family/your-data.md
       - how-to/family/private-trade.md
