@@ -41,7 +41,7 @@ def place() -> Answer[AgentPlace]:
     return show("agent.html", _place())
 
 
-@bp.post("/home/agent/code")
+@bp.post("/home/agent-code")
 def new_code() -> ResponseReturnValue:
     """Show a new pairing code, once."""
     home = own_household().home
@@ -50,7 +50,7 @@ def new_code() -> ResponseReturnValue:
     return render_template("agent.html", figures=_place(), code=code, url=request.url_root.rstrip("/"))
 
 
-@bp.post("/home/agent/admit")
+@bp.post("/home/agent-admit")
 def admit() -> ResponseReturnValue:
     """Let the browser that keeps the home's key give the mandate to the key that waits."""
     household = own_household()
@@ -65,7 +65,7 @@ def admit() -> ResponseReturnValue:
     return _move_by_browser(household, found, waiting, gettext("Run your agent at home"), sentence)
 
 
-@bp.post("/home/agent/back")
+@bp.post("/home/agent-back")
 def move_back() -> ResponseReturnValue:
     """Let the utility host the agent again, and end the key at home, whose computer may be lost."""
     portal, household = the_portal(), own_household()

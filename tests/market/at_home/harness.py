@@ -62,7 +62,7 @@ def pairing_code(url, accounts, home):
     browser = build_opener(ProxyHandler({}), HTTPCookieProcessor(CookieJar()))
     form = urlencode({"name": home, "password": PASSWORD, "next": "/home/agent"}).encode()
     browser.open(f"{url}/sign-in?next=/home/agent", form).close()
-    with browser.open(f"{url}/home/agent/code", form) as page:
+    with browser.open(f"{url}/home/agent-code", form) as page:
         return re.search(r'id="pairing-code">([\w-]+)<', page.read().decode())[1]
 
 

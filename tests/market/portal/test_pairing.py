@@ -49,7 +49,7 @@ class Computer:
 
 
 def code_of(family):
-    return re.search(r'id="pairing-code">([\w-]+)<', family.post("/home/agent/code", data=KNOWN).text)[1]
+    return re.search(r'id="pairing-code">([\w-]+)<', family.post("/home/agent-code", data=KNOWN).text)[1]
 
 
 def can_act(portal, key):
@@ -104,8 +104,8 @@ def test_an_agent_moves_home_with_its_limits_and_model_and_the_utility_keeps_nei
 
 
 def test_a_code_needs_the_password_admits_one_key_ends_and_cannot_be_guessed_for_long(app, sign_in, family):
-    assert family.post("/home/agent/code", data={"password": "a wrong one"}).status_code == 403
-    assert sign_in(HOME, Role.GUEST).post("/home/agent/code", data=KNOWN).status_code == 403
+    assert family.post("/home/agent-code", data={"password": "a wrong one"}).status_code == 403
+    assert sign_in(HOME, Role.GUEST).post("/home/agent-code", data=KNOWN).status_code == 403
     first, second, replaced, code = Computer(app), Computer(app), code_of(family), code_of(family)
     assert first.pair(replaced).status_code == 403
     assert [each.pair(code).status_code for each in (first, second, first)] == [200, 403, 200]
@@ -120,27 +120,27 @@ def test_a_new_computer_or_the_portal_ends_the_key_of_a_lost_one(app, portal, fa
     assert lost.join(family)
     assert new.join(family)
     assert (can_act(portal, lost.key), lost.call(pairing.BILLS).json["is_final"]) == (False, True)
-    assert family.post("/home/agent/back").status_code == 403
-    assert family.post("/home/agent/back", data=KNOWN).status_code == 303
+    assert family.post("/home/agent-back").status_code == 403
+    assert family.post("/home/agent-back", data=KNOWN).status_code == 303
     assert (can_act(portal, new.key), new.call(pairing.BILLS).status_code) == (False, 403)
     assert [each["is_hosted"] for each in keys(family)["agents"]] == [True]
 
 
 def test_a_browser_that_keeps_the_homes_key_signs_both_moves(app, portal, family):
     key, computer, hosted = take_over(family), Computer(app), portal.town.agent(HOME).key
-    assert "No computer waits" in family.post("/home/agent/admit").text
+    assert "No computer waits" in family.post("/home/agent-admit").text
     assert not computer.join(family)
-    asked = family.post("/home/agent/admit")
+    asked = family.post("/home/agent-admit")
     assert AgentIdentity(computer.key, portal.town.party(HOME)).client_id[:8] in asked.text
-    assert "has not signed" in sign(family, "/home/agent/admit", asked, computer.key).text
+    assert "has not signed" in sign(family, "/home/agent-admit", asked, computer.key).text
     assert portal.records.household(HOME).is_hosted
-    sign(family, "/home/agent/admit", sign(family, "/home/agent/admit", asked, key), key)
+    sign(family, "/home/agent-admit", sign(family, "/home/agent-admit", asked, key), key)
     assert computer.call(pairing.START).json["has_mandate"]
     assert (can_act(portal, computer.key), can_act(portal, hosted)) == (True, False)
     assert computer.call(pairing.LEAVE, HomeModel()).status_code == 409
 
-    asked = family.post("/home/agent/back")
-    sign(family, "/home/agent/back", sign(family, "/home/agent/back", asked, key), key)
+    asked = family.post("/home/agent-back")
+    sign(family, "/home/agent-back", sign(family, "/home/agent-back", asked, key), key)
     assert (can_act(portal, computer.key), can_act(portal, hosted)) == (False, True)
 
 
