@@ -65,7 +65,7 @@ def open_masked(ctx: Context, request: OpenMasked) -> Receipt:
     Raises
     ------
     InvalidArgument : the terms are not metered and in exchange form, or the agents are not of the homes
-    ChaincodeError : as `open_session`
+    NotFound, SessionBound : as `open_session`, whose other refusals hold too
     """
     # CHECK
     terms, agents = request.terms, request.agents

@@ -131,6 +131,7 @@ def test_no_file_names_a_machine_a_registry_or_an_address():
         except UnicodeDecodeError:
             continue  # no text
         found += [f"{name}: {match}" for match in MACHINE.findall(text)]
+        text = re.sub(r"==[\d.]+", "", text)  # a pinned version of four numbers is no address
         found += [
             f"{name}: {address}" for address in ADDRESS.findall(text) if not EXAMPLE_ADDRESSES.match(address)
         ]

@@ -1,6 +1,5 @@
 """A battery sells its own sun, and what it has bought only where resale is allowed; days begin at noon."""
 
-import numpy as np
 import pytest
 
 from market.agents.devices import DeviceState
