@@ -34,6 +34,7 @@ from market.agents.store import MemoryStore, Source
 from market.billing.billed import BilledPeriod
 from market.billing.key import SharingKey, make_period
 from market.coordination.homes import Homes, run_in_process
+from market.coordination.questions import NotConverged
 from market.homes.checks import FloatArray
 from market.homes.home import Home
 from market.local_time import Ints
@@ -131,7 +132,13 @@ class TownInMemory:
 
     def _plan_together(self, day: date, at_s: int) -> None:
         homes = Homes(self.problems(day, at_s))
-        price_per_kwh = run_in_process(homes).outcome.price_per_kwh
+        try:
+            price_per_kwh = run_in_process(homes).outcome.price_per_kwh
+        except NotConverged:  # the service would iterate on the ledger, so this understates its saving
+            typer.echo(f"{day}: no joint plan was found, so homes only share", err=True)
+            nothing_wh = np.zeros((len(self.homes), len(self.settings.slots_of(day))), dtype=np.int64)
+            self.ledger.planned[day] = nothing_wh, self._period(day, np.zeros(0, dtype=np.int64))
+            return
         plan_nano_per_wh = np.rint(price_per_kwh * NANO / WH_PER_KWH).astype(int)
         self.ledger.planned[day] = to_wh(homes.trade_kwh), self._period(day, plan_nano_per_wh)
 

@@ -16,6 +16,7 @@ from chaincode.transactive.masked_records import MAX_AGENTS, MIN_AGENTS, MaskedV
 from chaincode.transactive.records import Phase
 from chaincode.transactive.terms import MIN_HOMES, Terms
 from market.coordination.homes import Homes, run_in_process
+from market.coordination.questions import NotConverged
 from market.homes.checks import FloatArray
 from market.homes.community_solver import CommunitySolver
 from market.homes.home import Home
@@ -26,6 +27,7 @@ from market.transactive.sessions import PLAIN_FIFTHS
 from market.transactive.terms import masked_terms
 from market.transactive.waiting import until_ended
 from market.units import NANO, WH_PER_KWH, to_nano, to_pico
+from wattloom.logs import log
 
 WITHIN_S: Final = 600
 """The service's other duties wait for the session, so slow agents get no more iterations after this."""
@@ -101,7 +103,11 @@ def _with_joint_plan(
     if len(hosted) < MIN_HOMES or market.settings.trading.coordination == "admm":
         return terms, None
     sides = Homes(hosted)
-    outcome = run_in_process(sides).outcome
+    try:
+        outcome = run_in_process(sides).outcome
+    except NotConverged as error:  # only the start is lost: the ledger iterates, and asks for less precision
+        log.warning("hosted homes begin the session without a joint plan", reason=str(error))
+        return terms, None
     if is_alone:
         prices = Int64Array(map(to_pico, outcome.price_per_kwh.tolist()))
         terms = replace(

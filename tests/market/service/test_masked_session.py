@@ -17,6 +17,7 @@ from identity.tls import TlsIdentity
 from market.agents.devices import DeviceState, Outlook
 from market.agents.household import Household, home_over
 from market.agents.store import Reading, Source
+from market.coordination.questions import NotConverged
 from market.homes.community_solver import CommunitySolver
 from market.service import masked_session
 from market.service.clock import ReplayClock
@@ -169,6 +170,20 @@ async def test_hosted_homes_plans_stay_off_the_ledger_unless_they_trade_firmly(
         assert np.abs(plans_wh).sum(axis=1).min() > 2_000
         found = exposed(await everything(market, tap), plans_wh)
         assert found == ([] if settlement == "metered" else list(range(6)))
+
+
+async def test_the_ledger_finds_the_plan_that_hosted_homes_do_not_find_among_themselves(
+    tmp_path, monkeypatch
+):
+    def fail(_):
+        raise NotConverged(problem="too many iterations")
+
+    monkeypatch.setattr(masked_session, "run_in_process", fail)
+    async with overheard(tmp_path, monkeypatch) as (market, _):
+        _, note = await noon(market, {})
+        assert re.match(r"6 homes plan to share [1-9]", note)
+        plans_wh = await market.plans(FIRST)
+        assert np.abs(plans_wh.sum(axis=0)).max() < 20 < 2_000 < np.abs(plans_wh).sum(axis=1).min()
 
 
 async def test_two_agents_at_home_follow_the_price_and_nobody_waits_for_them(tmp_path, monkeypatch):
