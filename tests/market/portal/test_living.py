@@ -103,7 +103,8 @@ def test_a_private_trade_leaves_the_bill_once_both_have_declared_it_and_names_no
     sign_in, portal, go_on
 ):
     buyer = sign_in("home0002")
-    portal.records.change_household("home0001", agent_orders=False)  # else it sells the same energy twice
+    # The seller's surplus must reach its meter, and be sold only once.
+    portal.records.change_household("home0001", agent_orders=False, battery=None, car=None, heat_pump=None)
     declare(portal, "home0002", 300)
     go_on(46)
     before = buyer.get(f"/money/day/{SUNDAY}.json").json
