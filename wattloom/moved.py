@@ -8,6 +8,9 @@ MOVED: dict[str, str] = {
     # Offered by 861bf0a
     "market.data.meter_file": "market.data.plausibility",
     "market.data.meter_file:HOME_KW": "market.data.plausibility:HOUSE_KW",
+    "market.portal.commands": "market.commands.portal",
+    "market.portal.example": "market.commands.example",
+    "market.service.commands": "market.commands.town",
     # Offered by a6a5cb2, where all packages stood below `wattloom`
     "wattloom.chaincode": "chaincode",
     "wattloom.identity": "identity",
