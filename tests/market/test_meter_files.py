@@ -12,8 +12,8 @@ from typer.testing import CliRunner
 from chaincode.registry.records import Home, HomeId
 from market.agents.household import Household
 from market.billing import commands as bill
+from market.commands import town as market
 from market.data import commands as readings
-from market.service import commands as market
 from market.service.readings import readings_of, take_inbox
 from market.tariffs import commands as tariffs
 from tests.market.billing.samples import write_tariff
