@@ -43,6 +43,8 @@ def rebate_sentences(issued: IssuedInvoice, words: Wording) -> list[str]:
         sentences.append(words.say(text, alone=words.money(abs(issued.alone_cents))))
     if (more_cents := issued.invoice.total_cents - issued.alone_cents) > 0:
         sentences.append(words.say("worse", more=words.money(more_cents)))
+    if rebate_cents and rebate_cents != -more_cents:
+        sentences.append(words.say("rounded"))
     return sentences
 
 
@@ -242,7 +244,8 @@ class _Page(FPDF):
             )
         if customer.mandate is not None and issued.utility.creditor_id:
             return words.say("collect", iban=_masked(customer), day=day)
-        return words.say("transfer", iban=issued.utility.iban, day=day, reference=self._name())
+        iban = issued.utility.iban.replace(" ", "\N{NO-BREAK SPACE}")
+        return words.say("transfer", iban=iban, day=day, reference=self._name())
 
     def _changes(self) -> str:
         issued, words = self.issued, self.words
@@ -262,7 +265,7 @@ class _Page(FPDF):
         words, price = self.words, line.price
         told = "" if price is None else words.number(price, _digits(price))
         if price is None and line.mean_price is not None:
-            told = f"ø {words.number(line.mean_price, 4)}"
+            told = words.say("mean", price=words.number(line.mean_price, 4))
         digits = 0 if line.quantity == line.quantity.to_integral() and line.unit != "kWh" else 3
         unit = words.name(line.unit.removesuffix("s") if line.quantity == 1 else line.unit)
         quantity = f"{words.number(line.quantity, digits)} {unit}" if unit else ""

@@ -39,6 +39,7 @@ tariff_costs:
 tariff_earns:
   en: At the tariff alone, the same metered energy would earn {alone} in all.
   de: Zum Tarif allein würde dieselbe gemessene Energie insgesamt {alone} einbringen.
+rounded: {en: Each amount is rounded to cents by itself., de: Jeder Betrag ist für sich auf Cent gerundet.}
 worse:
   en: This invoice is {more} worse for you than that.
   de: Diese Rechnung ist für Sie um {more} schlechter.
@@ -59,6 +60,7 @@ more_days: {en: "and {number} more days", de: "und {number} weitere Tage"}
 lines: {en: What you pay for, de: Wofür Sie zahlen}
 quantity: {en: Quantity, de: Menge}
 price: {en: Price, de: Preis}
+mean: {en: "avg. {price}", de: "ø {price}"}
 amount: {en: Amount, de: Betrag}
 net: {en: Charges without VAT, de: Kosten ohne USt.}
 vat: {en: "VAT {percent} %", de: "USt. {percent} %"}

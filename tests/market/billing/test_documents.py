@@ -79,6 +79,13 @@ async def test_an_invoice_says_so_when_it_is_above_the_tariff(hamlet):
     assert sentences[1:] == ["This invoice is 1.23 EUR worse for you than that."]
 
 
+async def test_an_invoice_whose_rebate_misses_the_difference_by_a_cent_says_that_it_rounds(hamlet):
+    ann = (await hamlet.month()).new[0].issued
+    for less_cents, says_so in ((16, True), (17, False)):
+        issued = replace(ann, rebate_nano=166_000_000, alone_cents=ann.invoice.total_cents + less_cents)
+        assert ("rounded" in rebate_sentences(issued, Wording(Language.ENGLISH, "EUR"))[-1]) == says_so
+
+
 async def test_a_home_that_has_spent_its_earnings_is_not_paid_again(hamlet, tmp_path):
     bills = tmp_path / "bills"
     sun = (await write_month(hamlet, bills)).new[2].issued
