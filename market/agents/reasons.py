@@ -29,7 +29,7 @@ class Reason(StrEnum):
 
     SUN = "sun"
     NEIGHBOURS = "neighbours"
-    """It takes what neighbours have sold to the home; or the battery gives what the home has sold."""
+    """It takes energy from neighbours, or the battery gives them some; by a trade, or by a plan to share."""
     PRICE = "price"
     COMFORT = "comfort"
     DEADLINE = "deadline"
@@ -72,13 +72,13 @@ def actions_of(
     ----------
     prices : (T,), of the utility's energy, per kWh
     spare_kwh : (T,), sun less the use that nobody steers
-    trades_kwh : (T,), firm trades; positive is bought
+    trades_kwh : (T,), traded with neighbours, or planned to be shared; positive comes to the home
     """
     starts, found = outlook.starts, []
     names: tuple[DeviceName, ...] = ("battery", "car", "heat_pump")
     drawn = {name: plan.net_demand_kwh[name] for name in names if name in plan.net_demand_kwh}
     taken = np.maximum(list(drawn.values()), 0.0).sum(axis=0)
-    sun = np.clip(spare_kwh + np.minimum(trades_kwh, 0.0), 0.0, taken)
+    sun = np.clip(spare_kwh, 0.0, taken)  # also if meant for neighbours: it reaches the devices first
     bought = np.clip(trades_kwh + np.minimum(spare_kwh, 0.0), 0.0, taken - sun)
     sources = {Reason.SUN: sun, Reason.NEIGHBOURS: bought, Reason.PRICE: taken - sun - bought}
     for name, kwh in drawn.items():

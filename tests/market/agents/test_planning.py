@@ -89,6 +89,16 @@ def test_a_battery_says_for_whom_it_charges_and_gives():
     assert told[-1] == (False, "price")
 
 
+def test_a_battery_that_charges_while_the_home_exports_sun_does_not_name_the_price():
+    planned = plan(
+        battery=HomeBattery(capacity_kwh=2, power_kw=1),
+        sun_kwh=during(0, 3, 2.3),
+        trades_wh=during(0, 3, -2_000),
+        prices=0.24 + during(3, 24, 0.3),
+    )
+    assert [each.reason for each in planned.actions if each.energy_wh > 0] == ["sun"]
+
+
 def test_a_home_that_has_sold_more_than_it_can_deliver_rests_and_its_neighbour_is_planned():
     battery = HomeBattery(capacity_kwh=1, power_kw=0.1)
     seller, neighbour = plan_on(
