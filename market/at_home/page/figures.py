@@ -26,6 +26,7 @@ class DayCost(msgspec.Struct, frozen=True, kw_only=True):
     ------
     tariff_nano : the utility's price of the same energy
     saved_nano : estimate of what the community has saved it; negative: a loss. None on a day with trades
+    devices_nano : the part of it that comes from devices that ran otherwise, battery wear included
     """
 
     day: date
@@ -33,6 +34,7 @@ class DayCost(msgspec.Struct, frozen=True, kw_only=True):
     rebate_nano: int
     tariff_nano: int
     saved_nano: int | None
+    devices_nano: int | None = None
 
 
 class Rebates(msgspec.Struct, frozen=True, kw_only=True):
@@ -117,6 +119,7 @@ def _cost(source: Source, household: Household, bill: SettledDay) -> DayCost:
         rebate_nano=rebate_nano,
         tariff_nano=bill.tariff_nano,
         saved_nano=saved_nano,
+        devices_nano=None if saved_nano is None else saved_nano - rebate_nano,
     )
 
 

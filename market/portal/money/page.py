@@ -31,7 +31,7 @@ from market.portal.money.home_bills import (
     month_end,
     with_rebate,
 )
-from market.portal.money.savings import Savings, saved_nano, savings_of
+from market.portal.money.savings import Saved, Savings, saved_in, savings_of
 from market.store.records import Fact, Kind, Movement
 from market.units import NANO, WH_PER_KWH
 
@@ -99,17 +99,18 @@ def money() -> Answer[Money]:
     moved = portal.views.movements(party, portal.slots_of(first).start, now_s + 1)
     bills = portal.views.bills(party, portal.slots_of(first).start, now_s)
     months = month_bills(portal, household, first, month_end(today))[::-1]
+    saved = _saved_in(months[0].month) if months else None
     figures = Money(
         balance_nano=portal.views.balance_nano(party),
         due_nano=sum(each.amount_nano - each.paid_nano for each in bills),
         credit_nano=0 if home is None else home.credit_limit_nano,
         latest=with_rebate(portal, household, months[0]) if months else None,
-        saved_nano=_saved_in(months[0].month) if months else None,
+        saved_nano=None if saved is None else saved.saved_nano,
         months=months,
         invoices=_invoices(household.home),
         payments=[each for each in moved if each.kind not in {Kind.SESSION, Kind.ORDERS, Kind.BILL}][::-1],
     )
-    return show("money.html", figures)
+    return show("money.html", figures, saved=saved)
 
 
 @bp.get("/money/savings", endpoint="savings")
@@ -125,7 +126,8 @@ def savings() -> Answer[Savings]:
 def month(month: str) -> Answer[Month]:
     """Show what each day of a month cost."""
     figures = with_rebate(the_portal(), own_household(), _month(month))
-    return show("month.html", figures, saved_nano=_saved_in(figures.month))
+    has_invoice = any(each.month == figures.month for each in _invoices(own_household().home))
+    return show("month.html", figures, saved=_saved_in(figures.month), has_invoice=has_invoice)
 
 
 @bp.get("/money/month/<month>.csv")
@@ -141,8 +143,8 @@ def month_as_csv(month: str) -> ResponseReturnValue:
 def day(day: str) -> Answer[DayBill]:
     """Show a day's bill, slot by slot."""
     bill = _day(day)
-    saved = saved_nano(the_portal(), own_household(), bill.day, bill.day + timedelta(days=1))
-    return show("day.html", bill, agreed_in=_agreed_in, saved_nano=saved)
+    saved = saved_in(the_portal(), own_household(), bill.day, bill.day + timedelta(days=1))
+    return show("day.html", bill, agreed_in=_agreed_in, saved=saved)
 
 
 @bp.get("/money/day/<day>.csv")
@@ -296,8 +298,8 @@ def _month(month: str) -> MonthBill:
     return found[0] if found else abort(404)
 
 
-def _saved_in(month: date) -> int | None:
-    return saved_nano(the_portal(), own_household(), month, month_end(month))
+def _saved_in(month: date) -> Saved | None:
+    return saved_in(the_portal(), own_household(), month, month_end(month))
 
 
 def _folder() -> Path:

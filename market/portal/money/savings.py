@@ -82,10 +82,10 @@ def savings_of(portal: Portal, household: Household, first_s: int, end_s: int) -
     return Savings(months=months[::-1], corrected=corrected, **_sums(months))
 
 
-def saved_nano(portal: Portal, household: Household, first: date, end: date) -> int | None:
+def saved_in(portal: Portal, household: Household, first: date, end: date) -> Saved | None:
     """Return the saving from a day on until another; None unless it is known of all their bills."""
     found = savings_of(portal, household, portal.slots_of(first).start, portal.slots_of(end).start)
-    return None if found is None or found.corrected else found.saved_nano
+    return None if found is None or found.corrected else found
 
 
 @lru_cache(32_000)  # a month of 1,000 homes; a day is lived again alone before it is billed

@@ -79,6 +79,7 @@ class Saving(msgspec.Struct, frozen=True, kw_only=True):
     bought_less_nano, sold_more_nano : what these trades saved and earned beside the utility's prices
     co2_avoided_g : None unless the utility says what the grid's energy emits
     saved_nano : estimate of what the home is better off than without the community; negative: a loss
+    devices_nano : the part of it that comes from devices that ran otherwise, battery wear included
     """
 
     day: date
@@ -92,6 +93,7 @@ class Saving(msgspec.Struct, frozen=True, kw_only=True):
     sold_more_nano: int
     co2_avoided_g: int | None
     saved_nano: int | None = None
+    devices_nano: int | None = None
 
 
 class HomeDay(msgspec.Struct, frozen=True, kw_only=True):

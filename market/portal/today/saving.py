@@ -11,7 +11,7 @@ from market.agents.household import Household
 from market.agents.store import Source
 from market.portal.context import Portal
 from market.portal.money.home_bills import DayBill, day_bill
-from market.portal.money.savings import saved_nano
+from market.portal.money.savings import saved_in
 from market.portal.today.co2 import avoided_g
 from market.portal.today.figures import Saving
 from market.store.records import Bill
@@ -65,6 +65,7 @@ def _saving_by(portal: Portal, household: Household, bill: Bill) -> Saving | Non
                 bought_wh, less_nano = bought_wh + energy_wh, less_nano + energy_wh * buy - nano
             else:
                 sold_wh, more_nano = sold_wh - energy_wh, more_nano + energy_wh * sell - nano
+    saved = saved_in(portal, household, day, day + timedelta(days=1))
     return Saving(
         day=day,
         paid_nano=billed.total_nano,
@@ -76,7 +77,8 @@ def _saving_by(portal: Portal, household: Household, bill: Bill) -> Saving | Non
         bought_less_nano=less_nano,
         sold_more_nano=more_nano,
         co2_avoided_g=_co2_avoided_g(portal, household, billed),
-        saved_nano=saved_nano(portal, household, day, day + timedelta(days=1)),
+        saved_nano=None if saved is None else saved.saved_nano,
+        devices_nano=None if saved is None else saved.devices_nano,
     )
 
 

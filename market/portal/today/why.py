@@ -77,7 +77,7 @@ def action_because(action: Action, why: Why) -> str:
         return gettext("Charges at once, because you asked for it.")
     if action.energy_wh < 0:
         sentences = {
-            Reason.NEIGHBOURS: gettext("Mostly delivers energy that you have sold to neighbours."),
+            Reason.NEIGHBOURS: gettext("Mostly delivers energy to neighbours, as planned with them."),
             Reason.PRICE: gettext("Powers your home while a kWh would cost you %(price)s."),
         }
     elif action.device == "heat_pump":
@@ -97,6 +97,8 @@ def action_because(action: Action, why: Why) -> str:
                 "Charges as fast as it can, but will not have enough by %(time)s."
             ),
         }
+        if action.device == "battery":  # unlike a car's, its price need not be the day's lowest
+            sentences[Reason.PRICE] = gettext("Charges at %(price)s a kWh, to have energy for later.")
     told = {
         "price": price(action.nano_per_wh),
         "time": clock(action.leaves_s),

@@ -7,7 +7,7 @@ from chaincode.api.records import decode
 from market.agents.household import Household
 from market.billing.statement import Statement
 from market.portal import charts
-from market.portal.money.page import payment_name
+from market.portal.money.page import Invoice, payment_name
 from market.store.records import Fact, Kind, Movement
 
 
@@ -52,6 +52,16 @@ def test_pages_lead_from_the_account_to_a_slot(sign_in, day):
     assert f'href="/money/month/{day:%Y-%m}"' in browser.get("/money").text
     assert f'href="/money/day/{day}"' in browser.get(f"/money/month/{day:%Y-%m}").text
     assert "from neighbours" in browser.get(f"/money/day/{day}").text
+
+
+def test_a_month_offers_to_check_its_invoice_only_once_it_has_one(sign_in, day, monkeypatch):
+    browser, address = sign_in("home0002"), f"/money/month/{day:%Y-%m}"
+    assert "Check this month<" in browser.get(address).text
+    sent = Invoice(
+        number=1, month=day.replace(day=1), total_cents=1, due_cents=1, due_on=day, is_correction=False
+    )
+    monkeypatch.setattr("market.portal.money.page._invoices", lambda _: [sent])
+    assert "Check this month and its invoice" in browser.get(address).text
 
 
 def test_a_home_without_bills_is_told_when_the_first_one_comes(sign_in, portal, day):

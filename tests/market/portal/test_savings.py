@@ -30,6 +30,7 @@ def test_a_home_without_steered_devices_saves_exactly_its_rebate(sign_in):
     browser = sign_in("home0002")
     savings, money = browser.get("/money/savings.json").json, browser.get("/money.json").json
     assert savings["saved_nano"] == money["saved_nano"] == money["latest"]["rebate_nano"] > 0
+    assert "that your devices" not in browser.get("/today").text
     assert "No device of yours ran differently" in browser.get("/money/savings").text
 
 
@@ -55,8 +56,14 @@ def test_a_loss_is_shown_on_every_page(sign_in, own_portal):
     own_portal.records.put_readings(start_s, {"home0001": better}, source=Source.ALONE)
     browser, day = sign_in("home0001"), own_portal.local(start_s).date()
     lost = -browser.get("/money/savings.json").json["saved_nano"] / 1e9
+    devices = -browser.get("/money/savings.json").json["devices_nano"] / 1e9
     for path in ("/today", "/money", f"/money/day/{day}", f"/money/month/{day:%Y-%m}", "/money/savings"):
-        assert f"€{lost:.2f} worse off" in browser.get(path).text, path
+        page = browser.get(path).text
+        assert f"€{lost:.2f} worse off" in page, path
+        assert "is rounded" in page, path
+        if path != "/money/savings":
+            assert f"€{devices:.2f} that your devices cost you" in page, path
+            assert 'href="/money/savings"' in page, path
 
 
 def test_the_utility_estimates_nothing_for_a_home_with_its_own_agent(sign_in, own_portal):

@@ -1,3 +1,4 @@
+from contextlib import closing
 from dataclasses import replace
 
 from msgspec import structs
@@ -7,6 +8,7 @@ from market.agents.household import Household
 from market.agents.store import Reading, Source
 from market.data.quality import Quality
 from market.portal.people.accounts import Role
+from tests.market.portal.conftest import copy_of
 from wattloom import DAY_S
 
 
@@ -33,6 +35,16 @@ def test_a_session_that_only_plans_is_shown_as_no_trade(sign_in, portal, app):
 def test_what_flows_into_the_home_also_flows_out(sign_in):
     now = sign_in("home0001").get("/today.json").json["now"]
     assert now["sun_w"] + now["neighbours_w"] + now["grid_w"] == now["use_w"] + now["charge_w"]
+
+
+def test_the_grid_is_spoken_of_only_while_energy_flows_there(sign_in, portal, app, tmp_path):
+    with closing(copy_of(portal.town, tmp_path).records()) as records:
+        replace(portal, records=records).attach(app)
+        browser, midnight = sign_in("home0002"), portal.slots_of(portal.local(portal.now_s()).date()).start
+        for net_wh, is_told in ((-400, True), (0, False)):
+            told = Reading(net_wh=[net_wh], load_wh=[500 + net_wh], sun_wh=[500], quality=[Quality.MEASURED])
+            records.put_readings(midnight, {"home0002": told}, source=Source.LIVE)
+            assert ("How much of the grid" in browser.get("/today").text) == is_told
 
 
 def test_a_home_that_nobody_has_heard_of_yet_has_a_page(sign_in, portal):

@@ -103,7 +103,9 @@ def test_the_saving_counts_what_steering_has_cost_and_is_left_out_on_a_day_with_
     alone.net_wh[20] -= 800  # alone, the battery would have given 0.8 kWh, and worn by 0.8 ct
     family.store.put_readings(at(0) - 86_400, {"ours": alone}, source=Source.ALONE)
     assert browser.get("/today.json").json["bill"]["saved_nano"] == 250_000_000 - 800 * 294_118 + 8_000_000
-    assert "€0.02 better off" in browser.get("/today").text
+    page = browser.get("/today").text
+    assert "€0.02 better off" in page
+    assert "€0.23 that your devices cost you" in page
     family.bills = [replace(each, tariff_nano=each.tariff_nano + 10**9) for each in family.bills]
     assert browser.get("/today.json").json["bill"]["saved_nano"] is None
 
