@@ -17,7 +17,7 @@ from market.local_time import day_after, day_start_s, local_time
 from market.tariffs.charges import CENT_PER_KWH
 from market.tariffs.invoice import Delivered, Invoice, Line, make_invoice
 from market.tariffs.marketable import needs_rules_2, require_marketable
-from market.tariffs.slips import doubts
+from market.tariffs.slips import doubts, spot_unit_doubts
 from market.tariffs.sources import PriceSource
 from market.tariffs.spot import QUARTER_S, quarters_of
 from market.tariffs.tariff import Tariff, TariffError, published_names, read_tariff
@@ -125,9 +125,10 @@ def _check_spot(tariff: Tariff) -> tuple[str, list[str]]:
     gaps = [day for day in days if not all(at_s in series for at_s in quarters_of(day, tariff.zone))]
     lowest, highest = (f"{pick(series.values()) / CENT_PER_KWH:.2f}" for pick in (min, max))
     told = f"{source.name}, {first} to {last}, from {lowest} to {highest} cents per kWh"
-    return told, [
-        f"spot prices are not complete on {len(gaps)} of these days, first on {gaps[0]}"
-    ] if gaps else []
+    warnings = spot_unit_doubts(tariff, series.values())
+    if gaps:
+        warnings.append(f"spot prices are not complete on {len(gaps)} of these days, first on {gaps[0]}")
+    return told, warnings
 
 
 def _read_earlier(name_or_file: str) -> Tariff:

@@ -5,19 +5,22 @@ They are looked for in files that people write, never in a market's copies of ta
 
 import re
 import unicodedata
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from datetime import date
 from itertools import combinations
 from typing import TYPE_CHECKING
 
 import numpy as np
 
-from market.tariffs.charges import Charge, Part, Source
+from market.tariffs.charges import CENT_PER_KWH, Charge, Part, Source
 from market.tariffs.times import EXAMPLES, Span, first_time
 from wattloom.form import WrongField
 
 if TYPE_CHECKING:
     from market.tariffs.tariff import Tariff
+
+USUAL_SPOT_CENTS = dict.fromkeys(("EUR", "GBP", "CHF", "USD", "CAD", "AUD", "NZD"), 10.0)
+"""Per kWh, roughly. In other currencies the tariff's own fallback price is the yardstick."""
 
 
 def refuse_slips(tariff: "Tariff") -> None:
@@ -33,6 +36,22 @@ def refuse_slips(tariff: "Tariff") -> None:
 def doubts(tariff: "Tariff") -> list[str]:
     """Return what may be meant as it is written, and yet is often a slip; each with its remedy."""
     return [*_added_windows(tariff), *_whole_currency(tariff), *_never_due(tariff), *_spot_doubts(tariff)]
+
+
+def spot_unit_doubts(tariff: "Tariff", nano_per_wh: Iterable[int]) -> list[str]:
+    """Return a warning if the median spot price looks like one in another unit; spikes do not count."""
+    fallback = float(tariff.spot.fallback_cents_per_kwh) if tariff.spot else 0.0
+    usual = USUAL_SPOT_CENTS.get(tariff.currency, fallback)
+    typical = float(np.median(np.abs(list(nano_per_wh)))) / CENT_PER_KWH
+    if usual <= 0 or usual / 40 <= typical <= usual * 4:
+        return []
+    money = tariff.currency.lower()
+    yardstick = "usual prices" if tariff.currency in USUAL_SPOT_CENTS else "the fallback price"
+    return [
+        f"the typical spot price is {typical:g} hundredths of {tariff.currency} per kWh, far "
+        f"{'above' if typical > usual else 'below'} {yardstick} of about {usual:g}; check the unit in the "
+        f"file's header: {money}_per_mwh, {money}_per_kwh or cents_per_kwh"
+    ]
 
 
 def _refuse_open_ranges(tariff: "Tariff") -> None:

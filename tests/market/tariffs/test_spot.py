@@ -93,8 +93,27 @@ def test_check_refuses_what_a_market_would(write, old, new, told):
     assert told in " ".join(checked.stderr.split())
 
 
+@pytest.mark.parametrize(
+    ("currency", "fallback", "per_mwh", "told"),
+    [
+        ("EUR", 10, [800] * 96, "is 80 hundredths of EUR per kWh, far above usual prices"),
+        ("EUR", 10, [0.08] * 96, "is 0.008 hundredths of EUR per kWh, far below usual prices"),
+        ("EUR", 10, [80] * 60 + [4_000, -500, 0] * 12, None),
+        ("SEK", 90, [800] * 96, None),
+        ("SEK", 90, [8_000] * 96, "far above the fallback price of about 90; check the unit"),
+        ("SEK", 0, [800] * 96, None),
+    ],
+)
+def test_check_warns_of_spot_prices_in_another_unit(write, currency, fallback, per_mwh, told):
+    file = write("fallback_cents_per_kwh: 10", f"fallback_cents_per_kwh: {fallback}", prices=per_mwh)
+    for each in (file, file.with_name("prices.csv")):
+        each.write_text(each.read_text().replace("EUR", currency).replace("eur_", f"{currency}_"))
+    warnings = json.loads(call("check", file, "--json").stdout)["warnings"]
+    assert [told in each for each in warnings] == ([True] if told else [])
+
+
 def test_check_tells_what_the_source_holds(write):
-    facts = json.loads(call("check", write(prices=[-5, 80, "", 9] + [1] * 92), "--json").stdout)
+    facts = json.loads(call("check", write(prices=[-5, 80, "", 9] + [50] * 92), "--json").stdout)
     assert facts["spot_prices"].endswith("2026-06-01 to 2026-06-01, from -0.50 to 8.00 cents per kWh")
     assert facts["warnings"] == ["spot prices are not complete on 1 of these days, first on 2026-06-01"]
 
