@@ -1,7 +1,7 @@
 """What a town's result is compared with: the same homes and days under other controls, or other bills."""
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import NamedTuple
 
 import numpy as np
@@ -16,6 +16,9 @@ from market.agents.simulated import SimulatedDevices, Surroundings
 from market.billing.billed import BilledPeriod
 from market.billing.statement import Statement
 from market.homes.community_solver import solve_central
+from market.homes.devices.loads_and_renewables import MustRun, Renewable
+from market.homes.devices.storage import Battery, planned_wear
+from market.homes.home import Home
 from market.local_time import Ints
 from market.tariffs.invoice import Delivered, Invoice, make_invoice
 from market.tariffs.tariff import Tariff
@@ -73,32 +76,57 @@ def by_inverter(tariff: Tariff, home: Situation) -> Cost:
     )
 
 
-def by_one_planner(tariff: Tariff, homes: Sequence[Situation]) -> Cost:
-    """Return the least cost of all homes together, had one planner known the days; batteries may resell."""
-    problems = []
+def by_one_planner(tariff: Tariff, homes: Sequence[Situation]) -> tuple[Cost, bool]:
+    """Return the cost of all homes together, had one planner known the days; batteries may resell.
+
+    It is the least possible if the second value is true. It may not be where the planner needs stand-ins for
+    the true prices or wear; see `at_one_meter` and `planned_wear`.
+    """
+    problems, is_least = [], True
     for each in homes:
         around = each.around
         [prices] = tariffs_of(tariff, [each.household], around.starts)
         outdoor_c = None if around.outdoor_c is None else np.array(around.outdoor_c)
         load_kwh, sun_kwh = np.array([around.load_wh, around.sun_wh]) / WH_PER_KWH
         outlook = Outlook(around.starts, around.zone, outdoor_c)
-        problems.append(
-            home_over(
-                each.household,
-                prices,
-                outlook,
-                load_kwh=load_kwh,
-                sun_kwh=sun_kwh,
-                state=each.start,
-                resale=True,
-            )
+        problem = home_over(
+            each.household, prices, outlook, load_kwh=load_kwh, sun_kwh=sun_kwh, state=each.start, resale=True
         )
+        problems.append(_with_battery_feed_in(problem))
+        is_inverted = np.any(prices.feed_in_prices(problem.slots) > prices.energy_prices(problem.slots))
+        is_least = is_least and not is_inverted and _has_true_wear(problem)
     costs = []
     for each, plan in zip(homes, solve_central(problems).schedules, strict=True):
         battery = each.household.battery
         wear = battery.wear_per_kwh * float(np.abs(plan.net_demand_kwh["battery"]).sum()) if battery else 0.0
         costs.append(Cost(plan.payment - plan.fixed_cost, wear))
-    return Cost.of(costs)
+    return Cost.of(costs), is_least
+
+
+def _with_battery_feed_in(home: Home) -> Home:
+    """Let a battery feed in where that can pay: a meter is paid for any export, a plan for sun alone.
+
+    Load and sun both grow by the battery's power, which leaves the balance as it is.
+    """
+    buy, sell = home.tariff.energy_prices(home.slots), home.tariff.feed_in_prices(home.slots)
+    battery = next((each for each in home.devices if isinstance(each, Battery)), None)
+    if battery is None or sell.max() <= min(buy.min(), sell.min()):
+        return home
+    most_kwh, devices = battery.power_kw * home.setting.slot_h, list(home.devices)
+    for at, each in enumerate(devices):
+        if isinstance(each, MustRun):
+            devices[at] = replace(each, load_kwh=each.load_kwh + most_kwh)
+        elif isinstance(each, Renewable):
+            devices[at] = replace(each, available_kwh=each.available_kwh + most_kwh)
+    return replace(home, devices=tuple(devices))
+
+
+def _has_true_wear(home: Home) -> bool:
+    return all(
+        planned_wear(home.setting, each.wear_per_kwh, each.efficiencies) == each.wear_per_kwh
+        for each in home.devices
+        if isinstance(each, Battery)
+    )
 
 
 def bill_in_memory(period: Period, metered_wh: Mapping[str, Ints]) -> list[BilledPeriod]:

@@ -1,6 +1,7 @@
 """`wattloom market replay`: a market lives through measured days."""
 
 import asyncio
+from collections.abc import Sequence
 from datetime import timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Literal
@@ -9,9 +10,10 @@ import typer
 
 from market.local_time import local_time
 from market.service.agenda import Duty, Event
-from wattloom.terminal import AsJson, fail, show_facts, show_progress, show_table, tell
+from wattloom.terminal import AsJson, fail, show_facts, show_progress, show_table, tell, warn
 
 if TYPE_CHECKING:
+    from market.agents.household import Household
     from market.replay.result import TownResult
 
 WAYS = {
@@ -27,7 +29,8 @@ def replay(
     data: Annotated[
         Path | None,
         typer.Option(
-            help="Meter file, such as homes.csv, or a folder with a homes.csv. Default: synthetic homes."
+            help="Meter file, such as homes.csv, or a folder with a homes.csv. Its homes are renamed "
+            "home0001 and so on, and those with solar get a battery of 5 kWh. Default: synthetic homes."
         ),
     ] = None,
     days: Annotated[int, typer.Option(min=1, max=366, help="Number of days to trade.")] = 7,
@@ -101,7 +104,13 @@ def replay(
                 shown.show(f"{local_time(event.at_s, zone):%Y-%m-%d %H:%M}")
 
         with replayed.town.take_duties(shown.begin), running_network(network_of(to), shown.begin):
+            was_finished = replayed.is_finished()
             found = asyncio.run(run_replay(replayed, speed=speed, told=told))
+    if was_finished:
+        warn(
+            f"{to} was finished before: this is its old result, by its own homes and tariff; "
+            "for a new replay, name another folder with --to"
+        )
     if late:
         tell(f"{len(late)} duties came too late and were skipped: replay with a lower --speed")
     if found.billed < days:
@@ -110,7 +119,21 @@ def replay(
             exit_code=1,
         )
     last = replayed.first + timedelta(days=days - 1)
+    if data is not None:
+        records = replayed.town.records()
+        tell(_changes(records.households()))
+        records.close()
     _show(found, f"{replayed.first} to {last}", as_json=as_json)
+
+
+def _changes(homes: "Sequence[Household]") -> str:
+    """Say how the replayed homes differ from those of the meter file."""
+    names = ", ".join(
+        f"{each.meter} is {each.home}"
+        + (f" (with a simulated battery of {each.battery.capacity_kwh:g} kWh)" if each.battery else "")
+        for each in homes
+    )
+    return f"homes are renamed, and those with solar panels get a battery: {names}"
 
 
 def _show(found: "TownResult", days: str, *, as_json: bool) -> None:
@@ -126,27 +149,38 @@ def _show(found: "TownResult", days: str, *, as_json: bool) -> None:
             "rebate": round(float(found.rebate.sum()), 2),
             "saved": round(saved, 2),
             "kept_percent": round(100 * found.kept, 1),
+            "kept_is_valid": found.is_bounded,
             "losers": found.losers,
+            "currency": found.currency,
         }
         show_facts(facts, as_json=True)
         return
     more_wear = found.alone - found.paid - found.saved
     rows = zip(found.homes, found.alone, found.paid, found.rebate, more_wear, found.saved, strict=True)
+    typer.echo(f"amounts in {found.currency}, without VAT and fixed charges")
     show_table(
         ("home", "alone", "paid", "after a rebate of", "more wear", "saved"),
         [(name, *map(_money, amounts)) for name, *amounts in rows],
     )
     typer.echo()
-    show_table(
-        ("all homes", "pay", "battery wear", "of the possible saving"),
-        [
-            (WAYS[name], _money(cost.paid), _money(cost.wear), f"{round(100 * found.kept_by(name))} %")
-            for name, cost in ways.items()
-        ],
-    )
+    _show_ways(found)
     outcome = f"saved {_money(saved)}" if round(saved, 2) >= 0 else f"lost {_money(-saved)}"
-    typer.echo(f"{days}: {len(found.homes)} homes paid {_money(ways['market'].paid)}, and {outcome}")
-    typer.echo(f"with VAT and fixed charges, their invoices come to {_money(found.invoiced_cents / 100)}")
+    paid, invoiced, unit = _money(ways["market"].paid), _money(found.invoiced_cents / 100), found.currency
+    typer.echo(f"{days}: {len(found.homes)} homes paid {paid} {unit}, and {outcome} {unit}")
+    typer.echo(f"with VAT and fixed charges, their invoices come to {invoiced} {unit}")
+
+
+def _show_ways(found: "TownResult") -> None:
+    columns = ["all homes", f"pay, {found.currency}", f"battery wear, {found.currency}"]
+    rows = {name: [WAYS[name], _money(cost.paid), _money(cost.wear)] for name, cost in found.ways.items()}
+    if found.is_bounded:
+        shares = ([*row, f"{round(100 * found.kept_by(name))} %"] for name, row in rows.items())
+        show_table([*columns, "of the possible saving"], shares)
+        return
+    show_table(columns, rows.values())
+    typer.echo(
+        "no share of the possible saving is shown: at these prices the planner may miss the least cost"
+    )
 
 
 def _money(amount: float) -> str:

@@ -52,6 +52,7 @@ class TownResult:
     wear, alone_wear, perfect_wear : of the batteries in these three cases
     inverter : of all homes without agents and neighbours, by the self-consumption rule
     sharing : of all homes, had they planned as `alone` and then shared
+    perfect_is_least : whether the planner had the true prices and wear, and no stand-ins
     """
 
     homes: tuple[str, ...]
@@ -66,6 +67,8 @@ class TownResult:
     perfect_wear: float = 0.0
     inverter: Cost = field(default_factory=Cost)
     sharing: Cost = field(default_factory=Cost)
+    perfect_is_least: bool = True
+    currency: str = ""
 
     @property
     def saved(self) -> FloatArray:
@@ -82,6 +85,13 @@ class TownResult:
             "market": Cost(float(self.paid.sum()), float(np.sum(self.wear))),
             "perfect": Cost(self.perfect, self.perfect_wear),
         }
+
+    @property
+    def is_bounded(self) -> bool:
+        """Whether no way can cost less than the planner; only then does `kept` mean something."""
+        ways = self.ways
+        least = min(cost.total for cost in ways.values())
+        return self.perfect_is_least and ways["perfect"].total <= least + LEAST_SAVING
 
     @property
     def kept(self) -> float:
@@ -115,6 +125,8 @@ class TownResult:
             perfect_wear=sum(each.perfect_wear for each in months),
             inverter=Cost.of([each.inverter for each in months]),
             sharing=Cost.of([each.sharing for each in months]),
+            perfect_is_least=all(each.perfect_is_least for each in months),
+            currency=months[0].currency,
         )
 
 
@@ -175,7 +187,7 @@ def month_result(
         )
         for home, row in zip(homes, rows, strict=True)
     ]
-    perfect = by_one_planner(tariff, situations)
+    perfect, is_least = by_one_planner(tariff, situations)
     alone_wear = np.array([sum(day.alone_wear for day in row) for row in rows])
     return TownResult(
         homes=tuple(each.home for each in homes),
@@ -194,6 +206,8 @@ def month_result(
         sharing=Cost(
             _by_sharing(ledger, spans, [bills[each.home] for each in homes], rows), float(alone_wear.sum())
         ),
+        perfect_is_least=is_least,
+        currency=tariff.currency,
     )
 
 

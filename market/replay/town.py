@@ -2,10 +2,10 @@
 
 import math
 import time
-from collections.abc import Iterator
-from contextlib import contextmanager
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
-from datetime import date, datetime, timedelta
+from datetime import date, datetime, timedelta, tzinfo
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Final
@@ -28,7 +28,8 @@ from market.service.agenda import Duty, events_of
 from market.service.membership import Membership, membership
 from market.service.settings import TEMPLATE, SettingsError
 from market.service.town import SETTINGS, Town
-from market.tariffs.tariff import read_tariff, tariff_file
+from market.tariffs.sources import PriceSource
+from market.tariffs.tariff import NoPrice, Tariff, TariffError, read_tariff, tariff_file
 from wattloom.logs import log
 
 START_HOUR: Final = 9
@@ -67,6 +68,13 @@ class Replayed:
         after = self.first + timedelta(days=self.days)
         return next(each.at_s for each in events_of(self.town.settings, after) if each.duty is Duty.BILL)
 
+    def is_finished(self) -> bool:
+        """Tell whether the town has lived through its last bill."""
+        records = self.town.records()
+        last = records.last_entry()
+        records.close()
+        return last is not None and (last.at_s, last.duty) >= (self.end_s, Duty.BILL)
+
 
 def open_town(
     path: Path,
@@ -97,9 +105,17 @@ def open_town(
         raise NotMeasured(file=file, problem=problem, remedy="ask for fewer days")
     first = whole.day + timedelta(days=LOAD_DAYS + 1)
     houses = MeasuredHouses(whole, _outdoor_c(whole))
+    traded = [first + timedelta(days=more) for more in range(days)]
     if (path / SETTINGS).exists():
-        return Replayed(_reopen(path, whole), houses, whole, first, days)
-    read_tariff(tariff)  # before anything is written
+        town, stated = _reopen(path, whole), None
+        with suppress(TariffError):  # the market keeps its old tariff then
+            stated = town.stated_tariff()
+        if stated is not None:
+            unpriced = [day for day in traded if town.spot_prices.read(day) is None]
+            _require_spot_prices(stated, (path / town.settings.tariff).parent, unpriced, whole.zone)
+        return Replayed(town, houses, whole, first, days)
+    # Before anything is written:
+    _require_spot_prices(read_tariff(tariff), tariff_file(tariff).parent, traded, whole.zone)
     place = None
     if network_speed is not None:
         place = _join_network(path, whole, first, network_speed or fitting_speed(whole.slot_s, len(homes)))
@@ -111,6 +127,22 @@ def open_town(
         made.town.add_homes(households, now_s=made.start_s if place is None else int(time.time()))
         _remember(made, households)
     return Replayed(Town(path), houses, whole, first, days)
+
+
+def _require_spot_prices(tariff: Tariff, folder: Path, days: Sequence[date], zone: tzinfo) -> None:
+    """Raise `NoPrice` unless the tariff's source has the days: the market would bill them by other prices."""
+    needed = [day for day in days if tariff.follows_spot(day)]
+    if tariff.spot is None or not needed:
+        return
+    source = PriceSource(tariff.spot, folder, zone=zone, currency=tariff.currency)
+    try:
+        for day in (needed[0], needed[-1]) if tariff.spot.is_url else needed:  # each is a download
+            source.of_day(day)
+    except NoPrice as error:
+        remedy = "add them, or replay the days that you have prices for with --data"
+        raise NoPrice(
+            f"{error}; this replay needs the prices of {needed[0]} to {needed[-1]}; {remedy}"
+        ) from error
 
 
 def _household(number: int, home: MeasuredHome, slot_s: int) -> Household:
