@@ -107,7 +107,8 @@ class HomeProcess:
 
     async def _steer(self) -> None:
         with suppress(TimeoutError):
-            await asyncio.wait_for(self._looked.wait(), FIRST_LOOK_S)
+            async with asyncio.timeout(FIRST_LOOK_S):  # Python 3.11's wait_for would swallow a cancellation
+                await self._looked.wait()
         while True:
             self._woken.clear()
             if not await self._jobs.attempt("step", self._step) and self._devices is not None:
