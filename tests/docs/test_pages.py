@@ -50,7 +50,8 @@ def commands():
 
     def walk(command, words):
         command = command.load() if isinstance(command, LazyCommand) else command
-        found[words] = {option for each in command.params for option in each.opts} | {"--help"}
+        options = {option for each in command.params for option in (*each.opts, *each.secondary_opts)}
+        found[words] = options | {"--help"}
         for name in command.list_commands(None) if hasattr(command, "list_commands") else ():
             walk(command.get_command(None, name), (*words, name))
 

@@ -1,7 +1,14 @@
+import shutil
+from contextlib import ExitStack
+
 import pytest
 
+from market.at_home.folder import HomeFolder
+from market.at_home.status import status_of
+from market.units import NANO
 from tests.docs.pages import ROOT, Page
 from tests.docs.walkthrough import LIMIT_S, walk
+from tests.market.devices.rig import Mosquitto, RealHomeAssistant
 
 TUTORIALS, HOW_TO = ROOT / "docs" / "tutorials", ROOT / "docs" / "how-to"
 GUIDES = (
@@ -16,12 +23,15 @@ GUIDES = (
 USUAL = TUTORIALS / "first-transactions.md"
 """The page that the usual tests run; the others are for the long run."""
 
+AT_HOME = TUTORIALS / "agent-at-home.md"
+"""The page whose reader has a Home Assistant."""
+
 WALKED = [
     USUAL,
     *(
         pytest.param(page, marks=pytest.mark.long)
         for page in [
-            *sorted(set(TUTORIALS.glob("*.md")) - {USUAL}),
+            *sorted(set(TUTORIALS.glob("*.md")) - {USUAL, AT_HOME}),
             *(HOW_TO / name for name in GUIDES),
         ]
     ),
@@ -31,7 +41,38 @@ WALKED = [
 @pytest.mark.timeout(LIMIT_S + 60)  # the page's own limit comes first, and stops its nodes
 @pytest.mark.parametrize("path", WALKED, ids=lambda path: path.stem)
 def test_a_page_runs_as_it_is_written(path, tmp_path):
-    for block, said in walk(Page(path), tmp_path):
+    run_as_written(path, tmp_path)
+
+
+@pytest.mark.soak  # it waits for two days of the demo
+@pytest.mark.timeout(LIMIT_S + 360)
+def test_a_home_with_home_assistant_gets_from_nothing_to_a_steered_battery_and_a_rebate(
+    tmp_path, monkeypatch
+):
+    broker = Mosquitto(tmp_path / "mosquitto")
+    theirs = RealHomeAssistant(tmp_path / "home-assistant", broker.port)
+    with (theirs.folder / "configuration.yaml").open("a") as configuration:  # as the usual start has them
+        configuration.write("input_number:\ninput_select:\ntimer:\nautomation: []\n")
+    with ExitStack() as stack:
+        for each in (broker, theirs):
+            stack.callback(each.kill)
+            each.start()
+        shutil.copy(theirs.folder / "token", tmp_path / "token.txt")
+        monkeypatch.setenv("HA_URL", theirs.url)
+        monkeypatch.setenv("HA_CONFIG", str(theirs.folder))
+        run_as_written(AT_HOME, tmp_path)
+        bills = status_of(HomeFolder(tmp_path / "my-home")).bills
+        with theirs.api.commands() as ask:
+            since = {"start_time": "2026-01-01T00:00:00Z", "period": "hour", "types": ["sum"]}
+            [hours] = ask(
+                "recorder/statistics_during_period", statistic_ids=["wattloom:rebate"], **since
+            ).values()
+    assert bills[-1].rebate_nano > 0
+    assert hours[-1]["sum"] * NANO >= sum(each.rebate_nano for each in bills[:-1]) - 1_000 > 0
+
+
+def run_as_written(path, folder):
+    for block, said in walk(Page(path), folder):
         position = 0
         for line in block.text.splitlines():
             position = said.find(line, position)

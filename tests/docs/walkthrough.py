@@ -13,8 +13,8 @@ from network.consortium.layout import NetworkFolder
 from tests.docs.pages import Block, Page
 from wattloom.ports import free_ports, reserve_hundred
 
-PORTS = ("7460", "9460", "7470", "9470")
-"""The ports of the pages, gateway and metrics; each run takes free ones in their place."""
+PORTS = ("7460", "9460", "7470", "9470", "8470", "8380")
+"""The ports of gateways, metrics, portal and a home's page; each run takes free ones in their place."""
 
 NETWORK_PORTS = re.compile(r"\b75(\d\d)\b")
 """The ports of a network's nodes, from its base port on; each run takes a free hundred in their place."""
