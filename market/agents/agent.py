@@ -4,6 +4,7 @@ It is the same at home, hosted by a utility, and in a replay. A plan is a wish: 
 counts as having happened. This module has an agent's work within a slot; `market.agents.batch` plans.
 """
 
+import threading
 from contextlib import suppress
 from datetime import date
 from typing import Final, NamedTuple
@@ -49,6 +50,7 @@ class Agent:
     weather, weather_fault : the home's own solar and weather forecast, and why it is not used
     tallies : what has happened in slots that are not closed yet, by their start
     planned_for : what the plan depends on besides forecasts and prices; see `circumstances`
+    busy : held while devices are read or steered; that goes on in its thread when a step is cancelled
     """
 
     def __init__(
@@ -62,6 +64,7 @@ class Agent:
     ) -> None:
         self.household, self.ledger, self.store, self.devices = household, ledger, store, devices
         self.hold_s = hold_s
+        self.busy = threading.Lock()
         self.plan = store.plans(household.home).get(household.home)
         self.telemetry: Telemetry | None = None
         self.set_points: SetPoints | None = None
@@ -143,12 +146,13 @@ class Agent:
 
     def stop(self) -> None:
         """Return the devices to their normal mode, and end the link to them."""
-        self._release()
-        if self.devices is not None:
-            with suppress(DeviceError):  # set points expire by themselves
-                self.devices.close()
-        self.devices = self.telemetry = self._heard_s = None
-        self._read_fault = self._steer_fault = ""
+        with self.busy:  # or a set point that is under way would arrive after the release
+            self._release()
+            if self.devices is not None:
+                with suppress(DeviceError):  # set points expire by themselves
+                    self.devices.close()
+            self.devices = self.telemetry = self._heard_s = None
+            self._read_fault = self._steer_fault = ""
 
     def answering(self) -> Household:
         """Return the home with only those devices that tell their state now."""

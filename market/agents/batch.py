@@ -91,7 +91,8 @@ async def begin_slot(agents: Sequence[Agent], start_s: int) -> None:
 def observe(agents: Sequence[Agent], at_s: int) -> None:
     """Let each agent read its devices."""
     for agent in agents:
-        agent.observe(at_s)
+        with agent.busy:
+            agent.observe(at_s)
 
 
 def steer(
@@ -100,7 +101,8 @@ def steer(
     """Let each agent give its devices set points, by its newest telemetry and the community's signal."""
     signal = None if signal_of is None else signal_of(agents, at_s)
     for agent in agents:
-        agent.steer(at_s, signal, until_s=until_s)
+        with agent.busy:
+            agent.steer(at_s, signal, until_s=until_s)
 
 
 def signal_in(balance: Balance, agents: Sequence[Agent], at_s: int) -> Signal | None:

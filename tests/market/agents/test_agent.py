@@ -1,5 +1,6 @@
 """One agent with simulated devices and a store in memory, from noon of a Monday on."""
 
+import threading
 from datetime import date
 
 import numpy as np
@@ -7,7 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from market.agents.agent import Agent
-from market.agents.batch import close_slots, live_through, plan_slot, step
+from market.agents.batch import close_slots, live_through, plan_slot, steer, step
 from market.agents.devices import CarWish, HeatPump, HomeCar
 from market.agents.history import recent_days, state_before
 from market.agents.household import HomeBattery, Household
@@ -209,3 +210,24 @@ def test_what_a_car_has_taken_outlasts_a_short_stop_of_its_agent(ledger, back, l
     replayed(started(ledger, store, 20), range(20, 24))
     [days] = recent_days(CALENDAR, store, [DRIVER], at(back))
     assert state_before(days, at(back), HOUR_S).car_wh == pytest.approx(level_wh, abs=2)
+
+
+def test_a_stop_releases_a_set_point_that_is_under_way(ledger):
+    done = []
+
+    class Slow(SimulatedDevices):
+        def apply(self, _):
+            stopping.start()
+            stopping.join(0.2)  # a stop that does not wait is over by then
+            done.append("apply")
+
+        def release(self):
+            done.append("release")
+
+    agent = started(ledger, store_of(DRIVER), 20, Slow)
+    stopping = threading.Thread(target=agent.stop)
+    agent.observe(at(20))
+    plan_slot([agent], at(20))
+    steer([agent], at(20))
+    stopping.join()
+    assert (done[0], done[-1]) == ("apply", "release")
