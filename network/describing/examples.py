@@ -30,6 +30,9 @@ USUAL_TEXTS: Final = ("north", "north.ann", "0000000042.000001", f"north.{HEX * 
 NUMBERS: Final = (("_nano_per_wh", 200_000), ("_nano", 10**9), ("_wh", 1_000), ("day_s", 86_400), ("_s", 900))
 """What stands in numbers whose names end so: 0.20 per kWh, 1.00, 1 kWh, a day, a quarter of an hour."""
 
+NEEDED: Final = {"OpenMasked": {"terms": {"metered": True}}}
+"""What records of these names need in a part of theirs, where it is optional otherwise."""
+
 TIME: Final = inspect.type_info(TimeS)
 
 
@@ -38,7 +41,8 @@ def example(record: type[msgspec.Struct], *, at_s: int) -> dict[str, Any]:
     info = struct_of(record)
     tag = {} if info.tag_field is None else {info.tag_field: info.tag}
     given = (field for field in info.fields if field.required)
-    return tag | {field.encode_name: value_of(field.name, field.type, at_s=at_s) for field in given}
+    found = tag | {field.encode_name: value_of(field.name, field.type, at_s=at_s) for field in given}
+    return found | {name: found[name] | more for name, more in NEEDED.get(record.__name__, {}).items()}
 
 
 def value_of(name: str, kind: inspect.Type, *, at_s: int) -> Any:  # noqa: ANN401 - JSON
