@@ -9,6 +9,7 @@ import typer
 
 from benchmarks import (
     abci,
+    agent_at_home,
     auction,
     bids,
     convergence,
@@ -65,6 +66,7 @@ MEASUREMENTS: dict[str, tuple[str, Measurement]] = {
     "masked": ("masked sessions: iterations, and percent of the joint saving lost", masked_session.run),
     "meter_file": ("checking a month of quarter hours: CPU time and memory", meter_file.run),
     "portal": ("Today of 1,000 homes with a year of data, and 1,000 open pages", portal.run),
+    "at_home": ("`wattloom home run` beside Home Assistant: memory and CPU time", agent_at_home.run),
     "network": ("signed transfers on a network of validators on this machine", network.run),
 }
 """File below `build/`, title, and what measures."""
@@ -72,7 +74,7 @@ MEASUREMENTS: dict[str, tuple[str, Measurement]] = {
 USUAL = [
     name
     for name in MEASUREMENTS
-    if name not in ("masked", "meter_file", "network", "portal", "session", "simulation", "trades")
+    if name not in ("masked", "at_home", "meter_file", "network", "portal", "session", "simulation", "trades")
 ]
 """What is measured without being named: networks (`ENGINE=cometbft`), long sessions and months are slow."""
 

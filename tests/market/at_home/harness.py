@@ -38,6 +38,7 @@ from market.homes.community_solver import compile_solvers
 from market.local_time import day_start_s
 from market.portal.people.accounts import Accounts, Role
 from market.replay import town as replay_town
+from market.service.agenda import events_of
 from market.service.membership import Membership
 from market.units import to_wh
 from network.solo.start import create_ledger
@@ -155,12 +156,16 @@ class FastTown:
         portal = (path, "--replayed", "--address", f"{LOOPBACK}:{port}", "--url", self.url)
         self.portal = Program(folder / "portal.log", "market", "portal", *portal)
 
-    def start(self):
-        for each in filter(None, (self.ledger, self.service)):
-            self._stack.callback(self._end, each)
-            each.start()
+    def start(self, *, is_behind=False):
         with closing(self.town.records()) as records:  # the portal's time is that of the journal
-            self.service.until(records.last_entry, "the first duty")
+            if is_behind:
+                eve = self.replayed.first - timedelta(days=2)
+                records.note(events_of(self.town.settings, eve)[-1], "done")
+            before = records.last_entry()
+            for each in filter(None, (self.ledger, self.service)):
+                self._stack.callback(self._end, each)
+                each.start()
+            self.service.until(lambda: records.last_entry() != before, "the first duty")
         self._stack.callback(self.portal.kill)
         self.portal.start()
         self.portal.until(lambda: build_opener(ProxyHandler({})).open(f"{self.url}/sign-in").close() is None)
@@ -188,8 +193,12 @@ class FastTown:
 
 
 @contextmanager
-def fast_town(folder, *, homes, days, speed, per_hour=1, has_validators=False):
-    """Run `homes` (home0001 has sun and a battery) for `days`, on a solo ledger or on four validators."""
+def fast_town(folder, *, homes, days, speed, per_hour=1, has_validators=False, is_behind=False):
+    """Run `homes` (home0001 has sun and a battery) for `days`, on a solo ledger or on four validators.
+
+    It is ready after the service's first duty, a slot after midnight. One that `is_behind` has a duty to make
+    up for at once, so that a slow clock need not be awaited.
+    """
     compile_solvers()  # before the clock begins
     data, ledger = write_days(folder / "data", days=days + 9, homes=homes, per_hour=per_hour), None
     with ExitStack() as stack:
@@ -204,7 +213,7 @@ def fast_town(folder, *, homes, days, speed, per_hour=1, has_validators=False):
                 folder / "town", data, days=days, tariff=tariff, most_homes=homes, network_speed=speed
             )
         town = FastTown(folder, replayed, ledger, stack)
-        town.start()
+        town.start(is_behind=is_behind)
         yield town
 
 
