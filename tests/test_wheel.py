@@ -30,6 +30,8 @@ EXTRAS = {
     "identity/hardware.py": "identity",
     "identity/service/": "identity",
     "loadtest/": "loadtest",
+    "market/at_home/": "portal",
+    "market/commands/portal.py": "portal",
     "market/portal/": "portal",
     "market/": "market",
     "wattloom/databases.py": "identity",
