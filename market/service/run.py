@@ -46,6 +46,7 @@ async def run(
     await set_prices(market)
     last = market.records.last_entry()
     after = (from_s or int(market.clock.seconds()), max(Duty)) if last is None else (last.at_s, last.duty)
+    log.info("duties begin", after_s=after[0])
     gate_s = 60 * market.settings.trading.gate_closure_minutes - 1
     for event in agenda(market.settings, after=after):
         if until_s is not None and event.at_s > until_s:

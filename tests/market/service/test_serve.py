@@ -169,10 +169,7 @@ def serving(town, clock):
             wait_for(lambda: runs() and is_done(at), f"the service has reached {at}")
 
         try:
-            with closing(open_views(town)) as views:
-                wait_for(
-                    lambda: runs() and len(Views(views).totals(0, 2**40)) >= 7, "the first days are open"
-                )
+            wait_for(lambda: runs() and "duties begin" in log.read_text(), "the service has started")
             yield live_until
         finally:
             server.terminate()

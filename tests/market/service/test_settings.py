@@ -48,7 +48,7 @@ def test_the_template_is_a_valid_file(tmp_path):
             "line 19, day.credit: is unknown here; write it at the top level",
         ),
         ('session = "12:00"', 'bills = "09:00"', "line 20, day.bills: is not valid TOML"),
-        ("# host =", "host =", "readings.host: is unknown here; write it under mail"),
+        ('# host = "smtp', 'host = "smtp', "readings.host: is unknown here; write it under mail"),
         ("# [mail]", "[mail]", "mail: lacks host; add it"),
         ('time_zone = "Europe/Vienna"', 'time_zone = "Vienna"', "line 5, time_zone: "),
         ('organisation = "town"', "", "lacks organisation; add it, with at most 32 of a-z"),
