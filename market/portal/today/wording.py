@@ -82,7 +82,7 @@ def battery_does(battery: Battery) -> str:
     """Say what the battery does now, and why."""
     sentences = {
         Does.KEEPS_SUN: gettext("It is keeping sun that you don't need right now."),
-        Does.FILLS_CHEAPLY: gettext("It is charging while energy is cheap."),
+        Does.FILLS_CHEAPLY: gettext("It is charging, to have energy for later."),
         Does.POWERS_HOME: gettext("It is powering your home, so you buy less."),
         Does.SELLS: gettext("It is selling energy that you won't need."),
         Does.WAITS: gettext("It is waiting for a better time."),
