@@ -11,6 +11,16 @@ from wattloom.processes import end_children_with_this_process
 
 end_children_with_this_process()  # a test run that is killed leaves no node running
 
+LONG = (
+    "tests/loadtest/test_locust.py",
+    "tests/market/day/",
+    "tests/market/portal/test_consent.py",
+    "tests/market/portal/test_keys.py",
+    "tests/market/portal/test_living.py",
+    "tests/market/studies/",
+)
+"""Studies, and tests that each run a market of their own."""
+
 
 @pytest.hookimpl(wrapper=True)
 def pytest_collection():
@@ -25,9 +35,10 @@ def pytest_collection():
 
 
 def pytest_collection_modifyitems(items):
-    """Leave tests that run a validator's engine to the long run, but for those marked `smoke`."""
+    """Leave `LONG` and tests that run a validator's engine to the long run, but for those marked `smoke`."""
     for item in items:
-        if "engine_program" in getattr(item, "fixturenames", ()) and not item.get_closest_marker("smoke"):
+        is_long = item.nodeid.startswith(LONG) or "engine_program" in getattr(item, "fixturenames", ())
+        if is_long and not item.get_closest_marker("smoke"):
             item.add_marker(pytest.mark.long)
 
 
