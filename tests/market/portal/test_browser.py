@@ -67,7 +67,7 @@ def test_an_update_leaves_open_what_the_reader_has_opened(chromium, address, new
     old = page.locator("#hours").element_handle()
     news.set()
     old.wait_for_element_state("hidden")  # it has left the page
-    assert page.evaluate("document.getElementById('hours').parentElement.open")
+    assert page.evaluate("document.getElementById('hours').closest('details').open")
     assert page.evaluate("document.activeElement.textContent") == "The day in numbers"
 
 
