@@ -30,7 +30,7 @@ reproduce: $(STAMP)  ## the papers' figures, our numbers beside theirs (DATA=FOL
 engine: $(STAMP)  ## find CometBFT, or build it into the user's cache (needs Go or the package registries once)
 	@$(BIN)/python -c "from network.engine_binary import install_engine; print(install_engine(print))"
 
-services:  ## install PostgreSQL, SoftHSM, Chromium, libfaketime, mosquitto and Home Assistant, for tests
+services:  ## install the servers and programs that tests run against, such as PostgreSQL and nginx
 	@bash tools/install_services.sh
 	@bash tools/install_home_assistant.sh
 

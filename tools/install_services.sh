@@ -1,18 +1,24 @@
 #!/usr/bin/env bash
-# Installs what tests run against, from Debian's packages: PostgreSQL, SoftHSM, Chromium and libfaketime. Does nothing
-# where all are there. Starts nothing: each test run starts its own, on loopback, in a folder of its own.
+# Installs the programs that tests run against, from Debian's packages. Does nothing where all are there.
+# Starts nothing: each test run starts its own servers, on loopback, in a folder of its own.
 set -euo pipefail
+PATH=$PATH:/usr/sbin:/sbin:$(printf '%s:' /usr/lib/postgresql/*/bin)/usr/bin
 
-find_postgres() { command -v initdb || ls /usr/lib/postgresql/*/bin/initdb 2>/dev/null | tail -n 1; }
-find_softhsm() { command -v softhsm2-util; }
-find_chromium() { command -v chromium; }
-find_faketime() { command -v faketime; }
+declare -A package_of=(
+  [initdb]=postgresql
+  [softhsm2-util]=softhsm2
+  [chromium]=chromium
+  [faketime]=faketime
+  [nginx]=nginx
+  [promtool]=prometheus
+  [systemd-analyze]=systemd
+  [ip]=iproute2
+)
 
 missing=()
-[ -n "$(find_postgres || true)" ] || missing+=(postgresql)
-[ -n "$(find_softhsm || true)" ] || missing+=(softhsm2)
-[ -n "$(find_chromium || true)" ] || missing+=(chromium)
-[ -n "$(find_faketime || true)" ] || missing+=(faketime)
+for program in "${!package_of[@]}"; do
+  command -v "$program" >/dev/null || missing+=("${package_of[$program]}")
+done
 [ ${#missing[@]} -eq 0 ] && exit 0
 
 if ! command -v apt-get >/dev/null; then
@@ -21,7 +27,19 @@ if ! command -v apt-get >/dev/null; then
 fi
 as_root=()
 [ "$(id -u)" -eq 0 ] || as_root=(sudo)
+
+# Debian starts a server when it installs it, unless this file forbids that.
+policy=/usr/sbin/policy-rc.d
+if [ ! -e $policy ]; then
+  trap '"${as_root[@]}" rm -f $policy' EXIT
+  printf '#!/bin/sh\nexit 101\n' | "${as_root[@]}" install -m 755 /dev/stdin $policy
+fi
 "${as_root[@]}" apt-get update -qq
 "${as_root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "${missing[@]}"
-[ -n "$(find_postgres || true)" ] && [ -n "$(find_softhsm || true)" ] && [ -n "$(find_chromium || true)" ] &&
-  [ -n "$(find_faketime || true)" ]
+
+# Nor shall the servers that this script brought start with the machine.
+for package in "${missing[@]}"; do
+  case $package in nginx | prometheus | postgresql)
+    if [ -d /run/systemd/system ]; then "${as_root[@]}" systemctl disable --quiet "$package"; fi ;;
+  esac
+done
