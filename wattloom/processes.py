@@ -7,6 +7,7 @@ import subprocess
 import sys
 import threading
 import time
+from collections.abc import Coroutine, Iterator
 from pathlib import Path
 
 import msgspec
@@ -49,6 +50,39 @@ def end_with_starters() -> None:
     starters = _starters()
     if starters:
         threading.Thread(target=_end_after, args=(starters,), name="starters", daemon=True).start()
+
+
+@contextlib.contextmanager
+def until_stopped() -> Iterator[None]:
+    """Let SIGTERM act as Ctrl-C does, and let both end the context without an error."""
+    before = signal.signal(signal.SIGTERM, signal.default_int_handler)
+    try:
+        with contextlib.suppress(KeyboardInterrupt):
+            yield
+    finally:
+        signal.signal(signal.SIGTERM, before)
+
+
+def run_until_stopped(work: Coroutine[object, None, object]) -> None:
+    """Run a coroutine; SIGTERM cancels it as Ctrl-C does, and both then raise `KeyboardInterrupt`."""
+    import asyncio  # most commands need none
+
+    async def main() -> None:
+        task, loop = asyncio.create_task(work), asyncio.get_running_loop()
+        signal.signal(signal.SIGTERM, lambda *_: loop.call_soon_threadsafe(stop, task))
+        await task
+
+    def stop(task: "asyncio.Task[object]") -> None:
+        if not task.cancelling():  # a second signal must not cut the clean-up short
+            task.cancel()
+
+    before = signal.getsignal(signal.SIGTERM)
+    try:
+        asyncio.run(main())
+    except asyncio.CancelledError:
+        raise KeyboardInterrupt from None
+    finally:
+        signal.signal(signal.SIGTERM, before)
 
 
 _TIE = """

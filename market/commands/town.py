@@ -2,9 +2,7 @@
 
 import asyncio
 import shutil
-import signal
 import time
-from collections.abc import Coroutine
 from contextlib import closing
 from datetime import date, datetime, timedelta
 from pathlib import Path
@@ -29,6 +27,7 @@ from market.tariffs.marketable import require_marketable
 from market.tariffs.tariff import read_tariff, tariff_file
 from network.client import ClientError
 from wattloom import logs
+from wattloom.processes import run_until_stopped
 from wattloom.terminal import Commands, fail, tell, warn
 
 app = Commands(
@@ -231,19 +230,12 @@ def serve(folder: Folder) -> None:
     try:
         with town.take_duties(tell):
             if (broker := town.settings.mqtt) is None:
-                asyncio.run(main(SilentHouses()))
+                run_until_stopped(main(SilentHouses()))
             else:
                 with closing(MqttHouses(broker, town.path, town.settings.zone)) as houses:
-                    asyncio.run(_until_terminated(main(houses)))
-    except (KeyboardInterrupt, asyncio.CancelledError):
+                    run_until_stopped(main(houses))
+    except KeyboardInterrupt:
         tell("stopped; the next start goes on from here")
-
-
-async def _until_terminated(work: Coroutine[None, None, None]) -> None:
-    """Let SIGTERM cancel the work, so that it releases its devices."""
-    task = asyncio.create_task(work)
-    asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, task.cancel)
-    await task
 
 
 app.command("status")(status)
