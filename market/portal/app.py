@@ -12,6 +12,7 @@ from werkzeug.exceptions import HTTPException
 
 from identity import files
 from market.portal import description
+from market.portal.console import pages as console
 from market.portal.context import Portal
 from market.portal.home import agent_api, agent_place, consent, devices, home_data, keys, meter
 from market.portal.home import page as home
@@ -45,6 +46,7 @@ PAGES: Final = (
     agent_place.bp,
     agent_api.bp,
     homes.bp,
+    console.bp,
     account.bp,
     notices.bp,
     sign_in.bp,

@@ -13,7 +13,9 @@ from market.portal.people.accounts import OFFICE
 
 bp = Blueprint("consent", __name__)
 
-NEED_NO_CONSENT: Final = frozenset({None, "money", "bill_pdf", "homes", "account", "sign_in", "description"})
+NEED_NO_CONSENT: Final = frozenset(
+    {None, "money", "bill_pdf", "homes", "console", "account", "sign_in", "description"}
+)
 """Blueprints that show bills, or nothing of a home. A new one is closed until it stands here."""
 
 
@@ -49,5 +51,6 @@ def lacks_consent() -> bool:
 
 @bp.before_app_request
 def _require_consent() -> None:
-    if request.blueprint not in NEED_NO_CONSENT and lacks_consent():
+    outermost = request.blueprints[-1] if request.blueprints else None
+    if outermost not in NEED_NO_CONSENT and lacks_consent():
         raise NoConsent

@@ -8,7 +8,7 @@ from flask import Flask, abort, current_app, g, redirect, render_template, reque
 from flask.typing import ResponseReturnValue
 from msgspec.structs import replace
 
-from market.portal.context import the_portal
+from market.portal.context import the_account, the_portal
 from market.portal.language import gettext
 from market.portal.other_sites import READING, keep_other_sites_out
 from market.portal.people.accounts import OFFICE, Account, Role
@@ -43,6 +43,12 @@ def start_session(account: Account) -> None:
     session.permanent = True
     session["account"], session["number"] = account.name, account.sessions
     remember_device(account.name)
+
+
+def require_office() -> None:
+    """Let only staff and auditors on; for others there is no such page."""
+    if the_account().role not in OFFICE:
+        abort(404)
 
 
 def look_at(home: str) -> None:

@@ -5,11 +5,11 @@ from flask import Blueprint, abort, redirect, request, url_for
 from flask.typing import ResponseReturnValue
 
 from market.portal.answers import Answer, show
-from market.portal.context import the_account, the_portal
-from market.portal.people.access import guests_too, look_at
-from market.portal.people.accounts import OFFICE
+from market.portal.context import the_portal
+from market.portal.people.access import guests_too, look_at, require_office
 
 bp = Blueprint("homes", __name__)
+bp.before_request(require_office)
 
 
 class HomesPage(msgspec.Struct, frozen=True, kw_only=True):
@@ -22,7 +22,6 @@ class HomesPage(msgspec.Struct, frozen=True, kw_only=True):
 @bp.get("/homes.json", endpoint="as_json")
 def homes() -> Answer[HomesPage]:
     """List all homes."""
-    _require_office()
     found = the_portal().records.households()
     return show("homes.html", HomesPage(homes=[(each.home, each.meter) for each in found]))
 
@@ -31,14 +30,8 @@ def homes() -> Answer[HomesPage]:
 @guests_too
 def choose() -> ResponseReturnValue:
     """Look at one of them."""
-    _require_office()
     household = the_portal().records.household(request.form.get("home", ""))
     if household is None:
         abort(404)
     look_at(household.home)
     return redirect(url_for("today.show"), code=303)
-
-
-def _require_office() -> None:
-    if the_account().role not in OFFICE:
-        abort(404)

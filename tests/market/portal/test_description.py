@@ -24,7 +24,9 @@ def test_figures_are_as_described(sign_in, portal):
     home, staff = sign_in("home0001"), sign_in("", Role.STAFF)
     description = home.get("/openapi.json").json
     for path, operations in description["paths"].items():
-        asked = staff if path == "/homes.json" else home
+        if "{height}" in path:  # needs a ledger: see console/test_explorer.py
+            continue
+        asked = staff if path.startswith(("/homes", "/console")) else home
         answer = asked.get(path.format(day=day, month=f"{day:%Y-%m}"))
         assert answer.status_code == 200, path
         [content] = operations["get"]["responses"]["200"]["content"].values()
