@@ -13,12 +13,12 @@ from msgspec.structs import replace
 
 from chaincode.api import Int64Array
 from chaincode.metering import sharing
-from chaincode.metering.by_meter import Shortage, SlotBill, bill_slot, kept_wh, sum_up_agreed
+from chaincode.metering.by_meter import Shortage, SlotBill, bill_slot, kept_wh, sum_up_across, sum_up_agreed
 from chaincode.metering.firm_trades import Prepaid, Trade
 from chaincode.metering.prices import FREE as FREE
 from chaincode.metering.prices import Prices as Prices
 from chaincode.metering.prices import prices_of as prices_of
-from chaincode.metering.records import Period, Sums, Trades
+from chaincode.metering.records import Missed, Period, Sums, Trades
 from chaincode.metering.sharing import NANO_KWH_PER_WH
 
 
@@ -61,8 +61,11 @@ class HomeEnergy(NamedTuple):
         ]
 
 
-def sums_of(period: Period, homes: Sequence[HomeEnergy]) -> Sums:
-    """Return the community's sums over the homes whose readings are there."""
+def sums_of(period: Period, homes: Sequence[HomeEnergy], others: Missed | None = None) -> Sums:
+    """Return the community's sums over the homes whose readings are there.
+
+    `others` is the answer of `metering:read_missed`; it matters only where the sums have `across`.
+    """
     rules = [] if period.sharing is None or _are_official(homes) else period.sharing.rounds
     part_of = _parts(period)
     parts = [part_of.get(home.party_id, 0) for home in homes]
@@ -70,12 +73,23 @@ def sums_of(period: Period, homes: Sequence[HomeEnergy]) -> Sums:
         return sharing.sum_up([_deviations(home) for home in homes], parts, rules)
     prices = prices_of(period)
     untraded = [_untraded(home, prices) for home in homes]
-    agreed = sum_up_agreed([home.metered_wh for home in homes], [_agreed(home) for home in homes])
+    metered_wh, agreed_wh = [home.metered_wh for home in homes], [_agreed(home) for home in homes]
+    across = sum_up_across(metered_wh, agreed_wh, others)
+    agreed = sum_up_agreed(metered_wh, agreed_wh, across)
     sums = sharing.sum_up(untraded, parts, rules, agreed if any(agreed.unmatched_wh) else UNSET)
+    sums = replace(sums, across=across if any(across.agreed_wh) else UNSET)
     if not period.has_community_price:
         return sums
     drawn_wh = (sum(max(energy, 0) for energy in slot) for slot in zip(*untraded, strict=True))
     return replace(sums, shortfall_wh=Int64Array(drawn_wh))
+
+
+def counted_as_missed(sums: Sums) -> Missed | None:
+    """Return what others had missed when sums were made, as far as it mattered to them."""
+    if not sums.across:
+        return None
+    sales, purchases = (Int64Array(max(side * wh, 0) for wh in sums.across.let_down_wh) for side in (1, -1))
+    return Missed(purchases_wh=purchases, sales_wh=sales)
 
 
 def leave_out(sums: Sums, home: HomeEnergy, period: Period | None = None) -> bool:

@@ -5,7 +5,7 @@ Trades set the price of energy that flows, and never add energy to a bill. Of a 
 1. A home has **kept** what its own meter shows, and has **missed** the rest.
 2. Kept purchases and kept sales flow to each other. What one side has more of is **unmatched**: it flows as
    far as other neighbours have energy, or a use for it, after sharing. Energy that was agreed with another
-   organisation, whose meters are unknown here, counts as kept there.
+   organisation counts as kept there, unless its utility states it as missed (`across`).
 3. What does not flow is reversed: the home gets back what it has paid, or pays back what it has earned. A
    home that has missed its trade also pays what the other side could have gained. Nobody gains by it.
 
@@ -18,7 +18,7 @@ from typing import NamedTuple
 from chaincode.api import Int64Array
 from chaincode.metering.firm_trades import Trade
 from chaincode.metering.prices import Prices
-from chaincode.metering.records import AgreedSums
+from chaincode.metering.records import AcrossSums, AgreedSums, Missed
 from chaincode.metering.sharing import NANO_KWH_PER_WH
 
 
@@ -61,19 +61,40 @@ def kept_wh(metered_wh: int, agreed_wh: int) -> int:
     return max(min(agreed_wh, max(metered_wh, 0)), min(metered_wh, 0))
 
 
-def sum_up_agreed(metered_wh: Sequence[Sequence[int]], agreed_wh: Sequence[Sequence[int]]) -> AgreedSums:
-    """Return what a community's kept trades lack in each slot; both arguments are (N, T)."""
-    slots = map(_shortage, zip(*metered_wh, strict=True), zip(*agreed_wh, strict=True))
+def let_down_wh(agreed_wh: int, missed_purchases_wh: int, missed_sales_wh: int) -> int:
+    """Return the part of a community's net trades whose other side other organisations have missed."""
+    return max(min(agreed_wh, missed_sales_wh), -missed_purchases_wh)
+
+
+def sum_up_across(
+    metered_wh: Sequence[Sequence[int]], agreed_wh: Sequence[Sequence[int]], others: Missed | None
+) -> AcrossSums:
+    """Return a community's net trades with others in each slot; the energies are (N, T)."""
+    net = [sum(slot) for slot in zip(*agreed_wh, strict=True)]
+    slots = zip(zip(*metered_wh, strict=True), zip(*agreed_wh, strict=True), net, strict=True)
+    missed = [wh - kept_wh(sum(map(kept_wh, metered, agreed)), wh) for metered, agreed, wh in slots]
+    let_down = map(let_down_wh, net, others.purchases_wh, others.sales_wh) if others else [0] * len(net)
+    return AcrossSums(
+        agreed_wh=Int64Array(net), missed_wh=Int64Array(missed), let_down_wh=Int64Array(let_down)
+    )
+
+
+def sum_up_agreed(
+    metered_wh: Sequence[Sequence[int]], agreed_wh: Sequence[Sequence[int]], across: AcrossSums
+) -> AgreedSums:
+    """Return what a community's kept trades lack in each slot; the energies are (N, T)."""
+    slots = map(_shortage, zip(*metered_wh, strict=True), zip(*agreed_wh, strict=True), across.let_down_wh)
     unmatched, kept, missed, _ = map(Int64Array, zip(*slots, strict=True))
     return AgreedSums(unmatched_wh=unmatched, kept_wh=kept, missed_wh=missed)
 
 
-def _shortage(metered_wh: Sequence[int], agreed_wh: Sequence[int]) -> Shortage:
+def _shortage(metered_wh: Sequence[int], agreed_wh: Sequence[int], let_down: int) -> Shortage:
     kept = list(map(kept_wh, metered_wh, agreed_wh))
     for side in (1, -1):
-        unmatched = side * sum(kept) - max(side * sum(agreed_wh), 0)
+        unmatched = side * sum(kept) - max(side * (sum(agreed_wh) - let_down), 0)
         if unmatched > 0:
             missed = sum(max(side * (own - agreed), 0) for own, agreed in zip(kept, agreed_wh, strict=True))
+            missed += max(side * let_down, 0)
             return Shortage(side * unmatched, sum(max(side * own, 0) for own in kept), missed)
     return Shortage()
 

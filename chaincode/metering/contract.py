@@ -6,7 +6,7 @@ bills after the waiting time, and after corrections.
 
 from chaincode.api import Context, Contract, Page
 from chaincode.api.records import organisation_of
-from chaincode.metering import firm_trades, keys, periods, readings, settlement
+from chaincode.metering import across, firm_trades, keys, periods, readings, settlement
 from chaincode.metering.records import (
     Commitment,
     Commitments,
@@ -149,6 +149,7 @@ metering.timer(firm_trades.free_earnings)
 metering.query()(read_period)
 metering.query()(list_periods)
 metering.query()(read_sums)
+metering.query(since=2)(across.read_missed)
 metering.query(roles=CONCERNED)(read_trades)
 metering.query(roles=CONCERNED)(read_commitments)
 metering.query(roles=CONCERNED)(read_bill)

@@ -34,6 +34,16 @@ def sums(organisation: str, slot_start_s: int, version: int) -> str:
     return keys.join("sums", organisation, keys.number(slot_start_s), keys.number(version))
 
 
+def missed_on(day: int) -> tuple[str, str]:
+    """`missed/<day>`, days since 1970: the prefix of what all organisations have missed on it."""
+    return "missed", keys.number(day)
+
+
+def missed(day: int, organisation: str, slot_start_s: int) -> str:
+    """`missed/<day>/<organisation>/<start of the period>`."""
+    return keys.join(*missed_on(day), organisation, keys.number(slot_start_s))
+
+
 def commitment(party_id: str, slot_start_s: int, quality: str) -> str:
     """`commitment/<organisation>/<start>/<name>/<quality>`."""
     organisation, name = split_party(party_id)

@@ -248,6 +248,43 @@ class AgreedSums(Record, frozen=True, kw_only=True):
     missed_wh: Int64Array
 
 
+class AcrossSums(Record, frozen=True, kw_only=True):
+    """A community's net trades with others in each slot; positive buys.
+
+    Fields
+    ------
+    agreed_wh : the sum of its homes' trades
+    missed_wh : the part of it that their meters do not show
+    let_down_wh : the part of it that other organisations have stated as missed
+    """
+
+    agreed_wh: Int64Array
+    missed_wh: Int64Array
+    let_down_wh: Int64Array
+
+
+class MissedDay(Record, frozen=True, kw_only=True):
+    """What an organisation has missed of its trades with others, by quarter hour (UTC); empty for none."""
+
+    organisation: Name
+    purchases_wh: Int64Array
+    sales_wh: Int64Array
+
+
+class Missed(Record, frozen=True, kw_only=True):
+    """What other organisations have missed of their trades in each slot of a period.
+
+    Fields
+    ------
+    purchases_wh, sales_wh : energy that they bought and did not draw, or sold and did not deliver
+    changes_bills : whether the period's newest sums count something else, so that its bills need a correction
+    """
+
+    purchases_wh: Int64Array
+    sales_wh: Int64Array
+    changes_bills: bool = False
+
+
 class Sums(Record, frozen=True, kw_only=True):
     """The community's sums in each slot of a period, by which its surplus was shared.
 
@@ -257,12 +294,14 @@ class Sums(Record, frozen=True, kw_only=True):
     rounds : as many as the period's sharing has; none if the grid operator has computed the shares
     shortfall_wh : the total demand of all homes, where the community price needs it
     agreed : in a period by the meter, if some trades are unmatched
+    across : in a period by the meter, if the homes' trades do not add up to zero
     """
 
     surplus_wh: Int64Array
     rounds: Annotated[list[RoundSums], Meta(max_length=MAX_ROUNDS)]
     shortfall_wh: Row = UNSET
     agreed: Annotated[AgreedSums | UnsetType, since(2)] = UNSET
+    across: Annotated[AcrossSums | UnsetType, since(2)] = UNSET
 
 
 class HomeBill(Record, frozen=True, kw_only=True):

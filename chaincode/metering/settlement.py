@@ -12,11 +12,13 @@ from chaincode.accounts.errors import InsufficientFunds
 from chaincode.api import Context, Forbidden, InvalidArgument
 from chaincode.api.records import organisation_of
 from chaincode.governance.rules import market_rules
-from chaincode.metering import firm_trades, keys
+from chaincode.metering import across, firm_trades, keys
+from chaincode.metering.by_meter import kept_wh
 from chaincode.metering.errors import AlreadyMeasured, AmountTooLarge, NothingDue
 from chaincode.metering.periods import own_period
 from chaincode.metering.readings import check_time
 from chaincode.metering.records import (
+    AcrossSums,
     AgreedSums,
     BilledTogether,
     BillHomes,
@@ -36,6 +38,9 @@ from chaincode.metering.sharing import NANO_KWH_PER_WH, offers_wh
 from chaincode.registry import homes
 
 HOUR_S = 3_600
+
+MOST_ACROSS_WH = 10**12
+"""Of a slot's trades with others: no utility's numbers can overflow the sums that others read."""
 
 BILL_WORK, DAY_WORK = 4, 2
 """Work of a timer that pays a bill, and of each day whose earnings it looks for."""
@@ -62,6 +67,8 @@ def state_sums(ctx: Context, request: StateSums) -> Summed:
     version = before.sums + 1
     ctx.state.put(key, Versions(sums=version))
     ctx.state.put(keys.sums(period.organisation, period.slot_start_s, version), request.sums)
+    if period.by_meter:
+        across.record_missed(ctx, period, request.sums)
     stated = Summed(organisation=period.organisation, slot_start_s=period.slot_start_s, version=version)
     ctx.emit("summed", stated)
     return stated
@@ -154,6 +161,8 @@ def _check_sums(period: Period, sums: Sums) -> None:
         raise InvalidArgument(reason=f"each of the sums has {period.slots} numbers, none of them negative")
     if sums.agreed:
         _check_agreed(period, sums.agreed)
+    if sums.across:
+        _check_across(period, sums.across)
     for slot, offered_wh in enumerate(offers_wh(sums)):
         if sum(each.given_nano_kwh[slot] for each in sums.rounds) > offered_wh * NANO_KWH_PER_WH:
             raise InvalidArgument(reason=f"in slot {slot} more is shared than homes had to spare")
@@ -168,6 +177,15 @@ def _check_agreed(period: Period, agreed: AgreedSums) -> None:
     for slot, (unmatched_wh, *both_sides) in enumerate(zip(*rows, strict=True)):
         if abs(unmatched_wh) > min(both_sides):
             raise InvalidArgument(reason=f"in slot {slot} more is unmatched than was kept, or missed")
+
+
+def _check_across(period: Period, stated: AcrossSums) -> None:
+    rows = (stated.agreed_wh, stated.missed_wh, stated.let_down_wh)
+    if not period.by_meter or any(len(row) != period.slots for row in rows):
+        raise InvalidArgument(reason=f"across needs a period of rules 2, and {period.slots} numbers a row")
+    for slot, (agreed_wh, *parts) in enumerate(zip(*rows, strict=True)):
+        if abs(agreed_wh) > MOST_ACROSS_WH or any(kept_wh(part, agreed_wh) != part for part in parts):
+            raise InvalidArgument(reason=f"in slot {slot} more is missed than was agreed, or too much agreed")
 
 
 def _bill(ctx: Context, period: Period, sums: int, stated: HomeAmount, *, highest: int) -> HomeBill:

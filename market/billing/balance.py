@@ -5,7 +5,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date
 
-from chaincode.metering.billing import sums_of
+from chaincode.metering.billing import counted_as_missed, sums_of
 from market.billing.billed import BilledPeriod
 from market.billing.customers import Customer
 from market.billing.home_month import DayFigures
@@ -74,7 +74,8 @@ def _check(billed: Sequence[BilledPeriod], expected: set[str]) -> Iterator[str]:
     newest = max(billed, key=lambda each: each.bill.sums)
     if late := [each.statement.home for each in billed if each.bill.sums < newest.bill.sums]:
         yield f"{', '.join(late)} are billed by older sums than the others: settle again with all homes"
-    recomputed = sums_of(newest.period, [each.statement.energy(each.trades) for each in billed])
+    homes = [each.statement.energy(each.trades) for each in billed]
+    recomputed = sums_of(newest.period, homes, counted_as_missed(newest.sums))
     if not late and recomputed != newest.sums:
         billed_kwh, told_kwh = (sum(each.surplus_wh) / WH_PER_KWH for each in (newest.sums, recomputed))
         yield (

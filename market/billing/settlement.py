@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from msgspec import UNSET
 
 from chaincode.api import Int64Array
-from chaincode.metering.billing import costs_of, sums_of
+from chaincode.metering.billing import costs_of
 from chaincode.metering.records import (
     BilledTogether,
     BillHomes,
@@ -16,7 +16,7 @@ from chaincode.metering.records import (
     StateSums,
     Summed,
 )
-from market.billing.statement import Statement, read_energy
+from market.billing.statement import Statement, compute_sums, read_energy
 from market.endpoint import LedgerClient
 from market.local_time import Ints
 
@@ -76,7 +76,7 @@ async def settle(client: LedgerClient, statements: Sequence[Statement]) -> dict[
     ref = statements[0].period
     period = await client.evaluate("metering:read_period", ref, Period)
     energy = [await read_energy(client, each) for each in statements]
-    sums = sums_of(period, energy)
+    sums = await compute_sums(client, period, energy)
     request = StateSums(slot_start_s=ref.slot_start_s, sums=sums)
     stated = (await client.submit("metering:state_sums", request, Summed)).result
     bills = [

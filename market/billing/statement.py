@@ -13,11 +13,12 @@ from msgspec import UNSET, Meta, UnsetType
 
 from chaincode.api import Int64Array, Record
 from chaincode.api.records import PartyId, TimeS, organisation_of, split_party
-from chaincode.metering.billing import HomeEnergy, costs_of, leave_out, sums_of
+from chaincode.metering.billing import HomeEnergy, costs_of, counted_as_missed, leave_out, sums_of
 from chaincode.metering.records import (
     Commitments,
     HomeBill,
     HomePeriod,
+    Missed,
     Period,
     PeriodRef,
     Sums,
@@ -168,6 +169,15 @@ def compare(
     return Check(statement.party_id, bill, costs, wrong)
 
 
+async def compute_sums(client: LedgerClient, period: Period, homes: Sequence[HomeEnergy]) -> Sums:
+    """Return the community's sums, with what other organisations have stated as missed until now."""
+    sums = sums_of(period, homes)
+    if not sums.across:
+        return sums
+    ref = PeriodRef(organisation=period.organisation, slot_start_s=period.slot_start_s)
+    return sums_of(period, homes, await client.evaluate("metering:read_missed", ref, Missed))
+
+
 async def audit(client: LedgerClient, statements: Sequence[Statement]) -> list[Check]:
     """Check every bill of a period, and the sums behind them, with the statements of all its homes.
 
@@ -179,11 +189,15 @@ async def audit(client: LedgerClient, statements: Sequence[Statement]) -> list[C
     if not all(each.fits(period) for each in statements):
         return checks  # no sums follow from these
     energy = [await read_energy(client, each) for each in statements]
-    recomputed = sums_of(period, energy)
+    recomputed = await compute_sums(client, period, energy)
     for version in sorted({check.bill.sums for check in checks if check.bill is not None}):
         ref = SumsRef(organisation=period.organisation, slot_start_s=period.slot_start_s, version=version)
-        if await client.evaluate("metering:read_sums", ref, Sums) != recomputed:
+        stated = await client.evaluate("metering:read_sums", ref, Sums)
+        if stated != recomputed:
+            reason = "the community's sums do not follow from its readings"
+            if stated.across and stated == sums_of(period, energy, counted_as_missed(stated)):
+                reason = "the sums do not count what other organisations have missed; settle the period again"
             for check in checks:
                 if check.bill is not None and check.bill.sums == version:
-                    check.wrong.append("the community's sums do not follow from its readings")
+                    check.wrong.append(reason)
     return checks

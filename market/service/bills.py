@@ -2,12 +2,12 @@
 
 import asyncio
 from collections.abc import Sequence
-from datetime import date
+from datetime import date, timedelta
 from typing import Final
 
 import numpy as np
 
-from chaincode.metering.records import PeriodRef, Vouched
+from chaincode.metering.records import Missed, PeriodRef, Vouched
 from market.agents.alone import relive_alone
 from market.agents.consent import Purpose
 from market.agents.ledger import Alone
@@ -19,7 +19,7 @@ from market.holds.declarations import PrivateTrade
 from market.service.agenda import Event
 from market.service.erasure import erase_due
 from market.service.market import Market
-from market.service.private_trades import billed_otherwise, declared_trades, trades_of_day
+from market.service.private_trades import LATE_DAYS, billed_otherwise, declared_trades, trades_of_day
 from market.service.readings import readings_of, take_inbox
 from market.units import NANO
 from network.client import Refused
@@ -39,6 +39,7 @@ async def bill_days(market: Market, event: Event) -> str:
         private = declared.list_complete() if declared else []
     for day_start_s in billed_otherwise(market, private, at_s=event.at_s):
         market.records.make_due(day_start_s)
+    await _find_let_down(market, market.day(event.subject_s))
     due = market.records.due_days()
     for day_start_s in sorted({*due, event.subject_s}):
         if market.slots_of(market.day(day_start_s)).stop > market.clock.seconds():
@@ -54,6 +55,19 @@ async def bill_days(market: Market, event: Event) -> str:
                 market.records.settle_day(day_start_s, due[day_start_s])
         notes.append(note if day_start_s == event.subject_s else f"{market.day(day_start_s)}: {note}")
     return "; ".join(reversed(notes))
+
+
+async def _find_let_down(market: Market, yesterday: date) -> None:
+    """Make earlier days due whose trades another organisation has since stated as missed."""
+    if not market.settings.ledger.gateways:
+        return
+    for back in range(1, LATE_DAYS):
+        period = await market.period(yesterday - timedelta(days=back))
+        if period is None or not period.by_meter:
+            continue
+        ref = PeriodRef(organisation=period.organisation, slot_start_s=period.slot_start_s)
+        if (await market.utility.evaluate("metering:read_missed", ref, Missed)).changes_bills:
+            market.records.make_due(period.slot_start_s)
 
 
 async def _estimate_alone(market: Market, day: date) -> None:

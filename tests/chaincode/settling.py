@@ -11,6 +11,7 @@ from chaincode.metering.records import (
     HomeAmount,
     HomeBill,
     HomePeriod,
+    Missed,
     Period,
     PeriodRef,
     StateSums,
@@ -36,7 +37,8 @@ def settle(
     homes = [
         HomeEnergy.of(home, row, _read(ledger, utility, home, slot_start_s)) for home, row in rows.items()
     ]
-    sums = sums_of(period, homes)
+    others = ledger.evaluate(utility, "metering:read_missed", ref, Missed) if period.by_meter else None
+    sums = sums_of(period, homes, others)
     request = StateSums(slot_start_s=slot_start_s, sums=sums)
     stated = ledger.call(utility, "metering:state_sums", request, Summed)
     amounts = {home.party_id: (home.metered_wh, sum(costs_of(period, sums, home))) for home in homes}

@@ -8,12 +8,25 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 from msgspec.structs import replace
 
+from chaincode.accounts.records import Party
 from chaincode.api import ChaincodeError, Int64Array
 from chaincode.auction.messages import OpenMarket, PlaceOffer, PlaceOrder, RequestEnergy, SetTariff
 from chaincode.auction.records import OrderTerms, Request, Side
 from chaincode.installed import CONTRACTS
 from chaincode.metering.billing import HomeEnergy, costs_of, settle_slots, sums_of
-from chaincode.metering.records import HomePeriod, Part, Period, PeriodRef, Rule, StateSums, Summed, Trades
+from chaincode.metering.firm_trades import Trade
+from chaincode.metering.records import (
+    HomePeriod,
+    Missed,
+    Part,
+    Period,
+    PeriodRef,
+    Rule,
+    StateSums,
+    Summed,
+    Trades,
+)
+from chaincode.testing import caller
 from chaincode.transactive.masked_records import JoinMasked, OpenMasked, SubmitMasked
 from chaincode.transactive.messages import Confirm, Join, OpenSession, SubmitDecision
 from chaincode.transactive.terms import Billing
@@ -24,10 +37,15 @@ from tests.chaincode.transactive.community import COORDINATOR, terms
 HOMES, MICRO, MARKET = 4, 10**6, "street"
 """Shares are in millionths of a Wh."""
 
+SOUTH, FAR = caller("south.utility", "utility"), HOMES
+"""Another utility with the same prices, and the place of its one home, which trades only in private."""
+
 PAIRS = st.permutations(range(HOMES)).map(lambda homes: homes[:2])
 ENERGY = st.sampled_from([1, 333, 1_000, 2_000])
 METERS = st.lists(
-    st.sampled_from([0, 1, -1, 777, -777, 1_000, -1_000, 3_000, -3_000]), min_size=HOMES, max_size=HOMES
+    st.sampled_from([0, 1, -1, 777, -777, 1_000, -1_000, 3_000, -3_000]),
+    min_size=HOMES + 1,
+    max_size=HOMES + 1,
 )
 PRICES = st.integers(-500_000, 900_000)
 SHARE = st.integers(0, 100)
@@ -55,23 +73,22 @@ class Street(RuleBasedStateMachine):
         self.world = World(HOMES)
         self.world.contracts.update(CONTRACTS)
         self.world.submit(UTILITY, "auction:open_market", OpenMarket(market_id=MARKET, gate_closure_s=600))
+        self.world.submit(SOUTH, "accounts:open", Party(party_id=SOUTH.party_id))
         self.start_s, self.billed, self.owed_nano = DELIVERY_S - DAY_S, None, [0] * HOMES
         self.money_nano = self.world.all_money_nano()
 
     @initialize(day=DAYS)
     def open_day(self, day):
         (self.buy, self.sell), self.fee, rounds, community_price = day
-        self.start_s, self.private_wh, self.purses_nano = self.start_s + DAY_S, [0] * HOMES, [0] * HOMES
+        self.start_s += DAY_S
+        self.private_wh, self.purses_nano = [0] * (HOMES + 1), [0] * (HOMES + 1)
         parts = [Part(party_id=home.party_id, parts=at + 1) for at, home in enumerate(self.world.homes[1:])]
         even = (self.buy - self.fee + self.sell) // 2
         sharing = key(inside=even, fee=self.fee, rounds=rounds, parts=parts if Rule.FIXED in rounds else ())
         buy, sell, fee = (Int64Array([each]) for each in (self.buy, self.sell, self.fee))
-        self.world.open_period(
-            slot_start_s=self.start_s,
-            shortfall_nano_per_wh=buy,
-            surplus_nano_per_wh=sell,
-            sharing=replace(sharing, community_price=community_price),
-        )
+        day = {"slot_start_s": self.start_s, "shortfall_nano_per_wh": buy, "surplus_nano_per_wh": sell}
+        self.world.open_period(**day, sharing=replace(sharing, community_price=community_price))
+        self.world.open_period(SOUTH, **day, sharing=key(inside=even, fee=self.fee))
         prices = {"grid_nano_per_wh": buy, "feed_in_nano_per_wh": sell, "fee_nano_per_wh": fee}
         with suppress(ChaincodeError):  # then the day has no books
             tariff = SetTariff(market_id=MARKET, day_start_s=self.start_s, **prices)
@@ -144,6 +161,10 @@ class Street(RuleBasedStateMachine):
             self.private_wh[at] += bought_wh
             self.purses_nano[at] += bought_wh * price
 
+    @rule(home=st.integers(0, HOMES - 1), sells=st.booleans(), energy_wh=ENERGY, price=PRICES.map(abs))
+    def trade_with_another_organisation(self, home, sells, energy_wh, price):
+        self.trade_in_private((FAR, home) if sells else (home, FAR), energy_wh, price)
+
     @rule(readings=st.lists(METERS, min_size=1, max_size=2), day=DAYS)
     def deliver_bill_and_correct(self, readings, day):
         for at_s in (-599, -598, HOUR_S):
@@ -152,30 +173,40 @@ class Street(RuleBasedStateMachine):
             self.bill(metered_wh)
         self.world.advance_to(self.start_s + HOUR_S + WAIT_S + 1)
         self.owed_nano = [
-            owed + slot.total_nano for owed, slot in zip(self.owed_nano, self.billed.slots, strict=True)
+            owed + slot.total_nano for owed, slot in zip(self.owed_nano, self.billed.slots[:FAR], strict=True)
         ]
         paid_nano = [self.world.money_nano - self.world.account(home).total_nano for home in self.world.homes]
         assert paid_nano == self.owed_nano
         self.open_day(day)
 
     def bill(self, metered_wh):
-        world, ref = self.world, PeriodRef(organisation="north", slot_start_s=self.start_s)
-        period, homes = world.evaluate(UTILITY, "metering:read_period", ref, Period), []
-        for home, wh, private_wh, nano in zip(
-            world.homes, metered_wh, self.private_wh, self.purses_nano, strict=True
-        ):
+        world, homes = self.world, []
+        for at, home in enumerate(world.homes):
             asked = HomePeriod(party_id=home.party_id, slot_start_s=self.start_s)
             trades = world.evaluate(UTILITY, "metering:read_trades", asked, Trades)
-            firm = HomeEnergy.of(home.party_id, [wh], trades)
-            homes.append(firm._replace(private_wh=[private_wh], private_nano=[nano]))
-        sums = sums_of(period, homes)
-        stated = world.call(
-            UTILITY, "metering:state_sums", StateSums(slot_start_s=self.start_s, sums=sums), Summed
-        )
-        amounts = {home.party_id: (home.metered_wh, sum(costs_of(period, sums, home))) for home in homes}
-        settling.bill(world, UTILITY, self.start_s, stated.version, amounts)
-        slots = [settle_slots(period, sums, home)[0] for home in homes]
+            homes.append(HomeEnergy.of(home.party_id, [metered_wh[at]], trades))
+        homes.append(HomeEnergy("south.far", [metered_wh[FAR]], [Trade(0, 0)]))
+        homes = [
+            home._replace(private_wh=[wh], private_nano=[nano])
+            for home, wh, nano in zip(homes, self.private_wh, self.purses_nano, strict=True)
+        ]
+        self.state_sums(SOUTH, homes[FAR:])
+        period, sums, version = self.state_sums(UTILITY, homes[:FAR])
+        amounts = {
+            home.party_id: (home.metered_wh, sum(costs_of(period, sums, home))) for home in homes[:FAR]
+        }
+        settling.bill(world, UTILITY, self.start_s, version, amounts)
+        slots = [settle_slots(period, sums, home)[0] for home in homes[:FAR]]
+        period, sums, _ = self.state_sums(SOUTH, homes[FAR:])
+        slots += settle_slots(period, sums, homes[FAR])
         self.billed = Billed(homes, slots, self.buy, self.sell, self.fee)
+
+    def state_sums(self, utility, homes):
+        ref = PeriodRef(organisation=utility.organisation, slot_start_s=self.start_s)
+        period = self.world.evaluate(utility, "metering:read_period", ref, Period)
+        sums = sums_of(period, homes, self.world.evaluate(utility, "metering:read_missed", ref, Missed))
+        request = StateSums(slot_start_s=self.start_s, sums=sums)
+        return period, sums, self.world.call(utility, "metering:state_sums", request, Summed).version
 
     def homes(self):
         """Yield each home's metered and agreed Wh, whether it has traded at all, and its slot."""
@@ -231,7 +262,7 @@ class Street(RuleBasedStateMachine):
 
     @precondition(lambda self: self.billed)
     @invariant()
-    def the_utility_is_paid_for_all_that_it_has_supplied(self):
+    def utilities_are_paid_for_all_that_they_have_supplied(self):
         buy, sell, fee = self.billed.buy, self.billed.sell, self.billed.fee
         due = 0
         for metered_wh, _, _, slot in self.homes():

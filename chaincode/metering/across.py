@@ -1,0 +1,80 @@
+"""Trades between organisations: each utility states what its homes have missed, and the others count that.
+
+No bill waits for another utility. Such a trade flows as far as the community's own meters show it, until the
+other side is stated as missed; then the bills are corrected. With more than two organisations it is unknown
+whose partner has missed, so a miss counts against each that was on the other side.
+"""
+
+from collections.abc import Sequence
+
+from chaincode.api import Context, Int64Array
+from chaincode.metering import firm_trades, keys
+from chaincode.metering.by_meter import let_down_wh
+from chaincode.metering.records import (
+    NOTHING,
+    Missed,
+    MissedDay,
+    Period,
+    PeriodRef,
+    Sums,
+    Versions,
+)
+
+
+def record_missed(ctx: Context, period: Period, sums: Sums) -> None:
+    """Keep what a period's newest sums state as missed, where other utilities find it by the day."""
+    slots = period.starts()
+    missed_wh = sums.across.missed_wh if sums.across else [0] * period.slots
+    purchases, sales = (
+        firm_trades.by_day(slots, [max(side * wh, 0) for wh in missed_wh]) for side in (1, -1)
+    )
+    for day in firm_trades.days_of(slots):
+        key = keys.missed(day, period.organisation, period.slot_start_s)
+        missed = MissedDay(
+            organisation=period.organisation,
+            purchases_wh=firm_trades.add_shares(NOTHING, purchases[day]),
+            sales_wh=firm_trades.add_shares(NOTHING, sales[day]),
+        )
+        if missed.purchases_wh or missed.sales_wh:
+            ctx.state.put(key, missed)
+        elif ctx.state.exists(key):
+            ctx.state.delete(key)
+
+
+def read_missed(ctx: Context, request: PeriodRef) -> Missed:
+    """Show what other organisations have missed of their trades in the slots of a period.
+
+    Raises
+    ------
+    NotFound : no such period
+    """
+    period = ctx.state.get(keys.period(request.organisation, request.slot_start_s), Period)
+    slots = period.starts()
+    days = firm_trades.days_of(slots)
+    found = [
+        [
+            each
+            for _, each in ctx.state.range(MissedDay, *keys.missed_on(day))
+            if each.organisation != period.organisation
+        ]
+        for day in days
+    ]
+    purchases = firm_trades.flows([_added([each.purchases_wh for each in day]) for day in found], days, slots)
+    sales = firm_trades.flows([_added([each.sales_wh for each in day]) for day in found], days, slots)
+    stated = _newest_sums(ctx, period)
+    is_news = False
+    if stated is not None and stated.across:
+        now_wh = map(let_down_wh, stated.across.agreed_wh, purchases, sales)
+        is_news = list(now_wh) != list(stated.across.let_down_wh)
+    return Missed(purchases_wh=Int64Array(purchases), sales_wh=Int64Array(sales), changes_bills=is_news)
+
+
+def _added(rows: Sequence[Int64Array]) -> Int64Array:
+    return Int64Array(map(sum, zip(*(row for row in rows if row), strict=True)))
+
+
+def _newest_sums(ctx: Context, period: Period) -> Sums | None:
+    versions = ctx.state.find(keys.versions(period.organisation, period.slot_start_s), Versions)
+    if versions is None:
+        return None
+    return ctx.state.get(keys.sums(period.organisation, period.slot_start_s, versions.sums), Sums)

@@ -1,0 +1,80 @@
+"""Trades between organisations count as far as the meters of both sides show them."""
+
+import pytest
+from msgspec.structs import replace
+
+from chaincode.accounts.records import Party
+from chaincode.api import Int64Array, InvalidArgument
+from chaincode.metering.billing import HomeEnergy, counted_as_missed, settle_slots, sums_of
+from chaincode.metering.firm_trades import Trade
+from chaincode.metering.records import Missed, PeriodRef, StateSums
+from chaincode.testing import caller
+from tests.chaincode.metering.world import DELIVERY_S, SHORTFALL, UTILITY, World, key
+
+SOUTH = caller("south.utility", "utility")
+PRICE, FEE = 200_000, 45_000
+
+
+@pytest.fixture
+def valley():
+    """North bills one hour; south bills it in quarters, and asks more."""
+    world = World()
+    world.submit(SOUTH, "accounts:open", Party(party_id=SOUTH.party_id))
+    sharing, dearer = key(inside=150_000, fee=FEE), Int64Array([SHORTFALL + 100_000])
+    world.periods = {
+        "north": world.open_period(sharing=sharing),
+        "south": world.open_period(SOUTH, slot_s=900, slots=4, shortfall_nano_per_wh=dearer, sharing=sharing),
+    }
+    world.deliver(world.periods["north"])
+    return world
+
+
+def missed_by_others(world, utility):
+    ref = PeriodRef(organisation=utility.organisation, slot_start_s=DELIVERY_S)
+    return world.evaluate(utility, "metering:read_missed", ref, Missed)
+
+
+def state(world, utility, metered_wh, agreed_wh):
+    """State the sums of a community of one home; return them, and the home's slots."""
+    period = world.periods[utility.organisation]
+    home = HomeEnergy("home", metered_wh, [Trade(wh, wh * PRICE) for wh in agreed_wh])
+    sums = sums_of(period, [home], missed_by_others(world, utility))
+    world.submit(utility, "metering:state_sums", StateSums(slot_start_s=DELIVERY_S, sums=sums))
+    assert sums_of(period, [home], counted_as_missed(sums)) == sums
+    return sums, settle_slots(period, sums, home)
+
+
+@pytest.mark.parametrize("delivered_wh", [0, 800, 2_000])
+def test_a_buyer_keeps_its_price_for_what_the_other_organisations_seller_has_delivered(valley, delivered_wh):
+    state(valley, SOUTH, [500] * 4, [500] * 4)
+    state(valley, UTILITY, [-delivered_wh], [-2_000])
+    assert missed_by_others(valley, SOUTH).changes_bills == (delivered_wh < 2_000)
+    _, slots = state(valley, SOUTH, [500] * 4, [500] * 4)
+    by_hand = delivered_wh * (PRICE + FEE) + (2_000 - delivered_wh) * (SHORTFALL + 100_000)
+    assert sum(slot.total_nano for slot in slots) == by_hand
+    assert not any(missed_by_others(valley, each).changes_bills for each in (SOUTH, UTILITY))
+
+
+def test_a_seller_earns_nothing_by_a_buyer_that_draws_nothing(valley):
+    state(valley, SOUTH, [500, 0, 0, 0], [500] * 4)
+    _, [slot] = state(valley, UTILITY, [-2_000], [-2_000])
+    assert slot.flowed_nano_kwh == -500 * 10**6
+
+
+def test_a_better_reading_takes_a_miss_back(valley):
+    state(valley, UTILITY, [0], [-2_000])
+    state(valley, SOUTH, [500] * 4, [500] * 4)
+    state(valley, UTILITY, [-2_000], [-2_000])
+    none = Int64Array([0] * 4)
+    assert missed_by_others(valley, SOUTH) == Missed(purchases_wh=none, sales_wh=none, changes_bills=True)
+
+
+@pytest.mark.parametrize(
+    "rows", [{"missed_wh": [-2_001]}, {"let_down_wh": [1]}, {"missed_wh": []}, {"agreed_wh": [-(2**62)]}]
+)
+def test_impossible_misses_are_refused(valley, rows):
+    sums, _ = state(valley, UTILITY, [0], [-2_000])
+    across = replace(sums.across, **{name: Int64Array(row) for name, row in rows.items()})
+    request = StateSums(slot_start_s=DELIVERY_S, sums=replace(sums, across=across))
+    with pytest.raises(InvalidArgument):
+        valley.submit(UTILITY, "metering:state_sums", request)
