@@ -10,6 +10,7 @@ from identity.certificates import Authority
 from identity.credentials import load_roots
 from market.service.settings import SettingsError
 from network.client import Client
+from network.consortium.gateways import gateway_addresses, gateway_roots
 from network.consortium.layout import NetworkFolder
 
 GATEWAY_CA = "tls-ca.pem"
@@ -60,14 +61,12 @@ def membership(network: Path, organisation: str) -> Membership:
     if not folder.organisation_path(organisation).is_dir():
         known = ", ".join(sorted(path.name for path in folder.organisations_path.iterdir()))
         raise SettingsError(f"--organisation {organisation}: {network} has the authorities of {known}")
-    nodes = [node.settings() for node in folder.nodes()]
-    nodes.sort(key=lambda node: node.organisation != organisation)
     clock = folder.market_clock()
     return Membership(
         authority=Authority.load(folder.organisation_path(organisation)),
         chain_id=folder.genesis().chain_id,
-        gateways=[f"{node.host}:{node.ports.gateway}" for node in nodes],
-        gateway_ca=load_roots(folder.tls_path / GATEWAY_CA),
+        gateways=gateway_addresses(folder, organisation),
+        gateway_ca=gateway_roots(folder),
         pace=1 if clock is None else clock.speed,
     )
 

@@ -166,10 +166,15 @@ def _all_free(first: int) -> bool:
 
 
 def _peers(network: NetworkFolder, others: Sequence[NodeSettings]) -> tuple[str, ...]:
-    """Return more validators than may fail, and the nodes that still have the first blocks."""
+    """Return more validators than may fail, and the nodes that still have the first blocks.
+
+    Peers on other machines are among them: the new node may have to go on without those that are here.
+    """
     ids = {node.name: NodeKey.load(node.node_key_path).node_id for node in network.nodes()}
     addresses = {each.node: f"{ids[each.node]}@{each.host}:{each.ports.peer}" for each in others}
     validators = [each.node for each in others if each.kind is NodeKind.VALIDATOR]
     archives = [each.node for each in others if each.archive]
     followed = topology.followed(validators, number=len(others) - len(validators))
-    return tuple(addresses[name] for name in dict.fromkeys([*followed, *archives[:MIN_RPC_SERVERS]]))
+    here = [addresses[name] for name in (*followed, *archives[:MIN_RPC_SERVERS])]
+    elsewhere = [peer for each in others for peer in each.peers if peer.partition("@")[0] not in ids.values()]
+    return tuple(dict.fromkeys([*here, *elsewhere]))

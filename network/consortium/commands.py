@@ -12,7 +12,7 @@ from typing import Annotated
 import msgspec
 import typer
 
-from network.consortium import governance_commands, processes
+from network.consortium import founding_commands, governance_commands, processes
 from network.consortium.governance_commands import Network
 from network.consortium.layout import MAX_PORT, NetworkFolder, NodeFolder, read_signing_state
 from network.consortium.processes import READY_S, STOP_S, tail
@@ -184,6 +184,7 @@ app = Commands(
     help="Create, run, back up and govern a network of validators.",
     panels={
         "Set up": ("init", "from-solo", "add-observer", "export", "install-engine"),
+        "Found with each organisation's own keys": ("prepare", "assemble", "review", "confirm"),
         "Run": ("up", "down", "start", "stop", "restart", "node", "status", "logs"),
         "Backup": ("backup", "restore"),
         "Votes and upgrades": ("proposals", "propose", "vote", "withdraw", "take-seat", "readiness"),
@@ -212,7 +213,10 @@ def init(
     ] = None,
     as_json: AsJson = False,
 ) -> None:
-    """Create a network: keys, certificates, genesis and the configuration of every node."""
+    """Create a network on one machine: keys, certificates, genesis and the configuration of every node.
+
+    This machine sees every organisation's keys. To avoid that, begin with `wattloom network prepare`.
+    """
     from network.application.rules import installed_rules
     from network.consortium.create import create_network
     from network.consortium.spec import load_spec
@@ -354,6 +358,10 @@ def _start(nodes: Sequence[NodeFolder], ready_s: float) -> None:
     processes.start(nodes, ready_s=ready_s, tell=tell)
 
 
+app.command("prepare")(founding_commands.prepare_command)
+app.command("assemble")(founding_commands.assemble_command)
+app.command("review")(founding_commands.review_command)
+app.command("confirm")(founding_commands.confirm_command)
 app.command("add-observer")(add_observer_command)
 app.command("backup")(backup_command)
 app.command("restore")(restore_command)

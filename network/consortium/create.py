@@ -8,6 +8,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 from types import MappingProxyType
+from typing import Any
 
 import msgspec
 import yaml
@@ -22,14 +23,14 @@ from chaincode.governance.records import POWER, ConsensusLimits, Observer, Obser
 from chaincode.governance.seats import GOVERNANCE
 from chaincode.registry.records import Organisation
 from identity import files
-from identity.certificates import BACKDATE_S, Authority
+from identity.certificates import BACKDATE_S, Authority, PublicAuthority
 from identity.tls import TlsAuthority
 from network.chain.encoding import Timestamp
 from network.chain.genesis import ConsensusParams, Genesis, GenesisValidator
 from network.consortium import topology
 from network.consortium.errors import FolderError
 from network.consortium.layout import NetworkFolder, NodeKind, NodeSettings
-from network.consortium.new_node import NodeKeys, write_node
+from network.consortium.new_node import KnownNode, NodeKeys, write_node
 from network.consortium.spec import NetworkSpec, PlannedNode
 from wattloom.ports import LOOPBACK
 
@@ -111,14 +112,15 @@ def create_network(
 def make_genesis(
     spec: NetworkSpec,
     *,
-    authorities: Mapping[str, Authority],
-    keys: Mapping[str, NodeKeys],
+    authorities: Mapping[str, Authority | PublicAuthority],
+    keys: Mapping[str, KnownNode],
     predecessor: Predecessor,
     plugins: Mapping[str, int] = NO_PLUGINS,
     now_ns: int,
     rules_version: int = NEWEST_RULES,
+    noted: Sequence[GenesisEntry] = (),
 ) -> Genesis:
-    """Return the document that every node starts from."""
+    """Return the document that every node starts from; `noted` are further entries of its state."""
     seated = [node for node in spec.nodes() if node.kind is NodeKind.VALIDATOR]
     state = GenesisState(
         organisations=[
@@ -131,12 +133,12 @@ def make_genesis(
             GenesisSeat(
                 organisation=node.organisation,
                 node=node.name,
-                public_key=keys[node.name].validator.public_key,
-                node_id=keys[node.name].node.node_id,
+                public_key=keys[node.name].validator_key,
+                node_id=keys[node.name].node_id,
             )
             for node in seated
         ],
-        carried=[*predecessor.carried, *_admission(spec, keys), *clock_entries(_clock(spec, now_ns))],
+        carried=[*predecessor.carried, *_admission(spec, keys), *clock_entries(_clock(spec, now_ns)), *noted],
         plugins=dict(plugins),
         rules_version=UNSET if predecessor.carried else rules_version,  # a carried state names its own
     )
@@ -144,7 +146,7 @@ def make_genesis(
         chain_id=spec.chain_id,
         genesis_time=Timestamp.of_ns(now_ns),
         validators=tuple(
-            GenesisValidator(keys[node.name].validator.public_key, POWER, name=node.name) for node in seated
+            GenesisValidator(keys[node.name].validator_key, POWER, name=node.name) for node in seated
         ),
         params=ConsensusParams(
             block_max_bytes=spec.parameters.block_max_bytes,
@@ -164,15 +166,26 @@ def _authorities(spec: NetworkSpec, predecessor: Predecessor, start_s: int) -> d
     }
     for member in spec.members:
         if member.name not in predecessor.organisations:
-            found[member.name] = Authority.create(
-                f"{member.name} CA", organisation=member.name, not_before_s=start_s, path_length=1
-            )
+            found[member.name] = new_authority(member.name, start_s)
     return found
 
 
-def _admission(spec: NetworkSpec, keys: Mapping[str, NodeKeys]) -> list[GenesisEntry]:
+def new_authority(organisation: str, start_s: int) -> Authority:
+    """Make the CA of a founding organisation."""
+    name = f"{organisation[:60]} CA"  # X.509 allows 64 characters
+    return Authority.create(name, organisation=organisation, not_before_s=start_s, path_length=1)
+
+
+def write_organisation(folder: NetworkFolder, authority: Authority, start_s: int) -> None:
+    """Write an organisation's CA, and make its administrator."""
+    authority.save(folder.organisation_path(authority.organisation))
+    admin = authority.issue_client(ADMIN_NAME, role=ADMIN_ROLE, not_before_s=start_s)
+    admin.save(folder.admin_path(authority.organisation))
+
+
+def _admission(spec: NetworkSpec, keys: Mapping[str, KnownNode]) -> list[GenesisEntry]:
     """Return whom governance lets follow: the file's own observers, and everybody if it says so."""
-    named = [keys[node.name].node.node_id for node in spec.nodes() if node.kind is NodeKind.OBSERVER]
+    named = [keys[node.name].node_id for node in spec.nodes() if node.kind is NodeKind.OBSERVER]
     records = {observer(node_id): encode(Observer(node_id=node_id)) for node_id in named}
     records[OBSERVERS] = encode(Observers(admission=spec.observers, listed=len(named)))
     return [GenesisEntry(contract=GOVERNANCE, key=key, value=records[key]) for key in sorted(records)]
@@ -189,7 +202,7 @@ def _clock(spec: NetworkSpec, now_ns: int) -> MarketClock | None:
     )
 
 
-def settings_of(spec: NetworkSpec, keys: Mapping[str, NodeKeys]) -> list[NodeSettings]:
+def settings_of(spec: NetworkSpec, keys: Mapping[str, KnownNode]) -> list[NodeSettings]:
     """Return the settings of every node that the file asks for."""
     nodes = {node.name: node for node in spec.nodes()}
     connections = topology.peers(list(nodes.values()))
@@ -223,10 +236,8 @@ def _write(
     """Write everything into a folder that is going to be moved to its final place."""
     tls = TlsAuthority.create(f"{spec.chain_id} TLS", not_before_s=start_s)
     tls.save(folder.tls_path)
-    for name, authority in made.authorities.items():
-        authority.save(folder.organisation_path(name))
-        admin = authority.issue_client(ADMIN_NAME, role=ADMIN_ROLE, not_before_s=start_s)
-        admin.save(folder.admin_path(name))
+    for authority in made.authorities.values():
+        write_organisation(folder, authority, start_s)
     for settings in settings_of(spec, made.keys):
         write_node(
             folder.nodes_path / settings.node,
@@ -243,14 +254,19 @@ def _write(
 
 def spec_text(spec: NetworkSpec) -> bytes:
     """Return the network's file with all that was left to defaults."""
+    return yaml.safe_dump(spec_tree(spec), sort_keys=False, allow_unicode=True).encode()
+
+
+def spec_tree(spec: NetworkSpec) -> dict[str, Any]:
+    """Return what the network's file says, with all that was left to defaults, as JSON's values."""
     full = msgspec.structs.replace(spec, organisations=list(spec.members))
-    tree = msgspec.to_builtins(full)
+    tree: dict[str, Any] = msgspec.to_builtins(full)
     tree["ports"] = {node.name: msgspec.to_builtins(node.ports) for node in spec.nodes()}
-    return yaml.safe_dump(tree, sort_keys=False, allow_unicode=True).encode()
+    return tree
 
 
-def _peer_address(node: PlannedNode, keys: NodeKeys) -> str:
-    return f"{keys.node.node_id}@{node.host}:{node.ports.peer}"
+def _peer_address(node: PlannedNode, keys: KnownNode) -> str:
+    return f"{keys.node_id}@{node.host}:{node.ports.peer}"
 
 
 @contextmanager

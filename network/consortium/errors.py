@@ -2,6 +2,7 @@
 
 ConsortiumError
 ├── FolderError     a folder is no network or node, or is one already
+├── FoundingRefused  a part or a founding file is altered, incomplete, or not what was agreed
 ├── NotReady        a node cannot be started as things stand; nothing was started
 ├── NodeFailed      a node was started and did not get ready, or does not stop
 ├── RestoreRefused  a backup must not take the place of what is there
@@ -18,6 +19,10 @@ class ConsortiumError(WattloomError):
 
 class FolderError(ConsortiumError):
     """A folder is not a network or a node, or already holds one."""
+
+
+class FoundingRefused(ConsortiumError):
+    """A part or a founding file is altered, incomplete, or not what was agreed; nothing was changed."""
 
 
 class NotReady(ConsortiumError):

@@ -191,6 +191,9 @@ class NetworkFolder:
         self.organisations_path = self.path / "organisations"
         self.tls_path = self.path / "tls"
         self.nodes_path = self.path / "nodes"
+        self.unconfirmed_path = self.path / "unconfirmed"
+        self.founding_path = self.path / "founding.json"
+        self.gateway_roots_path = self.tls_path / "gateways.pem"
 
     @classmethod
     def open(cls, path: Path) -> "NetworkFolder":
@@ -198,6 +201,11 @@ class NetworkFolder:
         folder = cls(path)
         if folder.genesis_path.is_file() and folder.nodes_path.is_dir():
             return folder
+        if folder.unconfirmed_path.is_dir():
+            raise FolderError(
+                f"{path} has keys and no confirmed genesis yet: go on with `wattloom network review` "
+                "and `wattloom network confirm`"
+            )
         if (path / "node.json").is_file():
             raise FolderError(
                 f"{path} holds one node: name the folder of its network, which has `nodes` in it"

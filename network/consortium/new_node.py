@@ -4,7 +4,7 @@ import json
 from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Protocol
 
 import msgspec
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
@@ -41,6 +41,10 @@ class NodeKey:
     def node_id(self) -> str:
         """The handle by which peers name the node: 40 lower-case hexadecimal digits."""
         return address(self.public_key).hex()
+
+    def sign(self, message: bytes) -> bytes:
+        """Return the 64-byte signature of these bytes."""
+        return self._private_key.sign(message)
 
     def save(self, path: Path) -> None:
         """Write a new key file that its owner alone can read; raise `KeyFileError` if one exists."""
@@ -161,6 +165,20 @@ NOTHING_SIGNED = b'{\n  "height": "0",\n  "round": 0,\n  "step": 0\n}'
 """The signing state of a validator's key that has signed nothing yet."""
 
 
+class KnownNode(Protocol):
+    """What the others know of a node's keys."""
+
+    @property
+    def node_id(self) -> str:
+        """The handle by which peers name it."""
+        ...
+
+    @property
+    def validator_key(self) -> bytes:
+        """The public key that verifies its votes."""
+        ...
+
+
 @dataclass(frozen=True, slots=True)
 class NodeKeys:
     """What a node proves itself with: to its peers, and to the chain if it is a validator, or becomes one."""
@@ -172,6 +190,16 @@ class NodeKeys:
     def generate(cls) -> "NodeKeys":
         """Draw new keys."""
         return cls(NodeKey.generate(), ValidatorKey.generate())
+
+    @property
+    def node_id(self) -> str:
+        """The handle by which peers name the node."""
+        return self.node.node_id
+
+    @property
+    def validator_key(self) -> bytes:
+        """The public key that verifies its votes."""
+        return self.validator.public_key
 
 
 def write_node(
@@ -185,17 +213,25 @@ def write_node(
     start_s: int,
 ) -> None:
     """Write a node's folder at `path`, which is going to be moved to `final_path`."""
-    folder, final = NodeFolder(path), NodeFolder(final_path)
+    write_keys(NodeFolder(path), keys=keys, host=settings.host, tls=tls, start_s=start_s)
+    write_place(NodeFolder(path), NodeFolder(final_path), settings=settings, genesis=genesis)
+
+
+def write_keys(folder: NodeFolder, *, keys: NodeKeys, host: str, tls: TlsAuthority, start_s: int) -> None:
+    """Make a node's folder with what needs no genesis: its keys and its TLS certificate."""
     for made in (folder.engine_data_path, folder.config_path.parent, folder.run_path):
         made.mkdir(mode=0o700, parents=True)
-    path.chmod(0o700)
-    NODE_FOLDER.write(path)
+    folder.path.chmod(0o700)
+    NODE_FOLDER.write(folder.path)
     keys.node.save(folder.node_key_path)
     keys.validator.save(folder.validator_key_path)
     files.write_new(folder.signing_state_path, NOTHING_SIGNED, mode=files.PRIVATE)
-    files.write_new(folder.genesis_path, genesis.encode(), mode=files.PRIVATE)
-    files.write_new(folder.config_path, config_toml(settings, final).encode(), mode=files.PRIVATE)
-    hosts = dict.fromkeys((*LOOPBACK, settings.host))
-    tls.issue_server(list(hosts), not_before_s=start_s).save(folder.tls_path)
+    tls.issue_server(list(dict.fromkeys((*LOOPBACK, host))), not_before_s=start_s).save(folder.tls_path)
     files.write_new(folder.tls_path / "tls-ca.pem", tls.ca_pem, mode=files.PUBLIC)
+
+
+def write_place(folder: NodeFolder, final: NodeFolder, *, settings: NodeSettings, genesis: Genesis) -> None:
+    """Give a node's folder, which is going to be moved to `final`, its genesis and settings."""
+    write_whole(folder.genesis_path, genesis.encode())
+    write_whole(folder.config_path, config_toml(settings, final).encode())
     folder.write_settings(settings)
