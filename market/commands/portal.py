@@ -1,11 +1,11 @@
 """`wattloom market portal`, `invite` and `demo`: serve the portal, and let people in."""
 
-import asyncio
 import gc
 import socket
 import tempfile
 import threading
 import time
+from contextlib import ExitStack
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Final, Literal
 
@@ -13,10 +13,11 @@ import typer
 
 from market.service.agenda import Event
 from market.service.town import Town
+from wattloom.processes import run_until_stopped, until_stopped
 from wattloom.terminal import Commands, fail, host_and_port, show_progress, tell, warn
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Sequence
 
     from uvicorn import Server
 
@@ -36,8 +37,8 @@ Address = Annotated[
 Url = Annotated[
     str,
     typer.Option(
-        help="Public URL of the portal, such as https://energy.example.org. Default: http://localhost with "
-        "the port of --address."
+        help="Public URL of the portal, such as https://energy.example.org; passkeys and links hold for "
+        "it alone. Default: http://localhost with the port of --address."
     ),
 ]
 
@@ -58,17 +59,31 @@ def portal(
             "--replayed", help="Use the clock of a replay, for a folder of `wattloom market replay`."
         ),
     ] = False,
+    trusted_proxy: Annotated[
+        list[str] | None,
+        typer.Option(
+            metavar="ADDRESS",
+            help="IP address or network of a reverse proxy, such as 192.0.2.10 or 192.0.2.0/24. Only its "
+            "X-Forwarded-For header names visitors for rate limits. Default: 127.0.0.1 and ::1.",
+        ),
+    ] = None,
 ) -> None:
     """Serve the web portal, where homes see their energy and bills.
 
     Run it beside `wattloom market serve`.
     """
-    town = Town(folder)
-    url = url or f"http://localhost:{address.rpartition(':')[2]}"
-    server = _server(town, address, url=url, is_replayed=replayed)
-    tell(f"the portal of {town.settings.organisation} is at {url}")
-    gc.freeze()  # else each full collection walks all loaded libraries, while pages wait
-    server.run()
+    from market.portal.proxies import THIS_MACHINE, origin_of, proxy_network
+
+    origin, proxies = url and origin_of(url), [proxy_network(each) for each in trusted_proxy or ()]
+    host, _, port = address.rpartition(":")
+    if origin.startswith("https:") and not proxies and host.strip("[]") not in (*THIS_MACHINE, "localhost"):
+        warn("visitors behind a proxy on another host share one rate limit; name it with --trusted-proxy")
+    with until_stopped():
+        town = Town(folder)
+        server = _server(town, address, origin=origin, proxies=proxies, is_replayed=replayed)
+        tell(f"the portal of {town.settings.organisation} is at {origin or f'http://localhost:{port}'}")
+        gc.freeze()  # else each full collection walks all loaded libraries, while pages wait
+        server.run()
 
 
 def invite(
@@ -148,13 +163,16 @@ def demo(
     from market.homes.community_solver import compile_solvers
     from market.replay.run import replay
 
-    with tempfile.TemporaryDirectory(prefix="wattloom-") as scratch:
+    with until_stopped(), tempfile.TemporaryDirectory(prefix="wattloom-") as scratch, ExitStack() as ending:
         replayed = example.open_example(to or Path(scratch) / "town", homes=homes, data=data)
         town, from_s = replayed.town, example.shown_from_s(replayed)
         found: list[Endpoint] = []
         example.let_in(replayed)
-        server = _server(town, address, url="", is_replayed=True, ledger=lambda: found[0])
-        threading.Thread(target=server.run, daemon=True).start()
+        server = _server(town, address, is_replayed=True, ledger=lambda: found[0])
+        pages = threading.Thread(target=server.run, daemon=True)
+        pages.start()
+        ending.callback(pages.join)  # before the folder goes, in which a late page would make new files
+        ending.callback(setattr, server, "should_exit", True)
         with show_progress() as shown:
             shown.begin("the home solver is loaded")
             compile_solvers()
@@ -173,7 +191,9 @@ def demo(
                     tell(f"sign in as {example.NAME}, with the password: {example.PASSWORD}")
                     shown.show("the market runs until you press Ctrl-C")
 
-            asyncio.run(replay(replayed, speed=speed, slow_from_s=from_s, told=told, reached=found.append))
+            run_until_stopped(
+                replay(replayed, speed=speed, slow_from_s=from_s, told=told, reached=found.append)
+            )
 
 
 def _last_url(town: Town) -> str:
@@ -188,7 +208,8 @@ def _server(
     town: Town,
     address: str,
     *,
-    url: str,
+    origin: str = "",
+    proxies: "Sequence[str]" = (),
     is_replayed: bool,
     ledger: "Callable[[], Endpoint] | None" = None,
 ) -> "Server":
@@ -197,6 +218,7 @@ def _server(
     from market.portal.context import Portal
     from market.portal.notices.sending import keep_sending
     from market.portal.people.accounts import Accounts
+    from market.portal.proxies import THIS_MACHINE, pin_origin
     from market.portal.server import serve
     from market.service.ledger import endpoint_of
     from market.service.views import open_views
@@ -210,7 +232,8 @@ def _server(
             f"--address {address}: the port is in use, or the host is not this machine; choose another port",
             exit_code=1,
         )
-    (town.path / LAST_URL).write_text(url or f"http://localhost:{port}", encoding="utf-8")
+    url = origin or f"http://localhost:{port}"
+    (town.path / LAST_URL).write_text(url, encoding="utf-8")
     records = town.records()
 
     def last_s() -> int:
@@ -225,8 +248,12 @@ def _server(
         now_s=last_s if is_replayed else time.time,
         ledger=ledger or (lambda: endpoint_of(town)),
     )
-    app = create_app(pages, url=url)
+    app = create_app(pages, url=origin)
+    if origin:
+        pin_origin(app, origin)
+    elif ledger is None:  # not the demo, which answers by any name; a tunnel may bring it to any port
+        app.config["TRUSTED_HOSTS"] = ["localhost", "127.0.0.1"]
     if town.settings.mail is not None:
-        sending = (app, pages, town.settings.mail, url or f"http://localhost:{port}")
+        sending = (app, pages, town.settings.mail, url)
         threading.Thread(target=keep_sending, args=sending, daemon=True).start()
-    return serve(app, last_s, host=host, port=port)
+    return serve(app, last_s, host=host, port=port, proxies=proxies or THIS_MACHINE)

@@ -8,7 +8,7 @@ from urllib.parse import urlsplit
 
 from flask import Flask, jsonify, render_template, request
 from flask.typing import ResponseReturnValue
-from werkzeug.exceptions import HTTPException
+from werkzeug.exceptions import HTTPException, SecurityError
 
 from identity import files
 from market.portal import description
@@ -111,6 +111,8 @@ def _secret(town: Town) -> bytes:
 def _explain(error: HTTPException) -> ResponseReturnValue:
     """Say what is wrong in the form that was asked for."""
     code = error.code or 500
+    if isinstance(error, SecurityError):  # a page has links, and under a foreign name there are none
+        return "This portal has another name: see its --url.\n", code, {"Content-Type": "text/plain"}
     if request.path.endswith(".json"):
         return jsonify(error=HTTPStatus(code).phrase), code
     is_password, is_private = isinstance(error, WrongPassword), isinstance(error, consent.NoConsent)

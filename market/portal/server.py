@@ -3,7 +3,7 @@
 import asyncio
 import socket
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import Final, cast
 
@@ -13,6 +13,7 @@ from sqlalchemy.exc import SQLAlchemyError
 
 from market.portal.asgi import Message, Receive, Send, refuse, show_page
 from market.portal.people.access import current_account
+from market.portal.proxies import THIS_MACHINE
 from market.portal.today.page_cache import KEPT_S
 from wattloom.logs import log
 from wattloom.rpc.server import allow_many_connections
@@ -75,6 +76,7 @@ class Server:
             await refuse(send, status)
             return
         kind = [(b"content-type", b"text/event-stream"), (b"cache-control", b"no-store")]
+        kind.append((b"x-accel-buffering", b"no"))  # else nginx holds news back until its buffer is full
         await send({"type": "http.response.start", "status": status, "headers": kind, "trailers": False})
         gone = asyncio.ensure_future(_gone(receive))
         queue: asyncio.Queue[int] = asyncio.Queue(maxsize=1)
@@ -132,8 +134,15 @@ class _Uvicorn(uvicorn.Server):
         await super().shutdown(sockets)
 
 
-def serve(app: Flask, news: Callable[[], int], *, host: str, port: int) -> uvicorn.Server:
-    """Return a server that is ready to `run`."""
+def serve(
+    app: Flask, news: Callable[[], int], *, host: str, port: int, proxies: Sequence[str] = THIS_MACHINE
+) -> uvicorn.Server:
+    """Return a server that is ready to `run`.
+
+    Parameters
+    ----------
+    proxies : addresses and networks whose `X-Forwarded-For` counts; its last other address is the visitor
+    """
     allow_many_connections()
     settings = uvicorn.Config(
         Server(app, news),
@@ -142,6 +151,7 @@ def serve(app: Flask, news: Callable[[], int], *, host: str, port: int) -> uvico
         lifespan="off",
         log_level="warning",
         server_header=False,
+        forwarded_allow_ips=list(proxies),
         timeout_graceful_shutdown=CLOSING_S,
     )
     return _Uvicorn(settings)

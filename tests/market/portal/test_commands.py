@@ -1,3 +1,4 @@
+import os
 import re
 import signal
 import subprocess
@@ -51,7 +52,8 @@ def test_nobody_is_invited_to_a_home_that_does_not_exist(town):
 
 
 @pytest.mark.long
-def test_the_demo_prints_where_to_sign_in_and_ends_when_interrupted():
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
+def test_the_demo_prints_where_to_sign_in_and_leaves_nothing_when_stopped(tmp_path, number):
     [port] = free_ports(1)
     program = [
         sys.executable,
@@ -64,12 +66,15 @@ def test_the_demo_prints_where_to_sign_in_and_ends_when_interrupted():
         "--homes",
         "3",
     ]
-    with subprocess.Popen(program, stderr=subprocess.PIPE, text=True) as demo:
+    environment = os.environ | {"TMPDIR": str(tmp_path)}
+    with subprocess.Popen(program, stderr=subprocess.PIPE, text=True, env=environment) as demo:
         try:
             assert any("sign in as anna" in line for line in demo.stderr)
             with urlopen(f"http://localhost:{port}/sign-in") as page:
                 assert "Sign in" in page.read().decode()
-            demo.send_signal(signal.SIGINT)
+            assert list(tmp_path.glob("wattloom-*/town"))
+            demo.send_signal(number)
             assert "Traceback" not in demo.stderr.read()
+            assert (demo.wait(), list(tmp_path.iterdir())) == (0, [])
         finally:
             demo.kill()
