@@ -46,6 +46,7 @@ COMMANDS: Final = {
     "simulate linkability": "market.studies.linkability:app",
     "submit": "network.call_commands:submit_app",
     "tariff": "market.tariffs.commands:app",
+    "unit": "market.commands.unit:app",
 }
 """Command to the `Typer` that serves it."""
 
@@ -74,11 +75,12 @@ SUMMARIES: Final = {
     "simulate linkability": "Simulate an observer who tries to link receipts to meters, and trades to homes.",
     "submit": "Submit a transaction to a contract, and show its result once it is committed.",
     "tariff": "Check tariff files, show what energy costs, and bill readings.",
+    "unit": "Write a hardened systemd unit for a service, or a timer for backups.",
 }
 """Help of each command, so that lists need no import; a test compares it with the command's own."""
 
 PANELS: Final[Panels] = {
-    "Run a market": ("market", "tariff", "readings", "bill"),
+    "Run a market": ("market", "tariff", "readings", "bill", "unit"),
     "At home": ("home", "account", "meter"),
     "Ledger and network": ("ledger", "network", "identity", "submit", "query", "lint-chaincode", "loadtest"),
     "Private trades": ("negotiate", "purse", "hold"),

@@ -12,6 +12,7 @@ import typer
 
 from identity import files
 from wattloom import logs
+from wattloom.systemd import Unit
 from wattloom.terminal import AsJson, Commands, fail, is_address, require_file, show_facts, tell, warn
 
 if TYPE_CHECKING:
@@ -177,27 +178,19 @@ def leave(folder: Folder) -> None:
 @app.command()
 def unit(folder: Folder) -> None:
     """Print a systemd unit that runs the agent as this user, and starts it again after a failure."""
-    from importlib.resources import files as package_files
-    from string import Template
-
     from market.at_home.folder import HomeFolder
 
     HomeFolder(folder).settings()
-    text = package_files("market.at_home").joinpath("templates/home.service").read_text("utf-8")
-    program = Path(sys.executable).with_name("wattloom")
-    typer.echo(
-        Template(text).substitute(
-            user=getpass.getuser(), program=_quoted(program), folder=_quoted(folder.resolve())
-        ),
-        nl=False,
+    made = Unit(
+        name="wattloom-home",
+        description="Wattloom agent of this home",
+        user=getpass.getuser(),
+        words=("home", "run", folder.resolve()),
+        writes=[folder.resolve()],
+        stop_s=90,  # the agent releases the devices before it ends
+        final_exit_code=2,  # a mistake in the settings, or a key that has ended
     )
-
-
-def _quoted(path: Path) -> str:
-    """Return a path as one word of a systemd unit."""
-    if not str(path).isprintable() or set(str(path)) & set('"\\$'):
-        fail(f"{str(path)!r}: systemd cannot take this path; use a folder without quotes, \\ and $")
-    return '"' + str(path).replace("%", "%%") + '"'
+    typer.echo(made.service(), nl=False)
 
 
 def _pairs(answers: list[str]) -> dict[str, str]:

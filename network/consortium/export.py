@@ -2,8 +2,6 @@
 
 import getpass
 import os
-import re
-import sys
 from collections.abc import Mapping
 from pathlib import Path
 
@@ -14,6 +12,7 @@ from network.consortium.layout import NetworkFolder, NodeSettings
 from network.consortium.new_node import NodeKey, quoted, templates
 from network.consortium.processes import STOP_S
 from network.engine_binary import ENGINE_VERSION
+from wattloom.systemd import Unit
 
 STOP_MARGIN_S = 15
 """What a service manager waits beyond a node's own time to end, before it kills."""
@@ -57,21 +56,17 @@ def compose(network: NetworkFolder) -> str:
 
 def systemd_units(network: NetworkFolder) -> Mapping[str, str]:
     """Return a hardened unit for each node, by its file's name."""
-    found = {}
+    found: dict[str, str] = {}
     for node in network.nodes():
-        unit = f"wattloom-{node.name}.service"
-        found[unit] = (
-            templates()
-            .get_template("node.service")
-            .render(
-                node=node.settings(),
-                unit=unit,
-                folder=_escaped(node.path),
-                program=_escaped(Path(sys.executable).with_name("wattloom")),
-                user=getpass.getuser(),
-                stop_s=_stop_s(),
-            )
-        )
+        found |= Unit(
+            name=f"wattloom-{node.name}",
+            description=f"Wattloom node {node.name} of {node.settings().chain_id}",
+            user=getpass.getuser(),
+            words=("network", "node", node.path),
+            writes=[node.path],
+            stop_s=_stop_s(),
+            gives_up=True,
+        ).files()
     return found
 
 
@@ -89,9 +84,3 @@ def _connected(node: NodeSettings, names: Mapping[str, str]) -> list[str]:
 
 def _stop_s() -> int:
     return int(STOP_S) + STOP_MARGIN_S
-
-
-def _escaped(path: Path) -> str:
-    """Return a path as systemd reads it: `%` begins a specifier, and white space would end it."""
-    text = str(path).replace("\\", "\\\\").replace("%", "%%").replace('"', '\\"')
-    return f'"{text}"' if re.search(r"\s", text) else text

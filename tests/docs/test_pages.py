@@ -61,6 +61,8 @@ def commands():
 
 COMMANDS = commands()
 CALL = re.compile(r"(?:^|[\s`(/&|])wattloom ((?:[^\n`|&)]|\\\n)*)")
+SERVICE = re.compile(r" (?=(?:market|identity|hold|ledger) )")
+"""Where the command begins of which `wattloom unit` writes the unit."""
 CODE = re.compile(r"`([^`\n]+)`")
 
 
@@ -68,7 +70,10 @@ def calls(page):
     """Return the words of every call of `wattloom` in a page's shell blocks and in its inline code."""
     texts = [block.text for block in page.blocks() if block.language in ("sh", "ini", "text")]
     texts += [span for span in CODE.findall(page.text) if span.startswith("wattloom ")]
-    return [call.split() for text in texts for call in CALL.findall(text)]
+    found = [call for text in texts for call in CALL.findall(text)]
+    return [
+        part.split() for call in found for part in (SERVICE.split(call) if call[:5] == "unit " else [call])
+    ]
 
 
 @each([page for page in PAGES if calls(page)])
