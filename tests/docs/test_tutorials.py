@@ -71,8 +71,8 @@ def test_a_home_with_home_assistant_gets_from_nothing_to_a_steered_battery_and_a
     assert hours[-1]["sum"] * NANO >= sum(each.rebate_nano for each in bills[:-1]) - 1_000 > 0
 
 
-def run_as_written(path, folder):
-    for block, said in walk(Page(path), folder):
+def run_as_written(path, folder, prelude=""):
+    for block, said in walk(Page(path), folder, prelude):
         position = 0
         for line in block.text.splitlines():
             position = said.find(line, position)

@@ -13,7 +13,7 @@ from network.consortium.layout import NetworkFolder
 from tests.docs.pages import Block, Page
 from wattloom.ports import free_ports, reserve_hundred
 
-PORTS = ("7460", "9460", "7470", "9470", "8470", "8380")
+PORTS = ("7460", "9460", "7470", "9470", "8470", "8380", "9480")
 """The ports of gateways, metrics, portal and a home's page; each run takes free ones in their place."""
 
 NETWORK_PORTS = re.compile(r"\b75(\d\d)\b")
@@ -37,10 +37,10 @@ export WATTLOOM_LEDGER=127.0.0.1:7460
 """The last line names the usual address, because its port is another here."""
 
 
-def walk(page: Page, folder: Path) -> list[tuple[Block, str]]:
+def walk(page: Page, folder: Path, prelude: str = "") -> list[tuple[Block, str]]:
     """Run a page's blocks and return what is to be compared: each `output` block and what was really said."""
     blocks = page.blocks()
-    script = _with_free_ports(PRELUDE + "".join(_steps(blocks)))
+    script = _with_free_ports(PRELUDE + prelude + "".join(_steps(blocks)))
     packages = folder / "packages"
     environment = {
         **os.environ,
