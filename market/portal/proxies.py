@@ -26,18 +26,17 @@ class ProxySettingError(WattloomError):
 
 def origin_of(url: str) -> str:
     """Return a URL as browsers write its origin (RFC 6454, 6.2); raise `ProxySettingError`."""
-    wrong = f"--url {url}: write the scheme, the host and perhaps a port, such as https://energy.example.org"
+    wrong = f"--url {url}: write the scheme, a host name and perhaps a port, such as https://energy.example.org"
     try:
         parts = urlsplit(url)
         host, port = (parts.hostname or "").encode("idna").decode(), parts.port
     except ValueError:
         raise ProxySettingError(wrong) from None
-    is_host = re.fullmatch(r"[a-z0-9._-]+", host) or _is_address(host)
+    is_host = re.fullmatch(r"[a-z0-9._-]+", host)  # Flask's `TRUSTED_HOSTS` takes no IPv6 address
     if parts.scheme not in USUAL_PORTS or not is_host or "@" in parts.netloc or port == 0:
         raise ProxySettingError(wrong)
     if parts.path.strip("/") or parts.query or parts.fragment:
         raise ProxySettingError(f"--url {url}: the portal cannot be served below a path; give it a host name")
-    host = f"[{host}]" if ":" in host else host
     return f"{parts.scheme}://{host}" + ("" if port in (None, USUAL_PORTS[parts.scheme]) else f":{port}")
 
 

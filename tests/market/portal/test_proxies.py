@@ -35,7 +35,6 @@ ATTEMPTS = 30
         ("HTTPS://Energy.Example.org:443/", "https://energy.example.org"),
         ("http://localhost:8470", "http://localhost:8470"),
         ("https://strom.müller.example", "https://strom.xn--mller-kva.example"),
-        ("https://[2001:db8::1]:8443", "https://[2001:db8::1]:8443"),
     ],
 )
 def test_the_origin_is_written_as_browsers_write_it(url, origin):
@@ -49,6 +48,7 @@ def test_the_origin_is_written_as_browsers_write_it(url, origin):
         ("--url", "https://energy.example.org:port", "write the scheme"),
         ("--url", "https://ann@energy.example.org", "write the scheme"),
         ("--url", "https://energy example.org", "write the scheme"),
+        ("--url", "https://[2001:db8::1]", "a host name"),
         ("--url", "https://example.org/energy", "below a path"),
         ("--trusted-proxy", "proxy.example.org", "write an IP address or a network"),
         ("--trusted-proxy", "*", "write an IP address or a network"),
