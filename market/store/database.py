@@ -212,6 +212,68 @@ movements = Table(
 VIEWS: Final = (homes, agents, sessions, markets, books, trades, periods, bases, bills, movements)
 """The tables whose rows belong to a generation."""
 
+# The explorer's index has no generations: `indexer` fills it from blocks, and empties it where it must.
+# A row's `position` is its block's height and its place in there, see `search.position_of`.
+explorer_state = Table(
+    "explorer_state",
+    metadata,
+    Column("ledger", Hash, primary_key=True),  # hash of the genesis
+    Column("first_height", BigInteger, nullable=False),  # from here on no block is missing
+    Column("height", BigInteger, nullable=False),
+    Column("block_hash", Hash, nullable=False),  # of that height
+    Column("time_s", BigInteger, nullable=False),
+)
+
+explorer_names = Table(
+    "explorer_names",
+    metadata,
+    Column("number", Integer, primary_key=True, autoincrement=False),
+    Column("name", String(256), nullable=False, unique=True),  # a function, party, code or search term
+)
+
+explorer_signers = Table(
+    "explorer_signers",
+    metadata,
+    Column("client_id", Hash, primary_key=True),
+    Column("party_id", Party, nullable=False),
+)
+
+explorer_entries = Table(
+    "explorer_entries",
+    metadata,
+    Column("position", BigInteger().with_variant(Integer, "sqlite"), primary_key=True, autoincrement=False),
+    Column("time_s", BigInteger, nullable=False),
+    Column("id_head", Integer, index=True),  # an index of 4 bytes finds an id as fast as one of all 32
+    Column("id_tail", LargeBinary),
+    Column("function", Integer, nullable=False),  # this and the next two: of `explorer_names`
+    Column("caller", Integer),
+    Column("refusal", Integer),
+)
+
+explorer_terms = Table(
+    "explorer_terms",
+    metadata,
+    Column("term", Integer, primary_key=True, autoincrement=False),  # of `explorer_names`
+    Column("position", BigInteger, primary_key=True, autoincrement=False),
+    sqlite_with_rowid=False,
+)
+
+explorer_times = Table(
+    "explorer_times",
+    metadata,
+    Column("quarter_s", BigInteger, primary_key=True, autoincrement=False),  # days begin at a quarter hour
+    Column("position", BigInteger, nullable=False),  # its first entry
+)
+
+EXPLORER: Final = (
+    explorer_state,
+    explorer_names,
+    explorer_signers,
+    explorer_entries,
+    explorer_terms,
+    explorer_times,
+)
+
 
 class ViewDatabase(databases.Database):
     """The read model's database; `url` is as in `wattloom.databases`."""

@@ -45,6 +45,7 @@ from market.store.records import (
     Standing,
     Trades,
 )
+from market.store.search import Search
 
 R = TypeVar("R", bound=Record)
 Values = Mapping[str, Any]
@@ -132,7 +133,8 @@ class Views:
     """Queries on the read model; an unknown subject gives an empty list or None."""
 
     def __init__(self, database: ViewDatabase) -> None:
-        self._database = database
+        self.database: Final = database
+        self.search: Final = Search(database)
 
     def standing(self) -> Standing | None:
         """Return the ledger position that the read model has reached; None before its first start."""
@@ -235,6 +237,6 @@ class Views:
 
     def _ask(self, question: Select[Any], **values: object) -> list[Values]:
         """Return rows as dictionaries, which are read several times faster than SQLAlchemy's rows."""
-        rows = self._database.rows(question, **values)
+        rows = self.database.rows(question, **values)
         names = rows[0]._fields if rows else ()
         return [dict(zip(names, row, strict=True)) for row in rows]

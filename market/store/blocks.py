@@ -1,0 +1,166 @@
+"""Blocks as the explorer reads them: each transaction with its signer, result and events."""
+
+from collections import defaultdict
+from collections.abc import Generator, Iterable, Sequence
+from contextlib import closing
+from typing import Final, NamedTuple, Self, cast
+
+from chaincode.api import ChaincodeError
+from chaincode.api.execution import INTERNAL, Refusal, Status
+from chaincode.api.records import MalformedRecord, decode
+from chaincode.registry.errors import MembershipRefusal
+from identity import digests
+from identity.errors import IdentityRejected
+from identity.parsing import parse
+from market.endpoint import Endpoint
+from network import transactions
+from network.chain.block import Block
+from network.client import Client, Description, Event, LedgerBlock, Refused, TransactionResult
+from network.transactions import LedgerRefusal, SignedTransaction, Signer
+from network.wire import cometbft_pb2
+
+NOT_KEPT: Final = "HEIGHT_NOT_KEPT"
+
+MOST_BYTES: Final = 8 << 20
+"""One reading ends with the block that passes this size."""
+
+UNSIGNED: Final = frozenset(
+    each.code for kind in (LedgerRefusal, MembershipRefusal) for each in kind.__subclasses__()
+) - {INTERNAL}
+"""Refusals that come before a signature is found right: anybody may have written such a transaction."""
+
+
+class Call(NamedTuple):
+    """A transaction in its block; `signed` is None where the block's bytes are no transaction."""
+
+    place: int
+    signed: SignedTransaction | None
+    result: TransactionResult
+    events: Sequence[Event]
+
+    @property
+    def refusal(self) -> str:
+        """The code of its refusal; empty if it was carried out."""
+        if self.result.status is Status.OK:
+            return ""
+        try:
+            return decode(self.result.data, Refusal).code
+        except MalformedRecord:
+            return INTERNAL
+
+    @property
+    def client_id(self) -> str:
+        """The key that has signed it; empty if the ledger has not accepted the signature."""
+        return "" if self.signed is None or self.refusal in UNSIGNED else self.signed.creator.hex()
+
+    def introduced(self) -> str:
+        """Return the signer's party, if the signer's own certificate is enclosed; else nothing."""
+        chain = self.signed.certificates if self.signed else ()
+        if not chain or digests.client_id(chain[0]) != self.client_id:  # a known key may enclose any
+            return ""
+        try:
+            leaf = parse(chain[0])
+        except IdentityRejected:
+            return ""
+        return f"{leaf.organisation}.{leaf.common_name}"
+
+
+class ReadBlock(NamedTuple):
+    """A block, and the events of the timers that ran at its start; `time_s` is what contracts saw."""
+
+    block: Block
+    commit: bytes
+    time_s: int
+    calls: Sequence[Call]
+    timers: Sequence[Event]
+
+    @property
+    def height(self) -> int:
+        """Its height."""
+        return self.block.header.height
+
+
+class Reader:
+    """Reads a ledger for one member, until the end of its `with`; calls raise `ClientError`."""
+
+    def __init__(self, endpoint: Endpoint, identity: Signer, *, patience_s: float) -> None:
+        self.addresses: Final = endpoint.addresses
+        self._endpoint, self._identity, self._patience_s = endpoint, identity, patience_s
+        self.client: Final = self.client_of(endpoint.addresses)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.client.close()
+
+    def client_of(self, addresses: Sequence[str]) -> Client:
+        """Return another client, of some gateways alone."""
+        return Client(
+            addresses,
+            ca_certificate=self._endpoint.ca_certificate,
+            identity=self._identity,
+            patience_s=self._patience_s,
+            clock=self._endpoint.clock,
+        )
+
+    def blocks(self, ledger: Description, first: int, last: int) -> list[ReadBlock]:
+        """Return blocks from `first` on, up to `last` or `MOST_BYTES`; `last` is one that the ledger has.
+
+        Raises
+        ------
+        Refused : with the code `NOT_KEPT`, if every gateway has pruned one of them
+        """
+        try:
+            return _read(self.client, ledger, first, last)
+        except Refused as refusal:
+            if refusal.code != NOT_KEPT or len(self.addresses) == 1:
+                raise
+            for address in self.addresses:  # only some may be archives
+                with self.client_of([address]) as client:
+                    try:
+                        return _read(client, ledger, first, last)
+                    except Refused:
+                        continue
+            raise
+
+
+def _read(client: Client, ledger: Description, first: int, last: int) -> list[ReadBlock]:
+    found: list[LedgerBlock] = []
+    size = 0
+    with closing(cast("Generator[LedgerBlock]", client.blocks(first, to_height=last))) as stream:
+        for each in stream:
+            found.append(each)
+            size += len(each.block)
+            if size > MOST_BYTES:
+                break
+    events = defaultdict[int, list[Event]](list)
+    for event in client.events(first, to_height=found[-1].height):
+        events[event.height].append(event)
+    clock = ledger.market_clock
+    return [
+        read_block(
+            each, events[each.height], clock.market_s(each.block_time_s) if clock else each.block_time_s
+        )
+        for each in found
+    ]
+
+
+def read_block(stored: LedgerBlock, events: Iterable[Event], time_s: int) -> ReadBlock:
+    """Take a block apart, and give each transaction its events."""
+    block = Block.from_message(cometbft_pb2.Block.FromString(stored.block))
+    emitted = defaultdict[str, list[Event]](list)
+    for event in events:
+        emitted[event.tx_id].append(event)
+    calls = [
+        Call(place, _signed(raw), result, emitted[result.tx_id] if result.status is Status.OK else ())
+        for place, (raw, result) in enumerate(zip(block.txs, stored.results, strict=True))
+    ]
+    return ReadBlock(block, stored.commit, time_s, calls, emitted[""])
+
+
+def _signed(raw: bytes) -> SignedTransaction | None:
+    try:
+        return transactions.decode(raw)
+    except ChaincodeError:
+        return None

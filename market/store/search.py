@@ -1,0 +1,190 @@
+"""Searching the explorer's index: each search is a few look-ups in B-trees, however long the ledger is."""
+
+from collections.abc import Collection
+from itertools import islice
+from typing import Any, Final
+
+import msgspec
+from sqlalchemy import Row, bindparam, select
+
+from market.store.database import (
+    ViewDatabase,
+    explorer_entries,
+    explorer_names,
+    explorer_signers,
+    explorer_state,
+    explorer_terms,
+    explorer_times,
+)
+
+PLACE_BITS: Final = 20
+"""The largest block has room for about 100,000 transactions."""
+
+END: Final = 1 << 62
+HEAD_BYTES: Final = 4
+QUARTER_S: Final = 900
+REFUSED: Final = "refused"
+_AT_ONCE: Final = 500
+
+
+class Entry(msgspec.Struct, frozen=True, kw_only=True):
+    """A transaction, or all that the timers of one block have done.
+
+    Fields
+    ------
+    place : in the block, from 0; None for the timers
+    tx_id : empty for the timers, and for bytes that are no transaction
+    function : of the timers, their first event
+    caller : the party that has signed; empty if that is not known
+    refusal : its code; empty if the transaction was carried out
+    """
+
+    height: int
+    place: int | None
+    time_s: int
+    tx_id: str
+    function: str
+    caller: str
+    refusal: str
+
+    @property
+    def position(self) -> int:
+        """Its key in the index."""
+        return position_of(self.height, self.place)
+
+
+class Indexed(msgspec.Struct, frozen=True, kw_only=True):
+    """The blocks that a search covers; `first_height` is above 1 where gateways had pruned earlier ones."""
+
+    first_height: int
+    height: int
+    time_s: int
+
+
+def position_of(height: int, place: int | None) -> int:
+    """Return one number that sorts as the ledger does; a block's timers come before its transactions."""
+    return height << PLACE_BITS | (0 if place is None else place + 1)
+
+
+def head_of(tx_id: bytes) -> int:
+    """Return the part of an id that is indexed."""
+    return int.from_bytes(tx_id[:HEAD_BYTES], signed=True)
+
+
+def term_of(party_id: str, *, refused: bool) -> str:
+    """Return the term under which such entries are listed; empty: all entries are meant."""
+    return f"{REFUSED} {party_id}".strip() if refused else party_id
+
+
+_entries, _terms, _times = explorer_entries.c, explorer_terms.c, explorer_times.c
+
+
+def _name(column: str) -> Any:  # noqa: ANN401 - a labelled subquery
+    return select(explorer_names.c.name).where(explorer_names.c.number == _entries[column]).label(column)
+
+
+_ENTRIES: Final = select(
+    _entries.position,
+    _entries.time_s,
+    _entries.id_head,
+    _entries.id_tail,
+    *map(_name, ("function", "caller", "refusal")),
+)
+_BY_HEAD: Final = _ENTRIES.where(_entries.id_head == bindparam("head"))
+_NEWEST: Final = (
+    _ENTRIES.where(_entries.position >= bindparam("first"), _entries.position < bindparam("end"))
+    .order_by(_entries.position.desc())
+    .limit(bindparam("most"))
+)
+_BY_TERM: Final = _ENTRIES.where(
+    _entries.position.in_(
+        select(_terms.position)
+        .where(_terms.term == bindparam("term"))
+        .where(_terms.position >= bindparam("first"), _terms.position < bindparam("end"))
+        .order_by(_terms.position.desc())
+        .limit(bindparam("most"))
+    )
+).order_by(_entries.position.desc())
+_NUMBER: Final = select(explorer_names.c.number).where(explorer_names.c.name == bindparam("name"))
+_FROM_TIME: Final = (
+    select(_times.position).where(_times.quarter_s >= bindparam("at_s")).order_by(_times.quarter_s).limit(1)
+)
+_SIGNERS: Final = select(explorer_signers).where(
+    explorer_signers.c.client_id.in_(bindparam("ids", expanding=True))
+)
+
+
+class Search:
+    """Queries on the index; entries come newest first."""
+
+    def __init__(self, database: ViewDatabase) -> None:
+        self._database = database
+
+    def indexed(self) -> Indexed | None:
+        """Return how far the index is; None before its first block."""
+        rows = self._database.rows(select(explorer_state))
+        return next(
+            (Indexed(first_height=r.first_height, height=r.height, time_s=r.time_s) for r in rows), None
+        )
+
+    def by_id(self, beginning: str) -> list[Entry]:
+        """Return the transactions whose id begins with these lower-case hexadecimal digits, 8 or more."""
+        rows = self._database.rows(_BY_HEAD, head=head_of(bytes.fromhex(beginning[: 2 * HEAD_BYTES])))
+        found = [each for each in map(_entry, rows) if each.tx_id.startswith(beginning)]
+        return sorted(found, key=lambda each: -each.position)
+
+    def entries(
+        self,
+        *,
+        most: int,
+        party_id: str = "",
+        refused: bool = False,
+        during: range | None = None,
+        since: int = 0,
+        before: int = END,
+    ) -> list[Entry]:
+        """Return the newest entries between two positions.
+
+        Parameters
+        ----------
+        party_id : only those that this party has signed, or that name it in argument, result or event
+        during : only those of these Unix seconds, from a quarter hour to another
+        """
+        first, end = (0, END) if during is None else map(self._position_at, (during.start, during.stop))
+        within = {"first": max(first, since), "end": min(end, before), "most": most}
+        term = term_of(party_id, refused=refused)
+        if not term:
+            return list(map(_entry, self._database.rows(_NEWEST, **within)))
+        known = self._database.rows(_NUMBER, name=term)
+        return (
+            list(map(_entry, self._database.rows(_BY_TERM, term=known[0].number, **within))) if known else []
+        )
+
+    def knows(self, party_id: str) -> bool:
+        """Tell whether any entry names a party."""
+        return bool(self._database.rows(_NUMBER, name=party_id))
+
+    def signers(self, client_ids: Collection[str]) -> dict[str, str]:
+        """Return the party of each key that the index has seen introduced."""
+        found, ids = {}, iter(client_ids)
+        while some := list(islice(ids, _AT_ONCE)):
+            found |= {row.client_id: row.party_id for row in self._database.rows(_SIGNERS, ids=some)}
+        return found
+
+    def _position_at(self, at_s: int) -> int:
+        rows = self._database.rows(_FROM_TIME, at_s=at_s)
+        return int(rows[0].position) if rows else END
+
+
+def _entry(row: Row[Any]) -> Entry:
+    position, time_s, head, tail, function, caller, refusal = row
+    height, number = divmod(position, 1 << PLACE_BITS)
+    return Entry(
+        height=height,
+        place=number - 1 if number else None,
+        time_s=time_s,
+        tx_id="" if head is None else (head.to_bytes(HEAD_BYTES, signed=True) + tail).hex(),
+        function=function,
+        caller=caller or "",
+        refusal=refusal or "",
+    )
