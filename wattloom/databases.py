@@ -48,6 +48,9 @@ DRIVERS: Final = {"sqlite": "sqlite+pysqlite", "postgresql": "postgresql+psycopg
 _ONE_WRITER: Final = text("SELECT pg_advisory_xact_lock(7470)")
 _BUSY_S: Final = 30
 
+_NOTICE_LOSS: Final = {"connect_timeout": 5, "keepalives_idle": 30, "tcp_user_timeout": 30_000}
+"""Else a PostgreSQL server whose machine is gone holds its caller for hours. The URL has precedence."""
+
 
 class Database:
     """One database, which several processes of a service may share.
@@ -177,7 +180,7 @@ class Database:
         """Return an engine whose transactions begin so in SQLite; None: one without transactions."""
         options = {"pool_pre_ping": not self._is_sqlite} if begin else {"isolation_level": "AUTOCOMMIT"}
         try:
-            engine = create_engine(self.url, **options)
+            engine = create_engine(self.url, connect_args=_connect_args(self.url), **options)
         except (ArgumentError, NoSuchModuleError) as error:
             raise DatabaseUnusable(url=self.url, reason=_first_line(error)) from error
         if self._is_sqlite:
@@ -185,6 +188,27 @@ class Database:
         if self._is_sqlite and begin:
             event.listen(engine, "begin", lambda connection: connection.exec_driver_sql(begin))
         return engine
+
+
+def require_reachable(url: str) -> None:
+    """Raise `DatabaseUnusable` unless a database answers; an SQLite file that is not made yet passes."""
+    url = _normal(url)
+    if url.startswith("sqlite") and not Path(make_url(url).database or "").exists():
+        return
+    engine = create_engine(url, connect_args=_connect_args(url))
+    try:
+        with engine.connect() as connection:
+            inspect(connection).has_table("alembic_version")
+    except SQLAlchemyError as error:
+        raise DatabaseUnusable(url=url, reason=_first_line(error)) from error
+    finally:
+        engine.dispose()
+
+
+def _connect_args(url: str) -> dict[str, int]:
+    stated = make_url(url).query
+    unstated = {name: value for name, value in _NOTICE_LOSS.items() if name not in stated}
+    return {} if url.startswith("sqlite") else unstated
 
 
 def _normal(url: str) -> str:

@@ -5,7 +5,8 @@ import socket
 import tempfile
 import threading
 import time
-from contextlib import ExitStack
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Final, Literal
 
@@ -67,6 +68,14 @@ def portal(
             "X-Forwarded-For header names visitors for rate limits. Default: 127.0.0.1 and ::1.",
         ),
     ] = None,
+    metrics_port: Annotated[
+        int | None,
+        typer.Option(
+            min=1,
+            max=65_535,
+            help="Loopback port for Prometheus metrics and /healthz, such as 9481. Default: no metrics.",
+        ),
+    ] = None,
 ) -> None:
     """Serve the web portal, where homes see their energy and bills.
 
@@ -78,9 +87,17 @@ def portal(
     host, _, port = address.rpartition(":")
     if origin.startswith("https:") and not proxies and host.strip("[]") not in (*THIS_MACHINE, "localhost"):
         warn("visitors behind a proxy on another host share one rate limit; name it with --trusted-proxy")
-    with until_stopped():
-        town = Town(folder)
-        server = _server(town, address, origin=origin, proxies=proxies, is_replayed=replayed)
+    with (
+        until_stopped(),
+        _server(
+            town := Town(folder),
+            address,
+            origin=origin,
+            proxies=proxies,
+            is_replayed=replayed,
+            metrics_port=metrics_port,
+        ) as server,
+    ):
         tell(f"the portal of {town.settings.organisation} is at {origin or f'http://localhost:{port}'}")
         gc.freeze()  # else each full collection walks all loaded libraries, while pages wait
         server.run()
@@ -167,8 +184,9 @@ def demo(
         replayed = example.open_example(to or Path(scratch) / "town", homes=homes, data=data)
         town, from_s = replayed.town, example.shown_from_s(replayed)
         found: list[Endpoint] = []
+        ending.enter_context(town.take_duties(tell))
         example.let_in(replayed)
-        server = _server(town, address, is_replayed=True, ledger=lambda: found[0])
+        server = ending.enter_context(_server(town, address, is_replayed=True, ledger=lambda: found[0]))
         pages = threading.Thread(target=server.run, daemon=True)
         pages.start()
         ending.callback(pages.join)  # before the folder goes, in which a late page would make new files
@@ -204,6 +222,7 @@ def _last_url(town: Town) -> str:
         return URL
 
 
+@contextmanager
 def _server(
     town: Town,
     address: str,
@@ -212,17 +231,22 @@ def _server(
     proxies: "Sequence[str]" = (),
     is_replayed: bool,
     ledger: "Callable[[], Endpoint] | None" = None,
-) -> "Server":
-    """Return a server of the town's pages; end the command if its port is taken."""
+    metrics_port: int | None = None,
+) -> Iterator["Server"]:
+    """Give a server of the town's pages, with its tasks and metrics; end the command if its port is taken."""
+    from prometheus_client import CollectorRegistry, ProcessCollector
+
     from market.portal.app import create_app
     from market.portal.context import Portal
     from market.portal.notices.sending import keep_sending
     from market.portal.people.accounts import Accounts
     from market.portal.proxies import THIS_MACHINE, pin_origin
     from market.portal.server import serve
+    from market.service.health.heartbeat import beating
     from market.service.ledger import endpoint_of
     from market.service.views import open_views
     from market.store.views import Views
+    from wattloom.monitoring import serving_metrics
 
     host, port = address.rpartition(":")[0].strip("[]"), int(address.rpartition(":")[2])
     try:
@@ -254,6 +278,10 @@ def _server(
     elif ledger is None:  # not the demo, which answers by any name; a tunnel may bring it to any port
         app.config["TRUSTED_HOSTS"] = ["localhost", "127.0.0.1"]
     if town.settings.mail is not None:
-        sending = (app, pages, town.settings.mail, url)
-        threading.Thread(target=keep_sending, args=sending, daemon=True).start()
-    return serve(app, last_s, host=host, port=port, proxies=proxies or THIS_MACHINE)
+        keep_sending(app, pages, town.settings.mail, url)
+    ProcessCollector(registry=(registry := CollectorRegistry()))
+    with (
+        serving_metrics(metrics_port, registry, pages.health.checks, organisation=town.settings.organisation),
+        beating(town, "portal", pages.tasks),
+    ):
+        yield serve(app, last_s, host=host, port=port, proxies=proxies or THIS_MACHINE)

@@ -1,10 +1,10 @@
 """`wattloom market`: make a community's market, run it, and replay measured days."""
 
-import asyncio
 import shutil
 import time
 from contextlib import closing
 from datetime import date, datetime, timedelta
+from functools import partial
 from pathlib import Path
 from typing import Annotated
 
@@ -194,46 +194,36 @@ app.command("readings")(readings)
 
 
 @app.command()
-def serve(folder: Folder) -> None:
+def serve(
+    folder: Folder,
+    metrics_port: Annotated[
+        int | None,
+        typer.Option(
+            min=1,
+            max=65_535,
+            help="Loopback port for Prometheus metrics and /healthz, such as 9480. Default: no metrics.",
+        ),
+    ] = None,
+) -> None:
     """Run the market until interrupted: trade, import readings, and bill, day after day.
 
     This process plans for all homes, so it holds their data and keys. It steers their devices if
     market.toml names an MQTT broker. Run `wattloom market portal` beside it for the web pages.
     """
     from market.devices.hosted import MqttHouses
-    from market.service.clock import LiveClock
-    from market.service.hosting import Houses, SilentHouses
-    from market.service.ledger import clock_of, running_ledger
-    from market.service.live_balance import open_transformer
-    from market.service.market import Market
-    from market.service.run import run
-    from market.service.views import keeping_views
+    from market.service.hosting import SilentHouses
+    from market.service.serving import serve_market
 
     logs.configure("info")
     town = Town(folder)
-
-    async def main(houses: Houses) -> None:
-        records = town.records()
-        async with running_ledger(town, LiveClock()) as endpoint:
-            tell(f"the market of {town.settings.organisation} runs; its ledger is at {endpoint.addresses[0]}")
-            clock = await clock_of(town, endpoint)
-            market = Market(town, records, endpoint, clock, houses)
-            market.hosting.balance.meter = open_transformer(town.settings, town.path)
-            ticking = asyncio.create_task(market.hosting.keep_ticking(market.homes))
-            try:
-                async with keeping_views(market):
-                    await run(market)
-            finally:
-                ticking.cancel()
-                market.hosting.close()
-
+    run = partial(serve_market, town, metrics_port=metrics_port, tell=tell)
     try:
         with town.take_duties(tell):
             if (broker := town.settings.mqtt) is None:
-                run_until_stopped(main(SilentHouses()))
+                run_until_stopped(run(SilentHouses()))
             else:
                 with closing(MqttHouses(broker, town.path, town.settings.zone)) as houses:
-                    run_until_stopped(main(houses))
+                    run_until_stopped(run(houses))
     except KeyboardInterrupt:
         tell("stopped; the next start goes on from here")
 

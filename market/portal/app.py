@@ -11,7 +11,7 @@ from flask.typing import ResponseReturnValue
 from werkzeug.exceptions import HTTPException, SecurityError
 
 from identity import files
-from market.portal import description
+from market.portal import description, health
 from market.portal.console import pages as console
 from market.portal.context import Portal
 from market.portal.home import agent_api, agent_place, consent, devices, home_data, keys, meter
@@ -52,6 +52,7 @@ PAGES: Final = (
     sign_in.bp,
     unsent.bp,
     description.bp,
+    health.bp,
 )
 
 NAVIGATION: Final = (

@@ -15,10 +15,12 @@ from market.portal.formats import EXTENSION
 from market.portal.people.accounts import Account, Accounts
 from market.portal.people.throttle import Throttle
 from market.portal.today.page_cache import PageCache
+from market.service.health.checks import Health
 from market.service.records import Records
 from market.service.town import Town
 from market.store.views import Views
 from market.tariffs.tariff import SlotPrices, Tariff
+from wattloom.supervision import Supervisor
 
 
 @dataclass(frozen=True, eq=False)
@@ -29,6 +31,7 @@ class Portal:
     ----------
     now_s : the market's time, Unix seconds; in a replay it is not life's
     ledger : tells how to reach the ledger, for people's own orders
+    tasks : supervises the portal's background tasks; their checks stand in the town's list
     guesses : wrong passwords or codes for a name from one source, such as a network
     by_name, by_address : attempts of unknown browsers for a name from anywhere, and for any name by a network
     """
@@ -39,10 +42,16 @@ class Portal:
     accounts: Accounts
     now_s: Callable[[], float]
     ledger: Callable[[], Endpoint]
+    tasks: Supervisor = field(default_factory=Supervisor)
     pages: PageCache = field(default_factory=PageCache)
     guesses: Throttle = field(default_factory=lambda: Throttle(most=10, within_s=300))
     by_name: Throttle = field(default_factory=lambda: Throttle(most=50, within_s=300))
     by_address: Throttle = field(default_factory=lambda: Throttle(most=30, within_s=300))
+
+    @cached_property
+    def health(self) -> Health:
+        """The town's checks."""
+        return Health(self.town, self.records, self.views)
 
     @cached_property
     def tariff(self) -> Tariff:

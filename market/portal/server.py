@@ -9,14 +9,16 @@ from typing import Final, cast
 
 import uvicorn
 from flask import Flask
-from sqlalchemy.exc import SQLAlchemyError
 
 from market.portal.asgi import Message, Receive, Send, refuse, show_page
+from market.portal.context import Portal
+from market.portal.formats import EXTENSION
 from market.portal.people.access import current_account
 from market.portal.proxies import THIS_MACHINE
 from market.portal.today.page_cache import KEPT_S
-from wattloom.logs import log
+from wattloom.health import Part, State
 from wattloom.rpc.server import allow_many_connections
+from wattloom.supervision import Task
 
 THREADS: Final = 8
 TODAY: Final = frozenset({"/today", "/today.json"})
@@ -29,6 +31,15 @@ CLOSING_S: Final = 10
 """So long a server that ends waits for pages that are being drawn."""
 BEAT_S: Final = 25.0
 """Proxies close streams that are silent for longer."""
+
+NEWS: Final = Task(
+    Part.PORTAL,
+    "news",
+    "People with an open page: it does not show new slots by itself.",
+    "Remove the cause that the check names.",
+    does="open pages are told of news",
+    fails_as=State.WARNING,
+)
 
 
 class Server:
@@ -103,11 +114,12 @@ class Server:
 
     async def _look(self) -> None:
         """Tell listeners of news one by one, the longest waiting first."""
+        tasks = cast("Portal", self._app.extensions[EXTENSION]).tasks
         while True:
-            try:
+            newest = None
+            with tasks.attempt(NEWS):
                 newest = await asyncio.to_thread(self._news)
-            except SQLAlchemyError as error:
-                log.warning("open pages wait for the database", reason=type(error).__name__)
+            if newest is None:
                 await asyncio.sleep(LOOK_S)
                 continue
             if self._newest not in (None, newest):

@@ -6,6 +6,7 @@ from datetime import datetime
 from pathlib import Path
 from typing import Final
 
+from market.service.town import SIMULATED
 from network.consortium import processes
 from network.consortium.checks import with_free_ports
 from network.consortium.create import create_network
@@ -35,7 +36,7 @@ def network_of(town: Path) -> Path:
 def make_network(path: Path, *, start: datetime, speed: int) -> NetworkFolder:
     """Make a network whose contracts' time begins now at `start`."""
     spec = NetworkSpec(
-        chain_id="town-replay",
+        chain_id=SIMULATED,
         organisations=list(MEMBERS),
         parameters=Parameters(heartbeat_s=1),
         market_clock=ClockSpec(start=start, speed=speed),

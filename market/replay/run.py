@@ -7,6 +7,7 @@ from market.replay.own_agents import own_agents
 from market.replay.result import TownResult, result_of
 from market.replay.town import Replayed
 from market.service.clock import Clock, ReplayClock
+from market.service.health.heartbeat import beating
 from market.service.ledger import clock_of, running_ledger
 from market.service.market import Market
 from market.service.run import Told, run
@@ -37,9 +38,11 @@ async def replay(
         from_s = replayed.start_s if isinstance(clock, ReplayClock) else None  # it may have jumped already
         market = Market(replayed.town, records, endpoint, clock, replayed.houses)
         try:
-            async with keeping_views(market) as keeper, own_agents(market, replayed.houses):
-                await run(market, from_s=from_s, until_s=replayed.end_s, told=told)
-                await keeper.caught_up()
+            with beating(replayed.town, "service", market.tasks) as beat:
+                beat.gateways = endpoint.addresses
+                async with keeping_views(market) as keeper, own_agents(market, replayed.houses):
+                    await run(market, from_s=from_s, until_s=replayed.end_s, told=told)
+                    await keeper.caught_up()
             return await result_of(market, replayed.first, replayed.days)
         finally:
             await market.close()

@@ -27,7 +27,7 @@ from market.replay.network import fitting_speed, make_network, network_of
 from market.service.agenda import Duty, events_of
 from market.service.membership import Membership, membership
 from market.service.settings import TEMPLATE, SettingsError
-from market.service.town import SETTINGS, Town
+from market.service.town import SETTINGS, SIMULATED, Town
 from market.tariffs.sources import PriceSource
 from market.tariffs.tariff import NoPrice, Tariff, TariffError, read_tariff, tariff_file
 from wattloom.logs import log
@@ -207,7 +207,7 @@ def _join_network(path: Path, measured: MeasuredDays, first: date, speed: int) -
 def _make(path: Path, measured: MeasuredDays, tariff: str, first: date, place: Membership | None) -> Town:
     settings = TEMPLATE.substitute(
         organisation="town",
-        chain_id="town-replay",
+        chain_id=SIMULATED,
         time_zone=str(measured.zone).removeprefix("UTC"),
         tariff="tariff.yaml",
         slot_minutes=measured.slot_s // 60,

@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import date, datetime, timedelta
 from enum import IntEnum
+from typing import Final
 
 from market.local_time import day_start_s, local_time
 from market.service.settings import MarketSettings, since_midnight
@@ -38,6 +39,27 @@ class Event:
     duty: Duty
     subject_s: int
     latest_s: int
+
+
+WAITS: Final = "waits"
+"""What the journal says of a duty that fails or lacks prices: it is tried again after each other one."""
+
+INCOMPLETE: Final = "incomplete"
+"""What it says of one that has run, but has left homes without their bill or invoice."""
+
+TOO_LATE: Final = "it was too late"
+"""Why a duty is skipped that has not failed."""
+
+
+class Incomplete(str):
+    """The note of a duty whose outcome is `INCOMPLETE`."""
+
+    __slots__ = ()
+
+
+def outcome_of(note: str) -> str:
+    """Return what the journal says of a duty that has run."""
+    return INCOMPLETE if isinstance(note, Incomplete) else "done"
 
 
 SLOT_WITHIN_S = DAY_S

@@ -16,7 +16,7 @@ from market.billing.settlement import make_statements, settle
 from market.billing.signed_readings import commit
 from market.data.quality import Quality
 from market.holds.declarations import PrivateTrade
-from market.service.agenda import Event
+from market.service.agenda import Event, Incomplete
 from market.service.erasure import erase_due
 from market.service.market import Market
 from market.service.private_trades import LATE_DAYS, billed_otherwise, declared_trades, trades_of_day
@@ -40,7 +40,7 @@ async def bill_days(market: Market, event: Event) -> str:
     for day_start_s in billed_otherwise(market, private, at_s=event.at_s):
         market.records.make_due(day_start_s)
     await _find_let_down(market, market.day(event.subject_s))
-    due = market.records.due_days()
+    due, is_complete = market.records.due_days(), True
     for day_start_s in sorted({*due, event.subject_s}):
         if market.slots_of(market.day(day_start_s)).stop > market.clock.seconds():
             continue  # a file has the first hours of a day that is not over
@@ -49,12 +49,14 @@ async def bill_days(market: Market, event: Event) -> str:
         except Refused as refusal:
             log.warning("bills refused", day=str(market.day(day_start_s)), reason=str(refusal))
             market.records.make_due(day_start_s)
-            note = f"the ledger refuses the bills: {refusal.code}; they are tried again tomorrow"
+            note = Incomplete(f"the ledger refuses the bills: {refusal.code}; they are tried again tomorrow")
         else:
             if day_start_s in due:
                 market.records.settle_day(day_start_s, due[day_start_s])
+        is_complete &= not isinstance(note, Incomplete)
         notes.append(note if day_start_s == event.subject_s else f"{market.day(day_start_s)}: {note}")
-    return "; ".join(reversed(notes))
+    told = "; ".join(reversed(notes))
+    return told if is_complete else Incomplete(told)
 
 
 async def _find_let_down(market: Market, yesterday: date) -> None:
@@ -91,13 +93,14 @@ async def bill_day(market: Market, day_start_s: int, private: Sequence[PrivateTr
     day = market.day(day_start_s)
     slots, period = market.slots_of(day), await market.period(day)
     if period is None:
-        return "no bills: the market was not open on that day"
+        has_begun = day >= min(market.town.tariffs.first_days(), default=date.max)
+        return (Incomplete if has_begun else str)("no bills: the market was not open on that day")
     if market.clock.seconds() + MARGIN_S > period.closes_s:
-        return "readings came too late to correct the bills"
+        return Incomplete("readings came too late to correct the bills")
     known, missing = readings_of(market.town, market.records, day)
     lacking = f"; no readings of {', '.join('/'.join(each.meters) for each in missing)}" if missing else ""
     if not known:
-        return f"no bills: no home's readings are complete{lacking}"
+        return (Incomplete if missing else str)(f"no bills: no home's readings are complete{lacking}")
     parties = [market.town.party(home) for home in known]
     private = trades_of_day(market, private, day)
     statements = make_statements(
@@ -118,4 +121,5 @@ async def bill_day(market: Market, day_start_s: int, private: Sequence[PrivateTr
     amounts = await settle(market.utility, statements)
     total = sum(amounts.values()) / NANO
     by_meter = f", {len(measured)} by their meters" if measured else ""
-    return f"{len(known)} homes billed{by_meter}, {total:.2f} in all{lacking}"
+    told = f"{len(known)} homes billed{by_meter}, {total:.2f} in all{lacking}"
+    return Incomplete(told) if missing else told

@@ -57,20 +57,20 @@ class LedgerClock:
     """The time in which the contracts of a test ledger live; it waits for nobody."""
 
     def __init__(self, clock: MarketClock) -> None:
-        self._clock, self.pace = clock, clock.speed
+        self.rule, self.pace = clock, clock.speed
 
     def seconds(self) -> float:
         """Return Unix seconds."""
-        return self._clock.market_s(int(time.time()))
+        return self.rule.market_s(int(time.time()))
 
     def machine_s(self, time_s: int) -> int:
         """Return when it is `time_s` by the machine's clock."""
-        return self._clock.machine_s(time_s)
+        return self.rule.machine_s(time_s)
 
     async def wait_until(self, time_s: int) -> None:
         """Sleep until then."""
         while self.seconds() < time_s:
-            await asyncio.sleep(min(max(self._clock.machine_s(time_s) - time.time(), 0.1), 60.0))
+            await asyncio.sleep(min(max(self.rule.machine_s(time_s) - time.time(), 0.1), 60.0))
 
 
 class ReplayClock:

@@ -17,10 +17,19 @@ from market.data.quality import Quality
 from market.service.clock import Clock
 from market.service.live_balance import LiveBalance
 from market.service.records import Records
-from wattloom.logs import log
+from wattloom.health import Part
+from wattloom.supervision import Supervisor, Task
 
 TICK_S: Final = 15
 """So often hosted agents read and steer real devices."""
+
+TICKING: Final = Task(
+    Part.MARKET,
+    "ticking",
+    "Homes whose devices the market steers: set points expire, and devices return to their normal mode.",
+    "Remove the cause that the check names.",
+    does="hosted agents read and steer devices, and make the live balance",
+)
 
 
 class Houses(Protocol):
@@ -55,9 +64,12 @@ class SilentHouses:
 class Hosting:
     """The agents of hosted homes, which share a ledger and a store, and follow the live balance."""
 
-    def __init__(self, ledger: Ledger, store: Records, houses: Houses, clock: Clock) -> None:
+    def __init__(
+        self, ledger: Ledger, store: Records, houses: Houses, clock: Clock, tasks: Supervisor | None = None
+    ) -> None:
         self.houses = houses
-        self.balance = LiveBalance(store)
+        self._tasks = tasks or Supervisor()
+        self.balance = LiveBalance(store, self._tasks)
         self._ledger, self._store, self._clock = ledger, store, clock
         self._agents: dict[str, Agent] = {}
         self._linked_as: dict[str, Household] = {}
@@ -87,16 +99,13 @@ class Hosting:
     async def keep_ticking(self, homes: Sequence[Household]) -> NoReturn:
         """Let agents read and steer real devices, beside the service's duties, until cancelled."""
         self.agents_of([each for each in homes if each.is_hosted])
-        while True:
-            try:
-                async with self._busy:
-                    today = self._ledger.calendar.day(int(self._clock.seconds()))
-                    await self._tick(
-                        [each for each in self._agents.values() if each.household.takes_part(today)]
-                    )
-            except Exception:  # a flaw must not end the market; set points expire by themselves
-                log.exception("a tick of the hosted agents fails")
-            await asyncio.sleep(TICK_S)
+
+        async def tick() -> None:
+            async with self._busy:
+                today = self._ledger.calendar.day(int(self._clock.seconds()))
+                await self._tick([each for each in self._agents.values() if each.household.takes_part(today)])
+
+        await self._tasks.repeat(TICKING, tick, every_s=TICK_S)
 
     def close(self) -> None:
         """Return all devices to their normal mode."""

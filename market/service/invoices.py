@@ -1,6 +1,7 @@
 """Each month: invoices for the month before, corrections of earlier ones, and files for the bank."""
 
 import asyncio
+import dataclasses
 from datetime import date, timedelta
 from typing import Final
 
@@ -10,8 +11,9 @@ from market.billing.billed import read_billed
 from market.billing.collection import read_accounts
 from market.billing.customers import Customers, read_customers
 from market.billing.invoices import make_month
-from market.service.agenda import Event
+from market.service.agenda import INCOMPLETE, Duty, Event, Incomplete, outcome_of
 from market.service.market import Market
+from wattloom.errors import WattloomError
 
 CUSTOMERS: Final = "customers.yaml"
 """Names, addresses and banks of the homes; without it nobody gets an invoice."""
@@ -36,7 +38,24 @@ async def write_invoices(market: Market, event: Event) -> str:
         notes.append(
             f"{months[0]:%Y-%m}: bill by hand the days on which the market was closed: {', '.join(lost)}"
         )
-    return "; ".join(filter(None, notes)) or "no invoices: nothing is new"
+    told = "; ".join(filter(None, notes)) or "no invoices: nothing is new"
+    return Incomplete(told) if any(isinstance(each, Incomplete) for each in notes) else told
+
+
+async def write_held_back(market: Market, bills: Event) -> None:
+    """After a morning's bills, write the invoices that were held back; their entry in the journal follows."""
+    entry, today = market.records.last_of(Duty.INVOICES), market.day(bills.at_s)
+    if entry is None or entry.outcome != INCOMPLETE or entry.at_s >= bills.at_s:
+        return
+    if today.day == market.settings.day.invoices_on:  # the next duty writes them
+        return
+    try:
+        note = await write_invoices(market, dataclasses.replace(bills, subject_s=entry.subject_s))
+    except WattloomError as error:  # the bills are done all the same
+        note = Incomplete(error)
+    market.records.note(
+        Event(entry.at_s, entry.duty, entry.subject_s, bills.latest_s), outcome_of(note), note
+    )
 
 
 async def _write_month(market: Market, first: date, *, today: date) -> str:
@@ -68,7 +87,7 @@ async def _write_month(market: Market, first: date, *, today: date) -> str:
     )
     notes += [f"{first:%Y-%m}, {home}: {sentences[0]}" for home, sentences in made.wrong.items()]
     notes += [f"{day}: {sentences[0]}" for day, sentences in made.imbalances.items()]
-    return "; ".join(notes)
+    return Incomplete("; ".join(notes)) if made.wrong else "; ".join(notes)
 
 
 async def _closed_days(market: Market, first: date) -> list[date]:

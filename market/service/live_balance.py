@@ -12,13 +12,23 @@ from market.agents.agent import Agent
 from market.agents.balance import FRESH_S, Balance, Signal
 from market.agents.batch import signal_in
 from market.agents.household import Household
-from market.agents.ports import DeviceError, Devices
+from market.agents.ports import Devices
 from market.service.records import Records
 from market.service.settings import MarketSettings
-from wattloom.logs import log
+from wattloom.health import Part, State
+from wattloom.supervision import Supervisor, Task
 
 TRANSFORMER: Final = Household(home="grid.transformer", meter="transformer", connection_kw=1_000)
 """The meter is read as a home without devices, under a name that no home can have."""
+
+METERING: Final = Task(
+    Part.MARKET,
+    "transformer",
+    "Homes that follow the live balance: it lacks the homes that do not report.",
+    "See that the meter under [transformer] in market.toml runs and can be reached.",
+    does="the transformer's meter is read",
+    fails_as=State.WARNING,
+)
 
 
 def open_transformer(settings: MarketSettings, folder: Path) -> Devices | None:
@@ -38,11 +48,11 @@ class LiveBalance:
     meter : at the transformer; None: reports alone make the balance
     """
 
-    def __init__(self, records: Records) -> None:
+    def __init__(self, records: Records, tasks: Supervisor | None = None) -> None:
         self.meter: Devices | None = None
         self._records, self._balance = records, Balance()
         self._at_home: dict[str, Household] = {}
-        self._may_have_rows, self._meter_fault = True, ""
+        self._may_have_rows, self._tasks = True, tasks or Supervisor()
 
     def expect(self, homes: Sequence[Household]) -> None:
         """Take note of the homes that take part now; those with their own agent may report."""
@@ -59,7 +69,8 @@ class LiveBalance:
                     self._balance.tell(home, report, at_s=told_s, connection_kw=known.connection_kw)
         signal = signal_in(self._balance, agents, at_s)
         if self.meter is not None:
-            self._read(self.meter, at_s)
+            with self._tasks.attempt(METERING):
+                self._balance.meter(self.meter.read(at_s).grid_w, at_s=at_s)
             signal = self._balance.signal(at_s)
         if uses_records:
             self._records.put_signal(signal if self._may_have_rows else None)
@@ -69,12 +80,3 @@ class LiveBalance:
         """Let the meter go."""
         if self.meter is not None:
             self.meter.close()
-
-    def _read(self, meter: Devices, at_s: int) -> None:
-        fault = ""
-        try:
-            self._balance.meter(meter.read(at_s).grid_w, at_s=at_s)
-        except DeviceError as error:
-            if (fault := str(error)) != self._meter_fault:
-                log.warning("the live balance goes on without the transformer's meter", reason=fault)
-        self._meter_fault = fault

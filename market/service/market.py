@@ -19,6 +19,7 @@ from market.service.hosting import Hosting, Houses, SilentHouses
 from market.service.records import Records
 from market.service.town import Town
 from network.client import AsyncClient, Refused, list_all_async
+from wattloom.supervision import Supervisor
 
 __all__ = ["Market", "SilentHouses", "submit_once"]
 
@@ -33,6 +34,7 @@ class Market:
     ----------
     homes : those that take part on the day that is worked on, in the order of all arrays
     hosting : the agents of those that have none of their own
+    tasks : supervises the service's background tasks; their checks stand in the town's list
     on_ledger : names of the homes that the ledger knows
     connections_kw : the connection of each of them, as the ledger was last told
     lacks_days : whether one of the days to come could not be opened
@@ -40,13 +42,20 @@ class Market:
     """
 
     def __init__(
-        self, town: Town, records: Records, endpoint: Endpoint, clock: Clock, houses: Houses
+        self,
+        town: Town,
+        records: Records,
+        endpoint: Endpoint,
+        clock: Clock,
+        houses: Houses,
+        tasks: Supervisor | None = None,
     ) -> None:
         self.town: Final = town
         self.settings: Final = town.settings
         self.records: Final = records
         self.clock: Final = clock
-        self.hosting: Final = Hosting(HostedLedger(self), records, houses, clock)
+        self.tasks: Final = tasks or Supervisor()
+        self.hosting: Final = Hosting(HostedLedger(self), records, houses, clock, self.tasks)
         self.homes: Sequence[Household] = records.households()
         self.on_ledger: set[str] = set()
         self.connections_kw: dict[str, float] = {}

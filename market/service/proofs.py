@@ -17,12 +17,26 @@ from market.tariffs.sealed import seal
 from market.tariffs.spot import SpotPrices
 from network.client import AsyncClient, Client, ClientError
 from network.proofs import Lineage
+from wattloom.health import Part, State
 from wattloom.logs import log
+from wattloom.supervision import Supervisor, Task
 
 LINEAGE: Final = "validators.json"
 
 LOOK_EVERY_S: Final = 600
 """Pruned nodes keep at least 100,000 blocks, which take many hours."""
+
+FIRST_PROVABLE: Final = 3
+"""A state is proven by the next block's header, and that by the commit in the block after it."""
+
+LINEAGE_KEPT: Final = Task(
+    Part.MARKET,
+    "proofs",
+    "Homes that check a bill: if validators change meanwhile, proofs of bills may need an archive node.",
+    "Remove the cause that the check names.",
+    does="keeps the changes of validators for proofs of bills",
+    fails_as=State.WARNING,
+)
 
 
 def sealed_tariff(town: Town, day: date, spot: SpotPrices | None) -> str:
@@ -92,11 +106,13 @@ async def update_lineage(town: Town, client: AsyncClient) -> None:
         files.replace(town.path / LINEAGE, encode(lineage), mode=files.PUBLIC)
 
 
-async def keep_lineage(town: Town, client: AsyncClient) -> None:
+async def keep_lineage(town: Town, client: AsyncClient, tasks: Supervisor) -> None:
     """Follow a network's validators without end; those of a solo ledger never change."""
-    while town.settings.ledger.gateways:
-        try:
-            await update_lineage(town, client)
-        except (ClientError, OSError) as error:
-            log.warning("proofs of bills may need an archive node", reason=str(error))
-        await asyncio.sleep(LOOK_EVERY_S)
+
+    async def look() -> None:
+        while (await client.describe()).height < FIRST_PROVABLE:  # a new network has nothing to prove yet
+            await asyncio.sleep(1)
+        await update_lineage(town, client)
+
+    if town.settings.ledger.gateways:
+        await tasks.repeat(LINEAGE_KEPT, look, every_s=LOOK_EVERY_S)

@@ -326,9 +326,15 @@ class Records:
         with self._database.reading() as connection:
             return [Entry(row.at_s, Duty(row.duty), *row[2:]) for row in connection.execute(newest)]
 
-    def entries(self, outcome: str) -> list[Entry]:
+    def last_of(self, duty: Duty) -> Entry | None:
+        """Return the newest entry of one duty."""
+        row = next(iter(self._database.rows(_LAST_ENTRY.where(journal.c.duty == int(duty)))), None)
+        return None if row is None else Entry(row.at_s, duty, *row[2:])
+
+    def entries(self, outcome: str, *, from_s: int = 0) -> list[Entry]:
         """Return the journal's entries of one outcome, the oldest first."""
-        found = select(journal).where(journal.c.outcome == outcome).order_by(*journal.primary_key)
+        found = select(journal).where(journal.c.outcome == outcome, journal.c.at_s >= from_s)
+        found = found.order_by(*journal.primary_key)
         with self._database.reading() as connection:
             return [Entry(row.at_s, Duty(row.duty), *row[2:]) for row in connection.execute(found)]
 

@@ -4,18 +4,20 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Final
 
-from market.service.agenda import Duty, Event, agenda, events_of
+from market.service.agenda import TOO_LATE, WAITS, Duty, Event, agenda, events_of, outcome_of
 from market.service.bills import bill_days
-from market.service.invoices import write_invoices
+from market.service.invoices import write_held_back, write_invoices
 from market.service.ledger import extend_certificate
 from market.service.market import Market
 from market.service.opening import gather, open_days, prepare
 from market.service.sessions import agree_on_day
 from market.service.slots import live_slot
 from market.service.spot_prices import PricesAwaited, await_prices, set_prices
-from network.client import ClientError
-from wattloom.errors import WattloomError
+from wattloom.health import Part, is_foreseen, reason_of
 from wattloom.logs import log
+from wattloom.supervision import Task
+
+__all__ = ["AGENDA", "DUTIES", "SKIPPED", "WAITS", "Told", "run"]
 
 RETRY_S: Final = 10
 LONGEST_PAUSE_S: Final = 600
@@ -24,10 +26,15 @@ LONGEST_PAUSE_S: Final = 600
 MOST_LAG_S, LOOK_AGAIN_S, LOOKS = 30, 0.25, 80
 """A ledger whose time is further behind is awaited, for twenty seconds at most."""
 
-SKIPPED: Final = "skipped: it was too late"
+SKIPPED: Final = f"skipped: {TOO_LATE}"
 
-WAITS: Final = "waits"
-"""What the journal says of a duty that fails or lacks prices: it is tried again after each other one."""
+AGENDA: Final = Task(
+    Part.MARKET,
+    "agenda",
+    "All homes: plans, orders, bills and invoices wait.",
+    "Remove the cause that the check names. The service then makes up for what it has missed.",
+    does="does each duty at its time",
+)
 
 Told = Callable[[Event, str], None]
 """Called after each event with what came of it, in words."""
@@ -40,11 +47,12 @@ async def run(
 
     What was missed is made up for while it is not too late, and else skipped, which the journal says. A duty
     that fails, such as for a mistake in a file, holds up no other. With an empty journal the agenda begins
-    after `from_s`, or now.
+    after `from_s`, or now. If the records are away this raises, and can be called again.
     """
+    last = market.records.last_entry()
     await prepare(market)
     await set_prices(market)
-    last = market.records.last_entry()
+    market.tasks.works(AGENDA)
     after = (from_s or int(market.clock.seconds()), max(Duty)) if last is None else (last.at_s, last.duty)
     log.info("duties begin", after_s=after[0])
     gate_s = 60 * market.settings.trading.gate_closure_minutes - 1
@@ -57,6 +65,7 @@ async def run(
         for each in sorted(together, key=lambda one: (one.duty, one.at_s)):  # homes live slot after slot
             patience_s = market.settings.slot_s if each is event else 0
             note = await _perform(market, each, until_s=event.at_s + patience_s)
+            market.tasks.works(AGENDA)  # the journal has what came of it
             told(each, note)
 
 
@@ -72,7 +81,7 @@ def _waiting(market: Market) -> list[Event]:
 
 async def _perform(market: Market, event: Event, *, until_s: int) -> str:
     """Do a duty, again and again while it fails, until the next slot is over; keep what came of it."""
-    pause_s, reason = RETRY_S, "it was too late"
+    pause_s, reason = RETRY_S, TOO_LATE
     while market.clock.seconds() <= event.latest_s:
         try:
             await _await_ledger(market, event)
@@ -82,19 +91,20 @@ async def _perform(market: Market, event: Event, *, until_s: int) -> str:
             market.records.note(event, WAITS, str(awaited))
             return str(awaited)
         except Exception as error:  # a flaw in one duty must not end the market
-            is_foreseen = isinstance(error, ClientError | WattloomError)
-            reason = str(error) if is_foreseen else f"{type(error).__name__}: {error}"
-            log.warning("duty fails", duty=event.duty.name.lower(), reason=reason, exc_info=not is_foreseen)
+            is_flaw = not is_foreseen(error)
+            reason = f"{type(error).__name__}: {error}" if is_flaw else reason_of(error)
+            log.warning("duty fails", duty=event.duty.name.lower(), reason=reason, exc_info=is_flaw)
             again_s = int(market.clock.seconds()) + pause_s * market.clock.pace
             if again_s > event.latest_s:
                 break
             if again_s > until_s:
                 market.records.note(event, WAITS, reason)
                 return reason
+            market.tasks.report(AGENDA.failing(f"{event.duty.name.lower()} is tried again: {reason}"))
             await market.clock.wait_until(again_s)
             pause_s = min(2 * pause_s, LONGEST_PAUSE_S)
         else:
-            market.records.note(event, "done", note)
+            market.records.note(event, outcome_of(note), note)
             return note
     market.records.note(event, "skipped", reason)
     return SKIPPED
@@ -129,9 +139,15 @@ async def _live(market: Market, event: Event) -> str:
     return "; ".join(notes)
 
 
+async def _bill(market: Market, event: Event) -> str:
+    note = await bill_days(market, event)
+    await write_held_back(market, event)
+    return note
+
+
 DUTIES: Final[dict[Duty, Callable[[Market, Event], Awaitable[str | None]]]] = {
     Duty.SLOT: _live,
     Duty.SESSION: _agree,
-    Duty.BILL: bill_days,
+    Duty.BILL: _bill,
     Duty.INVOICES: write_invoices,
 }

@@ -126,6 +126,23 @@ class MailSettings(_Section, frozen=True, kw_only=True):
             raise WrongField("security", '"none" is for a server on this machine; write "starttls" or "tls"')
 
 
+Port = Annotated[int, Meta(ge=1, le=65_535)]
+
+
+class MonitoringSettings(_Section, frozen=True, kw_only=True):
+    """What the checks of `wattloom market status` need to know.
+
+    Fields
+    ------
+    identity_port, hold_node_port : the `--metrics-port` of these servers on this machine; None: not checked
+    block_age_s : if the newest block is older, the ledger stands still or a clock is wrong
+    """
+
+    identity_port: Port | None = None
+    hold_node_port: Port | None = None
+    block_age_s: Annotated[int, Meta(ge=10, le=3_600)] = 30
+
+
 class ReadingsSettings(_Section, frozen=True, kw_only=True):
     """What meter files leave open; the fields are those of `market.data.recording.Answers`."""
 
@@ -156,6 +173,7 @@ class MarketSettings(_Section, frozen=True, kw_only=True):
     day: DaySettings = DaySettings()
     trading: TradingSettings = TradingSettings()
     readings: ReadingsSettings = ReadingsSettings()
+    monitoring: MonitoringSettings = MonitoringSettings()
     mail: MailSettings | None = None
     mqtt: BrokerSettings | None = None
     transformer: DevicesSettings | None = None
@@ -240,6 +258,11 @@ gate_closure_minutes = 5      # until so long before delivery
 # [transformer]               # a meter for the live balance; see docs/explanation/live-balance.md
 # link = "mqtt"               # it publishes {"grid_w": 12500} to wattloom/grid.transformer/telemetry
 # mqtt = { host = "broker.example.org" }
+
+# [monitoring]                # see docs/how-to/utility/monitoring.md
+# identity_port = 9470        # the --metrics-port of your identity service: its checks join the market's
+# hold_node_port = 9490       # the same of your hold node
+# block_age_s = 30            # an older newest block is a fault; at least three heartbeats of the network
 
 # [mail]                      # lets people choose notices in the portal; see docs/how-to/utility/portal.md
 # host = "smtp.example.org"   # on port 587, with STARTTLS

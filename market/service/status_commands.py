@@ -1,17 +1,18 @@
 """The commands of `wattloom market` that look: what the service did, and what homes pay."""
 
 import json
-from collections.abc import Sequence
+import textwrap
+from collections.abc import Mapping, Sequence
+from contextlib import closing, suppress
 from dataclasses import asdict, dataclass
 from datetime import datetime, timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
+import msgspec
 import typer
 
 from identity.parsing import describe
-from market.agents.household import Household
-from market.billing.key import BillingError
 from market.local_time import day_start_s, local_time
 from market.service.agenda import Duty
 from market.service.town import Town
@@ -19,11 +20,12 @@ from market.store.records import HomeTrades
 from market.tariffs.kept import Origin, Stage
 from market.tariffs.tariff import TariffError
 from market.units import NANO, WH_PER_KWH
-from wattloom import DAY_S
+from wattloom.errors import WattloomError
+from wattloom.health import Check, State, worst
 from wattloom.terminal import AsJson, fail, show_facts, show_table
 
 if TYPE_CHECKING:
-    from market.service.records import Records
+    from market.service.readings import FileNote
     from market.store.views import Views
 
 Folder = Annotated[Path, typer.Argument(help="Folder of the market, such as town.")]
@@ -37,63 +39,114 @@ FILES, SENTENCES = 10, 4
 SPOT_DAYS = 31
 """Newest days whose spot prices `status` looks at."""
 
+WIDTH = 100
+
 PATIENCE_S = 3.0
 """So long `status` waits for a network."""
 
 
 def status(folder: Folder, as_json: AsJson = False) -> None:
-    """Show the state of the market, and the last entries of its journal.
+    """Show what needs attention in the market, its portal and its ledger, and the journal's last entries.
 
-    The exit code is 1 while a duty fails, or if one of the last two days has failed until it was too late.
+    The exit code is 1 while a check fails, and 0 if there are only warnings.
     """
+    from market.service.health.checks import town_checks  # loads the service
     from market.service.readings import file_notes
-    from market.service.views import open_views  # loads SQLAlchemy, as the records do
-    from market.store.views import Views
 
     town = Town(folder)
-    records, database = town.records(), open_views(town)
-    standing, entries = Views(database).standing(), records.journal(ENTRIES, without=Duty.SLOT)
-    newest, (notes, noted) = records.last_entry(), file_notes(town, FILES)
-    failing = _failing(town, records)
-    facts: dict[str, Any] = {
-        "organisation": town.settings.organisation,
-        "service": "runs" if town.is_served() else f"stopped; start it: wattloom market serve {folder}",
-        "network": _network(town),
-        "homes": len(records.households()),
-        "tariff": _tariff(town),
-        "spot_prices": _spot_prices(town),
-        "settlement": None if standing is None else _settlement(town, Views(database), standing.time_s),
-        "customers": _customers(town, records.households()),
-        "keys_end": describe(town.member("utility").chain[-1]).not_after[:10],
-        "last_slot": None if newest is None else _moment(town, newest.at_s),
-        "genesis_hash": _genesis_hash(town),
-        "ledger_height": None if standing is None else standing.height,
-        "journal": [
-            {
-                "due": _moment(town, each.at_s),
-                "duty": each.duty.name.lower(),
-                "outcome": each.outcome,
-                "note": each.note,
-            }
-            for each in entries
-        ],
-        "failing": failing,
+    checks, (notes, noted) = town_checks(town), file_notes(town, FILES)
+    facts = _facts(town, {each.key: each for each in checks}) | {
         "meter_files_with_notes": noted,
         "meter_files": [
             {"note": str(each.path), "refused": each.is_refused, "sentences": each.sentences}
             for each in notes
         ],
     }
-    records.close()
-    database.close()
     if as_json:
-        show_facts(facts, as_json=True)
-        raise typer.Exit(1 if failing else 0)
-    journal = facts.pop("journal")
-    del facts["meter_files"], facts["meter_files_with_notes"], facts["failing"]
-    show_facts({name: value for name, value in facts.items() if value is not None}, as_json=False)
-    if journal:
-        show_table(("due", "duty", "outcome", "note"), [tuple(entry.values()) for entry in journal])
+        show_facts(facts | {"state": worst(checks), "checks": msgspec.to_builtins(checks)}, as_json=True)
+    else:
+        journal = facts.pop("journal")
+        del facts["meter_files"], facts["meter_files_with_notes"], facts["failing"]
+        show_facts({name: value for name, value in facts.items() if value is not None}, as_json=False)
+        if journal:
+            show_table(("due", "duty", "outcome", "note"), [tuple(entry.values()) for entry in journal])
+        _show_notes(notes, noted)
+        _show_checks(town, checks)
+    raise typer.Exit(1 if worst(checks) is State.FAILING else 0)
+
+
+def _facts(town: Town, checks: Mapping[str, Check]) -> dict[str, Any]:
+    """Return what there is to say beside the checks; None for what a database that is away would tell."""
+    from sqlalchemy.exc import SQLAlchemyError
+
+    customers = checks.get("market.customers")
+    facts: dict[str, Any] = {
+        "organisation": town.settings.organisation,
+        "service": "runs" if town.is_served() else f"stopped; start it: wattloom market {_start(town)}",
+        "network": _network(town, checks.get("ledger.gateways")),
+        "homes": None,
+        "tariff": _tariff(town),
+        "spot_prices": _spot_prices(town),
+        "settlement": None,
+        "customers": None if customers is None else customers.sentence,
+        "keys_end": describe(town.member("utility").chain[-1]).not_after[:10],
+        "last_slot": None,
+        "genesis_hash": _genesis_hash(town),
+        "ledger_height": None,
+        "journal": [],
+        "failing": [],
+    }
+    for read in (_of_records, _of_views):
+        with suppress(SQLAlchemyError, WattloomError):  # a check tells of it
+            facts |= read(town)
+    return facts
+
+
+def _start(town: Town) -> str:
+    return f"{'replay or demo with --to' if town.is_simulated else 'serve'} {town.path}"
+
+
+def _of_records(town: Town) -> dict[str, Any]:
+    from market.service.health.work import failing_duties
+
+    with closing(town.records()) as records:
+        newest = records.last_entry()
+        return {
+            "homes": len(records.households()),
+            "last_slot": None if newest is None else _moment(town, newest.at_s),
+            "journal": [
+                {
+                    "due": _moment(town, each.at_s),
+                    "duty": each.duty.name.lower(),
+                    "outcome": each.outcome,
+                    "note": each.note,
+                }
+                for each in records.journal(ENTRIES, without=Duty.SLOT)
+            ],
+            "failing": [
+                {
+                    "duty": each.duty.name.lower(),
+                    "times": each.times,
+                    "first": _moment(town, each.first_s),
+                    "reason": each.reason,
+                }
+                for each in failing_duties(town, records)
+            ],
+        }
+
+
+def _of_views(town: Town) -> dict[str, Any]:
+    from market.service.views import open_views
+    from market.store.views import Views
+
+    with closing(open_views(town)) as database:
+        if (standing := Views(database).standing()) is None:
+            return {}
+        settlement = _settlement(town, Views(database), standing.time_s)
+        return {"settlement": settlement, "ledger_height": standing.height}
+
+
+def _show_notes(notes: Sequence["FileNote"], noted: int) -> None:
     for each in notes:
         typer.echo(
             _printable(f"{each.path.with_suffix('')} {'is refused' if each.is_refused else 'has notes'}:")
@@ -105,38 +158,20 @@ def status(folder: Folder, as_json: AsJson = False) -> None:
     if notes:
         more = f"{noted - len(notes)} more files have notes. " if noted > len(notes) else ""
         typer.echo(f"{more}To clear a note, delete the .txt file beside its meter file.")
-    for duty in failing:
-        times = (
-            f"at {duty['first']}" if duty["times"] == 1 else f"{duty['times']} times from {duty['first']} on"
-        )
-        typer.echo(_printable(f"FAILS: {duty['duty']}, {times}: {duty['reason']}"))
-    raise typer.Exit(1 if failing else 0)
 
 
-def _failing(town: Town, records: "Records") -> list[dict[str, Any]]:
-    """Return each duty that is tried again, or that failed for good within two days, with its last reason."""
-    from market.service.run import SKIPPED, WAITS  # loads the service
-
-    newest, zone = records.last_entry(), town.settings.zone
-    since_s, awaited = 0 if newest is None else newest.at_s - 2 * DAY_S, town.spot_prices.waiting_days()
-    skipped = (each for each in records.entries("skipped") if each.at_s >= since_s)
-    failed = [each for each in skipped if f"skipped: {each.note}" != SKIPPED]  # not those of a stop
-    failed += [
-        each
-        for each in records.entries(WAITS)
-        if each.duty is not Duty.SESSION or local_time(each.subject_s, zone).date() not in awaited
-    ]
-    by_duty = {duty: sorted(each for each in failed if each.duty is duty) for duty in Duty}
-    return [
-        {
-            "duty": duty.name.lower(),
-            "times": len(own),
-            "first": _moment(town, own[0].at_s),
-            "reason": own[-1].note,
-        }
-        for duty, own in by_duty.items()
-        if own
-    ]
+def _show_checks(town: Town, checks: Sequence[Check]) -> None:
+    """Print the worst last, where a terminal keeps it in sight."""
+    fine = [each.key for each in checks if each.state is State.OK]
+    typer.echo(textwrap.fill(f"{len(fine)} of {len(checks)} checks are ok: {', '.join(fine)}", WIDTH))
+    for each in sorted(checks, key=lambda check: check.state.level)[len(fine) :]:
+        typer.echo(_printable(f"{each.state.upper()} {each.key}: {each.sentence}"))
+        for name, value in (
+            ("since", _moment(town, each.since_s)),
+            ("affects", each.affects),
+            ("do", each.remedy),
+        ):
+            typer.echo(_printable(f"{name:>9}  {value}"))
 
 
 def _genesis_hash(town: Town) -> str | None:
@@ -168,32 +203,12 @@ def _settlement(town: Town, views: "Views", now_s: int) -> str | None:
 
 def _tariff(town: Town) -> str:
     """Say from when the newest tariff holds and when prices end, or what is wrong with it."""
+    from market.service.health.files import tariff_standing  # loads the service
+
     try:
-        town.tariff()  # reads each copy
-        stated = town.stated_tariff()
-        kept = town.tariffs.newest() or stated
+        return tariff_standing(town)[0]
     except TariffError as error:
         return f"cannot be used: {error}"
-    since = max(town.tariffs.first_days(), default=stated.valid_from)
-    told = f"{kept.name} from {since}" + ("" if stated == kept else f"; a change waits: {stated.name}")
-    last = kept.valid_until if kept.end < stated.first else stated.valid_until
-    return told if last is None else f"{told}; without new prices the market closes after {last}"
-
-
-def _customers(town: Town, homes: Sequence[Household]) -> str | None:
-    """Say what is wrong with the file of customers long before invoices are due; None if there is none."""
-    from market.billing.customers import read_customers  # loads the tables of banks
-    from market.service.invoices import CUSTOMERS
-
-    if not (town.path / CUSTOMERS).is_file():
-        return None
-    try:
-        known = read_customers(town.path / CUSTOMERS).homes
-    except BillingError as error:
-        return f"cannot be used: {error}"
-    lacking = [each.home for each in homes if each.home not in known]
-    named = ", ".join(lacking[:5]) + (f" and {len(lacking) - 5} more" if lacking[5:] else "")
-    return f"{len(known)} in {CUSTOMERS}" + (f"; add {named}, or they get no invoice" if lacking else "")
 
 
 def _spot_prices(town: Town) -> str | None:
@@ -210,7 +225,7 @@ def _spot_prices(town: Town) -> str | None:
     return f"set up to {days[-1]}" + (f"; not the exchange's on {', '.join(replaced)}" if replaced else "")
 
 
-def _network(town: Town) -> str | None:
+def _network(town: Town, gateways: Check | None) -> str | None:
     """Ask the network of a town where it stands, and whether it is a test; None for a ledger of its own."""
     from identity.credentials import load_roots
     from network.client import Client, ClientError
@@ -218,6 +233,8 @@ def _network(town: Town) -> str | None:
     settings = town.settings.ledger
     if not settings.gateways:
         return None
+    if gateways is not None and gateways.state is State.FAILING:
+        return "no gateway answers"
     roots = load_roots(town.path / settings.gateway_ca)
     try:
         with Client(settings.gateways, ca_certificate=roots, patience_s=PATIENCE_S) as client:

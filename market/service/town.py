@@ -1,5 +1,6 @@
 """A town: the folder of a utility's market, with its settings, keys, ledger and records."""
 
+import fcntl
 import hashlib
 import hmac
 import secrets
@@ -30,6 +31,9 @@ from wattloom.formats import FolderFormat
 SETTINGS: Final = "market.toml"
 
 TOWN_FOLDER: Final = FolderFormat("market")
+
+SIMULATED: Final = "town-replay"
+"""The chain id of replays and of the demo."""
 
 SALT_KEY: Final = "salt.key"
 
@@ -122,10 +126,20 @@ class Town:
     def is_served(self) -> bool:
         """Tell whether a service has the market's duties now."""
         try:
-            files.lock(self.path / "service.lock").close()
+            with (self.path / "service.lock").open("rb") as lock:
+                fcntl.flock(
+                    lock, fcntl.LOCK_SH | fcntl.LOCK_NB
+                )  # shared: two who ask must not see each other
         except BlockingIOError:
             return True
+        except FileNotFoundError:
+            pass
         return False
+
+    @property
+    def is_simulated(self) -> bool:
+        """Whether a replay or the demo has made it: then nobody waits for its service."""
+        return self.settings.chain_id == SIMULATED
 
     def records(self) -> Records:
         """Open the utility's records."""

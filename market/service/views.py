@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, closing, suppress
 from typing import Final
 
 from market.service.market import Market
@@ -10,10 +10,17 @@ from market.service.proofs import keep_lineage
 from market.service.town import Town
 from market.store.database import ViewDatabase
 from market.store.keeper import Keeper
-from network.client import ClientError
-from wattloom.logs import log
+from wattloom.databases import DatabaseUnusable
+from wattloom.health import Part
+from wattloom.supervision import Task, running
 
-RETRY_S: Final = 5.0
+READ_MODEL: Final = Task(
+    Part.MARKET,
+    "read_model",
+    "All homes: the portal shows no new bills and trades. The market goes on.",
+    "Remove the cause that the check names. The read model then catches up by itself.",
+    does="follows the ledger",
+)
 
 
 def open_views(town: Town) -> ViewDatabase:
@@ -26,22 +33,19 @@ def open_views(town: Town) -> ViewDatabase:
 @asynccontextmanager
 async def keeping_views(market: Market) -> AsyncIterator[Keeper]:
     """Keep the read model and the validators of proofs up to date for as long as the context lasts."""
-    database = open_views(market.town)
+    database, tasks = ViewDatabase(market.town.views_url), market.tasks
     keeper = Keeper(market.utility, database, organisation=market.settings.organisation)
-    tasks = [asyncio.create_task(each) for each in (_keep(keeper), keep_lineage(market.town, market.utility))]
-    try:
-        yield keeper
-    finally:
-        for task in tasks:
-            task.cancel()
-        await asyncio.wait(tasks)
-        database.close()
 
+    async def follow() -> None:
+        await asyncio.to_thread(database.migrate)
+        async with asyncio.TaskGroup() as group:
+            group.create_task(keeper.run())
+            if tasks.is_failing(READ_MODEL):
+                await keeper.caught_up()
+                tasks.works(READ_MODEL)
 
-async def _keep(keeper: Keeper) -> None:
-    while True:
-        try:
-            await keeper.run()
-        except ClientError as error:
-            log.warning("the read model waits for the ledger", reason=str(error))
-            await asyncio.sleep(RETRY_S)
+    with closing(database):
+        with suppress(DatabaseUnusable):  # the market needs no read model; `follow` tells of it
+            database.migrate()
+        async with running(tasks.keep(READ_MODEL, follow), keep_lineage(market.town, market.utility, tasks)):
+            yield keeper

@@ -1,10 +1,10 @@
-"""Steps that gather a `StateProof` from a gateway; nothing is returned that does not verify."""
+"""Steps that gather a `StateProof` from a gateway; no proof is returned that does not verify."""
 
 from collections.abc import Iterable
 
 from network.chain.errors import ChainError
 from network.chain.header import Header
-from network.chain.validators import ValidatorSet
+from network.chain.validators import Commit, ValidatorSet
 from network.client._steps import ClientSteps, Steps, ask_until_answered
 from network.client.errors import ProofRefused, Refused
 from network.proofs import (
@@ -46,6 +46,11 @@ def prove_state(
     except ChainError as error:
         raise ProofRefused(str(error)) from error
     return proof
+
+
+def read_commit(steps: ClientSteps, height: int) -> Steps[Commit]:
+    """Ask for the votes for a block; this alone is not verified."""
+    return Commit.decode((yield from _signers(steps, height)).commit)
 
 
 def _lineage(steps: ClientSteps, last: Header, known: Lineage | None) -> Steps[Lineage]:

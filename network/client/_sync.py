@@ -8,11 +8,11 @@ from typing import Any, TypeVar, overload
 
 import grpc
 
-from network.chain.validators import ValidatorSet
+from network.chain.validators import Commit, ValidatorSet
 from network.client import _answers
 from network.client._answers import Description, Event, LedgerBlock, ProvenValue, Receipt, TransactionStatus
 from network.client._failover import FOREIGN, OPTIONS, Failure, RetryBudget, Route, failure_of
-from network.client._proofs import prove_state
+from network.client._proofs import prove_state, read_commit
 from network.client._steps import Arguments, Call, ClientSteps, Clock, Pause, Steps
 from network.client._streams import BlockCursor, Cursor, EventCursor, pause_after
 from network.client.errors import CommitUnknown
@@ -161,6 +161,10 @@ class Client:
         Refused, NotAnswered : there is none
         """
         return self._run(prove_state(self._steps, keys, known))
+
+    def commit(self, height: int) -> Commit:
+        """Return the votes for a block, as the gateway tells them; raise as `prove_state` does."""
+        return self._run(read_commit(self._steps, height))
 
     def events(
         self, from_height: int = 0, *, to_height: int = 0, contract: str = "", name: str = ""

@@ -5,7 +5,7 @@ import resource
 import threading
 from collections.abc import Callable
 from concurrent.futures import Future
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from typing import Final, Generic, Protocol, Self, TypeVar
 
@@ -14,10 +14,10 @@ from google.protobuf.descriptor import ServiceDescriptor
 from google.rpc.status_pb2 import Status
 from grpc_health.v1 import health_pb2
 from grpc_reflection.v1alpha import reflection_pb2
-from prometheus_client import CollectorRegistry, Counter, start_http_server
+from prometheus_client import CollectorRegistry, Counter
 
-from wattloom.errors import WattloomError
-from wattloom.ports import LOOPBACK
+from wattloom.monitoring import Checks, serving_metrics
+from wattloom.monitoring import ServerNotStarted as ServerNotStarted
 from wattloom.rpc import probes
 from wattloom.rpc.border import Border
 from wattloom.rpc.calls import STALL_S, IdleCalls
@@ -45,10 +45,6 @@ BUCKETS_S: Final = (0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1.0, 2
 """Upper bounds of the buckets in our histograms of durations."""
 
 
-class ServerNotStarted(WattloomError):
-    """The address cannot be listened on."""
-
-
 class TlsSource(Protocol):
     """A server's TLS key and certificate, which may change while it runs."""
 
@@ -67,7 +63,7 @@ class Listening:
     max_request_bytes : larger messages are refused by the transport
     idle_calls : that may wait for their callers at a time; one more ends the one that has waited longest
     grace_s : how long calls in hand may take to end when the server stops
-    metrics_port : where loopback serves `/metrics`, if at all
+    metrics_port : where loopback serves `/metrics` and `/healthz`, if at all
     stall_s : how long a caller may leave a message unread
     """
 
@@ -89,6 +85,7 @@ class RpcServer:
     calls : counts ended calls, by method and code
     status_of : returns the status for an exception
     registry : the service's metrics
+    checks, organisation : what `/healthz` and the metrics tell of it, and whose it is
     """
 
     def __init__(
@@ -100,11 +97,13 @@ class RpcServer:
         calls: Counter,
         status_of: Callable[[Exception], Status],
         registry: CollectorRegistry,
+        checks: Checks = list,
+        organisation: str = "",
     ) -> None:
         self.address = listening.address
         self._name: str = descriptor.full_name
-        self._listening, self._registry = listening, registry
-        self._end_metrics: Callable[[], None] = lambda: None
+        self._listening, self._started = listening, ExitStack()
+        self._metrics = serving_metrics(listening.metrics_port, registry, checks, organisation=organisation)
         self._health = probes.Health(self._name)
         self._server = grpc.aio.server(options=[*OPTIONS, (MAX_RECEIVE, listening.max_request_bytes)])
         border = Border(calls, IdleCalls(listening.idle_calls), listening.stall_s)
@@ -131,7 +130,7 @@ class RpcServer:
     async def stop(self) -> None:
         """Let the calls in hand finish, and close."""
         await self._server.stop(self._listening.grace_s)
-        self._end_metrics()
+        self._started.close()
 
     def _listen(self) -> str:
         """Take both ports; return the address with the port that it has."""
@@ -144,24 +143,8 @@ class RpcServer:
             raise ServerNotStarted(
                 f"cannot listen on {self.address}: the port is in use, or the host is not this machine"
             ) from error
-        self._start_metrics()
+        self._started.enter_context(self._metrics)
         return f"{host}:{port}"
-
-    def _start_metrics(self) -> None:
-        port = self._listening.metrics_port
-        if port is None:
-            return
-        try:
-            server, thread = start_http_server(port, addr=LOOPBACK, registry=self._registry)
-        except OSError as error:
-            raise ServerNotStarted(f"cannot serve metrics on {LOOPBACK}:{port}: {error.strerror}") from error
-
-        def end() -> None:
-            server.shutdown()
-            server.server_close()
-            thread.join()
-
-        self._end_metrics = end
 
 
 def allow_many_connections() -> None:

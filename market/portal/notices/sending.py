@@ -1,6 +1,5 @@
 """Sends each notice at most once: it is noted before it leaves, and tried again only if it has not."""
 
-import time
 from typing import Final
 
 from flask import Flask, url_for
@@ -12,32 +11,43 @@ from market.portal.notices.mail import NoMailServer, NotSent, connected, send
 from market.portal.notices.subscriptions import Subscription
 from market.service.settings import MailSettings
 from wattloom.errors import WattloomError
+from wattloom.health import Part, State
 from wattloom.logs import log
+from wattloom.supervision import Task
 
 PAUSE_S: Final = 600
 
+NOTICES: Final = Task(
+    Part.PORTAL,
+    "notices",
+    "People who have chosen notices: their e-mail waits.",
+    "See that the server under [mail] in market.toml runs and takes the password. Notices then leave.",
+    does="the mail server answers, and due notices are sent",
+    fails_as=State.WARNING,
+)
+
 
 def keep_sending(app: Flask, portal: Portal, mail: MailSettings, url: str) -> None:
-    """Send notices for as long as the process lives."""
-    while True:
-        try:
-            send_due(app, portal, mail, url)
-        except Exception as error:  # noqa: BLE001 - such as a database that is away; its words may name people
-            log.error("notices wait", reason=type(error).__name__)
-        time.sleep(PAUSE_S)
+    """Begin to send notices, for as long as the process lives."""
+
+    def send_round() -> None:
+        with connected(mail, portal.town.path):  # so a server that is away shows before a notice needs it
+            pass
+        send_due(app, portal, mail, url)
+
+    portal.tasks.repeat_in_thread(NOTICES, send_round, every_s=PAUSE_S)
 
 
 def send_due(app: Flask, portal: Portal, mail: MailSettings, url: str) -> None:
-    """Send all that is due now, with links to the portal at `url`."""
+    """Send all that is due now, with links to the portal at `url`; raise `NoMailServer`."""
     now_s = int(portal.now_s())
     portal.accounts.notices.forget_sent(before_s=now_s - 2 * FRESH_S)
     for wish in portal.accounts.notices.confirmed():
         with app.test_request_context(base_url=url, headers={"Accept-Language": wish.language}):
             try:
                 _send_to(wish, portal, mail, url.rstrip("/"), now_s)
-            except NoMailServer as error:
-                log.error("notices wait", reason=str(error))
-                return
+            except NoMailServer:
+                raise
             except WattloomError as error:
                 log.warning("a notice fails", home=wish.home, reason=str(error))
 

@@ -7,6 +7,7 @@ from chaincode.metering.records import PeriodRef
 from market.billing.settlement import make_statements
 from market.service.agenda import Duty, events_of
 from market.service.run import DUTIES, run
+from market.service.town import SIMULATED
 from tests.market.service.town import OPENS, make_town, opened, start_s
 from tests.releases.shell import attempt
 
@@ -59,14 +60,16 @@ async def test_status_shows_a_duty_that_fails_in_its_slots_until_it_is_done(tmp_
     async def flawed(*_: object) -> None:
         raise KeyError("flaw")
 
-    async with opened(make_town(tmp_path / "town")) as market:
+    async with opened(make_town(tmp_path / "town", chain_id=SIMULATED)) as market:
         until_s = int(market.clock.seconds()) + 2 * 3_600
         with monkeypatch.context() as broken:
             broken.setitem(DUTIES, Duty.SLOT, flawed)
             await run(market, until_s=until_s)
         shown, told = (attempt(line, market.town.path) for line in ("market status", "market status --json"))
         assert (shown.exit_code, told.exit_code) == (1, 1)
-        assert "FAILS: slot, 2 times from 2024-06-01 02:00 on: KeyError: 'flaw'" in shown.stdout
+        assert (
+            "FAILING market.duties: slot, 2 times from 2024-06-01 02:00 on: KeyError: 'flaw'" in shown.stdout
+        )
         assert json.loads(told.stdout)["failing"][0]["times"] == 2
         await run(market, until_s=until_s + 3_600)
         assert attempt("market status", market.town.path).exit_code == 0

@@ -25,10 +25,10 @@ def start_s(day):
     return day_start_s(day, ZONE)
 
 
-def make_town(path, homes=HOMES):
+def make_town(path, homes=HOMES, *, chain_id="town"):
     settings = TEMPLATE.substitute(
         organisation="town",
-        chain_id="town",
+        chain_id=chain_id,
         time_zone="+01:00",
         tariff="tariff.yaml",
         slot_minutes=60,

@@ -1,0 +1,164 @@
+"""The one list of a town's checks. It works while the service is down, and while a database is away."""
+
+import threading
+import time
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import ExitStack, closing
+from functools import partial
+from typing import Final, Literal
+
+import msgspec
+from sqlalchemy.exc import SQLAlchemyError
+
+from market.service.health import files, ledger, servers, work
+from market.service.health.heartbeat import file_of, read_heartbeat, read_note, write_note
+from market.service.health.moment import Moment
+from market.service.private_trades import declared_trades
+from market.service.records import Entry, Records
+from market.service.town import Town
+from market.service.views import open_views
+from market.store.views import Views
+from wattloom.databases import DatabaseUnusable, require_reachable
+from wattloom.health import Check, Concern, Part, dated, is_foreseen, reason_of
+from wattloom.logs import log
+
+FRESH_S: Final = 1.0
+"""So long a list is given again: anybody may ask the portal's `/healthz`."""
+
+START_DATABASE: Final = "Start the database server, or mend its connection or disk. No restart is needed."
+
+RECORDS: Final = Concern(
+    Part.MARKET,
+    "records",
+    "All homes: duties wait, devices fall back to their normal mode, and pages fail.",
+    START_DATABASE,
+)
+VIEWS: Final = Concern(
+    Part.MARKET, "views", "All homes: pages with bills and trades fail. The market goes on.", START_DATABASE
+)
+ACCOUNTS: Final = Concern(Part.PORTAL, "accounts", "Everybody: nobody can use the portal.", START_DATABASE)
+DECLARED: Final = Concern(
+    Part.HOLDS, "declared_trades", "All homes: bills wait for the hold node's database.", START_DATABASE
+)
+
+PROBES: Final[dict[str, Callable[[Moment], Iterable[Check]]]] = {
+    "service": servers.check_service,
+    "portal": servers.check_portal,
+    "ledger": ledger.check_ledger,
+    "files": files.check_files,
+    "other_servers": servers.check_others,
+}
+"""The checks that need no database of the town."""
+
+
+class _Seen(msgspec.Struct, frozen=True):
+    """Each check as it was seen last, without its words: this is where `since_s` is kept."""
+
+    checks: dict[str, Check]
+    format: Literal[1] = 1
+
+
+class Health:
+    """Gives the checks of a town to a process that keeps its databases open; any thread may ask."""
+
+    def __init__(self, town: Town, records: Records, views: Views) -> None:
+        self._look = partial(_look, town, lambda: records, lambda: views)
+        self._looking = threading.Lock()
+        self._found: list[Check] = []
+        self._found_s = 0.0
+
+    def checks(self) -> list[Check]:
+        """Return the list, the worst first; the last one while another thread waits for a silent server."""
+        if self._looking.acquire(blocking=not self._found):
+            try:
+                if not self._found or time.monotonic() - self._found_s > FRESH_S:
+                    self._found, self._found_s = self._look(), time.monotonic()
+            finally:
+                self._looking.release()
+        return self._found
+
+
+def town_checks(town: Town) -> list[Check]:
+    """Return the checks of a town once, the worst first."""
+    with ExitStack() as stack:
+        return _look(
+            town,
+            lambda: stack.enter_context(closing(town.records())),
+            lambda: Views(stack.enter_context(closing(open_views(town)))),
+        )
+
+
+def _look(town: Town, open_records: Callable[[], Records], open_model: Callable[[], Views]) -> list[Check]:
+    records: Records | None = None
+    views: Views | None = None
+    last: Entry | None = None
+    try:
+        last = (records := open_records()).last_entry()
+        found = [RECORDS.ok("the database answers")]
+    except (SQLAlchemyError, DatabaseUnusable) as error:
+        records, found = None, [RECORDS.failing(reason_of(error))]
+    try:
+        (views := open_model()).standing()
+        found.append(VIEWS.ok("the database answers"))
+    except (SQLAlchemyError, DatabaseUnusable) as error:
+        views = None
+        found.append(VIEWS.failing(reason_of(error)))
+    found.append(ACCOUNTS.judge(partial(_accounts, town)))
+    if town.settings.trading.hold_node:
+        found.append(DECLARED.judge(partial(_declared, town)))
+    moment = Moment(town, int(time.time()), town.is_served(), read_heartbeat(town, "service"), last)
+    for name, probe in PROBES.items():
+        found += _guarded(name, partial(probe, moment))
+    if records is not None:
+        found += _guarded("work", partial(_work, moment, records, views))
+    order = list(Part)
+    return sorted(_dated(moment, found), key=lambda each: (-each.state.level, order.index(each.part)))
+
+
+def _accounts(town: Town) -> Check:
+    require_reachable(town.accounts_url)
+    return ACCOUNTS.ok("the database answers")
+
+
+def _declared(town: Town) -> Check:
+    with declared_trades(town):
+        return DECLARED.ok("the database answers")
+
+
+def _work(moment: Moment, records: Records, views: Views | None) -> Iterator[Check]:
+    homes = records.households()
+    yield from work.check_journal(moment, records)
+    if views is not None:
+        yield from work.check_days(moment, records, views, homes)
+    if customers := files.check_customers(moment.town, homes):
+        yield customers
+
+
+def _guarded(name: str, probe: Callable[[], Iterable[Check]]) -> Iterator[Check]:
+    """Yield what a probe finds; if it breaks off, that is a check too."""
+    try:
+        yield from probe()
+    except Exception as error:
+        if not is_foreseen(error):
+            log.exception("checks break off", of=name)
+        blind = Concern(
+            Part.MARKET,
+            f"{name}_checks",
+            "Operators: some checks are missing, so a fault may go unseen.",
+            "Remove the cause that the check names.",
+        )
+        yield blind.failing(f"break off: {reason_of(error)}")
+
+
+def _dated(moment: Moment, checks: list[Check]) -> list[Check]:
+    """Date checks by what any process has seen before; one that cannot be made now keeps its date."""
+    file = file_of(moment.town, "checks")
+    before = (read_note(file, _Seen) or _Seen({})).checks
+    found = dated(checks, before, now_s=moment.now_s)
+    seen = before | {
+        each.key: Check(part=each.part, name=each.name, state=each.state, sentence="", since_s=each.since_s)
+        for each in found
+    }
+    if seen != before:
+        write_note(file, _Seen(seen))
+    return found

@@ -1,0 +1,120 @@
+"""Checks of what a town keeps in files: its keys, tariff, spot prices, customers and meter files."""
+
+from collections.abc import Iterator, Sequence
+from datetime import date, timedelta
+from functools import partial
+from pathlib import Path
+from typing import Final
+
+from identity.credentials import load_pem
+from identity.parsing import load_certificate, to_seconds
+from market.agents.household import Household
+from market.billing.customers import read_customers
+from market.billing.key import BillingError
+from market.service.health.moment import Moment, some_of
+from market.service.invoices import CUSTOMERS
+from market.service.readings import file_notes
+from market.service.town import OFFICERS, Town
+from market.tariffs.tariff import TariffError
+from wattloom.health import Check, Concern, Part, State, check_certificates, check_disks, state_by_days_left
+
+REFUSED_FILES: Final = 20
+
+KEYS: Final = Concern(
+    Part.MARKET,
+    "certificates",
+    "All homes: the ledger refuses the market once its keys have expired.",
+    "Stop the service and run `wattloom market renew-keys`.",
+)
+TARIFF: Final = Concern(
+    Part.MARKET,
+    "tariff",
+    "All homes: the market is closed on days without prices, and cannot bill them later.",
+    "Put a tariff with the coming prices in place; try it first with `wattloom tariff check --town`.",
+)
+SPOT: Final = Concern(
+    Part.MARKET,
+    "spot_prices",
+    "All homes: they plan without the day's prices, and its bills wait for them.",
+    "See that the tariff's source of spot prices has these days. The journal says what it answered.",
+)
+CUSTOMER_FILE: Final = Concern(
+    Part.MARKET,
+    "customers",
+    "The homes concerned: they get no invoice.",
+    f"Correct {CUSTOMERS} before invoices are due.",
+)
+METER_FILES: Final = Concern(
+    Part.MARKET,
+    "meter_files",
+    "The homes in these files: they are not billed until their readings come.",
+    "Mend each file in readings/refused as its .txt says, hand it in again, and delete the .txt.",
+)
+
+
+def check_files(moment: Moment) -> Iterator[Check]:
+    """Yield the checks that need no database and no ledger."""
+    town = moment.town
+    folders = (town.path, town.path / "ledger", town.path / "invoices", town.inbox)
+    yield check_disks(Part.MARKET, filter(Path.is_dir, folders))  # each may be a disk of its own
+    yield KEYS.judge(partial(_keys, moment))
+    if moment.last is not None or not town.is_simulated:  # else its day is unknown
+        yield TARIFF.judge(partial(_tariff, moment))
+    if waiting := town.spot_prices.waiting_days():
+        late = [day for day in waiting if day <= moment.today]
+        yield SPOT.warning(f"no final prices for {some_of(late)}") if late else SPOT.ok("none are late")
+    refused = [each.path.stem for each in file_notes(town, REFUSED_FILES)[0] if each.is_refused]
+    yield (
+        METER_FILES.warning(f"refused: {some_of(refused)}") if refused else METER_FILES.ok("none is refused")
+    )
+
+
+def _keys(moment: Moment) -> Check:
+    now_s = min(moment.market_s, moment.now_s) if moment.town.is_simulated else moment.now_s
+    return check_certificates(KEYS, key_ends_s(moment.town), now_s=now_s)
+
+
+def key_ends_s(town: Town) -> dict[str, int]:
+    """Return when the officers' certificates and the gateways' TLS root end, Unix seconds, by their names."""
+    chains = {f"the certificate of keys/{name}": town.member(name).chain for name in OFFICERS}
+    ends_s = {name: min(map(_ends_s, chain)) for name, chain in chains.items()}
+    ledger = town.settings.ledger
+    roots = town.path / ledger.gateway_ca if ledger.gateways else town.ledger().tls_path / "tls-ca.pem"
+    return ends_s | {f"the TLS root in {roots.name}": max(map(_ends_s, load_pem(roots)))}  # old ones may stay
+
+
+def _ends_s(certificate: bytes) -> int:
+    return to_seconds(load_certificate(certificate).not_valid_after_utc)
+
+
+def tariff_standing(town: Town) -> tuple[str, date | None]:
+    """Return in words which tariff holds, and the last day that has prices; raise `TariffError`."""
+    town.tariff()  # reads each copy
+    stated = town.stated_tariff()
+    kept = town.tariffs.newest() or stated
+    since = max(town.tariffs.first_days(), default=stated.valid_from)
+    told = f"{kept.name} from {since}" + ("" if stated == kept else f"; a change waits: {stated.name}")
+    last = kept.valid_until if kept.end < stated.first else stated.valid_until
+    return told if last is None else f"{told}; without new prices the market closes after {last}", last
+
+
+def _tariff(moment: Moment) -> Check:
+    try:
+        told, last = tariff_standing(moment.town)
+    except TariffError as error:
+        return TARIFF.failing(f"cannot be used: {error}")
+    left = timedelta.max if last is None else last - moment.today
+    return TARIFF.found(state_by_days_left(left.days), told)
+
+
+def check_customers(town: Town, homes: Sequence[Household]) -> Check | None:
+    """Judge the file of customers long before invoices are due; None if there is none."""
+    if not (town.path / CUSTOMERS).is_file():
+        return None
+    try:
+        known = read_customers(town.path / CUSTOMERS).homes
+    except BillingError as error:
+        return CUSTOMER_FILE.warning(f"cannot be used: {error}")
+    lacking = [each.home for each in homes if each.home not in known]
+    advice = f"; add {some_of(lacking)}, or they get no invoice" if lacking else ""
+    return CUSTOMER_FILE.found(State.WARNING if lacking else State.OK, f"{len(known)} in {CUSTOMERS}{advice}")

@@ -1,0 +1,201 @@
+"""Checks of a town's ledger, as its gateways show it: blocks, clocks, validators and TLS certificates."""
+
+import socket
+import ssl
+import threading
+import time
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import partial
+from typing import Final
+from urllib.parse import urlsplit
+
+from chaincode.governance.messages import Validators
+from chaincode.governance.records import SeatStatus
+from identity.parsing import load_certificate, to_seconds
+from market.service.health.moment import Moment, some_of
+from market.service.ledger import endpoint_of
+from network.chain.validators import Flag, address
+from network.client import Client, ClientError, Description
+from wattloom.health import Check, Concern, Part, check_certificates
+
+PATIENCE_S: Final = 3.0
+NEXT_BLOCK_S, LOOK_AGAIN_S = 4.0, 0.25
+"""So long a ledger that seems to stand still is watched for a new block."""
+
+AHEAD_S: Final = 15
+"""A block's time is in the past. If it is so far in the future, this machine's clock is behind."""
+
+BLOCKS: Final = 8
+"""A late vote is missing from one block; a validator that is missing from so many in a row is down."""
+
+GATEWAYS: Final = Concern(
+    Part.LEDGER,
+    "gateways",
+    "All homes, once no gateway answers: sessions, orders and bills wait. None is lost for a day.",
+    "Run `wattloom network status` on the nodes' machines, and start the nodes or mend the connection.",
+)
+PROGRESS: Final = Concern(
+    Part.LEDGER,
+    "blocks",
+    "All homes: sessions, orders and bills wait for the next block.",
+    "More than two thirds of the validators must run and reach each other: see `wattloom network status`.",
+)
+CLOCK: Final = Concern(
+    Part.MARKET,
+    "clock",
+    "All homes: the ledger refuses transactions that are signed for another time, and gates close unnoticed.",
+    "Synchronise this machine's clock (`timedatectl set-ntp true`). If it is right, the validators' are not.",
+)
+VALIDATORS: Final = Concern(
+    Part.LEDGER,
+    "validators",
+    "Nobody yet. The ledger stops when a third of its validators or more are down.",
+    "Ask the validator's organisation to run `wattloom network status`, and to start its node.",
+)
+TLS: Final = Concern(
+    Part.LEDGER,
+    "certificates",
+    "Everybody who uses this gateway: no client connects once its certificate has expired.",
+    "Run `wattloom identity renew-tls` on the gateway's tls folder. It needs no restart.",
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Gateway:
+    """What one gateway has answered; `lag_s` is how old its newest block was then."""
+
+    address: str
+    certificate_ends_s: int | None = None
+    found: Description | None = None
+    lag_s: float = 0.0
+
+
+def check_ledger(moment: Moment) -> Iterator[Check]:
+    """Yield the checks of a town's network, or of its own ledger while the service runs that."""
+    town, is_own = moment.town, not moment.town.settings.ledger.gateways
+    beat = moment.service if moment.is_served and moment.service and not moment.service.has_ended else None
+    if (is_own or town.is_simulated) and (beat is None or not beat.gateways):
+        return
+    endpoint = endpoint_of(town)
+    addresses = beat.gateways if is_own and beat is not None else endpoint.addresses
+    with ThreadPoolExecutor(len(addresses)) as pool:
+        gateways = list(pool.map(partial(ask_gateway, endpoint.ca_certificate), addresses))
+    yield _reach(gateways, is_own=is_own)
+    ends_s = {
+        f"the TLS certificate of {each.address}": each.certificate_ends_s
+        for each in gateways
+        if each.certificate_ends_s is not None
+    }
+    if ends_s:
+        yield check_certificates(TLS, ends_s, now_s=moment.now_s)
+    newest = max(gateways, key=lambda each: -1 if each.found is None else each.found.height)
+    if newest.found is None or (is_own and town.is_simulated):
+        return
+    with Client(
+        [newest.address],
+        ca_certificate=endpoint.ca_certificate,
+        identity=town.member("auditor"),
+        patience_s=PATIENCE_S,
+    ) as client:
+        timely = list(_time(client, newest.found, newest.lag_s, town.settings.monitoring.block_age_s))
+        yield from timely
+        if not is_own:
+            with suppress(ClientError):  # a wrong clock or a lost gateway, of which the others tell
+                yield _validators(client, newest.found.height)
+
+
+def ask_gateway(roots: bytes, gateway: str) -> Gateway:
+    """Ask one gateway, whose TLS roots are `roots` (PEM), for some seconds at most."""
+    try:
+        ends_s = _certificate_ends_s(gateway)
+    except ConnectionRefusedError:  # a client would go on trying
+        return Gateway(gateway)
+    except (OSError, ValueError):  # gRPC knows more kinds of addresses
+        ends_s = None
+    try:
+        with Client([gateway], ca_certificate=roots, patience_s=PATIENCE_S) as client:
+            found = client.describe()
+    except ClientError:
+        return Gateway(gateway, ends_s)
+    return Gateway(gateway, ends_s, found, _lag_s(found))
+
+
+def _certificate_ends_s(gateway: str) -> int | None:
+    """Read the end of the certificate that a gateway shows; unverified, for it may have expired."""
+    context, place = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), urlsplit(f"//{gateway}")
+    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    context.set_alpn_protocols(["h2"])
+    with (
+        socket.create_connection((place.hostname, place.port or 443), PATIENCE_S / 2) as plain,
+        context.wrap_socket(plain) as connection,
+    ):
+        shown = connection.getpeercert(binary_form=True)
+    return None if shown is None else to_seconds(load_certificate(shown).not_valid_after_utc)
+
+
+def _lag_s(found: Description) -> float:
+    """Return how old the newest block is by this machine's clock."""
+    clock = found.market_clock
+    return time.time() - (found.block_time_s if clock is None else clock.machine_s(found.block_time_s))
+
+
+def _reach(gateways: list[Gateway], *, is_own: bool) -> Check:
+    silent = [each.address for each in gateways if each.found is None]
+    if not silent:
+        return GATEWAYS.ok("answers" if len(gateways) == 1 else f"all {len(gateways)} answer")
+    if len(silent) < len(gateways):
+        return GATEWAYS.warning(f"no answer from {some_of(silent)}; the market uses the others")
+    remedy = "The ledger runs inside the service: restart `wattloom market serve`." if is_own else ""
+    return GATEWAYS.failing(f"no gateway answers: {some_of(silent)}", remedy=remedy)
+
+
+def _time(client: Client, found: Description, lag_s: float, block_age_s: int) -> Iterator[Check]:
+    """Tell an old block from a wrong clock: only a ledger that stands still makes no new one."""
+    if lag_s > block_age_s:
+        later = _next_block(client, found)
+        if later is None:
+            since_s = int(time.time() - lag_s)
+            yield PROGRESS.failing(f"no block after number {found.height}", since_s=since_s)
+            return
+        if (caught_up_s := lag_s - _lag_s(later)) > NEXT_BLOCK_S and _lag_s(later) > block_age_s:
+            remedy = "Wait, or name a gateway that is up to date in market.toml."
+            yield PROGRESS.warning(f"the gateway catches up, {caught_up_s:.0f} s just now", remedy=remedy)
+            return
+        found, lag_s = later, _lag_s(later)
+    yield PROGRESS.ok(f"the newest block is number {found.height}")
+    if -AHEAD_S <= lag_s <= block_age_s:
+        yield CLOCK.ok("agrees with the ledger's")
+    else:
+        way = "ahead of" if lag_s > 0 else "behind"
+        yield CLOCK.failing(f"this machine's clock is about {abs(lag_s):.0f} s {way} the ledger's")
+
+
+def _next_block(client: Client, before: Description) -> Description | None:
+    until_s = time.monotonic() + NEXT_BLOCK_S
+    with suppress(ClientError):
+        while time.monotonic() < until_s:
+            threading.Event().wait(LOOK_AGAIN_S)
+            if (found := client.describe()).height > before.height:
+                return found
+    return None
+
+
+def _validators(client: Client, height: int) -> Check:
+    seats = client.evaluate("governance:read_validators", None, Validators).seats
+    silent = {
+        address(each.public_key): each.node
+        for each in seats
+        if each.status is SeatStatus.ACTIVE and height > each.since_height + BLOCKS + 2  # else it is new
+    }
+    for earlier in range(height - 1, height - 1 - BLOCKS, -1):
+        if not silent:
+            break
+        for vote in client.commit(earlier).signatures:
+            if vote.flag is not Flag.ABSENT:
+                silent.pop(vote.validator_address, None)
+    told = [f"{some_of(sorted(silent.values()))} signed none of the last {BLOCKS} blocks"] if silent else []
+    told += [f"{each.node} is suspended" for each in seats if each.status is not SeatStatus.ACTIVE]
+    return VALIDATORS.warning("; ".join(told)) if told else VALIDATORS.ok(f"all {len(seats)} sign")

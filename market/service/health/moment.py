@@ -1,0 +1,58 @@
+"""What all probes of one round share: the town, its heartbeats, and the time."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from datetime import date
+from typing import Final
+
+from market.local_time import local_time
+from market.service.health.heartbeat import Heartbeat
+from market.service.records import Entry
+from market.service.town import Town
+
+NAMED: Final = 5
+
+
+@dataclass(frozen=True, slots=True)
+class Moment:
+    """A town at one instant.
+
+    Attributes
+    ----------
+    now_s : by the machine's clock, Unix seconds
+    service : its last heartbeat
+    last : the journal's newest entry; None if there is none, or the records are away
+    """
+
+    town: Town
+    now_s: int
+    is_served: bool
+    service: Heartbeat | None
+    last: Entry | None
+
+    @property
+    def market_s(self) -> int:
+        """The market's own time: a simulation stands at its last duty, and a test ledger has its clock."""
+        if self.town.is_simulated and self.last is not None:
+            return self.last.at_s
+        clock = None if self.service is None else self.service.clock
+        return self.now_s if clock is None else clock.market_s(self.now_s)
+
+    @property
+    def today(self) -> date:
+        """The market's local day."""
+        return self.day(self.market_s)
+
+    def day(self, at_s: int) -> date:
+        """Return the local day of a time."""
+        return local_time(at_s, self.town.settings.zone).date()
+
+    def shown(self, at_s: int) -> str:
+        """Return a time as the market's clock shows it."""
+        return f"{local_time(at_s, self.town.settings.zone):%Y-%m-%d %H:%M}"
+
+
+def some_of(names: Sequence[object]) -> str:
+    """Name the first few, and count the others."""
+    more = len(names) - NAMED
+    return ", ".join(map(str, names[:NAMED])) + (f" and {more} more" if more > 0 else "")

@@ -1,0 +1,101 @@
+"""Checks of a town's servers: whether service and portal run, and what the others say of themselves."""
+
+from collections.abc import Iterator
+from contextlib import closing
+from http.client import HTTPConnection, HTTPException
+from typing import Final
+
+import msgspec
+
+from market.service.health.heartbeat import read_heartbeat
+from market.service.health.moment import Moment
+from wattloom.health import Check, Concern, Part, State
+from wattloom.monitoring import HEALTHZ, Report
+
+RESTART_S: Final = 300
+"""A server that is stopped for no longer is only a warning: it may be restarting."""
+
+PATIENCE_S: Final = 3.0
+LONGEST_REPORT: Final = 1 << 20
+
+SERVICE: Final = Concern(
+    Part.MARKET,
+    "service",
+    "All homes: nothing is planned or billed. After a week, days can no longer be billed by the market.",
+    "Start `wattloom market serve`. It makes up for what it has missed.",
+)
+PORTAL: Final = Concern(
+    Part.PORTAL,
+    "service",
+    "All homes: no pages and no notices, and agents at home cannot report.",
+    "Start `wattloom market portal`. If you no longer run a portal, delete run/portal.json.",
+)
+IDENTITY: Final = Concern(
+    Part.IDENTITY,
+    "service",
+    "Meters: they cannot enrol or renew their certificates.",
+    "Start `wattloom identity serve` with the --metrics-port that [monitoring] in market.toml names.",
+)
+HOLDS: Final = Concern(
+    Part.HOLDS,
+    "service",
+    "Homes that trade privately: they cannot declare trades or get new purses.",
+    "Start `wattloom hold serve` with the --metrics-port that [monitoring] in market.toml names.",
+)
+
+
+def check_service(moment: Moment) -> Iterator[Check]:
+    """Yield whether the service runs, and if so how its tasks stand."""
+    beat = moment.service
+    if moment.is_served:
+        if beat is None or beat.has_ended:
+            yield SERVICE.ok("is starting")
+        elif beat.is_fresh(moment.now_s):
+            yield from (SERVICE.ok("runs"), *beat.checks)
+        else:
+            remedy = "See that its disk has room. If so, the process hangs: restart it."
+            yield SERVICE.failing("runs, but gives no sign of life", since_s=beat.at_s, remedy=remedy)
+    elif moment.town.is_simulated:
+        yield SERVICE.ok("is a simulation, and not running")
+    elif beat is not None:
+        yield _stopped(SERVICE, moment, beat.at_s, has_ended=beat.has_ended)
+    elif moment.last is not None:  # a restored town, or one of an earlier release
+        yield _stopped(SERVICE, moment, moment.last.at_s, has_ended=True)
+    else:
+        yield SERVICE.warning("has not run yet")
+
+
+def check_portal(moment: Moment) -> Iterator[Check]:
+    """Yield whether the portal runs, and if so how its tasks stand; a town need not have one."""
+    beat = read_heartbeat(moment.town, "portal")
+    if beat is not None and beat.is_fresh(moment.now_s):
+        yield from (PORTAL.ok("runs"), *beat.checks)
+    elif beat is not None and not moment.town.is_simulated:
+        yield _stopped(PORTAL, moment, beat.at_s, has_ended=beat.has_ended)
+
+
+def _stopped(concern: Concern, moment: Moment, at_s: int, *, has_ended: bool) -> Check:
+    state = State.WARNING if moment.now_s - at_s < RESTART_S else State.FAILING
+    sentence = "is stopped" if has_ended else "has crashed, or was killed"
+    return concern.found(state, sentence, since_s=at_s)
+
+
+def check_others(moment: Moment) -> Iterator[Check]:
+    """Yield the checks of the identity service and the hold node, where the settings name them."""
+    ports = moment.town.settings.monitoring
+    for concern, port in ((IDENTITY, ports.identity_port), (HOLDS, ports.hold_node_port)):
+        if port is not None:
+            yield from _ask(concern, port)
+
+
+def _ask(concern: Concern, port: int) -> list[Check]:
+    try:
+        with closing(HTTPConnection("127.0.0.1", port, timeout=PATIENCE_S)) as connection:
+            connection.request("GET", HEALTHZ)
+            report = msgspec.json.decode(connection.getresponse().read(LONGEST_REPORT), type=Report)
+    except OSError as error:
+        return [concern.failing(f"does not answer on port {port}: {error.strerror or error}")]
+    except (HTTPException, msgspec.DecodeError):
+        report = Report(State.OK, [])
+    own = [each for each in report.checks if each.part is concern.part]
+    return [concern.ok("runs"), *own] if own else [concern.failing(f"another program has port {port}")]

@@ -1,0 +1,167 @@
+"""Checks of the market's work: duties on time, days open, readings complete, bills and invoices made."""
+
+from collections.abc import Iterator, Sequence
+from datetime import date, timedelta
+from typing import Final, NamedTuple
+
+from market.agents.household import Household
+from market.service.agenda import INCOMPLETE, TOO_LATE, WAITS, Duty, moment_s
+from market.service.health.moment import Moment, some_of
+from market.service.readings import readings_of
+from market.service.records import Entry, Records
+from market.service.town import Town
+from market.store.views import Views
+from wattloom import DAY_S
+from wattloom.health import Check, Concern, Part, State
+
+OPEN_DAYS: Final = 60
+"""So long the ledger takes a day's bills."""
+
+BILLING_S: Final = 3_600
+"""So long after their time, bills are expected even if the journal does not have the duty."""
+
+LATE_DAYS: Final = 3
+"""Single homes without a bill are a warning for so many days: some meters always report late."""
+
+LATE_SLOTS, STUCK_S = 2, 3 * 3_600
+"""Duties wait for each other, so a late one is a warning after the first, and failing after the second."""
+
+DUTIES: Final = Concern(
+    Part.MARKET,
+    "duties",
+    "All homes: plans, orders, bills or invoices are not made.",
+    "Remove the cause that the check names; the service tries again. A skipped duty shows for two days.",
+)
+DAYS: Final = Concern(
+    Part.MARKET,
+    "days",
+    "All homes: the market cannot bill a day that was not opened before it began.",
+    "See that the service runs, and that tariff and sharing key cover the coming week.",
+)
+READINGS: Final = Concern(
+    Part.MARKET,
+    "readings",
+    "The homes without readings: they get no bill, and share nothing with their neighbours.",
+    "Put the missing meter files, or estimates, into readings/. `wattloom market readings` lists the meters.",
+)
+BILLS: Final = Concern(
+    Part.MARKET,
+    "bills",
+    "The homes without a bill: their invoice is held back. After 60 days the ledger takes the bill no more.",
+    "Deliver missing readings, and see the journal for refusals. Open days are billed again each morning.",
+)
+INVOICES: Final = Concern(
+    Part.MARKET,
+    "invoices",
+    "The homes concerned: they have no invoice, and their debt on the ledger grows.",
+    "Deliver what the check names. Held-back invoices are written after the next morning's bills.",
+)
+
+
+class FailingDuty(NamedTuple):
+    """A duty that has failed so many times; `first_s` is when the first was due."""
+
+    duty: Duty
+    times: int
+    first_s: int
+    reason: str
+
+
+def failing_duties(town: Town, records: Records) -> list[FailingDuty]:
+    """Return each duty that is tried again, or that failed for good within two days, with its last reason."""
+    newest, calendar = records.last_entry(), town.settings.calendar
+    since_s, awaited = 0 if newest is None else newest.at_s - 2 * DAY_S, town.spot_prices.waiting_days()
+    failed = [each for each in records.entries("skipped", from_s=since_s) if each.note != TOO_LATE]
+    failed += [
+        each
+        for each in records.entries(WAITS, from_s=since_s - OPEN_DAYS * DAY_S)
+        if each.duty is not Duty.SESSION or calendar.day(each.subject_s) not in awaited
+    ]
+    by_duty = {duty: sorted(each for each in failed if each.duty is duty) for duty in Duty}
+    return [FailingDuty(duty, len(own), own[0].at_s, own[-1].note) for duty, own in by_duty.items() if own]
+
+
+def check_journal(moment: Moment, records: Records) -> Iterator[Check]:
+    """Yield whether duties are done on time, and whether invoices are held back."""
+    if moment.last is None:
+        return
+    yield _duties(moment, moment.last, failing_duties(moment.town, records))
+    if (entry := records.last_of(Duty.INVOICES)) is not None:
+        if entry.outcome == INCOMPLETE:
+            yield INVOICES.failing(f"some are held back: {entry.note}", since_s=entry.at_s)
+        elif entry.outcome == "done":
+            yield INVOICES.ok(entry.note)
+        else:
+            yield INVOICES.failing(f"are not written: {entry.note}", since_s=entry.at_s)
+
+
+def _duties(moment: Moment, last: Entry, failing: Sequence[FailingDuty]) -> Check:
+    if failing:
+        told = (
+            f"{each.duty.name.lower()}, {'at' if each.times == 1 else f'{each.times} times from'} "
+            f"{moment.shown(each.first_s)}{'' if each.times == 1 else ' on'}: {each.reason}"
+            for each in failing
+        )
+        return DUTIES.failing("; ".join(told), since_s=min(each.first_s for each in failing))
+    slot_s, sentence = moment.town.settings.slot_s, f"the last was that of {moment.shown(last.at_s)}"
+    late_s = moment.market_s - last.at_s - slot_s
+    if not moment.is_served or late_s < LATE_SLOTS * slot_s:
+        return DUTIES.ok(sentence)
+    state = State.WARNING if late_s < STUCK_S else State.FAILING
+    remedy = (
+        "After a stop, wait while the service catches up. If nothing else fails and it does not, restart it."
+    )
+    return DUTIES.found(state, f"are late: {sentence}", since_s=last.at_s + slot_s, remedy=remedy)
+
+
+def check_days(moment: Moment, records: Records, views: Views, homes: Sequence[Household]) -> Iterator[Check]:
+    """Yield whether days were opened, and whether each home has its readings and its bill."""
+    settings, today = moment.town.settings, moment.today
+    first, end = today - timedelta(days=OPEN_DAYS - 1), today + timedelta(days=2)
+    totals = views.totals(settings.slots_of(first).start, settings.slots_of(end).start)
+    billed = {moment.day(each.slot_start_s): each.billed_homes for each in totals}
+    if moment.last is None or not billed:
+        return
+    days = [min(billed) + timedelta(days=more) for more in range((end - min(billed)).days)]
+    yield _opened([day for day in days if day not in billed], today)
+    last_bills = records.last_of(Duty.BILL)
+    until_s = max(moment.market_s - BILLING_S, 0 if last_bills is None else last_bills.at_s)
+    unbilled = {
+        day: lacking
+        for day, count in billed.items()
+        if _due_s(moment, day) <= until_s
+        and (lacking := sum(each.takes_part(day) for each in homes) - count) > 0
+    }
+    yield _readings(moment, records, sorted(unbilled))
+    if not unbilled:
+        yield BILLS.ok("every day that is due is billed")
+        return
+    is_urgent = any(not billed[day] or (today - day).days > LATE_DAYS for day in unbilled)
+    told = [f"{day} ({count} of {count + billed[day]} homes)" for day, count in sorted(unbilled.items())]
+    state, since_s = State.FAILING if is_urgent else State.WARNING, _due_s(moment, min(unbilled))
+    yield BILLS.found(state, f"not billed: {some_of(told)}", since_s=since_s)
+
+
+def _due_s(moment: Moment, day: date) -> int:
+    settings = moment.town.settings
+    return moment_s(day + timedelta(days=1), settings.day.bills, settings)
+
+
+def _opened(closed: Sequence[date], today: date) -> Check:
+    if not closed:
+        return DAYS.ok("the market is open tomorrow, and has missed no day")
+    if closed[-1] > today:
+        return DAYS.failing(f"the market is not open on {some_of(closed)}")
+    remedy = f"Bill these days by hand, by the tariff. This warning ends {OPEN_DAYS} days after the last."
+    return DAYS.warning(f"the market was closed on {some_of(closed)}", remedy=remedy)
+
+
+def _readings(moment: Moment, records: Records, unbilled: Sequence[date]) -> Check:
+    """Judge the newest days that lack bills: to read all days of all homes would take seconds."""
+    missing = {day: readings_of(moment.town, records, day).missing for day in unbilled[-LATE_DAYS:]}
+    days = [day for day, homes in missing.items() if homes]
+    if not days:
+        return READINGS.ok("none are missing of the newest days")
+    meters = sorted({"/".join(each.meters) for homes in missing.values() for each in homes})
+    sentence = f"no readings of {some_of(meters)} on {some_of(days)}"
+    return READINGS.warning(sentence, since_s=_due_s(moment, days[0]))

@@ -1,0 +1,71 @@
+"""The process of `wattloom market serve`: the agenda, and beside it all other tasks, each supervised."""
+
+import asyncio
+from collections.abc import Callable
+from contextlib import AsyncExitStack, closing
+from typing import Final
+
+from prometheus_client import CollectorRegistry
+from prometheus_client.process_collector import ProcessCollector
+
+from market.service.clock import LedgerClock, LiveClock
+from market.service.health.checks import Health
+from market.service.health.heartbeat import beating
+from market.service.hosting import Houses
+from market.service.ledger import clock_of, running_ledger
+from market.service.live_balance import open_transformer
+from market.service.market import Market
+from market.service.run import AGENDA, run
+from market.service.town import Town
+from market.service.views import keeping_views
+from market.store.database import ViewDatabase
+from market.store.views import Views
+from wattloom.health import Part, State
+from wattloom.monitoring import serving_metrics
+from wattloom.supervision import Supervisor, Task, running
+
+LOOK_S: Final = 60
+"""So often the service makes all checks, so that a fault has its date even if nobody asks."""
+
+WATCHING: Final = Task(
+    Part.MARKET,
+    "watching",
+    "Operators: faults get their date only when somebody looks.",
+    "Remove the cause that the check names.",
+    does="makes all checks each minute",
+    fails_as=State.WARNING,
+)
+
+
+async def serve_market(
+    town: Town, houses: Houses, *, metrics_port: int | None, tell: Callable[[str], None]
+) -> None:
+    """Run a town's market until cancelled; the caller has taken its duties.
+
+    It starts only if records and ledger answer, so that a wrong setting is told at once. From then on no
+    fault of theirs ends it.
+    """
+    tasks, registry = Supervisor(), CollectorRegistry()
+    ProcessCollector(registry=registry)
+    async with AsyncExitStack() as stack:
+        records = stack.enter_context(closing(town.records()))
+        beat = stack.enter_context(beating(town, "service", tasks))
+        endpoint = await stack.enter_async_context(running_ledger(town, LiveClock()))
+        clock = await clock_of(town, endpoint)
+        beat.gateways, beat.clock = endpoint.addresses, clock.rule if isinstance(clock, LedgerClock) else None
+        market = Market(town, records, endpoint, clock, houses, tasks)
+        stack.push_async_callback(market.close)
+        market.hosting.balance.meter = open_transformer(town.settings, town.path)
+        await stack.enter_async_context(keeping_views(market))
+        health = Health(town, records, Views(stack.enter_context(closing(ViewDatabase(town.views_url)))))
+        organisation = town.settings.organisation
+        stack.enter_context(serving_metrics(metrics_port, registry, health.checks, organisation=organisation))
+        tell(f"the market of {organisation} runs; its ledger is at {endpoint.addresses[0]}")
+
+        async def watch() -> None:
+            await asyncio.sleep(LOOK_S)
+            await tasks.repeat(WATCHING, lambda: asyncio.to_thread(health.checks), every_s=LOOK_S)
+
+        started_s = int(clock.seconds())  # else a first duty that a fault interrupts would be passed over
+        async with running(market.hosting.keep_ticking(market.homes), watch()):
+            await tasks.keep(AGENDA, lambda: run(market, from_s=started_s))

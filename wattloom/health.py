@@ -1,0 +1,187 @@
+"""Checks: what a server tells its operators, in one form for commands, pages, `/healthz` and metrics."""
+
+import shutil
+import time
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from enum import StrEnum
+from pathlib import Path
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+
+from wattloom import DAY_S
+from wattloom.errors import WattloomError
+
+GB: Final = 10**9
+
+RENEW_DAYS, URGENT_DAYS = 30, 7
+"""A certificate or tariff that ends within the first is a warning, and within the second failing."""
+
+
+class State(StrEnum):
+    """How a check stands: a warning can wait for office hours, and a failing check cannot."""
+
+    OK = "ok"
+    WARNING = "warning"
+    FAILING = "failing"
+
+    @property
+    def level(self) -> int:
+        """0, 1 or 2; the value of the metric."""
+        return list(State).index(self)
+
+
+class Part(StrEnum):
+    """The server that a check is about."""
+
+    MARKET = "market"
+    PORTAL = "portal"
+    LEDGER = "ledger"
+    IDENTITY = "identity"
+    HOLDS = "holds"
+
+
+class Check(msgspec.Struct, frozen=True, kw_only=True):
+    """One thing that must hold, as it stands now.
+
+    Attributes
+    ----------
+    name : stable, and unique within its part
+    sentence : what was found; it may name homes and paths, so it is for staff alone
+    since_s : since when it has this state, Unix seconds; 0 until `dated` has seen it
+    affects, remedy : who suffers, and what the operator can do; empty while it is ok. Neither names a home
+    """
+
+    part: Part
+    name: str
+    state: State
+    sentence: str
+    since_s: int = 0
+    affects: str = ""
+    remedy: str = ""
+
+    @property
+    def key(self) -> str:
+        """Part and name, such as `market.bills`."""
+        return f"{self.part}.{self.name}"
+
+
+@dataclass(frozen=True, slots=True)
+class Concern:
+    """The fixed words of a check; its methods return the `Check` of one moment."""
+
+    part: Part
+    name: str
+    affects: str
+    remedy: str
+
+    def ok(self, sentence: str) -> Check:
+        """Return the check when all is well."""
+        return Check(part=self.part, name=self.name, state=State.OK, sentence=sentence)
+
+    def warning(self, sentence: str, *, since_s: int = 0, remedy: str = "") -> Check:
+        """Return the check when somebody should look at it soon."""
+        return self.found(State.WARNING, sentence, since_s=since_s, remedy=remedy)
+
+    def failing(self, sentence: str, *, since_s: int = 0, remedy: str = "") -> Check:
+        """Return the check when somebody must act now."""
+        return self.found(State.FAILING, sentence, since_s=since_s, remedy=remedy)
+
+    def found(self, state: State, sentence: str, *, since_s: int = 0, remedy: str = "") -> Check:
+        """Return the check in a state; `since_s` where the fault itself tells when it began."""
+        if state is State.OK:
+            return self.ok(sentence)
+        return Check(
+            part=self.part,
+            name=self.name,
+            state=state,
+            sentence=sentence,
+            since_s=since_s,
+            affects=self.affects,
+            remedy=remedy or self.remedy,
+        )
+
+    def judge(self, probe: Callable[[], Check]) -> Check:
+        """Return what a probe finds; one that raises has found a fault."""
+        try:
+            return probe()
+        except Exception as error:  # noqa: BLE001 - a broken probe must not hide the others
+            return self.failing(reason_of(error))
+
+
+def worst(checks: Iterable[Check]) -> State:
+    """Return the state of a whole list."""
+    return max((each.state for each in checks), key=lambda state: state.level, default=State.OK)
+
+
+def dated(checks: Iterable[Check], before: Mapping[str, Check], *, now_s: int) -> list[Check]:
+    """Give each check that has no `since_s` the time at which its state was first seen."""
+
+    def since_s(check: Check) -> int:
+        known = before.get(check.key)
+        return known.since_s if known is not None and known.state is check.state else now_s
+
+    return [each if each.since_s else replace(each, since_s=since_s(each)) for each in checks]
+
+
+def remembering(look: Callable[[], Sequence[Check]]) -> Callable[[], list[Check]]:
+    """Return a function that gives the checks of `look`, dated by the memory of this process."""
+    before: dict[str, Check] = {}
+
+    def checks() -> list[Check]:
+        found = dated(look(), before, now_s=int(time.time()))
+        before.update((each.key, each) for each in found)
+        return found
+
+    return checks
+
+
+def is_foreseen(error: BaseException) -> bool:
+    """Tell a fault of files, databases or other servers from a flaw of the program."""
+    return isinstance(error, WattloomError | OSError) or hasattr(error, "orig")
+
+
+def reason_of(error: BaseException) -> str:
+    """Say why something failed, without a query's values or a flaw's words: those may name people."""
+    if cause := getattr(error, "orig", None):  # SQLAlchemy wraps the driver's error
+        return "the database fails: " + str(cause).strip().partition("\n")[0]
+    return str(error) if is_foreseen(error) else f"{type(error).__name__}; the log has the traceback"
+
+
+def check_disks(part: Part, folders: Iterable[Path]) -> Check:
+    """Judge the fullest of the disks that hold some folders.
+
+    A warning below 10 % and 10 GB free, failing below 3 % and 1 GB: a large disk may be fuller.
+    """
+    disk = Concern(
+        part,
+        "disk",
+        "Everybody: once the disk is full, nothing new can be stored.",
+        "Free space or enlarge the disk. Never delete files of a ledger or a database.",
+    )
+
+    def judge(folder: Path) -> Check:
+        total, _, free = shutil.disk_usage(folder)
+        state = State.OK if free >= min(0.10 * total, 10 * GB) else State.WARNING
+        state = state if free >= min(0.03 * total, GB) else State.FAILING
+        share = free / total if total else 1
+        return disk.found(state, f"the disk of {folder} has {free / GB:.1f} GB free ({share:.0%})")
+
+    return disk.judge(lambda: max(map(judge, folders), key=lambda each: each.state.level))
+
+
+def check_certificates(concern: Concern, ends_s: Mapping[str, int], *, now_s: float) -> Check:
+    """Judge the certificate that ends first; `ends_s` has each one's end by its name."""
+    name, end_s = min(ends_s.items(), key=lambda each: each[1])
+    left_days, day = (end_s - now_s) / DAY_S, f"{datetime.fromtimestamp(end_s, UTC):%Y-%m-%d}"
+    if left_days < 0:
+        return concern.failing(f"{name} has expired on {day}", since_s=end_s)
+    return concern.found(state_by_days_left(left_days), f"{name} ends on {day}")
+
+
+def state_by_days_left(days: float) -> State:
+    """Return how urgent it is to renew what ends in so many days."""
+    return State.FAILING if days < URGENT_DAYS else State.WARNING if days < RENEW_DAYS else State.OK

@@ -1,0 +1,141 @@
+"""Background tasks that never end quietly: each failure is logged, stands in a check, and is tried again."""
+
+import asyncio
+import threading
+import time
+import traceback
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterator
+from contextlib import asynccontextmanager, contextmanager
+from dataclasses import dataclass
+from typing import Final, NoReturn
+
+from msgspec.structs import replace
+
+from wattloom.health import Check, Concern, State, is_foreseen, reason_of
+from wattloom.logs import log
+
+FIRST_PAUSE_S, LONGEST_PAUSE_S = 1.0, 15.0
+"""Endless work that fails begins again after the first, then after twice as long, up to the second."""
+
+TRACEBACK_FRAMES: Final = -12
+
+
+@dataclass(frozen=True, slots=True)
+class Task(Concern):
+    """A background task: `does` is its sentence while it works, and `fails_as` its state if not."""
+
+    does: str
+    fails_as: State = State.FAILING
+
+
+class Supervisor:
+    """Runs the tasks of one process, and keeps a check of each; any thread may use it."""
+
+    def __init__(self) -> None:
+        self._checks: dict[str, Check] = {}
+
+    def checks(self) -> list[Check]:
+        """Return how each task stands."""
+        return list(self._checks.copy().values())
+
+    def report(self, check: Check) -> bool:
+        """Put a check in the place of its last; tell whether state or sentence is new."""
+        known = self._checks.get(check.key)
+        since_s = known.since_s if known is not None and known.state is check.state else int(time.time())
+        self._checks[check.key] = replace(check, since_s=check.since_s or since_s)
+        return known is None or (known.state, known.sentence) != (check.state, check.sentence)
+
+    def is_failing(self, task: Task) -> bool:
+        """Tell whether the last that was heard of a task is a failure."""
+        known = self._checks.get(f"{task.part}.{task.name}")
+        return known is not None and known.state is not State.OK
+
+    def works(self, task: Task) -> None:
+        """Note that a task has done its work."""
+        if self.is_failing(task):
+            log.info("task works again", task=task.name)
+        self.report(task.ok(task.does))
+
+    def fails(self, task: Task, error: BaseException) -> None:
+        """Note that a task has failed; the log hears of each new reason once."""
+        while isinstance(error, BaseExceptionGroup):  # the others follow from the first
+            error = error.exceptions[0]
+        if self.report(task.found(task.fails_as, reason := reason_of(error))):
+            frames = traceback.format_tb(error.__traceback__, TRACEBACK_FRAMES)
+            where = {} if is_foreseen(error) else {"traceback": "".join(frames)}
+            log.error("task fails, and is tried again", task=task.name, reason=reason, **where)
+
+    @contextmanager
+    def attempt(self, task: Task) -> Iterator[None]:
+        """Note how one round of a task ends, and swallow its error."""
+        try:
+            yield
+        except Exception as error:  # noqa: BLE001 - whatever it is, the task goes on
+            self.fails(task, error)
+        else:
+            self.works(task)
+
+    async def keep(self, task: Task, work: Callable[[], Awaitable[object]]) -> NoReturn:
+        """Run endless work until cancelled, and begin it again whenever it ends.
+
+        After a failure, `work` calls `works` once it has got over the cause: to have begun proves nothing.
+        """
+        self.works(task)
+        pauses = _pauses(LONGEST_PAUSE_S)
+        while True:
+            began_s = time.monotonic()
+            try:
+                await work()
+            except Exception as error:  # noqa: BLE001 - as above
+                if not self.is_failing(task) and time.monotonic() - began_s > LONGEST_PAUSE_S:
+                    pauses = _pauses(LONGEST_PAUSE_S)
+                self.fails(task, error)
+            await asyncio.sleep(next(pauses))
+
+    async def repeat(self, task: Task, step: Callable[[], Awaitable[object]], *, every_s: float) -> NoReturn:
+        """Do a step again and again until cancelled; sooner after a failure."""
+        pauses = _pauses(every_s)
+        while True:
+            with self.attempt(task):
+                await step()
+                pauses = _pauses(every_s)
+            await asyncio.sleep(next(pauses) if self.is_failing(task) else every_s)
+
+    def repeat_in_thread(self, task: Task, step: Callable[[], object], *, every_s: float) -> None:
+        """Do as `repeat` does in a thread, for as long as the process lives."""
+
+        def repeat() -> None:
+            pauses = _pauses(every_s)
+            while True:
+                with self.attempt(task):
+                    step()
+                    pauses = _pauses(every_s)
+                _sleep(next(pauses) if self.is_failing(task) else every_s)
+
+        threading.Thread(target=repeat, name=task.name, daemon=True).start()
+
+
+@asynccontextmanager
+async def running(*supervised: Coroutine[object, None, object]) -> AsyncIterator[None]:
+    """Run what `keep` and `repeat` return beside the context's body, and cancel it at the end."""
+    tasks = [asyncio.create_task(each) for each in supervised]
+    try:
+        yield
+    finally:
+        for task in tasks:
+            task.cancel()
+        await asyncio.wait(tasks)
+
+
+def _pauses(longest_s: float) -> Iterator[float]:
+    pause_s = min(FIRST_PAUSE_S, longest_s)
+    while True:
+        yield pause_s
+        pause_s = min(2 * pause_s, longest_s)
+
+
+def _sleep(seconds: float) -> None:
+    """Sleep by the wall clock, in short steps: the machine may sleep too, or its clock be set."""
+    began_s = time.time()
+    while (left_s := seconds - abs(time.time() - began_s)) > 0:
+        threading.Event().wait(min(left_s, 1.0))
