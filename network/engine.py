@@ -30,6 +30,14 @@ class Busy(Exception):
     """The engine's queue is full. Nothing was taken, and sending again later is safe."""
 
 
+class Behind(Busy):
+    """The last block is too old to judge a transaction of the present. Nothing was taken."""
+
+    def __init__(self, behind_s: int) -> None:
+        super().__init__(f"the last block is {behind_s} s old")
+        self.behind_s = behind_s
+
+
 class EngineStopped(WattloomError):
     """The engine takes nothing more: it was stopped, or it stopped itself on a fault of the machine."""
 
@@ -172,6 +180,10 @@ class Engine(ABC):
         ChaincodeError : refused, with the code that its block would give
         """
         return self._application.check(raw)
+
+    def lasting_refusal(self, transaction: SignedTransaction) -> ChaincodeError | None:
+        """Return why no block has executed a transaction and none ever can; None unless that is certain."""
+        return self._application.lasting_refusal(transaction)
 
     def admit_query(self, raw: bytes) -> Question:
         """Find out which member signed a query, and return it ready to run; raise its refusal."""

@@ -16,7 +16,8 @@ from chaincode.genesis import CLOCK, GenesisState, write_genesis
 from chaincode.governance import consensus
 from chaincode.governance.consensus import ConsensusLimits
 from chaincode.governance.records import Rules
-from chaincode.registry.membership import REGISTRY, Client, admit
+from chaincode.registry.errors import CertificateExpired, ClientRevoked
+from chaincode.registry.membership import REGISTRY, Client, admit, find_client
 from network.application.admission import Admission
 from network.application.admitted import AdmittedTransactions
 from network.application.execution import (
@@ -146,6 +147,28 @@ class Application:
         if not overlay.changes:  # a certificate's first use also depends on what precedes it in a block
             self._admitted.add(tx, client, version=version)
         return tx
+
+    def lasting_refusal(self, tx: SignedTransaction) -> ChaincodeError | None:
+        """Return why no block has executed a transaction and none ever can; None where that is not certain.
+
+        Admission looks for the id before it looks at the certificate, and a certificate's revocation or end
+        is never undone. All else may be: a home authorises its agent again, a party returns to its earlier
+        certificate, an organisation is voted back in.
+        """
+        facts = self._facts
+        with self._committed() as overlay:
+            known = find_client(overlay, tx.creator)
+            if known is not None and known.mandate is not None:
+                return None
+            try:
+                self._admission.judge(overlay, tx, chain_id=facts.chain_id, time_s=facts.block_time_s)
+            except ClientRevoked as refusal:
+                return refusal
+            except CertificateExpired as refusal:
+                return None if known is None else refusal  # another chain may still introduce it
+            except ChaincodeError:
+                return None
+        return None
 
     def prepare(
         self, raws: Sequence[bytes], *, time_s: int, max_bytes: int = MAX_BLOCK_BYTES

@@ -30,6 +30,7 @@ NOT_TAKEN_REASONS: Final = frozenset(
     {
         "BUSY",
         "MEMBER_BUSY",
+        "LEDGER_BEHIND",
         "STOPPING",
         "TOO_MANY_STREAMS",
         "TOO_MANY_QUESTIONS",
@@ -62,6 +63,7 @@ class Failure:
     retryable : whether the same call may fare better, at another gateway or later
     code : the refusal's, or gRPC's
     retry_after_s : the gateway's hint
+    for_good : whether the gateway knows that no block has executed the transaction, and none can
     """
 
     effect: Effect
@@ -70,6 +72,7 @@ class Failure:
     sentence: str
     details: dict[str, int | str]
     retry_after_s: float | None = None
+    for_good: bool = False
 
 
 CLOSED: Final = Failure(
@@ -127,7 +130,10 @@ def _failure(code: grpc.StatusCode, sentence: str, told: "_Details | None") -> F
         not_taken = told.info.reason in NOT_TAKEN_REASONS
         if not_taken or effect is Effect.NOT_TAKEN:
             effect, retryable = (Effect.NOT_TAKEN, True) if not_taken else (Effect.REFUSED, False)
-        return Failure(effect, retryable, told.info.reason, sentence, told.exact(), told.retry_after_s)
+        for_good = told.info.metadata.get("for_good") == "true"
+        return Failure(
+            effect, retryable, told.info.reason, sentence, told.exact(), told.retry_after_s, for_good
+        )
     if sentence.startswith(NEVER_CONNECTED):
         effect = Effect.NOT_TAKEN
     return Failure(effect, retryable, code.name, sentence, {})
@@ -207,8 +213,10 @@ class RetryBudget:
 OPTIONS: Final = (
     ("grpc.enable_http_proxy", 0),  # a gateway's address is where it is, whatever the environment says
     ("grpc.max_receive_message_length", 64 << 20),
-    ("grpc.keepalive_time_ms", 30_000),
+    ("grpc.keepalive_time_ms", 25_000),
     ("grpc.keepalive_timeout_ms", 10_000),
+    ("grpc.http2.ping_timeout_ms", 10_000),  # what newer releases of gRPC go by; a minute unless it is set
+    ("grpc.http2.max_pings_without_data", 0),  # else who only reads a stream soon stops asking
     ("grpc.initial_reconnect_backoff_ms", 100),
     ("grpc.max_reconnect_backoff_ms", 2_000),
 )

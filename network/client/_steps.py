@@ -114,8 +114,8 @@ def submit_until_settled(tx: SignedTransaction, budget: RetryBudget) -> Steps[wi
     """Send a transaction, the same bytes each time, until it ends in a block, a refusal, or doubt.
 
     Sending again also asks for the result, because a gateway answers for an id that it knows. Once an attempt
-    may have been taken, a refusal by a gateway that knows nothing of it proves nothing, with one exception: a
-    block's time is past the validity.
+    may have been taken, a refusal by a gateway that knows nothing of it proves nothing, unless a block's
+    time is past the validity, or the certificate is refused for good.
 
     Raises
     ------
@@ -127,7 +127,8 @@ def submit_until_settled(tx: SignedTransaction, budget: RetryBudget) -> Steps[wi
         if isinstance(found, wire.SubmitResponse):
             return found.committed
         in_doubt = in_doubt or found.effect is Effect.UNKNOWN
-        if found.effect is Effect.REFUSED and (not in_doubt or found.code == TransactionExpired.code):
+        is_final = not in_doubt or found.for_good or found.code == TransactionExpired.code
+        if found.effect is Effect.REFUSED and is_final:
             raise Refused(found.code, found.details, found.sentence, tx_id=tx.tx_id.hex())
         retryable = found.retryable or (in_doubt and found.effect is Effect.REFUSED)
         pause_s = budget.pause_s(found) if retryable else None

@@ -1,6 +1,7 @@
 """Streams: where one stands, so that it goes on at another gateway, and submissions that share one call."""
 
 import asyncio
+from collections.abc import Iterator, Sequence
 from itertools import count
 from typing import Any, Final, Protocol, TypeVar
 
@@ -12,6 +13,7 @@ from network.client import _answers as records
 from network.client._answers import Event, LedgerBlock
 from network.client._failover import FOREIGN, Effect, Failure, RetryBudget, failure_of, failure_of_status
 from network.client.errors import NotAnswered, Refused
+from network.transactions import MAX_TRANSACTION_BYTES
 from network.wire import gateway_pb2 as wire
 from network.wire.gateway_pb2_grpc import GatewayStub
 
@@ -142,7 +144,8 @@ class SubmissionStream:
                 await self._news.wait()
                 self._news.clear()
                 unsent, self._unsent = self._unsent, []
-                await self._call.write(wire.SubmitStreamRequest(submissions=unsent))
+                for message in _messages(unsent):
+                    await self._call.write(message)
         except FOREIGN:
             return  # reading ends with the reason
 
@@ -169,6 +172,21 @@ class SubmissionStream:
             answer.set_result(_failure(submitted.refusal))
         else:
             answer.set_result(wire.SubmitResponse(committed=submitted.committed))
+
+
+def _messages(submissions: Sequence[wire.Submission]) -> Iterator[wire.SubmitStreamRequest]:
+    """Yield submissions in their order, no more in a message than the size of the largest transaction.
+
+    A gateway takes twice that, which leaves room for the framing, and ends the stream at a larger message.
+    """
+    first = size_bytes = 0
+    for at, submission in enumerate(submissions):
+        own_bytes = submission.ByteSize()
+        if at > first and size_bytes + own_bytes > MAX_TRANSACTION_BYTES:
+            yield wire.SubmitStreamRequest(submissions=submissions[first:at])
+            first, size_bytes = at, 0
+        size_bytes += own_bytes
+    yield wire.SubmitStreamRequest(submissions=submissions[first:])
 
 
 def _failure(refusal: bytes) -> Failure:

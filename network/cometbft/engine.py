@@ -13,9 +13,9 @@ from network.chain.genesis import Genesis
 from network.chain.validators import ValidatorSet
 from network.cometbft.chain_reader import ChainReader
 from network.cometbft.rpc import RpcClient, RpcError, RpcUnavailable
-from network.engine import Busy, Engine, EngineStopped, NewBlock, ProofUnavailable
+from network.engine import Behind, Busy, Engine, EngineStopped, NewBlock, ProofUnavailable
 from network.state.store import Store
-from network.transactions import SignedTransaction
+from network.transactions import MAX_VALIDITY_S, SignedTransaction, ValidityTooFar
 from network.wire import ledger_pb2
 from wattloom.logs import log
 
@@ -42,7 +42,7 @@ class Outbox:
 
     What the mempool takes, it gossips until a block holds it; what no block holds in time is offered again.
     What the application refuses on the way there is gone, because the state has moved on since the gateway's
-    check; waiting callers learn the outcome from the blocks, or when the transaction's validity has passed.
+    check; the gateway tells waiting callers once that is final.
     `block_time_s` tells the last block's time.
     """
 
@@ -162,9 +162,22 @@ class CometEngine(Engine):
         self._followers.stop()
 
     def check(self, raw: bytes) -> SignedTransaction:
-        """Judge a transaction; raise `EngineStopped` where no block has told the time yet."""
+        """Judge a transaction.
+
+        Raises
+        ------
+        EngineStopped : no block has told the time yet
+        Behind : its validity fits the present, which blocks have not reached: the network has stood still,
+            or this node catches up
+        """
         self._require_time()
-        return super().check(raw)
+        try:
+            return super().check(raw)
+        except ValidityTooFar as refusal:
+            now_s = int(time.time())
+            if int(refusal.details["valid_until_s"]) > now_s + MAX_VALIDITY_S:
+                raise
+            raise Behind(now_s - self.latest()[1]) from refusal
 
     def admit_query(self, raw: bytes) -> Question:
         """Judge a query; raise `EngineStopped` where no block has told the time yet."""

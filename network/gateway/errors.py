@@ -5,6 +5,7 @@ ChaincodeError
     |-- BadRequest           the call's own fields do not fit
     |-- Busy                 every place for a pending transaction is taken; nothing was taken
     |-- MemberBusy           the member's own places are taken; nothing was taken
+    |-- LedgerBehind         block time has not reached the present after a stop; nothing was taken
     |-- ReaderUnknown        blocks, events and proofs are for members, and nobody has signed the request
     |-- TooManyStreams       every place for a follower is taken: follow again later
     |-- TooManyQuestions     so many queries and proofs of the caller are under way
@@ -61,6 +62,19 @@ class MemberBusy(GatewayRefusal):
     def __init__(self, *, limit: int) -> None:
         sentence = f"{limit} transactions of this member are pending already: send the same bytes again later"
         super().__init__(sentence, limit=limit)
+
+
+class LedgerBehind(GatewayRefusal):
+    """The node's last block is too old to judge the transaction's validity; it was not accepted."""
+
+    code, status, retry_after_s = "LEDGER_BEHIND", StatusCode.UNAVAILABLE, 0.1
+
+    def __init__(self, *, behind_s: int) -> None:
+        sentence = (
+            f"this node's last block is {behind_s} s old: send the same bytes again once it has caught up, "
+            "and the network makes blocks"
+        )
+        super().__init__(sentence, behind_s=behind_s)
 
 
 class ReaderUnknown(GatewayRefusal):
@@ -131,6 +145,14 @@ class HeightNotKept(GatewayRefusal):
         super().__init__(f"this node does not keep block {height}: ask an archive node", height=height)
 
 
+class RefusedForGood(Exception):
+    """A refusal that holds at every node for ever, also if another gateway has taken the transaction."""
+
+    def __init__(self, refusal: ChaincodeError) -> None:
+        super().__init__(str(refusal))
+        self.refusal = refusal
+
+
 MAX_DETAIL_BYTES: Final = 4_000
 """Details travel in HTTP/2 trailers, of which clients take about 8 kB."""
 
@@ -158,6 +180,10 @@ def status_of(error: Exception) -> Status:
     match error:
         case GatewayRefusal():
             return _status(error.status, error, error.retry_after_s)
+        case RefusedForGood(refusal=refusal):
+            return _status(STATUSES[refusal.code], refusal, None, for_good="true")
+        case engine.Behind():
+            return status_of(LedgerBehind(behind_s=error.behind_s))
         case engine.Busy():
             return status_of(Busy())
         case engine.EngineStopped():
@@ -167,13 +193,13 @@ def status_of(error: Exception) -> Status:
     return FAILED
 
 
-def _status(code: StatusCode, error: ChaincodeError, retry_after_s: float | None) -> Status:
+def _status(code: StatusCode, error: ChaincodeError, retry_after_s: float | None, **marks: str) -> Status:
     exact = refused(error).data
     return error_status(
         code,
         str(error),
         reason=error.code,
-        facts=error.details,
+        facts={**error.details, **marks},
         more=[RefusalDetail(data=exact)] if len(exact) <= MAX_DETAIL_BYTES else (),
         retry_after_s=retry_after_s,
     )

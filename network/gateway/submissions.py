@@ -10,10 +10,11 @@ from time import perf_counter
 from google.rpc.status_pb2 import Status
 
 from chaincode.api.errors import ChaincodeError
+from chaincode.registry.errors import CertificateExpired, ClientRevoked
 from network import engine
 from network.block_records import committed_transaction
 from network.engine import Engine, EngineStopped, NewBlock
-from network.gateway.errors import Busy, MemberBusy, OutcomeUnknown, status_of
+from network.gateway.errors import Busy, MemberBusy, OutcomeUnknown, RefusedForGood, status_of
 from network.gateway.load import Limits, Metrics
 from network.transactions import SignedTransaction, TransactionExpired, decode
 from network.wire import gateway_pb2 as wire
@@ -22,8 +23,8 @@ from wattloom.rpc.border import Receive, Send
 from wattloom.rpc.calls import CALL, Turns
 
 Outcome = Committed | Exception
-"""A transaction's place and result; a `ChaincodeError` where no block can hold it any more; or
-`OutcomeUnknown` where the engine stopped in the meantime."""
+"""A transaction's place and result; a `ChaincodeError` or `RefusedForGood` where no block can execute it any
+more; or `OutcomeUnknown` where the engine stopped in the meantime."""
 
 Waiter = Callable[[Outcome], None]
 """Is called once. A future in its place would cost each transaction further rounds of the event loop."""
@@ -44,6 +45,7 @@ class Submissions:
         self._places_taken: Counter[bytes] = Counter()
         self._waiting: dict[bytes, list[Waiter]] = {}
         self._block_time_s = 0
+        self._overdue: set[bytes] = set()
 
     def __len__(self) -> int:
         return len(self._pending)
@@ -53,7 +55,7 @@ class Submissions:
 
         Raises
         ------
-        ChaincodeError : refused before it was ordered
+        ChaincodeError, RefusedForGood : refused before it was ordered
         Busy, MemberBusy, engine.Busy, EngineStopped : nothing was taken
         """
         try:
@@ -92,7 +94,7 @@ class Submissions:
             try:
                 async with asyncio.timeout(wait_s):
                     await self.committed(tx_id)
-            except (TimeoutError, ChaincodeError):
+            except (TimeoutError, ChaincodeError, RefusedForGood):
                 pass  # the state below says the rest
         # Time first: "unknown" at a time past its validity then means that no block ever holds it.
         _, time_s = self._engine.latest()
@@ -120,6 +122,7 @@ class Submissions:
         if time_s != self._block_time_s:
             self._block_time_s = time_s
             self._expire(time_s)
+            self._refuse_overdue()
 
     def fail(self) -> None:
         """Answer all waiting callers that the engine stopped."""
@@ -145,14 +148,16 @@ class Submissions:
     def _known(self, raw: bytes, refusal: ChaincodeError) -> bytes | Committed:
         """Answer for a refused transaction that is on its way or recorded all the same, else raise."""
         try:
-            tx_id = decode(raw).tx_id
+            tx = decode(raw)
         except ChaincodeError:
             raise refusal from None
-        if tx_id in self._pending:
-            return tx_id
-        recorded = self._engine.committed(tx_id)
+        if tx.tx_id in self._pending:
+            return tx.tx_id
+        may_last = isinstance(refusal, ClientRevoked | CertificateExpired)
+        lasting = self._engine.lasting_refusal(tx) if may_last else None
+        recorded = self._engine.committed(tx.tx_id)
         if recorded is None:
-            raise refusal
+            raise refusal if lasting is None else RefusedForGood(lasting)
         return recorded
 
     def _release(self, tx_id: bytes) -> None:
@@ -163,7 +168,7 @@ class Submissions:
         if not self._places_taken[tx.creator]:
             del self._places_taken[tx.creator]
 
-    def _give_up(self, tx_id: bytes, refusal: ChaincodeError) -> None:
+    def _give_up(self, tx_id: bytes, refusal: ChaincodeError | RefusedForGood) -> None:
         self._release(tx_id)
         for waiter in self._waiting.pop(tx_id, ()):
             waiter(self._engine.committed(tx_id) or refusal)
@@ -173,6 +178,21 @@ class Submissions:
         expired = [tx for tx in self._pending.values() if tx.valid_until_s < time_s]
         for tx in expired:
             self._give_up(tx.tx_id, TransactionExpired(valid_until_s=tx.valid_until_s, block_time_s=time_s))
+
+    def _refuse_overdue(self) -> None:
+        """Give up what can never be executed: a mempool drops it without a word.
+
+        Only what was pending at the block time before is judged, and of a sender in good standing only one.
+        """
+        in_good_standing: set[bytes] = set()
+        for tx in [tx for tx in self._pending.values() if tx.tx_id in self._overdue]:
+            if tx.creator in in_good_standing:
+                continue
+            if (refusal := self._engine.lasting_refusal(tx)) is None:
+                in_good_standing.add(tx.creator)
+            else:
+                self._give_up(tx.tx_id, RefusedForGood(refusal))
+        self._overdue = set(self._pending)
 
 
 def _resolve(answer: asyncio.Future[Committed], outcome: Outcome) -> None:
@@ -184,7 +204,7 @@ def _resolve(answer: asyncio.Future[Committed], outcome: Outcome) -> None:
         answer.set_exception(outcome)
 
 
-FORESEEN = (ChaincodeError, engine.Busy, engine.EngineStopped)
+FORESEEN = (ChaincodeError, RefusedForGood, engine.Busy, engine.EngineStopped)
 
 BEGUN_AT_ONCE = 16
 """How many transactions of a message are checked before other callers have their turn."""

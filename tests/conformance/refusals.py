@@ -25,6 +25,7 @@ NOT_MET = {
     "SOLD_OUT": "needs receipts for more than was offered, tests/chaincode/escrow",
     "TOO_MANY_OFFERS": "needs a hundred offers, tests/chaincode/escrow",
     "BUSY": "the client waits and sends again, tests/network/gateway",
+    "LEDGER_BEHIND": "needs a network that has stood still, tests/network/consortium/test_standstill.py",
     "MEMBER_BUSY": "the client waits and sends again, tests/network/gateway",
     "TOO_MANY_STREAMS": "the client waits and follows again, tests/network/gateway",
     "TOO_MANY_QUESTIONS": "the client waits and asks again, tests/network/gateway",
