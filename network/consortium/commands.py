@@ -120,6 +120,14 @@ def restore_command(
             help="Give the node a new validator key. It is an observer until it is voted in.",
         ),
     ] = False,
+    others_are_down: Annotated[
+        bool,
+        typer.Option(
+            "--others-are-down",
+            help="Do not ask the other founders' gateways what the key has signed since the backup. The node "
+            "may then sign twice.",
+        ),
+    ] = False,
 ) -> None:
     """Restore a node from a backup.
 
@@ -133,6 +141,7 @@ def restore_command(
         archive,
         keep_signing_state=keep_signing_state,
         new_validator_key=new_validator_key,
+        others_are_down=others_are_down,
     )
     signed = read_signing_state(found)
     typer.echo(f"{found.name} is restored; what stood there before is kept in {network / restore.REPLACED}")

@@ -50,7 +50,7 @@ def prepare_command(
             json.dumps({"organisation": organisation, "part": str(path), "fingerprint": short}, indent=2)
         )
         return
-    typer.echo(f"the keys of {organisation} are in {folder}: keep that folder secret, and back it up")
+    typer.echo(f"the keys of {organisation} are in {folder}: keep that folder secret")
     typer.echo(f"hand in {path} (part {short}), which holds no secret")
     typer.echo(
         "anybody who has all parts goes on with: wattloom network assemble PART... --out founding.json"

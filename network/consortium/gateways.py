@@ -1,10 +1,26 @@
-"""How an organisation's clients reach a network: the gateways' addresses, and the roots of their TLS."""
+"""How an organisation reaches a network: the gateways' addresses, the roots of their TLS, what they know."""
+
+from concurrent.futures import ThreadPoolExecutor
+from typing import NamedTuple
 
 from identity.credentials import load_roots
+from network.chain.validators import Commit
+from network.client import Client, ClientError
 from network.consortium.errors import FolderError
+from network.consortium.governance import administrator
 from network.consortium.layout import NetworkFolder
 from network.consortium.spec import load_spec
 from wattloom.yaml_form import FieldError
+
+ASK_S = 5.0
+"""How long a gateway that does not answer is tried."""
+
+
+class Witness(NamedTuple):
+    """What one gateway knows: its newest height, and the newest that was found with a validator's vote."""
+
+    height: int
+    voted_at: int | None
 
 
 def gateway_addresses(network: NetworkFolder, organisation: str) -> list[str]:
@@ -28,3 +44,32 @@ def gateway_roots(network: NetworkFolder) -> bytes:
     """Return the PEM that vouches for all gateways: each founder's root, or the one that `init` made."""
     is_founded = network.founding_path.exists()
     return load_roots(network.gateway_roots_path if is_founded else network.tls_path / "tls-ca.pem")
+
+
+def ask_for_votes(
+    network: NetworkFolder, organisation: str, validator: bytes, *, after_height: int, commits: int
+) -> dict[str, Witness | ClientError]:
+    """Ask each gateway, as the organisation's administrator, for a validator's votes in its last commits."""
+    identity, roots = administrator(network, organisation), gateway_roots(network)
+    chain_id = network.genesis().chain_id
+
+    def ask(address: str) -> Witness | ClientError:
+        with Client(
+            [address], ca_certificate=roots, identity=identity, chain_id=chain_id, patience_s=ASK_S
+        ) as client:
+            try:
+                newest = client.describe().height
+                first = max(after_height, newest - commits) + 1
+                blocks = client.blocks(first, to_height=newest) if first <= newest else ()
+                voted = [block.height for block in blocks if validator in _voters(block.commit)]
+            except ClientError as error:
+                return error
+        return Witness(newest, max(voted, default=None))
+
+    addresses = gateway_addresses(network, organisation)
+    with ThreadPoolExecutor(max_workers=16) as pool:
+        return dict(zip(addresses, pool.map(ask, addresses), strict=True))
+
+
+def _voters(commit: bytes) -> set[bytes]:
+    return {each.validator_address for each in Commit.decode(commit).signatures}

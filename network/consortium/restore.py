@@ -31,6 +31,7 @@ from network.consortium.backup import (
 )
 from network.consortium.create import sync_tree
 from network.consortium.errors import FolderError, RestoreRefused
+from network.consortium.gateways import Witness, ask_for_votes
 from network.consortium.layout import (
     NODE_FOLDER,
     NetworkFolder,
@@ -57,7 +58,13 @@ TWICE = "the node could sign twice; restore it with --new-validator-key"
 
 
 def newest_signed(
-    network: NetworkFolder, node: NodeFolder, made: NodeFolder, manifest: Manifest, *, keep: bool
+    network: NetworkFolder,
+    node: NodeFolder,
+    made: NodeFolder,
+    manifest: Manifest,
+    *,
+    keep: bool,
+    ask: bool = True,
 ) -> bytes:
     """Return the signing state to go on from; raise `RestoreRefused` where a newer one is known."""
     backed_up = made.signing_state_path.read_bytes() if made.signing_state_path.exists() else None
@@ -82,6 +89,8 @@ def newest_signed(
             f"the backup was made while {node.name} ran, at {state}, and it has signed since: {TWICE}"
         )
     newest = _newest_of_others(network, node, made, state)
+    if ask and network.founding_path.exists():
+        newest = max(newest, _newest_of_founders(network, made, state))
     return backed_up if newest <= state.place[0] else nothing_before(newest + HEIGHTS_ABSTAINED)
 
 
@@ -128,6 +137,27 @@ def _newest_of_others(network: NetworkFolder, node: NodeFolder, made: NodeFolder
     return newest
 
 
+def _newest_of_founders(network: NetworkFolder, made: NodeFolder, state: SigningState) -> int:
+    """Do as `_newest_of_others` where these are on other organisations' machines, by their gateways."""
+    address, organisation = ValidatorKey.load(made.validator_key_path).address, made.settings().organisation
+    answers = ask_for_votes(
+        network, organisation, address, after_height=state.place[0], commits=COMMITS_LOOKED_AT
+    )
+    witnesses = {gateway: each for gateway, each in answers.items() if isinstance(each, Witness)}
+    if not witnesses:
+        gateway, error = answers.popitem()
+        raise RestoreRefused(
+            f"no gateway tells what {made.name} has signed since {state} ({gateway}: {error}): try again; "
+            "only if every node of the network is down, add --others-are-down"
+        )
+    for gateway, witness in witnesses.items():
+        if witness.voted_at is not None:
+            raise RestoreRefused(
+                f"{gateway} has its vote for height {witness.voted_at}, the backup knows of {state}: {TWICE}"
+            )
+    return max(witness.height for witness in witnesses.values())
+
+
 def newest_height(node: NodeFolder) -> int:
     """Return the newest height of a running node; raise `RpcError`."""
     with RpcClient(node.settings().rpc_url) as rpc:
@@ -162,6 +192,7 @@ def restore(
     *,
     keep_signing_state: bool = False,
     new_validator_key: bool = False,
+    others_are_down: bool = False,
 ) -> NodeFolder:
     """Put a node's backup in the place of its folder; what stood there is kept under `replaced`.
 
@@ -169,6 +200,7 @@ def restore(
     ----------
     keep_signing_state : restore all but the signing state, where the folder has a newer one
     new_validator_key : give the node a key that has signed nothing, and let it observe until it is voted in
+    others_are_down : do not ask the other founders' gateways what the key has signed
 
     Raises
     ------
@@ -188,7 +220,9 @@ def restore(
                 if new_validator_key:
                     _renew(made)
                 else:
-                    signed = newest_signed(network, node, made, manifest, keep=keep_signing_state)
+                    signed = newest_signed(
+                        network, node, made, manifest, keep=keep_signing_state, ask=not others_are_down
+                    )
                     write_whole(made.signing_state_path, signed)
                 sync_tree(made.path)
                 _swap(network, node, made)

@@ -10,10 +10,10 @@ from msgspec.structs import replace
 from identity.certificates import Authority
 from identity.credentials import load_pem
 from identity.tls import TlsAuthority
-from network.consortium import founding
+from network.consortium import founding, gateways
 from network.consortium.add_node import _peers
 from network.consortium.assembly import assemble, read_founding
-from network.consortium.checks import require_node
+from network.consortium.checks import require_node, with_free_ports
 from network.consortium.errors import FolderError, FoundingRefused
 from network.consortium.founding import confirm, prepare, review
 from network.consortium.gateways import gateway_addresses
@@ -305,3 +305,18 @@ def test_mistakes_are_told_in_a_sentence(parts, north, founding_file, tmp_path):
 def test_a_part_survives_the_way_through_an_editor(parts, tmp_path):
     (tmp_path / "part").write_bytes(b"\xef\xbb\xbf" + parts[0].read_bytes().replace(b"\n", b"\r\n"))
     assert assemble([tmp_path / "part", *parts[1:]]) == assemble(parts)
+
+
+def test_a_lost_node_is_not_restored_while_nobody_tells_what_its_key_has_signed(tmp_path, monkeypatch):
+    monkeypatch.setattr(gateways, "ASK_S", 0.1)
+    spec = with_free_ports(parse_spec("organisations: [north, east]"))
+    found = assemble([prepare(spec, name, tmp_path / name) for name in NAMES[:2]])
+    network, backup = (
+        confirm(tmp_path / "north", found, genesis_hash=found.file.genesis_hash),
+        tmp_path / "backup",
+    )
+    assert run("backup", network.path, "north-1", "--out", backup, "--with-keys").exit_code == 0
+    shutil.rmtree(network.node("north-1").path)
+    assert_mistake(run("restore", network.path, backup), "no gateway tells", "--others-are-down")
+    assert run("restore", network.path, backup, "--others-are-down").exit_code == 0
+    require_node(network.node("north-1"))
