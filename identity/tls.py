@@ -81,9 +81,16 @@ class TlsAuthority(Credential):
     STEM: ClassVar[str] = "tls-ca"
 
     @classmethod
-    def create(cls, common_name: str, *, not_before_s: int, days: int = TLS_AUTHORITY_DAYS) -> "TlsAuthority":
-        """Make a self-signed root (times: Unix seconds, UTC)."""
-        key = SigningKey.generate()
+    def create(
+        cls,
+        common_name: str,
+        *,
+        not_before_s: int,
+        days: int = TLS_AUTHORITY_DAYS,
+        key: SigningKey | None = None,
+    ) -> "TlsAuthority":
+        """Make a self-signed root (times: Unix seconds, UTC), by default with a new key."""
+        key = key or SigningKey.generate()
         certificate = certificates.issue_certificate(
             _subject(common_name),
             key.public_key,
@@ -195,6 +202,21 @@ def extend_tls(folder: Path, *, now_s: int) -> None:
     _require_issuer(authority, present, folder)
     extended = authority.issue_server(hosts, not_before_s=now_s - certificates.BACKDATE_S, key=present.key)
     files.replace(folder / "tls.pem", to_pem(extended.chain), mode=files.PUBLIC)
+
+
+def renew_tls_authority(folder: Path, *, now_s: int) -> None:
+    """Renew a TLS root and its server's certificate; clients with the old root go on until that ends."""
+    old, server, since_s = (
+        TlsAuthority.load(folder),
+        TlsIdentity.load(folder),
+        now_s - certificates.BACKDATE_S,
+    )
+    [name] = load_certificate(old.certificate).subject
+    root = TlsAuthority.create(str(name.value), not_before_s=since_s, key=old.key)
+    renewed = root.issue_server(describe(server.certificate).hosts, not_before_s=since_s, key=server.key)
+    files.replace(folder / "tls-ca.pem", root.ca_pem, mode=files.PUBLIC)
+    files.replace(folder / "tls.pem", to_pem(renewed.chain), mode=files.PUBLIC)
+    files.sync_folder(folder)
 
 
 def _require_issuer(authority: TlsAuthority, present: TlsIdentity, folder: Path) -> None:

@@ -1,0 +1,318 @@
+"""Renew the certificates of a town before they end: its authority's, its members', and its ledger's for TLS.
+
+Keys stay, so each renewal replaces one file, and an earlier backup can still prove who it is. The ledger
+binds a party to one certificate, and an agent to the certificate that has authorised it: both move to the new
+one. Every step can be done again after a kill.
+"""
+
+import asyncio
+import secrets
+import time
+from collections.abc import Collection, Iterable
+from contextlib import aclosing, closing
+from enum import StrEnum
+from pathlib import Path
+from typing import Final, TypeVar
+
+from chaincode.api import Page, Record
+from chaincode.api.records import decode
+from chaincode.registry import keys
+from chaincode.registry.errors import PartyBound
+from chaincode.registry.homes import HOME, NO_CERTIFICATE
+from chaincode.registry.records import (
+    AgentKey,
+    Binding,
+    CertificateStanding,
+    Client,
+    ClientId,
+    Organisation,
+    PageOfAgents,
+    Succession,
+)
+from identity import files
+from identity.certificates import BACKDATE_S, Authority
+from identity.credentials import ClientIdentity, load_pem, to_pem
+from identity.digests import succession_statement
+from identity.parsing import describe, parse
+from identity.tls import renew_tls_authority
+from market.agents.household import Household
+from market.endpoint import Endpoint
+from market.service.market import submit_once
+from market.service.proofs import read_lineage
+from market.service.records import Records
+from market.service.town import KEY_DAYS, Town
+from network.client import Refused
+from wattloom import DAY_S
+from wattloom.errors import WattloomError
+
+R = TypeVar("R", bound=Record)
+
+PENDING: Final = "renewing-"
+"""A new certificate waits under this name, and that of the one before it, until the ledger has all of it."""
+
+AT_ONCE: Final = 50
+"""Members that are renewed side by side: a network makes few blocks in a second."""
+
+LAST_MOMENTS_S: Final = 600
+"""A key that ends so soon is not authorised anew: the ledger would refuse it once it has ended."""
+
+
+class RenewalRefused(WattloomError):
+    """Certificates cannot be renewed as things stand."""
+
+
+class Outcome(StrEnum):
+    """What became of a member's certificate."""
+
+    RENEWED = "renewed"
+    IN_BROWSER = "in_browser"
+    """The home keeps its key in a browser, which alone can authorise its agents anew."""
+    UNKNOWN_KEY = "unknown_key"
+    """The home acts through a key that the town does not know, as after a restore."""
+    LEFT = "left"
+
+
+class Renewal:
+    """A town's authority at work on its ledger.
+
+    It acts under names and keys of its own, which last a day and are never stored. So it needs no officer's
+    certificate to be the one that the ledger knows.
+    """
+
+    def __init__(self, town: Town, endpoint: Endpoint, authority: Authority) -> None:
+        self._town, self._clock, self.authority = town, endpoint.clock, authority
+        self.registrar: Final = endpoint.client(self._clerk("registrar"))
+
+    async def aclose(self) -> None:
+        """Let the connection go."""
+        await self.registrar.close()
+
+    async def read(self, key: str, kind: type[R]) -> R | None:
+        """Return a record of the registry, if there is one."""
+        proof = await self.registrar.prove_state([("registry", key)], read_lineage(self._town))
+        return next((decode(each.value.encode(), kind) for each in proof.values), None)
+
+    async def follow_authority(self) -> bool:
+        """Take over a later certificate of the CA's key from the ledger; tell whether that key is the CA."""
+        try:
+            found = await self.read(keys.organisation(self._town.settings.organisation), Organisation)
+        except Refused as refusal:
+            raise RenewalRefused(
+                f"the ledger refuses certificates of the market's authority ({refusal}); if the organisation "
+                "has another one by now, name its folder with --authority"
+            ) from refusal
+        own = parse(self.authority.chain[-1])
+        present = own if found is None else parse(found.ca_certificate)
+        if present.spki == own.spki and present.not_after_s > own.not_after_s:
+            self.authority = Authority(self.authority.key, (*self.authority.chain[:-1], present.der))
+        if present.spki == own.spki:
+            self._keep_authority()
+        return present.spki == own.spki
+
+    async def renew_authority(self) -> None:
+        """Give the organisation's CA a new certificate, and hand over to it on the ledger."""
+        own = parse(self.authority.certificate)
+        renewed = Authority.create(
+            own.common_name,
+            organisation=own.organisation,
+            not_before_s=self._since_s(),
+            path_length=own.extensions.path_length or 0,
+            key=self.authority.key,
+        )
+        if parse(renewed.certificate).not_after_s <= own.not_after_s:
+            return
+        succession = Succession(
+            ca_certificate=renewed.certificate,
+            signature=self.authority.sign(succession_statement(renewed.certificate)),
+            accept_until_s=await self._far_s(),  # other copies of the old one serve until it ends
+        )
+        await self.registrar.acting_as(self._clerk("consortium-admin")).submit(
+            "registry:rotate_authority", succession
+        )
+        self.authority = renewed
+        self._keep_authority()
+
+    async def renew_members(
+        self, names: Iterable[str], homes: Iterable[Household], *, take_back: Collection[str] = ()
+    ) -> dict[str, Outcome]:
+        """Renew officers and homes; those in `take_back` even if they act through another key."""
+        by_name, turn = {each.home: each for each in homes}, asyncio.Semaphore(AT_ONCE)
+
+        async def renew(name: str) -> tuple[str, Outcome]:
+            async with turn:
+                return name, await self._renew(name, by_name.get(name), take_back=name in take_back)
+
+        return dict(await asyncio.gather(*map(renew, names)))
+
+    async def is_accepted(self, name: str) -> bool:
+        """Tell whether a member may act through the certificate in its folder."""
+        own = Binding(party_id=self._town.party(name), client_id=self._town.member(name).client_id)
+        return (await self.registrar.evaluate("registry:read_standing", own, CertificateStanding)).accepted
+
+    async def _renew(self, name: str, home: Household | None, *, take_back: bool) -> Outcome:
+        folder, old = self._town.keys / name, self._town.member(name)
+        for pending in folder.glob(f"{PENDING}*.pem"):
+            await self._move(name, home, pending, keeps_others=True)
+            old = self._town.member(name)
+        new = self._certify(old)
+        bound = await self._bound_to(name, new)
+        outcome = (
+            Outcome.RENEWED if take_back and bound != NO_CERTIFICATE else await self._custody(old, bound)
+        )
+        if bound is None:  # else a copy of the old one could still take the party
+            await submit_once(self.registrar, "registry:revoke_client", ClientId(client_id=old.client_id))
+        if bound is None or outcome is not Outcome.RENEWED:  # it serves once the home gives its key back
+            files.replace(folder / "client.pem", to_pem(new.chain), mode=files.PUBLIC)
+            return outcome
+        pending = folder / f"{PENDING}{bound}.pem"
+        files.replace(pending, to_pem(new.chain), mode=files.PUBLIC)
+        files.sync_folder(folder)
+        await self._move(name, home, pending, keeps_others=not take_back)
+        return outcome
+
+    async def _move(self, name: str, home: Household | None, pending: Path, *, keeps_others: bool) -> None:
+        """Bind a party to a pending certificate, bring its agents along, and put the file in place."""
+        new = ClientIdentity(self._town.member(name).key, load_pem(pending))
+        binding = Binding(party_id=self._town.party(name), client_id=new.client_id)
+        await submit_once(self.registrar, "registry:replace_client", binding)
+        if home is not None:
+            await self._bring_agents(home, new, pending.stem.removeprefix(PENDING), keeps_others=keeps_others)
+        pending.replace(pending.with_name("client.pem"))
+        files.sync_folder(pending.parent)
+        if not keeps_others:
+            for file in pending.parent.glob("*.der"):
+                file.unlink()  # so that a lost browser cannot take over again
+
+    async def _bring_agents(
+        self, home: Household, new: ClientIdentity, former: str, *, keeps_others: bool
+    ) -> None:
+        """Authorise anew what the former certificate had authorised; only the home's agent gets more time."""
+        client = self.registrar.acting_as(new)
+        listed = await client.evaluate("registry:list_agents", PageOfAgents(), Page[Client])
+        live = {each.public_key: each for each in listed.items if each.authorised_by == former}
+        own = bytes.fromhex(home.own_agent) or self._town.agent(home.home).key.public_key.spki
+        if live and not keeps_others:
+            live = {own: live.get(own) or next(iter(live.values()))}
+        ledger = await client.describe()
+        for public_key, each in live.items():
+            until_s = ledger.block_time_s + KEY_DAYS * DAY_S
+            if public_key != own:
+                until_s = each.not_after_s
+                until_s = until_s if ledger.market_clock is None else ledger.market_clock.market_s(until_s)
+            if each.mandate is not None and until_s > ledger.block_time_s + LAST_MOMENTS_S:
+                again = AgentKey(public_key=public_key, mandate=each.mandate, until_s=until_s)
+                await client.submit("registry:authorise_agent", again)
+
+    async def _bound_to(self, name: str, new: ClientIdentity) -> str | None:
+        """Return the certificate through which a party acts; None if it has never acted."""
+        asked = Binding(party_id=self._town.party(name), client_id=new.client_id)
+        try:
+            await self.registrar.acting_as(new).evaluate("registry:read_standing", asked, CertificateStanding)
+        except Refused as refusal:
+            if refusal.code != PartyBound.code:
+                raise
+            return str(refusal.details["client_id"])
+        return None
+
+    async def _custody(self, old: ClientIdentity, bound: str | None) -> Outcome:
+        """Return what is to become of a member that acts through a certificate."""
+        stated = describe(old.certificate).membership
+        if bound in (None, old.client_id) or stated is None or stated.role != HOME:
+            return Outcome.RENEWED
+        if bound == NO_CERTIFICATE:
+            return Outcome.LEFT
+        if (self._town.keys / parse(old.certificate).common_name / f"{bound}.der").exists():
+            return Outcome.IN_BROWSER
+        found = await self.read(keys.client(str(bound)), Client)
+        is_ours = found is not None and found.public_key == old.public_key.spki  # renewed after a backup
+        return Outcome.RENEWED if is_ours else Outcome.UNKNOWN_KEY
+
+    def _certify(self, old: ClientIdentity) -> ClientIdentity:
+        stated = describe(old.certificate).membership
+        assert stated is not None, "a member's certificate has a role"  # noqa: S101 - for the type checker
+        chain = self.authority.certify_client(
+            old.public_key,
+            parse(old.certificate).common_name,
+            role=stated.role,
+            attributes=stated.attributes,
+            not_before_s=self._since_s(),
+            days=KEY_DAYS,
+        )
+        return ClientIdentity(old.key, chain)
+
+    def _clerk(self, role: str) -> ClientIdentity:
+        own = parse(self.authority.certificate)
+        if own.not_after_s < self._clock():
+            raise RenewalRefused(
+                f"the market's authority ended on {describe(own.der).not_after[:10]}, and cannot be renewed"
+            )
+        name = f"renewal-{secrets.token_hex(6)}"
+        return self.authority.issue_client(name, role=role, not_before_s=self._since_s(), days=1)
+
+    def _since_s(self) -> int:
+        return max(int(self._clock()) - BACKDATE_S, parse(self.authority.certificate).not_before_s)
+
+    async def _far_s(self) -> int:
+        return (await self.registrar.describe()).block_time_s + KEY_DAYS * DAY_S
+
+    def _keep_authority(self) -> None:
+        folder = self._town.keys / "ca"
+        if load_pem(folder / "ca.pem") != self.authority.chain:
+            if parse(load_pem(folder / "ca.pem")[0]).spki != self.authority.public_key.spki:
+                (folder / "ca.key.new").unlink(missing_ok=True)
+                self.authority.key.save(folder / "ca.key.new")
+                (folder / "ca.key.new").replace(folder / "ca.key")
+            files.replace(folder / "ca.pem", to_pem(self.authority.chain), mode=files.PUBLIC)
+            files.sync_folder(folder)
+
+
+def homes_with_keys(town: Town, records: Records) -> list[Household]:
+    """Return the homes but for those whose erasure has begun."""
+    return [
+        each
+        for each in records.households()
+        if not each.wants_erasure or any((town.keys / each.home).glob("*.key"))
+    ]
+
+
+def officers_of(town: Town, homes: Iterable[Household]) -> list[str]:
+    """Return the members that have a folder of keys in a town, and are no homes."""
+    names = {file.parent.name for file in town.keys.glob("*/client.pem")} - {each.home for each in homes}
+    roles = {name: describe(town.member(name).certificate).membership for name in sorted(names)}
+    return [name for name, stated in roles.items() if stated is not None and stated.role != HOME]
+
+
+async def renew_keys(
+    town: Town, endpoint: Endpoint, *, authority: Authority | None = None, take_back: Collection[str] = ()
+) -> dict[str, Outcome]:
+    """Renew all that ends in a town whose service is stopped; return what became of each member.
+
+    Parameters
+    ----------
+    authority : the organisation's CA, if that has another key by now than the town's
+    take_back : homes that shall act through the town's key again
+
+    Raises
+    ------
+    RenewalRefused, ClientError : what was done stays good, and the rest is done by the next call
+    """
+    with closing(town.records()) as records:
+        homes = homes_with_keys(town, records)
+    if unknown := set(take_back) - {each.home for each in homes}:
+        raise RenewalRefused(
+            f"--take-back {min(unknown)}: is not a home; see wattloom market homes {town.path}"
+        )
+    if authority is not None and authority.organisation != town.settings.organisation:
+        raise RenewalRefused(f"--authority: is of {authority.organisation}, not {town.settings.organisation}")
+    async with aclosing(Renewal(town, endpoint, authority or Authority.load(town.keys / "ca"))) as renewal:
+        if not await renewal.follow_authority():
+            raise RenewalRefused(
+                "the organisation has handed over to another authority; name its folder with --authority"
+            )
+        if len(renewal.authority.chain) == 1:  # only its root renews an intermediate
+            await renewal.renew_authority()
+        names = [*officers_of(town, homes), *(each.home for each in homes)]
+        outcomes = await renewal.renew_members(names, homes, take_back=take_back)
+    if not town.settings.ledger.gateways:
+        renew_tls_authority(town.ledger().tls_path, now_s=int(time.time()))
+    return outcomes
