@@ -52,6 +52,7 @@ nav:
       - how-to/utility/invoices.md
       - how-to/utility/portal.md
       - how-to/utility/backup.md
+      - how-to/utility/renew-keys.md
       - how-to/utility/billing.md
   - For operators:
       - how-to/operator/solo.md

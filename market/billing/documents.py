@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 import numpy as np
+from msgspec.structs import replace
 
 from chaincode.api.records import MalformedRecord, decode, encode
 from identity import files
@@ -20,12 +21,16 @@ from market.billing.collection import Collection, take_out
 from market.billing.invoice_pdf import draw_invoice
 from market.billing.invoices import IssuedInvoice, NewInvoice
 from market.billing.key import BillingError
+from market.billing.numbering import BANK as BANK
+from market.billing.numbering import INVOICES_FOLDER as INVOICES_FOLDER
+from market.billing.numbering import ISSUED as ISSUED
+from market.billing.numbering import last_banked, read_gap, write_gap
 from market.endpoint import LedgerClient
 from market.local_time import Ints, local_time
 from market.tariffs.charges import by_name, sum_of_rates
 from market.tariffs.tariff import Tariff
 from market.units import NANO, WH_PER_KWH
-from wattloom.formats import FORMAT_FILE, FolderFormat
+from wattloom.formats import FORMAT_FILE
 
 COLUMNS = (
     "slot_start",
@@ -43,9 +48,6 @@ COLUMNS = (
 SPOT_COLUMNS = ("spot_price", "energy_price", "from_utility_price", "to_utility_price")
 """Follow in a month with spot prices, each of one kWh without VAT: the exchange's price, the tariff's
 lines that follow it, all charges on the utility's energy, and the feed-in price."""
-
-ISSUED, BANK = "issued", "bank"
-INVOICES_FOLDER = FolderFormat("invoices")
 
 
 def read_issued(folder: Path) -> list[IssuedInvoice]:
@@ -151,7 +153,7 @@ async def write_bank_files(folder: Path, client: LedgerClient) -> BankFiles:
     `debits-A-B.xml` and `payouts-A-B.xml` are for the bank, where A to B are the invoices' numbers. When it
     has collected, `wattloom bill received owed-A-B.json` counts that. Payouts leave the ledger now.
     """
-    done = max((int(file.stem.split("-")[2]) for file in (folder / BANK).glob("owed-*.json")), default=0)
+    done = last_banked(folder)
     for file in (folder / BANK).glob("*.xml"):
         if int(file.stem.split("-")[2]) > done:
             file.unlink()  # of an attempt that was not finished
@@ -171,6 +173,17 @@ async def write_bank_files(folder: Path, client: LedgerClient) -> BankFiles:
     written.append(folder / BANK / f"owed-{numbers}.json")
     files.write_new(written[-1], encode(collection_of(invoices, numbers)), mode=files.PRIVATE)
     return BankFiles(written, [each for each in invoices if each not in ready])
+
+
+async def book_payouts(folder: Path, client: LedgerClient) -> tuple[int, ...]:
+    """Take out what was paid after a restored ledger's backup; return the invoices whose homes lack it."""
+    gap = read_gap(folder)
+    if not gap.unbooked:
+        return ()
+    booked = await take_out(client, [each for each in read_issued(folder) if each.number in gap.unbooked])
+    left = tuple(sorted(set(gap.unbooked) - {each.number for each in booked}))
+    write_gap(folder, replace(gap, unbooked=left))
+    return left
 
 
 def collection_of(invoices: Sequence[IssuedInvoice], numbers: str) -> Collection:

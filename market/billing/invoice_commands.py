@@ -12,6 +12,7 @@ from market.billing.collection import read_accounts
 from market.billing.customers import read_customers
 from market.billing.invoices import IssuedInvoice, make_month
 from market.billing.ledger_commands import TariffName, read_record
+from market.billing.numbering import LOST, require_resumed
 from market.billing.statement import Statement
 from market.tariffs.commands import money
 from market.tariffs.tariff import read_tariff
@@ -54,6 +55,9 @@ def invoices(
     # Drawing takes a second to load, which no other command of this group should wait for.
     from market.billing.documents import read_issued, write_bank_files, write_invoice
 
+    gap = require_resumed(to)
+    if f"{month:%Y-%m}" in gap.lost_months:
+        fail(f"--month {month:%Y-%m}: {LOST}")
     terms, known, issued = read_tariff(tariff), read_customers(customers), read_issued(to)
     told = [read_record(file, Statement) for file in sorted(statements.rglob("*.json"))]
     if not told:
@@ -70,6 +74,7 @@ def invoices(
         accounts=accounts,
         issued=issued,
         today=datetime.now(terms.zone).date(),
+        after_number=gap.last_number,
     )
     for each in made.new:
         write_invoice(to, each, terms)

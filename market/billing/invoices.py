@@ -130,6 +130,7 @@ def make_month(
     issued: Sequence[IssuedInvoice],
     today: date,
     closed: Container[date] = (),
+    after_number: int = 0,
 ) -> MonthOfInvoices:
     """Return a month's new invoices and corrections; none if nothing has changed.
 
@@ -142,6 +143,7 @@ def make_month(
     accounts : by party id, as they stand now; what homes have locked or spent is not paid out
     issued : every invoice that was sent for this month, and the latest one of each home
     closed : days that were never opened on the ledger; it cannot bill them, so invoices leave them out
+    after_number : numbers up to it are taken, even if their invoices were lost
 
     Raises
     ------
@@ -159,7 +161,7 @@ def make_month(
         elif found:
             wrong[name] = found
     new: list[NewInvoice] = []
-    number = max((each.number for each in issued), default=0)
+    number = max([after_number, *(each.number for each in issued)])
     for name, month in months.items():
         sent = sorted((each for each in issued if each.home == name), key=lambda each: each.number)
         before = next((each for each in reversed(sent) if each.month == f"{first:%Y-%m}"), None)

@@ -11,6 +11,7 @@ from typing import Annotated
 import typer
 
 from market.agents.household import HomeBattery, Household
+from market.commands import backup as backup_commands
 from market.commands import portal as portal_commands
 from market.commands.proof import proof
 from market.local_time import local_time
@@ -37,10 +38,12 @@ app = Commands(
         "Try it (simulations only)": ("demo", "replay"),
         "Run a real market": ("init", "serve", "portal", "status", "readings", "bills", "proof"),
         "Homes and people": ("add-home", "change-home", "homes", "invite"),
+        "Backups and keys": ("backup", "verify-backup", "restore", "resume-invoices", "renew-keys"),
     },
 )
 
 portal_commands.add_to(app)
+backup_commands.add_to(app)
 
 Folder = Annotated[Path, typer.Argument(help="Folder of the market, such as town.")]
 

@@ -11,6 +11,7 @@ from market.billing.billed import read_billed
 from market.billing.collection import read_accounts
 from market.billing.customers import Customers, read_customers
 from market.billing.invoices import make_month
+from market.billing.numbering import LOST, read_gap, require_resumed
 from market.service.agenda import INCOMPLETE, Duty, Event, Incomplete, outcome_of
 from market.service.market import Market
 from wattloom.errors import WattloomError
@@ -25,14 +26,21 @@ MONTHS: Final = 3
 async def write_invoices(market: Market, event: Event) -> str:
     """Write the invoices of the month that begins at `subject_s`, and of earlier ones what has changed.
 
-    Returns in words what came of it.
+    Returns in words what came of it; raises `InvoicesHeld` after a restore.
     """
+    from market.billing.documents import book_payouts  # draws: loads slowly
+
     if not (market.town.path / CUSTOMERS).is_file():
         return f"no invoices: there is no {CUSTOMERS}"
+    folder = market.town.path / "invoices"
+    require_resumed(folder)
+    unbooked = await book_payouts(folder, market.member("bank"))
     months = [market.day(event.subject_s)]
     while len(months) < MONTHS:
         months.append((months[-1] - timedelta(days=1)).replace(day=1))
     notes = [await _write_month(market, first, today=market.day(event.at_s)) for first in reversed(months)]
+    if unbooked:
+        notes.append(f"accounts lack what these invoices have paid out: {', '.join(map(str, unbooked))}")
     homes, closed = market.records.households(), await _closed_days(market, months[0])
     if lost := [str(day.day) for day in closed if any(each.takes_part(day) for each in homes)]:
         notes.append(
@@ -67,7 +75,9 @@ async def _write_month(market: Market, first: date, *, today: date) -> str:
     if not statements:
         return ""
     folder, bank = market.town.path / "invoices", market.member("bank")
-    tariff = market.town.tariff(before=end)
+    gap, tariff = read_gap(folder), market.town.tariff(before=end)
+    if f"{first:%Y-%m}" in gap.lost_months:
+        return f"{first:%Y-%m}: {LOST}"
     made = make_month(
         first,
         tariff=tariff,
@@ -77,6 +87,7 @@ async def _write_month(market: Market, first: date, *, today: date) -> str:
         issued=read_issued(folder),
         today=today,
         closed=await _closed_days(market, first),
+        after_number=gap.last_number,
     )
     for new in made.new:
         await asyncio.to_thread(write_invoice, folder, new, tariff)

@@ -23,10 +23,12 @@ from market.service.records import Records
 from market.service.settings import SettingsError, parse_settings, read_settings
 from market.tariffs.history import TariffHistory, require_clock
 from market.tariffs.kept import KeptPrices
-from market.tariffs.tariff import Tariff, published_names, read_tariff
+from market.tariffs.tariff import Tariff, TariffError, published_names, read_tariff
 from network.solo.folder import LedgerFolder
 from network.solo.start import create_ledger
+from wattloom.form import WrongField, as_text
 from wattloom.formats import FolderFormat
+from wattloom.toml_form import locate
 
 SETTINGS: Final = "market.toml"
 
@@ -58,6 +60,26 @@ class Town:
         self.path: Final = path
         TOWN_FOLDER.require(path)
         self.settings: Final = read_settings(path / SETTINGS)
+        self._require_same_clock()
+
+    def _require_same_clock(self) -> None:
+        """Refuse a changed time zone: a day keeps its tariff, which had to go by the market's clock."""
+        try:
+            kept = self.tariffs.newest()
+        except TariffError:  # whoever needs the tariff says so
+            return
+        if kept is None or kept.time_zone == self.settings.time_zone:
+            return
+        try:
+            require_clock(kept, self.settings.zone)
+        except TariffError as error:
+            wrong = WrongField(
+                "time_zone",
+                f"cannot be changed, because days on the ledger begin by the clock of {kept.time_zone}; "
+                f'write "{kept.time_zone}" again, or make a new market for another time zone',
+            )
+            file = self.path / SETTINGS
+            raise SettingsError(locate(wrong, as_text(file.read_bytes())).in_file(file)) from error
 
     @classmethod
     def create(cls, path: Path, settings: str, *, now_s: int, membership: Membership | None = None) -> "Town":

@@ -13,6 +13,7 @@ from market.billing.customers import read_customers
 from market.billing.key import BillingError
 from market.service.health.moment import Moment, some_of
 from market.service.invoices import CUSTOMERS
+from market.service.last_backup import check_backup
 from market.service.readings import file_notes
 from market.service.town import OFFICERS, Town
 from market.tariffs.tariff import TariffError
@@ -58,6 +59,8 @@ def check_files(moment: Moment) -> Iterator[Check]:
     folders = (town.path, town.path / "ledger", town.path / "invoices", town.inbox)
     yield check_disks(Part.MARKET, filter(Path.is_dir, folders))  # each may be a disk of its own
     yield KEYS.judge(partial(_keys, moment))
+    if not town.is_simulated:
+        yield from check_backup(town, now_s=moment.now_s)
     if moment.last is not None or not town.is_simulated:  # else its day is unknown
         yield TARIFF.judge(partial(_tariff, moment))
     if waiting := town.spot_prices.waiting_days():

@@ -1,0 +1,181 @@
+"""A restored town on a network: it takes the old machine's place, and learns what that has done since.
+
+The service itself makes up for duties, and its read model follows the blocks. This is what it could not know:
+keys, homes, prices and bills of which the ledger has newer ones than the backup.
+"""
+
+import re
+from contextlib import aclosing, closing, suppress
+from dataclasses import dataclass, field
+from datetime import date, timedelta
+from typing import Final
+
+import numpy as np
+
+from chaincode.accounts.records import Amount
+from chaincode.metering.records import HomeBill, PageOfPeriod, PageOfPeriods, Period
+from chaincode.registry import keys
+from chaincode.registry.records import FormerHome, Home, PageOfHomes
+from identity.certificates import Authority
+from market.backup.archive import BackupError, Facts
+from market.backup.lost_invoices import require_at_least
+from market.billing.key import BillingError, SharingKey, make_period
+from market.endpoint import Endpoint
+from market.local_time import local_time
+from market.service.records import Records
+from market.service.renewal import Outcome, Renewal, homes_with_keys, officers_of
+from market.service.town import Town
+from market.tariffs.kept import DayPrices, Origin, Stage
+from market.tariffs.sealed import digest_of, seal
+from market.tariffs.spot import quarters_of
+from market.tariffs.tariff import Tariff, TariffError
+from network.client import AsyncClient, Refused, list_all_async
+
+REFERENCE: Final = re.compile(r"invoices?(?:-\d+)?-(\d+)")
+"""Of a payment on the ledger; it ends in the highest number of its invoices."""
+
+
+@dataclass(slots=True)
+class Missed:
+    """What a network has that a backup lacks.
+
+    Attributes
+    ----------
+    now_s : the ledger's time
+    seen_number : the highest invoice number that payments name
+    new_homes, left, other_keys : homes that were added, have moved out, or act through an unknown key
+    billed_days : they were billed by readings that the backup lacks
+    other_tariff : the first day that was opened under a tariff that the backup lacks
+    """
+
+    now_s: int
+    seen_number: int = 0
+    new_homes: list[str] = field(default_factory=list)
+    left: list[str] = field(default_factory=list)
+    other_keys: list[str] = field(default_factory=list)
+    billed_days: list[date] = field(default_factory=list)
+    other_tariff: date | None = None
+
+
+async def catch_up(town: Town, endpoint: Endpoint, facts: Facts, *, last_invoice: int | None) -> Missed:
+    """Lock the old machine's officers out, and bring a restored town up to its network's state.
+
+    Raises
+    ------
+    BackupError, RenewalRefused : the ledger is not the backup's, or says otherwise; it was not changed
+    ClientError : it does not answer; this can be done again
+    """
+    async with aclosing(Renewal(town, endpoint, Authority.load(town.keys / "ca"))) as renewal:
+        ledger = await renewal.registrar.describe()
+        if facts.genesis_hash not in ("", ledger.genesis_hash.hex()):
+            raise BackupError(
+                f"{endpoint.addresses[0]}: is of another network than the backup; see --gateway"
+            )
+        if ledger.height < facts.height:
+            raise BackupError(
+                f"the gateway is at block {ledger.height}, and the backup at {facts.height}; wait until its "
+                "node has caught up, or name another with --gateway"
+            )
+        missed = Missed(ledger.block_time_s)
+        missed.seen_number = await _seen_number(town, renewal.registrar, facts.height, ledger.height)
+        if last_invoice is not None:
+            require_at_least(last_invoice, missed.seen_number, "the ledger has a payment of")
+        await renewal.follow_authority()
+        with closing(town.records()) as records:
+            await renewal.renew_members(officers_of(town, records.households()), ())
+            await _match_homes(town, records, renewal, missed)
+            utility = renewal.registrar.acting_as(town.member("utility"))
+            asked = PageOfPeriods(organisation=town.settings.organisation, limit=20)
+            async for period in list_all_async(utility, "metering:list_periods", asked, Period):
+                if period.closes_s > missed.now_s:
+                    await _match_day(town, records, utility, period, missed)
+    return missed
+
+
+async def _seen_number(town: Town, client: AsyncClient, since: int, until: int) -> int:
+    """Return the highest invoice number in payments between two heights; 0 if nodes have pruned them."""
+    seen = 0
+    with suppress(Refused):
+        for name in ("minted", "burned"):
+            async for event in client.events(max(since, 1), to_height=until, contract="accounts", name=name):
+                paid = event.read(Amount)
+                if paid.party_id.startswith(town.party("")) and (
+                    found := REFERENCE.fullmatch(paid.reference)
+                ):
+                    seen = max(seen, int(found[1]))
+    return seen
+
+
+async def _match_homes(town: Town, records: Records, renewal: Renewal, missed: Missed) -> None:
+    """Find the homes that have come, gone or changed their key; one that has gone gets its last day."""
+    asked = PageOfHomes(organisation=town.settings.organisation, limit=1_000)
+    listed = list_all_async(renewal.registrar, "registry:list_homes", asked, Home)
+    homes = {each.home: each for each in homes_with_keys(town, records)}
+    missed.new_homes = sorted({each.party_id.partition(".")[2] async for each in listed} - homes.keys())
+    refused = [name for name in homes if not await renewal.is_accepted(name)]
+    for name, outcome in (await renewal.renew_members(refused, homes.values())).items():
+        if outcome is Outcome.UNKNOWN_KEY:
+            missed.other_keys.append(name)
+        elif outcome is Outcome.LEFT:
+            former = await renewal.read(keys.former_home(town.party(name)), FormerHome)
+            closed_on = local_time(former.until_s if former else missed.now_s, town.settings.zone).date()
+            last = closed_on - timedelta(days=2)  # a home stays on the ledger until its last day is billed
+            if last < (homes[name].until or date.max):
+                records.change_household(name, until=last)
+                missed.left.append(name)
+
+
+async def _match_day(
+    town: Town, records: Records, utility: AsyncClient, period: Period, missed: Missed
+) -> None:
+    day = local_time(period.slot_start_s, town.settings.zone).date()
+    if missed.other_tariff is None and not _keep_prices(town, day, period):
+        missed.other_tariff = day
+    if period.end_s <= missed.now_s:
+        asked = PageOfPeriod(organisation=period.organisation, slot_start_s=period.slot_start_s, limit=1_000)
+        billed = {
+            each.digest async for each in list_all_async(utility, "metering:list_bills", asked, HomeBill)
+        }
+        if billed - {
+            each.digest for each in records.statements(period.slot_start_s, period.slot_start_s + 1)
+        }:
+            missed.billed_days.append(day)
+
+
+def _keep_prices(town: Town, day: date, period: Period) -> bool:
+    """Keep what the old machine kept when it opened a day; tell whether the town has that day's tariff.
+
+    Spot prices become provisional again, so the service asks their source once more.
+    """
+    kept, stated = town.tariffs.of_day(day), None
+    with suppress(TariffError):
+        stated = town.stated_tariff()
+    is_newest = day > max(town.tariffs.first_days(), default=date.min)
+    may_begin = stated is not None and stated != kept and stated.valid_from <= day and is_newest
+    for tariff in (kept, stated if may_begin else None):
+        if tariff is not None and _may_be_of(tariff, day, period):
+            if tariff != kept:
+                town.tariffs.add(tariff, day)
+            if tariff.spot is not None and tariff.follows_spot(day) and town.spot_prices.of_day(day) is None:
+                fallback = np.full(
+                    len(quarters_of(day, town.settings.zone)), tariff.spot.fallback_nano_per_wh
+                )
+                town.spot_prices.write(day, Stage.PROVISIONAL, DayPrices(fallback, Origin.FALLBACK))
+            return True
+    return False
+
+
+def _may_be_of(tariff: Tariff, day: date, period: Period) -> bool:
+    """Tell whether a day can have been opened under a tariff; final spot prices cannot be compared."""
+    try:
+        if tariff.follows_spot(day) and not period.provisional:
+            return True
+        if period.tariff_digest:
+            return digest_of(seal(tariff.with_spot(None), day)) == period.tariff_digest
+        terms = make_period(  # rules 1 have no digest
+            tariff, SharingKey(), first=day, days=1, slot_s=period.slot_s, organisation=period.organisation
+        )
+    except (TariffError, BillingError):
+        return False
+    prices = terms.shortfall_nano_per_wh, terms.surplus_nano_per_wh
+    return prices == (period.shortfall_nano_per_wh, period.surplus_nano_per_wh)

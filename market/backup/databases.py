@@ -1,0 +1,183 @@
+"""A town's databases in a backup: each is an SQLite file, also where the market runs on PostgreSQL.
+
+So a backup needs no `pg_dump` of the server's version, is verified without a server, and fits both kinds.
+"""
+
+import sqlite3
+from collections.abc import Iterator, Mapping
+from contextlib import ExitStack, closing, contextmanager, suppress
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any, Final
+
+from alembic import command
+from alembic.runtime.migration import MigrationContext
+from sqlalchemy import Connection, MetaData, Table, delete, func, insert, inspect, make_url, select
+from sqlalchemy.exc import SQLAlchemyError
+
+from market.portal import database as accounts
+from market.service import records
+from market.service.town import Town
+from market.store import database as views
+from wattloom.databases import Database, DatabaseUnusable
+
+MIGRATIONS: Final = {
+    "views": views.MIGRATIONS,
+    "accounts": accounts.MIGRATIONS,
+    "records": records.MIGRATIONS,
+}
+"""In the order in which they are read: an account names a home, so the records must not be older."""
+
+ROWS: Final = 2_000
+"""So many are copied at a time."""
+
+
+def urls_of(town: Town) -> dict[str, str]:
+    """Return where each database is."""
+    return {"views": town.views_url, "accounts": town.accounts_url, "records": town.records_url}
+
+
+def file_of(url: str) -> Path | None:
+    """Return an SQLite database's file; None for a server's database."""
+    return Path(make_url(url).database or "").resolve() if url.startswith("sqlite") else None
+
+
+@dataclass(frozen=True, slots=True)
+class Snapshot:
+    """One database as it was at a moment, whatever is written since."""
+
+    name: str
+    url: str
+    connection: Connection
+
+    def copy_to(self, folder: Path) -> None:
+        """Write it as `NAME.db`; raise `DatabaseUnusable`."""
+        file = folder / f"{self.name}.db"
+        with _failures_of(self.url):
+            if isinstance(source := self.connection.connection.driver_connection, sqlite3.Connection):
+                with closing(sqlite3.connect(file)) as target:
+                    source.backup(target)
+            else:
+                with closing(_open(self.name, f"sqlite:///{file}")) as copy, copy.writing() as writer:
+                    _copy(self.connection, copy, writer)
+
+
+@contextmanager
+def snapshots(town: Town) -> Iterator[list[Snapshot]]:
+    """Hold a snapshot of each database that has been made; writers go on. Raise `DatabaseUnusable`."""
+    with ExitStack() as stack:
+        opened = {}
+        for name, url in urls_of(town).items():
+            if (file := file_of(url)) is None or file.exists():
+                database = stack.enter_context(closing(_open(name, url)))
+                if database.require_known() is not None:
+                    opened[name] = url, database
+        held = []
+        for name, (url, database) in opened.items():
+            with _failures_of(url):
+                connection = stack.enter_context(database.reading())
+                if file_of(url) is None:
+                    connection.exec_driver_sql("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ ONLY")
+                _format_of(connection)  # the first read fixes the snapshot
+            held.append(Snapshot(name, url, connection))
+        yield held
+
+
+def copy_sqlite(source: Path, target: Path) -> None:
+    """Copy an SQLite file that may be in use, with what is still in its log."""
+    with (
+        _failures_of(f"sqlite:///{source}"),
+        closing(sqlite3.connect(source)) as found,
+        closing(sqlite3.connect(target)) as copy,
+    ):
+        found.backup(copy)
+
+
+def ask(file: Path, question: str) -> list[Any]:
+    """Return rows of a backup's database without migrating it; none if it is missing or damaged."""
+    if file.exists():
+        with suppress(sqlite3.DatabaseError), closing(sqlite3.connect(file)) as found:
+            return found.execute(question).fetchall()
+    return []
+
+
+def require_sound(folder: Path) -> None:
+    """Raise `DatabaseUnusable` or `FormatRefused` unless this release can use a backup's databases."""
+    for name in MIGRATIONS:
+        if (file := folder / f"{name}.db").exists():
+            url = f"sqlite:///{file}"
+            with _failures_of(url), closing(sqlite3.connect(file)) as found:
+                if (verdict := found.execute("PRAGMA integrity_check(1)").fetchone()[0]) != "ok":
+                    raise DatabaseUnusable(url=url, reason=" ".join(verdict.split()))
+            with closing(_open(name, url)) as database:
+                database.require_known()
+
+
+def require_empty(urls: Mapping[str, str]) -> None:
+    """Raise `DatabaseUnusable` unless each database can be reached, and has no tables."""
+    for name, url in urls.items():
+        with _failures_of(url), closing(_open(name, url)) as database, database.reading() as connection:
+            _require_empty(connection, name, url)
+
+
+def load(folder: Path, urls: Mapping[str, str]) -> None:
+    """Move a folder's databases into empty ones; none is committed until all are filled.
+
+    Raises
+    ------
+    DatabaseUnusable : one cannot be reached, or is not empty
+    """
+    present = {name: url for name, url in urls.items() if (folder / f"{name}.db").exists()}
+    with ExitStack() as stack:
+        for name, url in present.items():
+            stack.enter_context(_failures_of(url))
+            target = stack.enter_context(closing(_open(name, url)))
+            writer = stack.enter_context(target.writing())
+            _require_empty(writer, name, url)
+            with closing(_open(name, f"sqlite:///{folder / name}.db")) as source, source.reading() as reader:
+                _copy(reader, target, writer)
+    for name in present:
+        (folder / f"{name}.db").unlink()
+
+
+def _open(name: str, url: str) -> Database:
+    return Database(url, migrations=MIGRATIONS[name])
+
+
+def _format_of(connection: Connection) -> str | None:
+    return MigrationContext.configure(connection).get_current_revision()
+
+
+def _require_empty(connection: Connection, name: str, url: str) -> None:
+    if inspect(connection).get_table_names():
+        remedy = f"name an empty one with --{name}, or keep all in the market's folder with --sqlite"
+        raise DatabaseUnusable(url=url, reason=f"is not empty, and nothing is overwritten; {remedy}")
+
+
+def _copy(reader: Connection, target: Database, writer: Connection) -> None:
+    """Make the tables of the source's format in an empty database, and copy all rows."""
+    command.upgrade(target.alembic_config(writer), _format_of(reader) or "base")
+    tables = MetaData()
+    tables.reflect(writer)
+    for table in tables.sorted_tables:
+        writer.execute(delete(table))  # what migrations have put there
+        found = reader.execute(select(table).execution_options(yield_per=ROWS))
+        for rows in found.mappings().partitions():
+            writer.execute(insert(table), [dict(row) for row in rows])
+        _count_on(writer, table)
+
+
+def _count_on(writer: Connection, table: Table) -> None:
+    """Let PostgreSQL number new rows after the copied ones."""
+    if writer.dialect.name == "postgresql" and (column := table.autoincrement_column) is not None:
+        sequence = func.pg_get_serial_sequence(table.name, column.name)
+        writer.execute(select(func.setval(sequence, func.max(column))))
+
+
+@contextmanager
+def _failures_of(url: str) -> Iterator[None]:
+    try:
+        yield
+    except (SQLAlchemyError, sqlite3.Error) as error:
+        reason = str(getattr(error, "orig", None) or error).strip().partition("\n")[0]
+        raise DatabaseUnusable(url=url, reason=reason) from error

@@ -1,0 +1,161 @@
+"""Invoices between a backup and the loss of its machine: hold them, then go on after the last one."""
+
+from collections.abc import Iterator
+from contextlib import closing
+from datetime import date, timedelta
+from pathlib import Path
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from identity import files
+from market.backup.archive import BackupError
+from market.billing import numbering, sepa
+from market.billing.documents import read_issued
+from market.billing.invoices import IssuedInvoice
+from market.billing.numbering import BANK, ISSUED, Gap
+from market.local_time import local_time
+from market.service.agenda import Duty, agenda
+from market.service.invoices import MONTHS
+from market.service.town import Town
+
+
+class Resumed(NamedTuple):
+    """How invoices go on: `copied` came back from a copy, and the `lost` numbers stay unused.
+
+    The `unbanked` ones are there, and get no bank file.
+    """
+
+    next_number: int
+    copied: int
+    lost: range
+    lost_months: tuple[str, ...]
+    unbanked: range
+
+
+def hold(town: Town, *, made_at_s: int, now_s: int, seen_number: int = 0) -> Gap:
+    """Let a restored town write no invoice until `resume`; times are the market's, Unix seconds."""
+    folder = town.path / "invoices"
+    before = numbering.read_gap(folder)
+    days = [local_time(at_s, town.settings.zone).date() for at_s in _runs(town, made_at_s, now_s)]
+    gap = replace(
+        before,
+        held_since_s=now_s,
+        months_in_doubt=tuple(sorted({*before.months_in_doubt, *(m for day in days for m in _months(day))})),
+        seen_number=max(before.seen_number, seen_number),
+    )
+    numbering.write_gap(folder, gap)
+    return gap
+
+
+def resume(town: Town, last_invoice: int, *, copy: Path | None = None) -> Resumed:
+    """Let invoices go on after the last one that was sent; a later `copy` of their folder brings them back.
+
+    Raises
+    ------
+    BackupError, BillingError : they are not held, or the number or the copy cannot be right; nothing changed
+    """
+    folder = town.path / "invoices"
+    gap, own = numbering.read_gap(folder), numbering.last_number(folder)
+    if gap.held_since_s is None:
+        raise BackupError(f"{town.path}: its invoices are not held; the next one has the number {own + 1}")
+    found = [] if copy is None else _invoices_in(copy, town, after=own)
+    known = max([own, *(each.number for each in found)])
+    require_at_least(last_invoice, known, "the backup has" if known == own else "the copy has")
+    require_at_least(last_invoice, gap.seen_number, "the ledger has a payment of")
+    if copy is not None:
+        is_solo = not town.settings.ledger.gateways
+        paid_out = [each.number for each in _paid_out(copy, found)] if is_solo else []
+        gap = replace(gap, unbooked=tuple(sorted({*gap.unbooked, *paid_out})))
+        numbering.write_gap(folder, gap)  # first: after a kill these invoices are no longer new
+        _merge(copy, folder)
+    lost, months = range(known + 1, last_invoice + 1), tuple[str, ...]()
+    if lost:
+        restored_on = local_time(gap.held_since_s or 0, town.settings.zone).date()
+        months = gap.months_in_doubt or tuple(sorted(_months(restored_on)))
+    # A backup between invoices and their bank files: the old machine may have gone on to write those.
+    unbanked = range(numbering.last_banked(folder) + 1, known + 1 if lost or gap.months_in_doubt else 0)
+    resumed = Gap(
+        last_number=last_invoice if lost or unbanked else gap.last_number,
+        lost_months=tuple(sorted({*gap.lost_months, *months})),
+        unbooked=gap.unbooked,
+    )
+    numbering.write_gap(folder, resumed)
+    return Resumed(last_invoice + 1, len(found), lost, months, unbanked)
+
+
+def _runs(town: Town, made_at_s: int, now_s: int) -> Iterator[int]:
+    """Yield when invoices were due that the backup has not seen to their end."""
+    with closing(town.records()) as records:
+        last, waiting = records.last_entry(), records.entries("waits")
+    yield from (each.at_s for each in waiting if each.duty is Duty.INVOICES)
+    for event in agenda(town.settings, after=(made_at_s, Duty.SLOT) if last is None else last[:2]):
+        if event.at_s > now_s:
+            return
+        if event.duty is Duty.INVOICES:
+            yield event.at_s
+
+
+def _months(day: date) -> Iterator[str]:
+    """Yield the months that invoices of a day can be for."""
+    for _ in range(MONTHS):
+        day = day.replace(day=1) - timedelta(days=1)
+        yield f"{day:%Y-%m}"
+
+
+def require_at_least(last_invoice: int, number: int, source: str) -> None:
+    """Raise `BackupError` if an operator names a lower last invoice than one that is known."""
+    if last_invoice < number:
+        raise BackupError(
+            f"--last-invoice {last_invoice}: {source} invoice {number}; name the highest number that was "
+            f"written, {number} or more"
+        )
+
+
+def _invoices_in(copy: Path, town: Town, *, after: int) -> list[IssuedInvoice]:
+    """Return the new invoices of a copy; raise unless it goes on from the folder's, whole."""
+    folder = town.path / "invoices"
+    found = [each for each in read_issued(copy) if each.number > after]
+    remedy = "name a whole copy of this market's folder invoices, or leave --copy out"
+    if not numbering.issued_numbers(copy):
+        raise BackupError(f"--copy {copy}: has no {ISSUED}/NUMBER.json; {remedy}")
+    for name in _names_in(copy):
+        if name.parts[0] == ISSUED and (folder / name).exists() and not _are_same(copy / name, folder / name):
+            raise BackupError(f"--copy {copy}: its {name} is another invoice than the market's; {remedy}")
+    for number, each in enumerate(found, start=after + 1):
+        if each.number != number or not (copy / each.month / f"{each.home}-{number}.pdf").is_file():
+            raise BackupError(f"--copy {copy}: lacks invoice {number}; {remedy}")
+        if not each.party_id.startswith(town.party("")):
+            raise BackupError(f"--copy {copy}: invoice {number} is for {each.party_id}; {remedy}")
+    if found and numbering.last_banked(copy) < found[-1].number:
+        raise BackupError(f"--copy {copy}: lacks the {BANK} files of invoice {found[-1].number}; {remedy}")
+    return found
+
+
+def _paid_out(copy: Path, found: list[IssuedInvoice]) -> list[IssuedInvoice]:
+    """Return the invoices whose money left the ledger; a bank file lacks those that the ledger refused."""
+    written = "".join(file.read_text(encoding="utf-8") for file in (copy / BANK).glob("payouts-*.xml"))
+    return [
+        each
+        for each in found
+        if each.payment.ledger_nano < 0 and (f">{each.reference}<" in written or not sepa.can_pay_out(each))
+    ]
+
+
+def _names_in(copy: Path) -> list[Path]:
+    """Return the files of a copy, invoices last and by number: with those they count as sent."""
+    found = [file for pattern in ("????-??/*", f"{BANK}/*") for file in copy.glob(pattern) if file.is_file()]
+    found += [copy / ISSUED / f"{number}.json" for number in sorted(numbering.issued_numbers(copy))]
+    return [file.relative_to(copy) for file in found]
+
+
+def _merge(copy: Path, folder: Path) -> None:
+    for name in _names_in(copy):
+        if not (folder / name).exists() or not _are_same(copy / name, folder / name):
+            files.replace(folder / name, (copy / name).read_bytes(), mode=files.PRIVATE)
+    for inner in filter(Path.is_dir, folder.iterdir()):
+        files.sync_folder(inner)
+
+
+def _are_same(one: Path, other: Path) -> bool:
+    return one.read_bytes() == other.read_bytes()

@@ -1,0 +1,198 @@
+"""Restore a town into a new folder, which holds the whole market afterwards, or nothing."""
+
+import asyncio
+import os
+import shutil
+import time
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import closing, contextmanager, suppress
+from dataclasses import dataclass, field, replace
+from datetime import date
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from msgspec.structs import asdict
+
+from identity import files
+from market.backup import archive, databases, lost_invoices, places
+from market.backup.archive import BackupError, Facts
+from market.backup.catching_up import Missed, catch_up
+from market.backup.lost_invoices import Resumed
+from market.backup.verifying import problems_of
+from market.billing.numbering import Gap
+from market.local_time import local_time
+from market.portal.people.accounts import Accounts
+from market.service.erasure import ask_for_erasure, erase_due
+from market.service.last_backup import note_backup
+from market.service.ledger import endpoint_of
+from market.service.town import SETTINGS, Town
+from network.client import Client, Clock
+from wattloom.errors import WattloomError
+
+SCRATCH: Final = ".restoring"
+"""Inside the new folder, which may be a disk of its own, in a place that the market's user cannot write."""
+
+PATIENCE_S: Final = 2.0
+"""So long the old ledger's address is asked whether it still answers."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Wishes:
+    """How a restored town differs from its backup.
+
+    Attributes
+    ----------
+    databases : URLs by name, in the place of those in the backup's settings
+    sqlite : whether all other databases become files in the town's folder
+    last_invoice : the highest number that was written; None: invoices are held
+    erased : homes that have asked for erasure since
+    """
+
+    databases: Mapping[str, str] = field(default_factory=dict)
+    sqlite: bool = False
+    gateways: Sequence[str] = ()
+    last_invoice: int | None = None
+    erased: Sequence[str] = ()
+
+
+class Restored(NamedTuple):
+    """What came of a restore; `missed` is None on a solo ledger, `invoices` a `Gap` while held."""
+
+    facts: Facts
+    missed: Missed | None
+    invoices: Gap | Resumed
+    notes: list[str]
+
+
+def restore(
+    file: Path,
+    folder: Path,
+    wishes: Wishes,
+    *,
+    clock: Clock = time.time,
+    tell: Callable[[str], None] = lambda _: None,
+) -> Restored:
+    """Make a town from a backup, in the place of one that is gone for good.
+
+    Raises
+    ------
+    WattloomError : the folder and all databases are as they were
+    """
+    with _filling(folder) as scratch:
+        tell("the backup is unpacked and checked")
+        facts = archive.unpack(file, scratch).facts
+        notes = [f"damaged before the backup: {each}" for each in problems_of(scratch)]
+        urls = _urls(Town(scratch), wishes)
+        places.set_databases(scratch / SETTINGS, urls)  # refuses a wrong one before anything else is done
+        databases.require_empty(urls)
+        places.set_databases(scratch / SETTINGS, {})  # until the end, all work is done on the backup's files
+        if wishes.gateways:
+            if facts.is_solo:
+                raise BackupError("--gateway: this market has its own ledger; leave the option out")
+            places.set_gateways(scratch / SETTINGS, wishes.gateways)
+        town, missed = Town(scratch), None
+        _require_possible(town, facts, wishes)
+        _require_gone(town, facts)
+        if not facts.is_solo:
+            tell("the old machine is locked out, and the ledger is compared with the backup")
+            endpoint = replace(endpoint_of(town), clock=clock)
+            missed = asyncio.run(catch_up(town, endpoint, facts, last_invoice=wishes.last_invoice))
+        market_s, seen = (int(clock()), 0) if missed is None else (missed.now_s, missed.seen_number)
+        invoices: Gap | Resumed = lost_invoices.hold(
+            town, made_at_s=facts.made_at_s, now_s=market_s, seen_number=seen
+        )
+        if wishes.last_invoice is not None:
+            invoices = lost_invoices.resume(town, wishes.last_invoice)
+        notes += _erase(town, wishes.erased, local_time(market_s, town.settings.zone).date())
+        (town.keys / "portal.key").unlink(
+            missing_ok=True
+        )  # sessions that were ended since would be good again
+        note_backup(town, made_at_s=facts.made_at_s, last_invoice=facts.last_invoice)
+        places.set_databases(scratch / SETTINGS, urls)
+        tell("the databases are filled")
+        databases.load(scratch, urls)
+    return Restored(facts, missed, invoices, notes)
+
+
+@contextmanager
+def _filling(folder: Path) -> Iterator[Path]:
+    """Give a private folder whose contents become those of `folder`, the settings last; or vanish."""
+    is_new = not folder.exists()
+    if not is_new and (
+        not folder.is_dir() or {each.name for each in folder.iterdir()} - {SCRATCH, "lost+found"}
+    ):
+        raise BackupError(f"{folder}: is not empty, and nothing is overwritten; name a new folder")
+    scratch = folder.absolute() / SCRATCH
+    files.make_folder(folder)
+    shutil.rmtree(scratch, ignore_errors=True)  # of a restore that was killed
+    try:
+        scratch.mkdir(mode=0o700)
+        yield scratch
+        folder.chmod(0o700)
+        _make_durable(scratch)
+        for each in sorted(scratch.iterdir(), key=lambda each: each.name == SETTINGS):
+            each.rename(folder / each.name)
+    finally:
+        shutil.rmtree(scratch, ignore_errors=True)
+        if is_new:
+            with suppress(OSError):  # it is full, unless the restore has failed
+                folder.rmdir()
+    files.sync_folder(folder)
+
+
+def _make_durable(folder: Path) -> None:
+    for path in (*folder.rglob("*"), folder):
+        descriptor = os.open(path, os.O_RDONLY)
+        try:
+            os.fsync(descriptor)
+        finally:
+            os.close(descriptor)
+
+
+def _urls(town: Town, wishes: Wishes) -> dict[str, str]:
+    """Return the databases that are not files in the town's folder; an old machine's files are not there."""
+    stated = {} if wishes.sqlite else asdict(town.settings.databases)
+    urls = {name: url for name, url in stated.items() if url and not url.startswith("sqlite")}
+    urls |= wishes.databases
+    if len(set(urls.values())) < len(urls):
+        raise BackupError("--records, --views and --accounts each need a database of their own; name three")
+    return urls
+
+
+def _require_possible(town: Town, facts: Facts, wishes: Wishes) -> None:
+    if wishes.last_invoice is not None:
+        lost_invoices.require_at_least(wishes.last_invoice, facts.last_invoice, "the backup has")
+    with closing(town.records()) as records:
+        for home in wishes.erased:
+            if records.household(home) is None:
+                raise BackupError(f"--erased {home}: the backup has no such home; leave it out")
+
+
+def _require_gone(town: Town, facts: Facts) -> None:
+    """Refuse while the old market can be seen to run: on this machine, or at its own ledger's address."""
+    where = ""
+    with suppress(WattloomError, OSError):
+        old = Town(Path(facts.folder))
+        if old.secret_of("backup") == town.secret_of("backup") and old.is_served():
+            where = f"in {old.path}"
+    if facts.is_solo and not where and not town.settings.ledger.address.endswith(":0"):
+        with suppress(WattloomError):
+            own = endpoint_of(town)  # no other ledger has a certificate under its root
+            with Client(own.addresses, ca_certificate=own.ca_certificate, patience_s=PATIENCE_S) as client:
+                client.describe()
+            where = f"at {own.addresses[0]}"
+    if where:
+        raise BackupError(f"the old market still runs {where}; stop it for good, then restore")
+
+
+def _erase(town: Town, asked: Sequence[str], today: date) -> list[str]:
+    """Erase again what the old machine has erased since, as far as it is known; say what came of it."""
+    with closing(town.records()) as records:
+        for home in filter(None, map(records.household, asked)):
+            ask_for_erasure(records, home, today)
+        if (town.path / "accounts.db").exists():
+            with closing(Accounts(town.accounts_url)) as accounts:
+                for home in records.households():
+                    if home.wants_erasure:
+                        accounts.erase(home.home)
+        return erase_due(town, records, today)

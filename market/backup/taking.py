@@ -1,0 +1,299 @@
+"""Take a backup while the market runs, without holding it up.
+
+Files and databases are those of one moment: the files are copied, the databases' snapshots are opened, and if
+a file has changed by then, both are done again. The ledger is copied last. So it is never behind, and may be
+ahead as it is after a crash, from which every duty goes on.
+"""
+
+import hashlib
+import os
+import re
+import shutil
+import socket
+import stat
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from identity import files
+from market.backup import archive, databases
+from market.backup.archive import BackupError, Facts
+from market.backup.verifying import height_of, problems_of
+from market.billing.numbering import last_number
+from market.service.last_backup import LAST_BACKUP, note_backup
+from market.service.town import Town
+from network.solo.folder import LedgerFolder
+from network.state.errors import StorageFull
+from wattloom.errors import WattloomError
+
+SUFFIX: Final = ".tar.gz"
+
+LEFT_OUT: Final = re.compile(
+    rf"(run|health-[^/]*|ledger/data|{re.escape(LAST_BACKUP)}|lost\+found)"
+    r"|(?!readings/).*\.(lock|new|db-wal|db-shm|db-journal|db\.format-.*)"
+)
+"""What belongs to a running process, or is copied in another way. The copy from before a migration may hold
+homes that were erased since."""
+
+COUPLED: Final = re.compile(r"(keys|invoices|tariffs|readings|layouts)/.*|[^/]*\.(yaml|toml)")
+"""Files that the databases' rows count on, or the other way round."""
+
+PATIENCE_S, LOOK_AGAIN_S = 900, 0.25
+"""So long a backup waits for a moment of rest, as while invoices are written."""
+
+BEING_WRITTEN_S: Final = 5
+"""A key or invoice that is empty and so new is about to get its content."""
+
+Tell = Callable[[str], None]
+Listing = dict[str, tuple[int, int, int] | None]
+"""By name: a file's inode, size in bytes and time of change in nanoseconds; None for a folder."""
+
+
+class Taken(NamedTuple):
+    """A new backup; `problems` says what of the market was damaged already."""
+
+    file: Path
+    facts: Facts
+    problems: list[str]
+
+
+def back_up(town: Town, to: Path, *, tell: Tell = lambda _: None) -> Taken:
+    """Write a backup as a new file, or into a folder under a name of its own; it appears whole or not at all.
+
+    Raises
+    ------
+    BackupError, DatabaseUnusable : there is no new file
+    """
+    folder = _folder_of(town, to)
+    with _alone(town, tell), _scratch(town, folder) as scratch:
+        copy = scratch / "town"
+        copy.mkdir(mode=0o700)
+        tell("files and databases are copied")
+        made_at_s = _copy_at_one_moment(town, copy)
+        tell("the ledger is copied")
+        _copy_ledger(town, copy)
+        tell("the copy is checked")
+        facts, problems = _facts_of(town, copy, made_at_s), problems_of(copy)
+        tell("the copy is packed")
+        archive.pack(copy, facts, scratch / "packed")
+        file = _free_name(folder, facts) if to.is_dir() else to
+        _require_new(file)
+        (scratch / "packed").rename(file)
+        files.sync_folder(folder)
+        if not problems:
+            note_backup(town, made_at_s=made_at_s, last_invoice=facts.last_invoice)
+    return Taken(file, facts, problems)
+
+
+def prune(newest: Taken, keep: int) -> list[Path]:
+    """Delete all but the newest backups that were named like this one, of its market; return those."""
+    own = []
+    for file in newest.file.parent.glob(f"{newest.facts.organisation}-????????T??????Z{SUFFIX}"):
+        with suppress(WattloomError, OSError):  # what cannot be read is not known to be ours
+            if file != newest.file and archive.read_manifest(file).facts.market == newest.facts.market:
+                own.append(file)
+    old = sorted(own, reverse=True)[keep - 1 :]
+    for file in old:
+        file.unlink()
+    return old
+
+
+def named_elsewhere(town: Town) -> list[str]:
+    """Return the settings that name something outside the town's folder, which no backup holds."""
+    settings = town.settings
+    named = {
+        "tariff": settings.tariff,
+        "sharing": settings.sharing,
+        "gateway_ca": settings.ledger.gateway_ca,
+        "hold_node": settings.trading.hold_node,
+        "password_file": settings.mail.password_file if settings.mail else "",
+    }
+    home = town.path.absolute()
+    return [
+        f"{setting} = {path}"
+        for setting, path in named.items()
+        if not Path(os.path.normpath(home / path)).is_relative_to(os.path.normpath(home))
+    ]
+
+
+def _folder_of(town: Town, to: Path) -> Path:
+    if os.geteuid() == 0 and town.path.stat().st_uid != 0:
+        raise BackupError(
+            f"{town.path}: root would leave files that the market cannot use; run it as the owner"
+        )
+    folder = to if to.is_dir() else to.parent
+    if not to.is_dir():
+        _require_new(to)
+        if not to.name.endswith(SUFFIX):
+            raise BackupError(f"--to {to}: is no folder; make it first, or name a file that ends in {SUFFIX}")
+    if not folder.is_dir() or not os.access(folder, os.W_OK):
+        raise BackupError(f"--to {to}: {folder} is no folder that can be written; make it first")
+    if folder.resolve().is_relative_to(town.path.resolve()):
+        raise BackupError(f"--to {to}: is inside the market, and would be lost with it; name another place")
+    return folder
+
+
+def _require_new(file: Path) -> None:
+    if os.path.lexists(file):
+        raise BackupError(f"--to {file}: exists, and nothing is overwritten; name a new file, or a folder")
+
+
+def _free_name(folder: Path, facts: Facts) -> Path:
+    at_s = facts.made_at_s
+    while (
+        file := folder / f"{facts.organisation}-{datetime.fromtimestamp(at_s, UTC):%Y%m%dT%H%M%SZ}{SUFFIX}"
+    ).exists():
+        at_s += 1
+    return file
+
+
+@contextmanager
+def _alone(town: Town, tell: Tell) -> Iterator[None]:
+    path = town.path / "backup.lock"
+    try:
+        lock = files.lock(path)
+    except BlockingIOError:
+        tell("another backup of this market runs; this one begins when that ends")
+        lock = files.lock(path, wait=True)
+    with lock:
+        yield
+
+
+@contextmanager
+def _scratch(town: Town, folder: Path) -> Iterator[Path]:
+    """Give a private folder; it has the same name each time, so that the next backup removes a killed one."""
+    where = os.fsencode(f"{socket.gethostname()}:{town.path.resolve()}")
+    path = folder.resolve() / f".unfinished-{hashlib.sha256(where).hexdigest()[:12]}"
+    shutil.rmtree(path, ignore_errors=True)
+    path.mkdir(mode=0o700)
+    try:
+        yield path
+    finally:
+        shutil.rmtree(path, ignore_errors=True)
+
+
+def _copy_at_one_moment(town: Town, copy: Path) -> int:
+    """Copy files and databases; return when they were as in the copy, Unix seconds."""
+    own = [databases.file_of(url) for url in databases.urls_of(town).values()]
+    apart = {file for file in own if file is not None}
+    apart |= {town.path.resolve() / f"{name}.db" for name in databases.MIGRATIONS}
+    listed = _list(town.path, apart)
+    stores = (*apart, town.ledger().data_path / "data.mdb")
+    size = sum(each[1] for each in listed.values() if each) + sum(map(_used_bytes, stores))
+    archive.require_room(copy, 2 * size)  # the copy, and the archive
+    copied: Listing = {}
+    until_s = time.monotonic() + PATIENCE_S
+    while time.monotonic() < until_s:
+        _bring_up_to_date(town.path, copy, listed, copied)
+        with databases.snapshots(town) as snapshots:
+            at_s, listed = int(time.time()), _list(town.path, apart)
+            if _coupled(listed) == _coupled(copied) and not _is_being_written(listed):
+                for each in snapshots:
+                    each.copy_to(copy)
+                return at_s
+        time.sleep(LOOK_AGAIN_S)
+    raise BackupError(
+        f"{town.path}: its files did not stop changing for {PATIENCE_S // 60} minutes; try again"
+    )
+
+
+def _used_bytes(file: Path) -> int:
+    """Return the room that a file takes; a ledger's has holes."""
+    return file.stat().st_blocks * 512 if file.exists() else 0
+
+
+def _list(root: Path, apart: set[Path]) -> Listing:
+    """List what is to be copied, parents first; links are followed, as keys may lie elsewhere."""
+    found: Listing = {}
+    skipped = {f"{file}{log}" for file in apart for log in ("", "-wal", "-shm")}
+
+    def walk(folder: str, prefix: str, above: tuple[tuple[int, int], ...]) -> None:
+        for entry in sorted(os.scandir(folder), key=lambda each: each.name):
+            name = prefix + entry.name
+            if LEFT_OUT.fullmatch(name) or entry.path in skipped:
+                continue
+            with suppress(FileNotFoundError):  # it has gone meanwhile
+                status = entry.stat()
+                if stat.S_ISREG(status.st_mode):
+                    found[name] = status.st_ino, status.st_size, status.st_mtime_ns
+                elif stat.S_ISDIR(status.st_mode) and (place := (status.st_dev, status.st_ino)) not in above:
+                    found[name] = None
+                    walk(entry.path, f"{name}/", (*above, place))
+
+    walk(str(root.resolve()), "", ((root.stat().st_dev, root.stat().st_ino),))
+    return found
+
+
+def _bring_up_to_date(root: Path, copy: Path, listed: Listing, copied: Listing) -> None:
+    """Copy what has changed, and remove what has gone; `copied` says what the copy has."""
+    for name in reversed([name for name in copied if listed.get(name, ()) != copied[name]]):
+        if copied.pop(name) is None:
+            shutil.rmtree(copy / name, ignore_errors=True)
+        else:
+            (copy / name).unlink(missing_ok=True)
+    for name, status in listed.items():
+        if name in copied:
+            continue
+        try:
+            if status is None:
+                (copy / name).mkdir(mode=0o700)
+            elif name.endswith(".db") and not COUPLED.fullmatch(name):
+                databases.copy_sqlite(root / name, copy / name)
+            else:
+                (copy / name).touch(mode=files.PRIVATE)
+                shutil.copyfile(root / name, copy / name)
+                os.utime(copy / name, ns=(status[2], status[2]))
+        except FileNotFoundError:  # the next listing lacks it
+            (copy / name).unlink(missing_ok=True)
+        else:
+            copied[name] = status
+
+
+def _coupled(listing: Listing) -> Listing:
+    return {name: status for name, status in listing.items() if COUPLED.fullmatch(name)}
+
+
+def _is_being_written(listing: Listing) -> bool:
+    now_ns = time.time_ns()
+    return any(
+        status is not None and status[1] == 0 and abs(now_ns - status[2]) < BEING_WRITTEN_S * 10**9
+        for name, status in listing.items()
+        if name.startswith(("keys/", "invoices/"))
+    )
+
+
+def _copy_ledger(town: Town, copy: Path) -> None:
+    if not (town.ledger().data_path / "data.mdb").exists():
+        return
+    target = LedgerFolder(copy / "ledger").data_path
+    target.mkdir(mode=0o700)
+    with town.ledger().read_store() as store:
+        try:
+            store.copy_to(target)
+        except StorageFull:
+            raise BackupError(f"{copy.parents[1]}: has no room for the ledger; make room") from None
+
+
+def _facts_of(town: Town, copy: Path, made_at_s: int) -> Facts:
+    is_solo = not town.settings.ledger.gateways
+    if is_solo:
+        ledger = LedgerFolder(copy / "ledger")
+        genesis_hash, height = ledger.genesis().hash.hex(), height_of(ledger)
+    else:
+        served = "SELECT ledger, height FROM generations WHERE is_served"
+        genesis_hash, height = next(iter(databases.ask(copy / "views.db", served)), ("", 0))
+    return Facts(
+        organisation=town.settings.organisation,
+        market=town.secret_of("backup")[:16],
+        made_at_s=made_at_s,
+        host=socket.gethostname(),
+        folder=os.fsencode(town.path.resolve()).decode(errors="replace"),
+        is_solo=is_solo,
+        genesis_hash=genesis_hash,
+        height=height,
+        homes=len(databases.ask(copy / "records.db", "SELECT home FROM households")),
+        last_invoice=last_number(copy / "invoices"),
+    )

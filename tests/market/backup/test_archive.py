@@ -1,0 +1,145 @@
+"""A backup is whole or it is refused, and a refusal changes nothing."""
+
+import gzip
+import io
+import json
+import os
+import stat
+import tarfile
+
+import pytest
+
+from market.backup import databases, taking
+from market.backup.archive import BackupDamaged, BackupError
+from market.backup.taking import back_up
+from market.backup.verifying import verify
+from tests.market.backup.towns import june_town, restored
+from tests.market.service.town import FIRST, OPENS, start_s
+from tests.releases.shell import ask, attempt
+from wattloom.formats import FormatRefused
+
+
+def repacked(file, out, change):
+    """Write a well-formed archive whose members, by name, went through `change`."""
+    with tarfile.open(file) as old:
+        members = {each.name: old.extractfile(each).read() for each in old}
+    change(members)
+    with tarfile.open(out, "w:gz", compresslevel=1) as new:
+        for name, content in members.items():
+            member = tarfile.TarInfo(name)
+            member.size = len(content)
+            new.addfile(member, io.BytesIO(content))
+    return out
+
+
+def with_manifest(members, **fields):
+    members["manifest.json"] = json.dumps(json.loads(members["manifest.json"]) | fields).encode()
+
+
+def test_a_backup_is_verified_with_its_blocks_and_says_what_it_holds(lost):
+    told = ask("market verify-backup --replay", lost.after)
+    assert (told["whole"], told["homes"], told["last_invoice"], told["ledger"]) == (True, 2, 2, "solo")
+    assert stat.S_IMODE(lost.after.stat().st_mode) == 0o600
+
+
+@pytest.mark.parametrize(
+    "damage",
+    [
+        lambda data: b"",
+        lambda data: data[:100],
+        lambda data: data[: len(data) // 2],
+        lambda data: data[:-1],
+        lambda data: data[:5_000] + bytes(64) + data[5_064:],
+        lambda data: data[:-6] + bytes([data[-6] ^ 1]) + data[-5:],
+        lambda data: b"organisation = 'town'",
+        lambda data: gzip.compress(b"not a tar"),
+    ],
+)
+def test_a_damaged_or_half_written_file_is_refused_and_leaves_nothing(lost, tmp_path, damage):
+    (file := tmp_path / "damaged.tar.gz").write_bytes(damage(lost.after.read_bytes()))
+    with pytest.raises(BackupDamaged):
+        restored(file, tmp_path / "town")
+    assert list(tmp_path.iterdir()) == [file]
+    assert attempt("market verify-backup", file).exit_code == 1
+
+
+@pytest.mark.parametrize(
+    ("change", "told"),
+    [
+        (lambda members: members.pop("town/invoices/issued/2.json"), "lacks 'invoices/issued/2.json'"),
+        (lambda members: members.update({"town/keys/salt.key": bytes(32)}), "another SHA-256"),
+        (lambda members: members.update({"town/more": b""}), "'more' is not as its manifest says"),
+        (lambda members: members.pop("manifest.json"), "does not begin with a manifest.json"),
+        (lambda members: with_manifest(members, folders=["%2E%2E/beside"]), "outside the market's folder"),
+        (lambda members: with_manifest(members, folders=[]), "do not fit together"),
+    ],
+)
+def test_an_archive_that_differs_from_its_manifest_is_refused(lost, tmp_path, change, told):
+    file = repacked(lost.after, tmp_path / "other.tar.gz", change)
+    (tmp_path / "town").mkdir()
+    with pytest.raises(BackupDamaged, match=told):
+        restored(file, tmp_path / "town")
+    assert sorted(tmp_path.rglob("*")) == [file, tmp_path / "town"]
+
+
+def test_a_backup_of_a_later_release_is_refused(lost, tmp_path):
+    file = repacked(lost.after, tmp_path / "later.tar.gz", lambda members: with_manifest(members, format=2))
+    with pytest.raises(FormatRefused, match="format 2"):
+        verify(file)
+
+
+def test_a_backup_goes_to_a_new_file_outside_the_market(tmp_path):
+    town = june_town(tmp_path / "town")
+    (tmp_path / "old.tar.gz").write_text("precious")
+    for to, told in (
+        (tmp_path / "old.tar.gz", "nothing is overwritten"),
+        (town.inbox, "inside the market"),
+        (tmp_path / "backups", "is no folder"),
+        (tmp_path / "backups" / "new.tar.gz", "make it first"),
+    ):
+        with pytest.raises(BackupError, match=told):
+            back_up(town, to)
+    assert (tmp_path / "old.tar.gz").read_text() == "precious"
+
+
+def test_a_file_that_moves_on_with_its_rows_during_the_copy_is_in_the_backup_with_them(tmp_path, monkeypatch):
+    town, snapshots = june_town(tmp_path / "town"), databases.snapshots
+    name = os.fsdecode(b"Z\xe4hler.csv")
+    (town.inbox / name).write_text("readings")
+
+    def after_the_service_has_taken_it(town):
+        if (town.inbox / name).exists():
+            records = town.records()
+            records.make_due(start_s(FIRST))
+            records.close()
+            (town.inbox / "done").mkdir()
+            (town.inbox / name).rename(town.inbox / "done" / name)
+        return snapshots(town)
+
+    monkeypatch.setattr(databases, "snapshots", after_the_service_has_taken_it)
+    monkeypatch.setattr(taking, "LOOK_AGAIN_S", 0)
+    (town.path / "records.db.format-0001").write_text("homes that are erased by now")
+    again, _ = restored(back_up(town, tmp_path).file, tmp_path / "again", on=OPENS)
+    assert [str(each.relative_to(again.inbox)) for each in sorted(again.inbox.rglob("*"))] == [
+        "done",
+        f"done/{name}",
+    ]
+    records = again.records()
+    assert list(records.due_days()) == [start_s(FIRST)]
+    records.close()
+    assert not list(again.path.glob("*.format-*"))
+
+
+def test_old_backups_are_deleted_but_not_another_markets_nor_for_a_damaged_one(tmp_path):
+    town, other = june_town(tmp_path / "town"), june_town(tmp_path / "other")
+    (folder := tmp_path / "backups").mkdir()
+    theirs, first = back_up(other, folder).file, back_up(town, folder).file
+    newest = ask("market backup --keep 1", town.path, "--to", folder)["file"]
+    assert {str(each) for each in folder.iterdir()} == {str(theirs), newest} != {str(theirs), str(first)}
+
+    (town.keys / "bank" / "client.key").write_text("damaged")
+    done = attempt("market backup --keep 1", town.path, "--to", folder)
+    assert (done.exit_code, "keys/bank/client.key" in done.output) == (1, True)
+    [damaged] = set(map(str, folder.iterdir())) - {str(theirs), newest}
+    assert len(list(folder.iterdir())) == 3
+    assert attempt("market verify-backup", damaged).exit_code == 1

@@ -1,0 +1,129 @@
+"""A market on a network is restored from a backup that the ledger has long left behind."""
+
+import asyncio
+from datetime import date, timedelta
+
+import pytest
+
+from market.agents.household import Household
+from market.backup.archive import BackupError
+from market.backup.lost_invoices import resume
+from market.backup.restoring import Wishes, restore
+from market.backup.taking import back_up
+from market.service.clock import ReplayClock
+from market.service.opening import open_days
+from market.service.renewal import Outcome, renew_keys
+from market.service.spot_prices import set_prices
+from market.service.town import Town
+from market.service.views import keeping_views
+from network.client import Refused
+from tests.market.backup.towns import (
+    HOMES,
+    balance_nano,
+    bank_files,
+    connected,
+    deliver,
+    endpoint_at,
+    live,
+    town_on_a_network,
+)
+from tests.market.replay.days import TARIFF
+from tests.market.service import test_spot_prices as spot
+from tests.market.service.test_invoices import DAYS, invoices_of
+from tests.market.service.town import OPENS, bill_of, morning_after, start_s
+
+pytestmark = pytest.mark.long
+
+JULY = date(2024, 7, 5)
+
+
+async def take_over(file, folder, clock, **wishes):
+    outcome = await asyncio.to_thread(restore, file, folder, Wishes(**wishes), clock=clock.seconds)
+    return Town(folder), outcome.missed
+
+
+@pytest.mark.parametrize("rules_version", [1, 2])
+async def test_it_locks_the_old_machine_out_catches_up_and_pays_nothing_twice(tmp_path, rules_version):
+    clock = ReplayClock(start_s(OPENS) + 3_600)
+    with town_on_a_network(tmp_path, clock, HOMES, rules_version=rules_version) as (old, engine):
+        await clock.drive(engine)
+        async with connected(old, clock) as running:
+            async with keeping_views(running) as keeper:
+                await live(running, DAYS[:1])
+                await keeper.caught_up()
+                file = back_up(old, tmp_path).file
+            await live(running, DAYS[1:])
+            await morning_after(running, date(2024, 6, 5))  # both homes leave
+            await invoices_of(running, JULY)
+            bills = [await bill_of(running, "ann", day) for day in DAYS]
+            balances = [await balance_nano(running, home) for home in ("ann", "bob")]
+
+            with pytest.raises(BackupError, match="the ledger has a payment of invoice 2"):
+                await take_over(file, tmp_path / "new", clock, last_invoice=0)
+            await bill_of(running, "ann")  # a refusal locks nobody out
+            await take_over(file, tmp_path / "first attempt", clock)
+            new, missed = await take_over(file, tmp_path / "new", clock)
+            with pytest.raises(Refused, match="PARTY_BOUND"):
+                await invoices_of(running, JULY)
+        assert (missed.billed_days, missed.seen_number, missed.other_tariff) == (DAYS[1:], 2, None)
+
+        resume(new, 2, copy=old.path / "invoices")
+        async with connected(new, clock) as market:
+            for day in missed.billed_days:
+                deliver(new, day)
+            await morning_after(market, JULY)
+            again = [await bill_of(market, "ann", day) for day in DAYS]
+            assert [(each.digest, each.paid_nano) for each in again] == [
+                (each.digest, each.paid_nano) for each in bills
+            ]
+            assert again[1].version == 2
+            assert (await invoices_of(market, date(2024, 8, 5)))[0] == "no invoices: nothing is new"
+            assert [await balance_nano(market, home) for home in ("ann", "bob")] == balances
+        assert bank_files(new) == bank_files(old)
+
+
+async def test_it_learns_of_homes_keys_and_a_tariff_that_came_after_the_backup(tmp_path):
+    clock = ReplayClock(start_s(OPENS) + 3_600)
+    homes = [Household(home="ann", meter="AT1"), Household(home="bob", meter="AT2")]
+    with town_on_a_network(tmp_path, clock, homes) as (old, engine):
+        await clock.drive(engine)
+        async with connected(old, clock) as running:
+            file = back_up(old, tmp_path).file
+            old.add_homes([Household(home="cleo", meter="AT3")], now_s=start_s(OPENS))
+            running.records.change_household("bob", until=DAYS[0])
+            (old.path / "tariff.yaml").write_text(TARIFF.replace("cents_per_kwh: 20", "cents_per_kwh: 21"))
+            await morning_after(running, DAYS[1])
+        await renew_keys(old, endpoint_at(old, clock))
+        await clock.wait_until(start_s(DAYS[2]) + 10 * 3_600)
+
+        new, missed = await take_over(file, tmp_path / "new", clock, last_invoice=0)
+        assert (missed.new_homes, missed.left, missed.other_keys) == (["cleo"], ["bob"], [])
+        assert missed.other_tariff == old.tariffs.first_days()[-1]
+        assert (new.keys / "ca/ca.pem").read_bytes() == (old.keys / "ca/ca.pem").read_bytes()
+
+        new.add_homes([Household(home="cleo", meter="AT3")], now_s=int(clock.seconds()))
+        assert (await renew_keys(new, endpoint_at(new, clock)))["cleo"] is Outcome.UNKNOWN_KEY
+        await renew_keys(new, endpoint_at(new, clock), take_back=["cleo"])
+        async with connected(new, clock) as market:
+            assert market.records.household("bob").until == DAYS[0]
+            for home in ("ann", "cleo"):
+                await market.agent(home).evaluate("registry:list_agents", {}, dict)
+
+
+async def test_days_that_the_old_machine_opened_get_their_spot_prices(tmp_path):
+    clock = ReplayClock(start_s(OPENS) + 3_600)
+    with town_on_a_network(tmp_path, clock, HOMES) as (old, engine):
+        (old.path / "tariff.yaml").write_text(spot.TARIFF)
+        spot.publish(old, *(OPENS + timedelta(days=more) for more in range(1, 11)))
+        await clock.drive(engine)
+        async with connected(old, clock) as running:
+            file = back_up(old, tmp_path).file
+            await clock.wait_until(start_s(DAYS[0]) + 3_600)
+            await open_days(running)
+        new, missed = await take_over(file, tmp_path / "new", clock, last_invoice=0)
+        day = DAYS[0] + timedelta(days=7)
+        async with connected(new, clock) as market:
+            await clock.wait_until(spot.at(day - timedelta(days=1), 13))
+            await set_prices(market)
+            assert missed.other_tariff is None
+            assert not (await market.period(day)).provisional

@@ -1,0 +1,88 @@
+"""The real service on the real PostgreSQL is backed up while it runs, and restored on either kind."""
+
+import sqlite3
+import threading
+import time
+from contextlib import closing
+from datetime import date
+
+import psycopg
+import pytest
+
+from market.agents.household import Household
+from market.backup import databases
+from market.backup.taking import back_up
+from market.portal.people.accounts import Accounts, Role
+from market.service.town import Town
+from tests.market.backup.towns import restored
+from tests.market.service.test_invoices import invoices_of
+from tests.market.service.town import opened
+from tests.releases.shell import ask, attempt, run, serving
+from wattloom.databases import DatabaseUnusable
+from wattloom.ports import free_address
+
+pytestmark = pytest.mark.long
+
+NAMES = ("records", "views", "accounts")
+
+
+def dump(file):
+    with closing(sqlite3.connect(file)) as database:
+        return sorted(line for line in database.iterdump() if line.startswith("INSERT"))
+
+
+async def test_every_row_goes_from_sqlite_to_postgresql_and_back(lost, postgres, tmp_path):
+    urls = {name: postgres.new_database() for name in NAMES}
+    plain, _ = restored(lost.after, tmp_path / "plain", last_invoice=2)
+    served, _ = restored(lost.after, tmp_path / "served", last_invoice=2, databases=urls)
+    assert (served.records_url, list(served.path.glob("*.db"))) == (urls["records"], [])
+    file = back_up(served, tmp_path).file
+    back, _ = restored(file, tmp_path / "back", last_invoice=2, sqlite=True)
+    for name in NAMES:
+        assert dump(back.path / f"{name}.db") == dump(plain.path / f"{name}.db")
+        assert len(dump(back.path / f"{name}.db")) > 2
+    async with opened(served) as market:
+        assert await invoices_of(market, date(2024, 7, 5)) == ("no invoices: nothing is new", lost.issued)
+
+    empty = {name: postgres.new_database() for name in NAMES[:2]}
+    with pytest.raises(DatabaseUnusable, match=r"is not empty.*--accounts"):
+        restored(file, tmp_path / "refused", databases=empty)
+    with psycopg.connect(empty["records"]) as connection:
+        assert not connection.execute("SELECT FROM pg_tables WHERE schemaname = 'public'").fetchall()
+    assert not (tmp_path / "refused").exists()
+
+
+def test_a_running_market_is_backed_up_as_of_one_moment_and_not_restored_beside_itself(postgres, tmp_path):
+    run("market init", tmp_path / "town")
+    settings = tmp_path / "town" / "market.toml"
+    text = settings.read_text().replace("127.0.0.1:7460", free_address())
+    text += "\n[databases]\n" + "".join(f'{name} = "{postgres.new_database()}"\n' for name in NAMES)
+    settings.write_text(text)
+    town, enough = Town(tmp_path / "town"), threading.Event()
+
+    def add_homes():
+        with closing(Accounts(town.accounts_url)) as accounts:
+            for number in range(40):
+                town.add_homes([Household(home=f"home{number}", meter=f"M{number}")], now_s=int(time.time()))
+                accounts.invite(Role.HOME, f"home{number}", now_s=0)
+                enough.set()
+
+    with serving(f"market serve {town.path}", "duties begin"):
+        adding = threading.Thread(target=add_homes)
+        adding.start()
+        enough.wait()
+        file = ask("market backup", town.path, "--to", tmp_path)["file"]
+        adding.join()
+        assert "its service runs" in attempt("market renew-keys", town.path).output
+        refusal = attempt("market restore --take-over --sqlite", file, tmp_path / "new")
+        assert "the old market still runs in" in refusal.output
+        town.path.rename(tmp_path / "on another machine")
+        refusal = attempt("market restore --take-over --sqlite", file, tmp_path / "new")
+        assert "the old market still runs at" in refusal.output
+    assert ask("market verify-backup --replay", file)["ledger_height"] > 0
+    run("market restore --take-over --sqlite --last-invoice 0", file, tmp_path / "new")
+    new = Town(tmp_path / "new")
+    with closing(new.records()) as records:
+        homes = {each.home for each in records.households()}
+    invited = {row[0] for row in databases.ask(new.path / "accounts.db", "SELECT home FROM invitations")}
+    assert set() < invited <= homes <= {each.name for each in new.keys.iterdir()}

@@ -1,0 +1,163 @@
+"""A market with its own ledger is lost after it has sent invoices, and comes back from an earlier backup."""
+
+import shutil
+import stat
+from contextlib import closing
+from datetime import date
+
+import pytest
+
+from market.backup.archive import BackupError
+from market.backup.lost_invoices import resume
+from market.billing.documents import read_issued
+from market.billing.numbering import InvoicesHeld
+from market.portal.people.accounts import Accounts
+from market.service.last_backup import check_backup, note_backup
+from market.service.settings import SettingsError
+from market.service.town import Town
+from tests.market.backup.towns import balance_nano, bank_files, deliver, restored
+from tests.market.service.test_invoices import DAYS, invoices_of
+from tests.market.service.town import FIRST, bill_of, morning_after, opened
+from tests.releases.shell import attempt, run
+from wattloom import DAY_S
+
+pytestmark = pytest.mark.long
+
+JULY, AUGUST = date(2024, 7, 5), date(2024, 8, 5)
+
+
+async def test_all_comes_back_private_and_nothing_is_invoiced_twice(lost, tmp_path):
+    town, _ = restored(lost.after, tmp_path / "town", last_invoice=2)
+    private = [each for each in (town.path, *town.path.rglob("*")) if each.suffix != ".pem"]
+    assert not [each for each in private if stat.S_IMODE(each.stat().st_mode) & 0o077]
+    assert (town.keys / "gone").is_dir()
+    assert len(list((town.inbox / "done").glob("*.csv"))) == len(DAYS)
+    with closing(Accounts(town.accounts_url)) as accounts:
+        assert accounts.invitation(lost.codes["ann"], now_s=0).home == "ann"
+    async with opened(town) as market:
+        assert (await bill_of(market, "ann")).amount_nano > 0
+        assert await invoices_of(market, JULY) == ("no invoices: nothing is new", lost.issued)
+    assert bank_files(town) == ["debits-1-2.xml", "owed-1-2.json", "payouts-1-2.xml"]
+
+
+async def test_invoices_are_held_until_it_is_known_that_none_were_sent(lost, tmp_path):
+    town, outcome = restored(lost.before, tmp_path / "town")
+    assert outcome.invoices.months_in_doubt == ("2024-03", "2024-04", "2024-05", "2024-06")  # of two runs
+    async with opened(town) as market:
+        with pytest.raises(InvoicesHeld, match="resume-invoices"):
+            await invoices_of(market, JULY)
+        assert [each.name for each in check_backup(town, now_s=0) if each.state != "ok"] == ["restore"]
+        assert "the next invoice has the number 1" in run(
+            "market resume-invoices --last-invoice 0", town.path
+        )
+        assert (await invoices_of(market, JULY))[1] == lost.issued
+    with pytest.raises(BackupError, match="are not held"):
+        resume(town, 0)
+
+
+async def test_invoices_that_were_sent_and_lost_are_neither_numbered_nor_collected_again(lost, tmp_path):
+    town, outcome = restored(lost.before, tmp_path / "town", last_invoice=2)
+    assert outcome.invoices.lost == range(1, 3)
+    async with opened(town) as market:
+        market.records.change_household("ann", until=date(2024, 7, 31))
+        note, issued = await invoices_of(market, JULY)
+        assert ("2024-06: invoices that were sent are lost" in note, issued, bank_files(town)) == (
+            True,
+            [],
+            [],
+        )
+
+        day = date(2024, 7, 31)
+        market.records.change_household("ann", since=day)
+        await morning_after(market, date(2024, 7, 28))
+        deliver(town, day)
+        await morning_after(market, day)
+        _, issued = await invoices_of(market, AUGUST)
+    assert [(each.number, each.month) for each in issued] == [(3, "2024-07")]
+    assert bank_files(town) == ["debits-3-3.xml", "owed-3-3.json"]
+
+
+async def test_a_copy_brings_sent_invoices_back_so_that_they_are_booked_and_can_be_corrected(lost, tmp_path):
+    town, _ = restored(lost.before, tmp_path / "town")
+    assert resume(town, 2, copy=lost.sent).copied == 2
+    async with opened(town) as market:
+        assert await invoices_of(market, JULY) == ("no invoices: nothing is new", lost.issued)
+        assert lost.issued[1].payment.ledger_nano < 0
+        assert await balance_nano(market, "bob") == 0  # the bank has paid it out
+
+        deliver(town, FIRST, ann_kwh="0.6")
+        await morning_after(market, date(2024, 7, 20))
+        _, issued = await invoices_of(market, AUGUST)
+    assert (issued[2].number, issued[2].corrects) == (3, 1)
+    assert (town.path / "invoices/bank/debits-1-2.xml").read_bytes() == (
+        lost.sent / "bank/debits-1-2.xml"
+    ).read_bytes()
+    assert [name for name in bank_files(town) if "-1-" in name] == sorted(
+        each.name for each in (lost.sent / "bank").iterdir()
+    )
+
+
+@pytest.mark.parametrize(
+    ("lacking", "last", "told"),
+    [
+        ("", 1, "the copy has invoice 2"),
+        ("issued/1.json", 2, "lacks invoice 1"),
+        ("bank/owed-1-2.json", 2, "lacks the bank files"),
+    ],
+)
+def test_a_copy_with_holes_or_a_number_that_is_too_low_changes_nothing(lost, tmp_path, lacking, last, told):
+    town, _ = restored(lost.before, tmp_path / "town")
+    copy = shutil.copytree(lost.sent, tmp_path / "copy")
+    if lacking:
+        (copy / lacking).unlink()
+    before = {each: each.read_bytes() for each in (town.path / "invoices").rglob("*")}
+    with pytest.raises(BackupError, match=told):
+        resume(town, last, copy=copy)
+    assert {each: each.read_bytes() for each in (town.path / "invoices").rglob("*")} == before
+
+
+def test_a_restore_needs_its_confirmation_a_possible_number_and_an_empty_folder(lost, tmp_path):
+    (tmp_path / "full").mkdir()
+    (tmp_path / "full" / "notes").touch()
+    for folder, words, told in (
+        ("new", "", "then add --take-over"),
+        ("new", "--take-over --last-invoice 1", "the backup has invoice 2"),
+        ("new", "--take-over --erased ../ann", "no such home"),
+        ("full", "--take-over", "is not empty"),
+    ):
+        done = attempt(f"market restore {words}", lost.after, tmp_path / folder)
+        assert (done.exit_code, told in done.output) == (2, True), done.output
+    assert sorted(each.name for each in tmp_path.rglob("*")) == ["full", "notes"]
+
+
+def test_a_home_that_asked_for_erasure_after_the_backup_is_erased_again(lost, tmp_path):
+    town, outcome = restored(lost.after, tmp_path / "town", on=date(2024, 10, 1), erased=["ann"])
+    assert outcome.notes == ["ann is erased"]
+    with closing(town.records()) as records, closing(Accounts(town.accounts_url)) as accounts:
+        assert [each.home for each in records.households()] == ["bob"]
+        assert accounts.invitation(lost.codes["ann"], now_s=0) is None
+        assert accounts.invitation(lost.codes["bob"], now_s=0) is not None
+    assert "Ann Miller" not in (town.path / "customers.yaml").read_text()
+    assert read_issued(town.path / "invoices") == lost.issued  # tax law keeps them
+
+
+def test_the_check_warns_of_a_late_backup_and_of_invoices_that_none_has(lost, tmp_path):
+    town, _ = restored(lost.after, tmp_path / "town", last_invoice=2)
+
+    def state(days, last_invoice):
+        note_backup(town, made_at_s=0, last_invoice=last_invoice)
+        return [each.state for each in check_backup(town, now_s=days * DAY_S)]
+
+    assert [state(days, 2) for days in (1, 2, 7)] == [["ok"], ["warning"], ["failing"]]
+    assert state(0, 0) == ["warning"]
+
+
+def test_the_time_zone_of_a_market_that_has_opened_days_cannot_be_changed(lost, tmp_path):
+    town, _ = restored(lost.after, tmp_path / "town")
+    file = town.path / "market.toml"
+    text = file.read_text()
+    file.write_text(text.replace('time_zone = "+01:00"', 'time_zone = "Europe/Vienna"'))
+    with pytest.raises(SettingsError, match=r'line 5, time_zone: .* write "\+01:00" again'):
+        Town(town.path)
+    file.write_text(text.replace('time_zone = "+01:00"', 'time_zone = "Africa/Lagos"'))  # the same clock
+    Town(town.path)

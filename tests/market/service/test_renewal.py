@@ -1,0 +1,136 @@
+"""A market's certificates are renewed in their last month, and all goes on after the old ones have ended."""
+
+from dataclasses import replace
+from datetime import date, timedelta
+
+import pytest
+
+from chaincode.api import Page
+from chaincode.api.context import Mandate
+from chaincode.registry.records import AgentKey, Binding, Client, PageOfAgents, Succession
+from identity.certificates import Authority
+from identity.credentials import AgentIdentity, SigningKey
+from identity.digests import succession_statement
+from market.agents.household import Household
+from market.billing.proof import check_proof
+from market.service.renewal import Outcome, Renewal, RenewalRefused, renew_keys
+from network.client import NotSubmitted, Refused
+from tests.market.backup.towns import balance_nano
+from tests.market.service.test_proofs import endpoint_of, prove
+from tests.market.service.town import FIRST, OPENS, make_town, morning_after, opened, start_s, write_readings
+
+LAST_MONTH, ENDED = date(2034, 5, 15), date(2034, 7, 1)
+MANDATE = Mandate(limit_wh=123, highest_nano_per_wh=456_000, lowest_nano_per_wh=0)
+
+
+async def authorise(client, key, *, until=date(2040, 1, 1)):
+    asked = AgentKey(public_key=key.public_key.spki, mandate=MANDATE, until_s=start_s(until))
+    await client.submit("registry:authorise_agent", asked)
+
+
+async def as_agent(market, home, key):
+    """Return what the ledger knows of an agent, asked under its own key."""
+    own = AgentIdentity(key, market.town.party(home))
+    listed = await market.utility.acting_as(own).evaluate(
+        "registry:list_agents", PageOfAgents(), Page[Client]
+    )
+    return next(each for each in listed.items if each.client_id == own.client_id)
+
+
+@pytest.mark.long
+async def test_accounts_mandates_and_proofs_outlive_the_first_certificates(tmp_path):
+    at_home, helper, short = (SigningKey.generate() for _ in range(3))
+    homes = [Household(home="ann", meter="AT1"), Household(home="bob", meter="AT2")]
+    town = make_town(tmp_path / "town", homes)
+    old_root = (town.ledger().tls_path / "tls-ca.pem").read_bytes()
+    async with opened(town) as market:
+        write_readings(town.inbox / "first.csv")
+        await morning_after(market, FIRST)
+        proof = await prove(market, "ann")
+        await authorise(market.member("ann"), town.agent("ann").key, until=date(2034, 5, 20))
+        await authorise(market.member("ann"), helper)
+        await authorise(market.member("ann"), short, until=date(2030, 1, 1))
+        await authorise(market.member("bob"), at_home, until=date(2034, 5, 20))
+        revoked = {"client_id": town.agent("bob").client_id}
+        await market.member("bob").submit("registry:revoke_agent", revoked)
+        market.records.change_household("bob", own_agent=at_home.public_key.spki.hex())
+        await market.clock.wait_until(start_s(LAST_MONTH))
+        before = await balance_nano(market, "ann")
+        assert set((await renew_keys(town, endpoint_of(market))).values()) == {Outcome.RENEWED}
+        assert (town.ledger().tls_path / "tls-ca.pem").read_bytes() != old_root
+        async with replace(endpoint_of(market), ca_certificate=old_root).client(
+            town.member("bank")
+        ) as client:
+            await client.describe()
+        await market.clock.wait_until(start_s(ENDED))
+
+    town.add_homes([Household(home="cleo", meter="AT3")], now_s=start_s(ENDED))
+    async with opened(town) as market:
+        assert await balance_nano(market, "ann") == before < 0
+        agents = [
+            await as_agent(market, *each) for each in (("ann", town.agent("ann").key), ("bob", at_home))
+        ]
+        assert {each.mandate for each in agents} == {MANDATE}
+        assert min(each.not_after_s for each in agents) > start_s(date(2044, 1, 1))
+        assert (await as_agent(market, "ann", helper)).not_after_s == start_s(date(2040, 1, 1))
+        for home, key in (("ann", short), ("bob", town.agent("bob").key)):
+            with pytest.raises(Refused):
+                await as_agent(market, home, key)
+        day = ENDED + timedelta(days=1)
+        write_readings(town.inbox / "later.csv", day, meters=("AT1", "AT2", "AT3"))
+        assert (await morning_after(market, day)).startswith("3 homes billed")
+        for each in (proof, await prove(market, "ann")):
+            assert check_proof(each, town.ledger().genesis().hash).wrong == []
+
+
+@pytest.mark.long
+async def test_a_renewal_that_breaks_off_is_finished_by_the_next_and_leaves_a_browser_its_key(
+    tmp_path, monkeypatch
+):
+    town = make_town(tmp_path / "town")
+    async with opened(town) as market:
+        browser = Authority.load(town.keys / "ca").issue_client(
+            "bob", role="home", not_before_s=start_s(OPENS)
+        )
+        (town.keys / "bob" / f"{browser.client_id}.der").write_bytes(browser.certificate)
+        binding = Binding(party_id="town.bob", client_id=browser.client_id)
+        await market.member("registrar").submit("registry:replace_client", binding)
+        await authorise(market.utility.acting_as(browser), town.agent("bob").key)
+        await market.clock.wait_until(start_s(FIRST))
+
+        async def lose_the_ledger(*_, **__):
+            raise NotSubmitted("the ledger is away")
+
+        with monkeypatch.context() as patch:
+            patch.setattr(Renewal, "_bring_agents", lose_the_ledger)
+            with pytest.raises(NotSubmitted):
+                await renew_keys(town, endpoint_of(market))
+        outcomes = await renew_keys(town, endpoint_of(market))
+        assert (outcomes["ann"], outcomes["bob"]) == (Outcome.RENEWED, Outcome.IN_BROWSER)
+    async with opened(town) as market:
+        for home in ("ann", "bob"):
+            await as_agent(market, home, town.agent(home).key)
+    assert not list(town.keys.glob("*/renewing-*"))
+
+
+@pytest.mark.long
+async def test_a_market_follows_its_organisation_to_an_authority_with_another_key(tmp_path):
+    town = make_town(tmp_path / "town")
+    old, since_s = Authority.load(town.keys / "ca"), start_s(OPENS)
+    new = Authority.create("next", organisation="town", not_before_s=since_s)
+    async with opened(town) as market:
+        handover = Succession(
+            ca_certificate=new.certificate,
+            signature=old.sign(succession_statement(new.certificate)),
+            accept_until_s=start_s(FIRST),
+        )
+        admin = old.issue_client("admin", role="consortium-admin", not_before_s=since_s)
+        await market.utility.acting_as(admin).submit("registry:rotate_authority", handover)
+        for at_s in (start_s(FIRST) - 3_600, start_s(FIRST) + 3_600):  # within the overlap, and after it
+            await market.clock.wait_until(at_s)
+            with pytest.raises(RenewalRefused, match="--authority"):
+                await renew_keys(town, endpoint_of(market))
+        await renew_keys(town, endpoint_of(market), authority=new)
+    assert Authority.load(town.keys / "ca").public_key.spki == new.public_key.spki
+    async with opened(town) as market:
+        await as_agent(market, "ann", town.agent("ann").key)
