@@ -14,15 +14,32 @@ from chaincode.existence.contract import existence
 from chaincode.governance.contract import governance
 from chaincode.metering.contract import metering
 from chaincode.registry.contract import registry
+from chaincode.services.contract import services
 from chaincode.transactive.contract import transactive
 
 CONTRACTS: Mapping[str, Contract] = {
     contract.name: contract
-    for contract in (accounts, auction, escrow, existence, governance, metering, registry, transactive)
+    for contract in (
+        accounts,
+        auction,
+        escrow,
+        existence,
+        governance,
+        metering,
+        registry,
+        services,
+        transactive,
+    )
 }
 
+
+def _under(version: int) -> Mapping[str, Contract]:
+    """Return the contracts of earlier rules; one that came later has no part in their state root."""
+    earlier = {name: contract.under(version) for name, contract in CONTRACTS.items()}
+    return {name: contract for name, contract in earlier.items() if contract.functions}
+
+
 RULES: Mapping[int, Mapping[str, Contract]] = {
-    version: {name: contract.under(version) for name, contract in CONTRACTS.items()}
-    for version in range(1, NEWEST_RULES)
+    version: _under(version) for version in range(1, NEWEST_RULES)
 } | {NEWEST_RULES: CONTRACTS}
 """Every version that this software can execute: a block is judged by the one of its height."""

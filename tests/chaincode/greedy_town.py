@@ -49,11 +49,13 @@ from chaincode.metering.records import (
 )
 from chaincode.registry.contract import registry
 from chaincode.registry.records import Home, HomeId
+from chaincode.services.contract import services
 from chaincode.testing import MemoryLedger, caller
 from chaincode.transactive.contract import transactive
 from chaincode.transactive.messages import Confirm, Join, OpenSession, SessionId, SessionView, SubmitDecision
 from chaincode.transactive.terms import Terms
 from tests.chaincode import settling
+from tests.chaincode.services.greedy_grid import GreedyGrid
 
 DAY_S, HOUR_S = 86_400, 3_600
 BEGIN_S = 1_700_006_400
@@ -68,7 +70,7 @@ class GreedyTown(MemoryLedger):
     """Four greedy homes and an honest one in each organisation; `random` decides who does what next."""
 
     def __init__(self, random: Random) -> None:
-        contracts = [accounts, registry, governance, metering, auction, transactive, escrow]
+        contracts = [accounts, registry, governance, metering, auction, transactive, escrow, services]
         super().__init__(contracts, time_s=BEGIN_S - DAY_S)
         self.random = random
         self.refusals: Counter[str] = Counter()
@@ -86,6 +88,7 @@ class GreedyTown(MemoryLedger):
         """What honest homes have drawn in all."""
         for name in ORGANISATIONS:
             self.found(name)
+        self.grid = GreedyGrid(self, ORGANISATIONS)
 
     def officer(self, organisation: str, role: str) -> Caller:
         return caller(f"{organisation}.{role}", role)
@@ -93,7 +96,7 @@ class GreedyTown(MemoryLedger):
     @property
     def everybody(self) -> list[Caller]:
         utilities = [self.officer(name, "utility") for name in ORGANISATIONS]
-        return [*self.homes, *utilities]
+        return [*self.homes, *utilities, *self.grid.buyers]
 
     @property
     def homes(self) -> list[Caller]:
@@ -162,7 +165,9 @@ class GreedyTown(MemoryLedger):
         rows = {home.party_id: self.flow(home) for home in self.homes}
         for name in ORGANISATIONS:
             own = {home: row for home, row in rows.items() if home.startswith(f"{name}.")}
+            self.grid.measure(name, day_start_s, own)
             settling.settle(self, self.officer(name, "utility"), day_start_s, own)
+            self.grid.prove(name, day_start_s, own)
 
     def key(self, organisation: str) -> Sharing:
         """Return how neighbours share: by use in the north, by fixed parts and then by use in the south."""
@@ -190,7 +195,7 @@ class GreedyTown(MemoryLedger):
         deeds: list[Callable[[Caller], object]] = [
             self.order, self.order, self.cancel, self.ask, self.offer, self.offer, self.withdraw,
             self.open_session, self.play, self.play, self.play, self.pay, self.pay_in, self.lie, self.rob,
-            self.steal, self.borrow, self.sell, self.buy,
+            self.steal, self.borrow, self.sell, self.buy, self.grid.buy, self.grid.serve, self.grid.serve,
         ]  # fmt: skip
         self.random.choice(deeds)(self.random.choice(self.greedy))
 

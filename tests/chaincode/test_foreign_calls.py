@@ -4,7 +4,9 @@ import re
 from functools import cache
 
 from hypothesis import strategies as st
+from msgspec.structs import replace
 
+from chaincode.accounts.records import Party, Transfer
 from chaincode.api import Caller, Int64Array
 from chaincode.api.contract import Function, Kind
 from chaincode.api.execution import Outcome, Status, execute
@@ -19,12 +21,14 @@ from chaincode.governance.records import MarketRules
 from chaincode.installed import CONTRACTS
 from chaincode.metering.records import OpenPeriod
 from chaincode.registry.records import Home
+from chaincode.services.messages import Announce, FixBaselines, OpenProgramme, OptIn
 from chaincode.testing import MemoryLedger, caller
 from chaincode.transactive.messages import Join, OpenSession
 from chaincode.transactive.terms import Terms
 from identity.certificates import Authority
 from tests.chaincode.escrow.world import key
 from tests.chaincode.foreign_calls import FEW_AND_MANY, LONGEST, Writer, explore
+from tests.chaincode.services.world import RESERVE
 from tests.identity.existence.samples import witness_key
 
 START_S = 1_700_042_400
@@ -113,7 +117,21 @@ def _village_state() -> dict[str, dict[str, bytes]]:
     it.submit(caller("hills.bank", "settlement-agent"), "escrow:open_series", series)
     sale = Deploy(energy_wh=500, amount_nano=1_000, expires_at_s=SLOT_S)
     it.submit(HOMES[0], "escrow:deploy", sale)
+    _serve_the_grid(it)
     return {name: dict(values) for name, values in it.committed.values.items()}
+
+
+def _serve_the_grid(it: MemoryLedger) -> None:
+    """Announce an event of reserve to two homes."""
+    grid = caller("hills.grid-operator", "grid-operator")
+    it.submit(grid, "accounts:open", Party(party_id=grid.party_id))
+    it.submit(HOMES[0], "accounts:transfer", Transfer(payee=grid.party_id, amount_nano=10**12))
+    reserve = replace(RESERVE, notice_s=3_660, gate_s=3_600)
+    it.submit(grid, "services:open_programme", OpenProgramme(programme_id="reserve", terms=reserve))
+    for home in HOMES[:2]:
+        it.submit(home, "services:opt_in", OptIn(programme_id="reserve", power_w=2_000))
+    it.submit(UTILITY, "services:fix_baselines", FixBaselines(digest="0" * 64))
+    it.submit(grid, "services:announce", Announce(programme_id="reserve", start_s=SLOT_S, duration_s=7_200))
 
 
 @cache
@@ -125,6 +143,7 @@ def writer() -> Writer:
         {
             "market_id": ["market", "sealed"],
             "session_id": ["session"],
+            "programme_id": ["reserve"],
             "organisation": ["hills", LONGEST],
             "party_id": [each.party_id for each in (*HOMES, UTILITY)],
             "homes": [[each.party_id for each in HOMES[:2]]],

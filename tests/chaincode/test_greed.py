@@ -1,11 +1,15 @@
 """Thousands of greedy, wrong and silly steps over all contracts of a market leave everybody else unharmed."""
 
+from collections import Counter
 from random import Random
 
 import pytest
 
 from chaincode.api.execution import Status
+from chaincode.api.records import decode
+from chaincode.services.messages import Settled
 from tests.chaincode.greedy_town import BEGIN_S, DAY_S, GRID, MONEY_NANO, GreedyTown
+from tests.chaincode.services.world import FUNDS_NANO
 
 SETTLED_S = 8 * DAY_S
 """By then every deadline of the last day has passed."""
@@ -37,6 +41,7 @@ def test_a_town_of_greedy_homes_harms_nobody_else(seed, days, deeds):
     check_bills(town)
     check_honest_homes(town)
     check_theft_pays_nothing(town)
+    check_services(town)
 
 
 def check_timers(town):
@@ -61,6 +66,18 @@ def check_honest_homes(town):
     for home in town.honest:
         spent_nano = MONEY_NANO - town.account(home).total_nano
         assert 0 < spent_nano <= town.drawn_wh[home.party_id] * GRID
+
+
+def check_services(town):
+    """No home has lost by services at any time, and buyers have paid just what homes have got."""
+    earned, lowest_nano = Counter(), 0
+    for event in town.events:
+        if (event.contract, event.name) == ("services", "settled"):
+            for each in decode(event.payload, Settled).payments:
+                earned[each.party_id] += each.amount_nano
+                lowest_nano = min(lowest_nano, earned[each.party_id])
+    spent_nano = sum(FUNDS_NANO - town.account(buyer).total_nano for buyer in town.grid.buyers)
+    assert lowest_nano == 0 < spent_nano == earned.total()
 
 
 def check_theft_pays_nothing(town):

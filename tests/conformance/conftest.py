@@ -7,16 +7,19 @@ import pytest
 
 from chaincode.governance.messages import SetParameters
 from chaincode.governance.records import MarketRules
+from chaincode.services.messages import Announce
+from chaincode.services.records import GridEvent
 from tests.conformance.assembly import Assembly
-from tests.conformance.coverage import Exercised
+from tests.conformance.coverage import Exercised, Served
 from tests.conformance.existing import BRIEF, open_epoch
 from tests.conformance.ledgers import ENGINES
 from tests.conformance.metering import PERIOD_IN_S, open_period, utility
 from tests.conformance.saving import open_term
+from tests.conformance.serving import open_programme
 from tests.conformance.town import Town
 
 HERE = Path(__file__).parent
-LAST = ("test_metering.py", "test_expiry.py", "test_replay.py", "test_completeness.py")
+LAST = ("test_metering.py", "test_services.py", "test_expiry.py", "test_replay.py", "test_completeness.py")
 WHOLE = pytest.StashKey[bool]()
 
 
@@ -61,12 +64,17 @@ def ledger(request, tmp_path_factory, exercised_by_engine):
 
 
 def begin(running, exercised):
-    """Open what `test_existence`, `test_expiry` and `test_metering` see the end of."""
+    """Open what `test_existence`, `test_expiry`, `test_metering` and `test_services` see the end of."""
     town = Town(running, exercised)
     assembly = Assembly(town)
     exercised.epoch = open_epoch(town, assembly, BRIEF)
     desk = utility(town)
+    buyer, home = open_programme(town, desk) if running.engine == "solo" else (None, None)
     exercised.grid, exercised.metered = desk.identity, open_period(desk, int(time.time()) + PERIOD_IN_S)
+    if buyer:
+        request = Announce(programme_id="brief", start_s=exercised.metered.slot_start_s, duration_s=60)
+        event = buyer.submit("services:announce", request, GridEvent).result
+        exercised.served = Served(event.ref, home.identity, home.party_id)
     unneeded = SetParameters(market=MarketRules())
     exercised.expiring = assembly.propose(unneeded, by="west", open_for_s=60)
     town.close()

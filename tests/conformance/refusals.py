@@ -24,6 +24,7 @@ NOT_MET = {
     "BOOK_FULL": "needs ten thousand orders, or five hundred offers, tests/chaincode/auction",
     "SOLD_OUT": "needs receipts for more than was offered, tests/chaincode/escrow",
     "TOO_MANY_OFFERS": "needs a hundred offers, tests/chaincode/escrow",
+    "SERVICES_FULL": "needs a thousand homes, or many programmes or events, tests/chaincode/services",
     "BUSY": "the client waits and sends again, tests/network/gateway",
     "LEDGER_BEHIND": "needs a network that has stood still, tests/network/consortium/test_standstill.py",
     "MEMBER_BUSY": "the client waits and sends again, tests/network/gateway",
@@ -56,6 +57,7 @@ NOT_CALLED = {
     "escrow:forget_term": "runs a year after a term, tests/chaincode/escrow",
     "escrow:forget_offer": "runs a day after delivery, tests/chaincode/escrow",
     "metering:free_earnings": "runs days after delivery, tests/chaincode/metering",
+    "services:expire": "runs two weeks after an event, tests/chaincode/services",
     "transactive:forget": "runs a day after a void session, tests/chaincode/transactive",
 }
 """Functions that give no result here, and why."""

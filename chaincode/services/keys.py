@@ -1,0 +1,36 @@
+"""State keys of `services`."""
+
+from chaincode.api import keys
+from chaincode.api.records import split_party
+
+
+def book(organisation: str) -> str:
+    """`book/<organisation>`."""
+    return keys.join("book", organisation)
+
+
+def programme(organisation: str, programme_id: str) -> str:
+    """`programme/<organisation>/<programme>`."""
+    return keys.join("programme", organisation, programme_id)
+
+
+def member(party_id: str, programme_id: str) -> str:
+    """`member/<organisation>/<programme>/<name>`, so that a programme's homes are one range."""
+    organisation, name = split_party(party_id)
+    return keys.join("member", organisation, programme_id, name)
+
+
+def earned(party_id: str, programme_id: str) -> str:
+    """`earned/<party>/<programme>`; it outlasts the opt-in."""
+    return keys.join("earned", party_id, programme_id)
+
+
+def event(organisation: str, start_s: int, programme_id: str) -> str:
+    """`event/<organisation>/<start>/<programme>`."""
+    return keys.join("event", organisation, keys.number(start_s), programme_id)
+
+
+def promise(party_id: str, start_s: int, programme_id: str) -> str:
+    """`promise/<organisation>/<start>/<programme>/<name>`, so that an event's promises are one range."""
+    organisation, name = split_party(party_id)
+    return keys.join("promise", organisation, keys.number(start_s), programme_id, name)

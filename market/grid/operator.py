@@ -1,0 +1,113 @@
+"""What a grid operator does on the ledger, as plain functions for commands, pages and other systems.
+
+Each takes a client that acts with the role `grid-operator`; those that read take any member's. Opening,
+announcing and calling may be repeated: the same request changes nothing. Refusals are those of `services`.
+"""
+
+from collections.abc import AsyncIterator
+
+from chaincode.api import AlreadyExists, Record
+from chaincode.api.errors import UnknownFunction
+from chaincode.services.messages import (
+    Announce,
+    CallReserve,
+    OpenProgramme,
+    OrganisationRef,
+    PageOfEvents,
+    PageOfPromises,
+    ProgrammeId,
+)
+from chaincode.services.records import Board, EventRef, GridEvent, Programme, Promise, Terms
+from market.endpoint import LedgerClient
+from network.client import Refused, list_all_async
+from wattloom.errors import WattloomError
+
+
+class GridError(WattloomError):
+    """A grid operator's request cannot be carried out; the text says what to do."""
+
+
+async def open_programme(
+    client: LedgerClient, organisation: str, programme_id: str, terms: Terms
+) -> Programme:
+    """Open a programme; raise `GridError` if its name is taken by one with other terms."""
+    await _once(client, "services:open_programme", OpenProgramme(programme_id=programme_id, terms=terms))
+    for each in (await read_board(client, organisation)).programmes:
+        if (each.programme_id, each.terms) == (programme_id, terms):
+            return each
+    raise GridError(f"{programme_id}: a programme with other terms has, or had, this name; choose another")
+
+
+async def close_programme(client: LedgerClient, programme_id: str) -> None:
+    """Close a programme; its announced events go on."""
+    await client.submit("services:close_programme", ProgrammeId(programme_id=programme_id))
+
+
+async def announce(client: LedgerClient, ref: EventRef, duration_s: int, *, wanted_w: int = 0) -> GridEvent:
+    """Announce an event; raise `GridError` if the programme has one of another length with this start."""
+    request = Announce(
+        programme_id=ref.programme_id, start_s=ref.start_s, duration_s=duration_s, wanted_w=wanted_w
+    )
+    await _once(client, "services:announce", request)
+    event = await read_event(client, ref)
+    if event.end_s - event.start_s != duration_s:
+        raise GridError(
+            f"{ref.programme_id}: has an event of another length with this start; cancel it first"
+        )
+    return event
+
+
+async def cancel(client: LedgerClient, ref: EventRef) -> None:
+    """Cancel an event whose gate is open."""
+    await client.submit("services:cancel", ref)
+
+
+async def call(
+    client: LedgerClient, ref: EventRef, *, start_s: int = 0, duration_s: int = 0, is_test: bool = False
+) -> GridEvent:
+    """Call an event's reserve: from the next slot and for as long as it allows, unless both are given."""
+    request = CallReserve(event=ref, start_s=start_s, duration_s=duration_s, is_test=is_test)
+    await _once(client, "services:call", request)
+    return await read_event(client, ref)
+
+
+async def read_board(client: LedgerClient, organisation: str) -> Board:
+    """Return open programmes and events that are not settled; under rules 1 there are none."""
+    try:
+        return await client.evaluate("services:read_board", OrganisationRef(organisation=organisation), Board)
+    except Refused as refusal:
+        if refusal.code != UnknownFunction.code:
+            raise
+        return Board()
+
+
+async def read_event(client: LedgerClient, ref: EventRef) -> GridEvent:
+    """Return an event."""
+    return await client.evaluate("services:read_event", ref, GridEvent)
+
+
+async def list_events(
+    client: LedgerClient, organisation: str, *, from_s: int = 0
+) -> AsyncIterator[GridEvent]:
+    """Yield the events that begin at a time or later, in order; under rules 1 there are none."""
+    asked = PageOfEvents(organisation=organisation, from_s=max(from_s, 0))
+    try:
+        async for each in list_all_async(client, "services:list_events", asked, GridEvent):
+            yield each
+    except Refused as refusal:
+        if refusal.code != UnknownFunction.code:
+            raise
+
+
+async def list_promises(client: LedgerClient, ref: EventRef) -> list[Promise]:
+    """Return an event's promises; as its organisation's grid operator or utility, or as an auditor."""
+    listed = list_all_async(client, "services:list_promises", PageOfPromises(event=ref), Promise)
+    return [each async for each in listed]
+
+
+async def _once(client: LedgerClient, function: str, argument: Record) -> None:
+    try:
+        await client.submit(function, argument)
+    except Refused as refusal:
+        if refusal.code != AlreadyExists.code:
+            raise
