@@ -5,8 +5,10 @@ import os
 import sys
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterator
 from contextlib import ExitStack, contextmanager
+from functools import partial
+from pathlib import Path
 
 from identity.tls import TlsFolder
 from network.abci import AbciServer
@@ -29,6 +31,7 @@ from network.consortium.processes import (
     say_why_stopped,
     write_pid_file,
 )
+from network.consortium.redialling import Redialling
 from network.engine import EngineStopped
 from network.engine_binary import find_engine
 from network.gateway import serve_gateway
@@ -157,21 +160,43 @@ def _run(
             on_end=lambda error: ending.because(f"the application failed: {error}"),
         )
         stack.enter_context(server)
-        remove_stale(folder.rpc_socket)  # a killed engine leaves it, and the next one would not start
-        process = EngineProcess(program, folder.path, folder.engine_log_path, on_end=ending.because)
+        process = Redialling(
+            partial(_start_engine, program, folder, ending),
+            rpc_address=f"unix://{folder.rpc_socket}",
+            peers=settings.peers,
+            height=lambda: engine.latest()[0],
+        )
         stack.callback(process.stop)
+        gateway = serve_gateway(
+            engine,
+            tls=tls,
+            address=settings.gateway_address,
+            metrics_port=settings.ports.metrics,
+            on_ready=on_ready,
+        )
         try:
-            asyncio.run(
-                serve_gateway(
-                    engine,
-                    tls=tls,
-                    address=settings.gateway_address,
-                    metrics_port=settings.ports.metrics,
-                    on_ready=on_ready,
-                )
-            )
+            asyncio.run(_serve(gateway, process, ending))
         except EngineStopped:
             raise NodeStopped(ending.reason) from None
+
+
+def _start_engine(program: Path, folder: NodeFolder, ending: _Ending) -> EngineProcess:
+    remove_stale(folder.rpc_socket)  # a killed engine leaves it, and the next one would not start
+    return EngineProcess(program, folder.path, folder.engine_log_path, on_end=ending.because)
+
+
+async def _serve(gateway: Awaitable[None], process: Redialling, ending: _Ending) -> None:
+    async def watch() -> None:
+        try:
+            await process.watch()
+        except Exception as error:  # noqa: BLE001 - a part that ends takes the node with it
+            ending.because(f"the engine could not be started again: {error}")
+
+    watching = asyncio.create_task(watch())
+    try:
+        await gateway
+    finally:
+        watching.cancel()
 
 
 def _height(store: Store) -> int:

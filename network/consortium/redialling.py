@@ -1,0 +1,66 @@
+"""Starting a node's engine again when it is cut off, because only a start makes it dial all its peers.
+
+CometBFT v0.39 dials a lost peer every few seconds for about two minutes, then at intervals that triple, and
+after a day no more. It can also give up at once on a peer that hangs up after the handshake, as all do before
+a vote admits the node. Its `dial_peers` would have to be opened to everybody who reaches the RPC.
+Source: `p2p/switch.go`, `reconnectToPeer`.
+"""
+
+import asyncio
+from collections.abc import Callable, Sequence
+from typing import Final
+
+from network.cometbft.engine_process import EngineProcess
+from network.cometbft.rpc import RpcClient, RpcError
+from wattloom.logs import log
+
+CUT_OFF_S: Final = 100.0
+"""Longer than any heartbeat, and as long as the engine dials often by itself."""
+
+
+class Redialling:
+    """A node's engine, which `start` starts; use it in the main thread, to which the engine is tied.
+
+    Parameters
+    ----------
+    peers : `id@host:port` of the nodes that it is to stay connected to
+    height : tells the application's height
+    """
+
+    def __init__(
+        self,
+        start: Callable[[], EngineProcess],
+        *,
+        rpc_address: str,
+        peers: Sequence[str],
+        height: Callable[[], int],
+    ) -> None:
+        self._start, self._rpc_address, self._height = start, rpc_address, height
+        self._peer_ids = {peer.partition("@")[0] for peer in peers}
+        self._process = start()
+
+    def stop(self) -> None:
+        """End the engine and wait for it."""
+        self._process.stop()
+
+    async def watch(self) -> None:
+        """Start the engine again whenever no block has come for a long time, and peers are missing."""
+        while True:
+            height = self._height()
+            await asyncio.sleep(CUT_OFF_S)
+            if self._height() == height and (missing := await asyncio.to_thread(self._missing)):
+                log.warning("no block comes: the engine starts again, to dial its peers", missing=missing)
+                await asyncio.to_thread(self.stop)
+                self._process = self._start()
+
+    def _missing(self) -> list[str]:
+        """Return the peers that are not connected; none while the engine is at other work."""
+        try:
+            with RpcClient(self._rpc_address) as rpc:
+                catching_up = rpc.call("status")["sync_info"]["catching_up"]
+                connected = {peer["node_info"]["id"] for peer in rpc.call("net_info")["peers"]}
+        except RpcError:  # it replays its blocks
+            return []
+        if catching_up and connected:  # it may be taking over a snapshot, which takes long
+            return []
+        return sorted(self._peer_ids - connected)

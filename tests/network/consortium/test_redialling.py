@@ -1,0 +1,43 @@
+"""An engine that has given up on its peers."""
+
+import subprocess
+import sys
+
+import pytest
+from msgspec.structs import replace
+
+from network.consortium import processes
+from network.consortium.new_node import write_config
+from tests.network.consortium.conftest import until
+from tests.network.waiting import wait_for
+
+HURRIED_NODE = """
+import pathlib, sys
+from network.consortium import layout, node, redialling
+redialling.CUT_OFF_S = 4
+node.write_config = lambda _: None
+node.run_node(layout.NodeFolder(pathlib.Path(sys.argv[1])))
+"""
+
+
+@pytest.mark.long
+def test_a_node_whose_engine_dials_nobody_any_more_finds_its_peers_again(engine_program, make):
+    network = make("{organisations: [a, b], parameters: {heartbeat_s: 1}}")
+    forgetful, other = network.nodes()
+    true = forgetful.settings()
+    for node in (forgetful, other):
+        node.write_settings(replace(node.settings(), peers=()))
+    write_config(forgetful)
+    forgetful.write_settings(true)
+    with subprocess.Popen(
+        [sys.executable, "-c", HURRIED_NODE, forgetful.path], start_new_session=True
+    ) as hurried:
+        try:
+            processes.start([other])
+            wait_for(lambda: processes.is_ready(forgetful), "its engine has read the settings without peers")
+            write_config(forgetful)
+            until(network, lambda found: all(node.height > 1 and node.agrees for node in found.nodes))
+        finally:
+            hurried.terminate()
+            processes.stop([other])
+    assert (hurried.returncode, processes.why_stopped(forgetful)) == (0, None)
