@@ -57,6 +57,7 @@ nav:
   - For operators:
       - how-to/operator/solo.md
       - how-to/operator/network.md
+      - how-to/operator/founding.md
       - how-to/operator/identity.md
       - how-to/operator/hold-node.md
       - how-to/operator/backup.md

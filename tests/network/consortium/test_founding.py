@@ -138,7 +138,7 @@ def test_a_review_does_not_hide_what_is_dangerous(tmp_path):
     text = """
     organisations: [{name: north, validators: 3}, east]
     observers: open
-    rpc_host: 10.0.0.1
+    rpc_host: 192.0.2.9
     accounts: [{party_id: east.eve, free_nano: 1500000000}]
     market_clock: {start: 2012-11-10T09:00:00+10:00, speed: 60}
     """
@@ -147,7 +147,7 @@ def test_a_review_does_not_hide_what_is_dangerous(tmp_path):
     shown = run("review", tmp_path / "east", out).output
     for words in (
         "EVERYBODY",
-        "10.0.0.1",
+        "192.0.2.9",
         "east.eve begins with 1.5 of",
         "test ledger",
         "contract board, version 2",
