@@ -19,6 +19,7 @@ from sqlalchemy.schema import CreateSchema
 
 from wattloom.errors import WattloomError
 from wattloom.formats import keep_copy, newer_format, tell_migrated
+from wattloom.health import Check, Concern
 
 
 class DatabaseUnusable(WattloomError):
@@ -101,6 +102,15 @@ class Database:
                 return self._format_of(connection)
         except (SQLAlchemyError, sqlite3.Error) as error:
             raise DatabaseUnusable(url=self.url, reason=_first_line(error)) from error
+
+    def check(self, concern: Concern) -> Check:
+        """Return whether the database answers now."""
+
+        def ask() -> Check:
+            self.require_known()
+            return concern.ok("the database answers")
+
+        return concern.judge(ask)
 
     @cached_property
     def _formats(self) -> list[str]:

@@ -17,11 +17,21 @@ from sqlalchemy import bindparam, func, select, update
 
 from identity.service.announcements import Announcement, NotPublished, Publisher
 from identity.service.database import Database, certificates, outbox
+from wattloom.health import Part
 from wattloom.logs import log
+from wattloom.supervision import Supervisor, Task
 
 MAX_BATCH: Final = 256
 RETRY_S: Final = 5.0
 """How long to wait after the ledger could not be reached."""
+
+ANNOUNCING: Final = Task(
+    Part.IDENTITY,
+    "announcements",
+    "Meters that have enrolled, renewed or been revoked: the ledger does not know of it yet.",
+    "See that the gateways in identity.yaml answer. The announcements then leave by themselves.",
+    does="the ledger knows every certificate",
+)
 
 _NEXT: Final = (
     select(func.min(outbox.c.number))
@@ -63,6 +73,7 @@ class Outbox:
 
     def __init__(self, database: Database, publisher: Publisher | None, *, retry_s: float = RETRY_S) -> None:
         self._database, self._publisher, self._retry_s = database, publisher, retry_s
+        self.tasks: Final = Supervisor()
         self._woken = asyncio.Event()
         self._idle = asyncio.Event()
         self._task: asyncio.Task[None] | None = None
@@ -102,8 +113,8 @@ class Outbox:
             self._woken.clear()
             try:
                 again = await self._send_all(publisher)
-            except Exception:
-                log.exception("outbox failed")
+            except Exception as error:  # noqa: BLE001 - whatever it is, the outbox goes on
+                self.tasks.fails(ANNOUNCING, error)
                 again = True
             if again:
                 await asyncio.sleep(self._retry_s)
@@ -117,7 +128,9 @@ class Outbox:
             results = await asyncio.gather(*(_send(publisher, entry) for entry in entries))
             await asyncio.to_thread(self._mark, results)
             if not any(result.done for result in results):
+                self.tasks.report(ANNOUNCING.failing(f"announcements wait: {results[0].error}"))
                 return True
+        self.tasks.works(ANNOUNCING)
         return False
 
     def _read(self) -> list[_Entry]:

@@ -2,10 +2,12 @@
 
 import asyncio
 import signal
+import time
 from collections.abc import Callable
 from typing import Final
 
 from identity.errors import IdentityError
+from identity.parsing import load_certificate, to_seconds
 from identity.service.announcements import Publisher
 from identity.service.enrolment import Terms
 from identity.service.errors import status_of
@@ -14,11 +16,26 @@ from identity.service.outbox import RETRY_S, Outbox
 from identity.service.register import Register
 from identity.service.revocation import CrlKeeper
 from identity.service.service import MAX_REQUEST_BYTES, IdentityService, Limits
+from identity.tls import TlsIdentity
 from identity.wire import identity_pb2
+from wattloom.health import Check, Concern, Part, check_certificates, check_disks, remembering
 from wattloom.logs import log
 from wattloom.rpc.server import ANY_PORT, Listening, RpcServer, ServerThread
 
 SERVICE: Final = identity_pb2.DESCRIPTOR.services_by_name["Identity"]
+
+DATABASE: Final = Concern(
+    Part.IDENTITY,
+    "database",
+    "Meters: they cannot enrol or renew their certificates.",
+    "Start the database server, or mend its connection or disk. No restart is needed.",
+)
+CERTIFICATES: Final = Concern(
+    Part.IDENTITY,
+    "certificates",
+    "Meters: they cannot reach the service, or get no valid certificate.",
+    "Run `wattloom identity renew-tls` for TLS, or `wattloom identity rotate` for the issuing authority.",
+)
 
 
 class IdentityServer:
@@ -65,7 +82,28 @@ class IdentityServer:
             calls=self._service.metrics.calls,
             status_of=status_of,
             registry=self._service.metrics.registry,
+            checks=remembering(self._checks),
+            organisation=self.register.issuers.organisation,
         )
+
+    def _checks(self) -> list[Check]:
+        return [
+            self._database.check(DATABASE),
+            check_disks(Part.IDENTITY, [self._folder.path]),
+            CERTIFICATES.judge(self._certificates),
+            *self.outbox.tasks.checks(),
+        ]
+
+    def _certificates(self) -> Check:
+        chains = {
+            "the TLS certificate": TlsIdentity.load(self._folder.tls_path).chain,
+            "the issuing authority's certificate": self.register.issuers.current.chain,
+        }
+        ends_s = {
+            name: min(to_seconds(load_certificate(each).not_valid_after_utc) for each in chain)
+            for name, chain in chains.items()
+        }
+        return check_certificates(CERTIFICATES, ends_s, now_s=time.time())
 
     @property
     def address(self) -> str:
@@ -150,9 +188,16 @@ class IdentityThread(ServerThread[IdentityServer]):
         *,
         address: str = ANY_PORT,
         retry_s: float = RETRY_S,
+        metrics_port: int | None = None,
     ) -> None:
         super().__init__(
-            lambda: IdentityServer(folder, connect() if connect else None, address=address, retry_s=retry_s),
+            lambda: IdentityServer(
+                folder,
+                connect() if connect else None,
+                address=address,
+                retry_s=retry_s,
+                metrics_port=metrics_port,
+            ),
             name="identity",
         )
 

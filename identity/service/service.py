@@ -1,6 +1,7 @@
 """The methods of `wattloom.identity.v1.Identity`, with their rate limits and metrics."""
 
 import asyncio
+import math
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -11,6 +12,7 @@ from weakref import WeakValueDictionary
 
 from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram
 from prometheus_client.process_collector import ProcessCollector
+from sqlalchemy.exc import SQLAlchemyError
 
 from identity.digests import LFDI_BYTES
 from identity.service import blind_signing, lookups
@@ -97,7 +99,13 @@ class Metrics:
         self._seconds.observe(perf_counter() - started)
 
     def _gauge(self, name: str, words: str, read: Callable[[], int]) -> None:
-        Gauge(name, words, registry=self.registry).set_function(read)
+        def value() -> float:
+            try:
+                return read()
+            except SQLAlchemyError:  # the other metrics must still tell that the database is away
+                return math.nan
+
+        Gauge(name, words, registry=self.registry).set_function(value)
 
 
 class IdentityService:

@@ -31,14 +31,24 @@ from market.holds.database import DeclaredTrades
 from market.holds.folder import HoldFolder
 from market.holds.ledger import LedgerViews, read_root
 from market.holds.roots import HoldTree
-from network.client import ClientError, Event, Refused, list_all_async
+from network.client import Event, Refused, list_all_async
+from wattloom.health import Part
 from wattloom.logs import log
+from wattloom.supervision import Supervisor, Task
 
 RETRY_S: Final = 5.0
 EVERY_S: Final = 60.0
 SIGNED_AT_ONCE: Final = 32
 IN_TIME_S: Final = SIGN_S // 2
 """An order is signed in the first half of its time, so its payer can never take back the money as well."""
+
+DUTIES: Final = Task(
+    Part.HOLDS,
+    "duties",
+    "Homes that trade privately: orders of purses are not signed, and holds are not recorded on the ledger.",
+    "Remove the cause that the check names. The node then goes on by itself.",
+    does="follows the ledger, signs purses and records holds",
+)
 
 
 class Duties:
@@ -57,6 +67,7 @@ class Duties:
         self._sales: dict[str, set[str]] = {}
         self._organisation = folder.registration().organisation
         self._amounts = folder.settings.amounts_nano
+        self.tasks: Final = Supervisor()
         self._loop = asyncio.get_running_loop()
         self._task: asyncio.Task[None] | None = None
         self._orders: asyncio.Queue[Ordered] = asyncio.Queue()
@@ -76,6 +87,7 @@ class Duties:
         asyncio.run_coroutine_threadsafe(self._submit("escrow:report_conflict", evidence), self._loop)
 
     async def _run(self) -> None:
+        self.tasks.works(DUTIES)
         while True:
             try:
                 async with asyncio.TaskGroup() as group:
@@ -85,13 +97,19 @@ class Duties:
                         self._sign_orders,
                         self._record_holds,
                         self._agree_on_trades,
+                        self._report_recovery,
                     ):
                         group.create_task(duty())
-            except* ClientError as errors:
-                log.warning("duties begin again", reason=str(errors.exceptions[0]))
-            except* Exception:
-                log.exception("duties begin again")
+            except* Exception as errors:  # noqa: BLE001 - whatever it is, the duties begin again
+                self.tasks.fails(DUTIES, errors)
             await asyncio.sleep(RETRY_S)
+
+    async def _report_recovery(self) -> None:
+        """Call the duties sound again once they have run for a while, and the ledger answers."""
+        if self.tasks.is_failing(DUTIES):
+            await asyncio.sleep(RETRY_S)
+            await self._client.describe()
+            self.tasks.works(DUTIES)
 
     async def _follow_ledger(self) -> None:
         """Read what was ordered before, then heed each event."""

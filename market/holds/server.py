@@ -2,9 +2,11 @@
 
 import asyncio
 import signal
+import time
 from collections.abc import Callable
 from typing import Final
 
+from identity.parsing import parse
 from market.holds import holds_pb2 as wire
 from market.holds.across import Agreements
 from market.holds.database import DeclaredTrades, SqlBooks
@@ -14,6 +16,7 @@ from market.holds.ledger import LedgerViews
 from market.holds.roots import HoldTree
 from market.holds.service import MAX_REQUEST_BYTES, HoldService, status_of
 from market.holds.tls import NodeTls
+from wattloom.health import Check, Concern, Part, check_certificates, check_disks, remembering
 from wattloom.logs import log
 from wattloom.rpc.rates import RateLimiter
 from wattloom.rpc.server import ANY_PORT, Listening, RpcServer, ServerThread
@@ -21,6 +24,19 @@ from wattloom.rpc.server import ANY_PORT, Listening, RpcServer, ServerThread
 SERVICE: Final = wire.DESCRIPTOR.services_by_name["HoldNode"]
 IDLE_CALLS: Final = 2_048
 GRACE_S: Final = 5.0
+
+DATABASE: Final = Concern(
+    Part.HOLDS,
+    "database",
+    "Homes that trade privately: this node holds no payment and takes no declaration.",
+    "Start the database server, or mend its connection or disk. No restart is needed.",
+)
+CERTIFICATE: Final = Concern(
+    Part.HOLDS,
+    "certificates",
+    "Homes that trade privately: the ledger refuses the node once its certificate has expired.",
+    "Renew the certificate of the member that hold.yaml names, and restart the node.",
+)
 
 
 class HoldServer:
@@ -35,6 +51,7 @@ class HoldServer:
         self, folder: HoldFolder, *, address: str = ANY_PORT, metrics_port: int | None = None
     ) -> None:
         settings, key = folder.settings, folder.key()
+        self._folder, self._ends_s = folder, parse(folder.member().certificate).not_after_s
         self._database = folder.database()
         self._ledger = LedgerViews(settings.chain_id, folder.connect())
         tree = HoldTree(self._database)
@@ -70,7 +87,17 @@ class HoldServer:
             calls=service.calls,
             status_of=status_of,
             registry=service.registry,
+            checks=remembering(self._checks),
+            organisation=organisation,
         )
+
+    def _checks(self) -> list[Check]:
+        return [
+            self._database.check(DATABASE),
+            check_disks(Part.HOLDS, [self._folder.path]),
+            check_certificates(CERTIFICATE, {"the node's certificate": self._ends_s}, now_s=time.time()),
+            *self.duties.tasks.checks(),
+        ]
 
     @property
     def address(self) -> str:
@@ -119,5 +146,9 @@ async def serve_holds(
 class HoldThread(ServerThread[HoldServer]):
     """`with HoldThread(folder) as node: node.address`; see `HoldServer`."""
 
-    def __init__(self, folder: HoldFolder, *, address: str = ANY_PORT) -> None:
-        super().__init__(lambda: HoldServer(folder, address=address), name="hold node")
+    def __init__(
+        self, folder: HoldFolder, *, address: str = ANY_PORT, metrics_port: int | None = None
+    ) -> None:
+        super().__init__(
+            lambda: HoldServer(folder, address=address, metrics_port=metrics_port), name="hold node"
+        )

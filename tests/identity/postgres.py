@@ -5,8 +5,9 @@ import os
 import shutil
 import subprocess
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 
 import psycopg
@@ -21,8 +22,31 @@ _numbers = itertools.count(1)
 class Postgres:
     """A running server on loopback, which makes databases."""
 
-    def __init__(self, port: int) -> None:
-        self._address = f"postgres@127.0.0.1:{port}"
+    def __init__(self, port: int, control: Callable[..., None]) -> None:
+        self._address, self._control = f"postgres@127.0.0.1:{port}", control
+
+    @contextmanager
+    def away(self) -> Iterator[None]:
+        """Let the server crash, and start it again at the end."""
+        self._control("-m", "immediate", "stop")
+        try:
+            yield
+        finally:
+            self._control("start")
+
+    @contextmanager
+    def closed(self, url: str) -> Iterator[None]:
+        """End all connections to one database, and take no new one meanwhile."""
+        name = url.rpartition("/")[2]
+        with psycopg.connect(f"postgresql://{self._address}/postgres", autocommit=True) as connection:
+            connection.execute(f"ALTER DATABASE {name} ALLOW_CONNECTIONS false")
+            connection.execute(
+                "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = %s", [name]
+            )
+            try:
+                yield
+            finally:
+                connection.execute(f"ALTER DATABASE {name} ALLOW_CONNECTIONS true")
 
     def new_database(self) -> str:
         """Make an empty database and return its URL."""
@@ -48,11 +72,14 @@ def running_postgres() -> Iterator[Postgres]:
             user, programs / "initdb", "-D", data, "-U", "postgres", "-A", "trust", "-E", "UTF8", "--no-sync"
         )
         log = Path(folder) / "log"
-        _run(user, programs / "pg_ctl", "-D", data, "-w", "-t", "60", "-l", log, "-o", settings, "start")
+        control = partial(
+            _run, user, programs / "pg_ctl", "-D", data, "-w", "-t", "60", "-l", log, "-o", settings
+        )
+        control("start")
         try:
-            yield Postgres(port)
+            yield Postgres(port, control)
         finally:
-            _run(user, programs / "pg_ctl", "-D", data, "-w", "-m", "immediate", "stop")
+            control("-m", "immediate", "stop")
 
 
 def _programs() -> Path:

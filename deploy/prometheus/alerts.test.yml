@@ -1,0 +1,87 @@
+# promtool test rules alerts.test.yml
+rule_files: [alerts.yml]
+evaluation_interval: 1m
+
+tests:
+  - name: a failing check is one alert with its advice, however many servers report it, until it is ok
+    interval: 1m
+    input_series:
+      - series: wattloom_check_state{instance="a",organisation="north",part="market",check="records"}
+        values: 0 2x4 0x20
+      - series: wattloom_check_state{instance="b",organisation="north",part="market",check="records"}
+        values: 0 2x4 0x20
+      - series: wattloom_check_advice_info{organisation="north",part="market",check="records",affects="All homes.",remedy="Start it."}
+        values: _ 1x4 stale
+      - series: wattloom_check_advice_info{organisation="east",part="market",check="records",affects="Others.",remedy="Wait."}
+        values: 1x25
+    alert_rule_test:
+      - {eval_time: 2m, alertname: WattloomCheckFailing, exp_alerts: []}
+      - eval_time: 3m
+        alertname: WattloomCheckFailing
+        exp_alerts:
+          - exp_labels: {severity: critical, organisation: north, part: market, check: records}
+            exp_annotations: {summary: "north: market.records fails", description: All homes. Start it.}
+      - {eval_time: 6m, alertname: WattloomCheckFailing, exp_alerts: []}
+      - {eval_time: 20m, alertname: WattloomCheckWarning, exp_alerts: []}
+
+  - name: a warning wakes nobody, and a check that flaps between warning and failing is not missed
+    interval: 1m
+    input_series:
+      - series: wattloom_check_state{organisation="north",part="ledger",check="gateways"}
+        values: 1 2 1 2 1 2 1 1x20
+    alert_rule_test:
+      - {eval_time: 14m, alertname: WattloomCheckWarning, exp_alerts: []}
+      - {eval_time: 15m, alertname: WattloomCheckFailing, exp_alerts: []}
+      - eval_time: 15m
+        alertname: WattloomCheckWarning
+        exp_alerts:
+          - exp_labels: {severity: warning, organisation: north, part: ledger, check: gateways}
+            exp_annotations: {summary: "north: ledger.gateways needs attention", description: ""}
+
+  - name: a server that stays down is an alert, and a restart is none
+    interval: 1m
+    input_series:
+      - series: up{job="wattloom",server="market",instance="a"}
+        values: 1 0x10
+      - series: up{job="wattloom",server="portal",instance="b"}
+        values: 1 0 0 1x8
+    alert_rule_test:
+      - {eval_time: 6m, alertname: WattloomNotScraped, exp_alerts: []}
+      - eval_time: 6m
+        alertname: WattloomServerDown
+        exp_alerts:
+          - exp_labels: {severity: critical, job: wattloom, server: market, instance: a}
+            exp_annotations:
+              summary: market at a does not answer
+              description: Start it, with its --metrics-port. Its log says why it has ended.
+
+  - name: silence is an alert
+    interval: 1m
+    input_series:
+      - series: up{job="other"}
+        values: 1x10
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: WattloomNotScraped
+        exp_alerts:
+          - exp_labels: {severity: critical, job: wattloom}
+            exp_annotations:
+              summary: Prometheus scrapes no server of Wattloom
+              description: No other alert can fire. Add the job wattloom of prometheus.yml.
+
+  - name: a node without new blocks is an alert
+    interval: 1m
+    input_series:
+      - series: wattloom_ledger_height{instance="a"}
+        values: 0+30x3 90x10
+      - series: wattloom_ledger_height{instance="b"}
+        values: 0+1x14
+    alert_rule_test:
+      - {eval_time: 5m, alertname: WattloomNodeStandsStill, exp_alerts: []}
+      - eval_time: 9m
+        alertname: WattloomNodeStandsStill
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: a}
+            exp_annotations:
+              summary: the node at a gets no new blocks
+              description: It is cut off, or a third of the validators or more are down. Run `wattloom network status`.

@@ -1,0 +1,54 @@
+# Alert rules for Wattloom's servers. Test them with: promtool test rules alerts.test.yml
+# Service and portal both report all checks of a town; `max by` makes one alert of the two.
+groups:
+  - name: wattloom
+    rules:
+      - alert: WattloomCheckFailing
+        expr: max by (organisation, part, check) (wattloom_check_state) == 2
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.organisation }}: {{ $labels.part }}.{{ $labels.check }} fails"
+          description: &advice >-
+            {{ with printf "wattloom_check_advice_info{organisation=%q,part=%q,check=%q}" $labels.organisation $labels.part $labels.check | query -}}
+            {{ . | first | label "affects" }} {{ . | first | label "remedy" }}
+            {{- end }}
+
+      # Also holds while a check fails, so that one that changes between the two states is not missed.
+      - alert: WattloomCheckWarning
+        expr: max by (organisation, part, check) (wattloom_check_state) >= 1
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.organisation }}: {{ $labels.part }}.{{ $labels.check }} needs attention"
+          description: *advice
+
+      - alert: WattloomServerDown
+        expr: up{job="wattloom"} == 0
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.server }} at {{ $labels.instance }} does not answer"
+          description: Start it, with its --metrics-port. Its log says why it has ended.
+
+      - alert: WattloomNotScraped
+        expr: absent(up{job="wattloom"})
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: Prometheus scrapes no server of Wattloom
+          description: No other alert can fire. Add the job wattloom of prometheus.yml.
+
+      # For machines that run a node and no town.
+      - alert: WattloomNodeStandsStill
+        expr: changes(wattloom_ledger_height[3m]) == 0
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "the node at {{ $labels.instance }} gets no new blocks"
+          description: It is cut off, or a third of the validators or more are down. Run `wattloom network status`.
