@@ -1,5 +1,6 @@
 """What both engines offer to the gateway, and the followers that they notify of each block."""
 
+import shutil
 import threading
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping
@@ -136,6 +137,8 @@ class Engine(ABC):
     """
 
     name: ClassVar[str]
+    node_name = ""
+    """The name of a network's node."""
 
     def __init__(self, application: Application, store: Store, genesis: Genesis) -> None:
         self.chain_id = genesis.chain_id
@@ -167,6 +170,11 @@ class Engine(ABC):
         """Return height and block time (s) of the last committed block; height 0 before the first."""
         info = self._application.info()
         return info.height, info.block_time_s
+
+    def node(self) -> gateway_pb2.Node:
+        """Describe this node to a member."""
+        total, _, free = shutil.disk_usage(self._store.path)
+        return gateway_pb2.Node(name=self.node_name, disk_free_bytes=free, disk_total_bytes=total)
 
     def market_clock(self) -> MarketClock | None:
         """Return the clock that contracts go by; None unless this is a test ledger with its own."""

@@ -152,10 +152,7 @@ def reason_of(error: BaseException) -> str:
 
 
 def check_disks(part: Part, folders: Iterable[Path]) -> Check:
-    """Judge the fullest of the disks that hold some folders.
-
-    A warning below 10 % and 10 GB free, failing below 3 % and 1 GB: a large disk may be fuller.
-    """
+    """Judge the fullest of the disks that hold some folders."""
     disk = Concern(
         part,
         "disk",
@@ -165,12 +162,17 @@ def check_disks(part: Part, folders: Iterable[Path]) -> Check:
 
     def judge(folder: Path) -> Check:
         total, _, free = shutil.disk_usage(folder)
-        state = State.OK if free >= min(0.10 * total, 10 * GB) else State.WARNING
-        state = state if free >= min(0.03 * total, GB) else State.FAILING
-        share = free / total if total else 1
+        state, share = state_of_disk(free, total), free / total if total else 1
         return disk.found(state, f"the disk of {folder} has {free / GB:.1f} GB free ({share:.0%})")
 
     return disk.judge(lambda: max(map(judge, folders), key=lambda each: each.state.level))
+
+
+def state_of_disk(free_bytes: int, total_bytes: int) -> State:
+    """Warn below 10 % and 10 GB free, and fail below 3 % and 1 GB: a large disk may be fuller."""
+    if free_bytes < min(0.03 * total_bytes, GB):
+        return State.FAILING
+    return State.WARNING if free_bytes < min(0.10 * total_bytes, 10 * GB) else State.OK
 
 
 def check_certificates(concern: Concern, ends_s: Mapping[str, int], *, now_s: float) -> Check:

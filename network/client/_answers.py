@@ -140,6 +140,15 @@ class Description:
     market_clock: MarketClock | None = None
 
 
+@dataclass(frozen=True, slots=True)
+class NodeDescription:
+    """The node behind a gateway, and the disk that holds its state; a solo ledger has no name."""
+
+    name: str
+    disk_free_bytes: int
+    disk_total_bytes: int
+
+
 def read_result(data: bytes, kind: type[T], *, tx_id: str = "") -> T:
     """Read a result; raise `UnexpectedAnswer`."""
     try:

@@ -279,6 +279,16 @@ class ClientSteps:
         )
         return records.read_description(found)
 
+    def describe_node(self) -> Steps[records.NodeDescription | None]:
+        """Ask, as a member, what node this is."""
+        request = wire.DescribeRequest(reader=(yield from self.reader()))
+        found = yield from ask_until_answered("Describe", request, wire.DescribeResponse, self.budget())
+        if not found.HasField("node"):
+            return None
+        return records.NodeDescription(
+            found.node.name, found.node.disk_free_bytes, found.node.disk_total_bytes
+        )
+
     def prove(self, contract: str, key: str, height: int) -> Steps[wire.ProveResponse]:
         """Ask for a value with its proof."""
         reader = yield from self.reader()

@@ -129,6 +129,10 @@ class Client:
         """Describe the ledger."""
         return self._run(self._steps.describe())
 
+    def describe_node(self) -> _answers.NodeDescription | None:
+        """Describe the gateway's node; None without an identity, or if its release does not tell."""
+        return self._run(self._steps.describe_node())
+
     def prove(self, contract: str, key: str, *, validators: ValidatorSet, height: int = 0) -> ProvenValue:
         """Return a value of the state, verified up to the signatures of trusted validators.
 

@@ -137,6 +137,7 @@ def _run(
         )  # also for `backup`, if a service manager started it
         application = Application(store, rules)
         engine = CometEngine(application, store, genesis, rpc_address=f"unix://{folder.rpc_socket}")
+        engine.node_name = settings.node
         ending.engine = engine
         stack.callback(engine.stop)
         snapshots = Snapshots(

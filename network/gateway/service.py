@@ -216,8 +216,10 @@ class GatewayService:
         async with caller.turns.next():
             return await asyncio.to_thread(self._engine.signers, request.height)
 
-    async def Describe(self, _request: wire.DescribeRequest) -> wire.DescribeResponse:  # noqa: N802
-        """Describe the ledger."""
+    async def Describe(self, request: wire.DescribeRequest) -> wire.DescribeResponse:  # noqa: N802
+        """Describe the ledger; to a member who signs, also the node."""
+        if request.reader:
+            self._count_question(self._reader(request.reader).caller)
         height, block_time_s = self._engine.latest()
         clock, (rules, known) = self._engine.market_clock(), self._engine.rules()
         return wire.DescribeResponse(
@@ -235,6 +237,7 @@ class GatewayService:
                 for (name, version), digest in known.plugins.items()
             ],
             market_clock=None if clock is None else wire.MarketClock(**msgspec.structs.asdict(clock)),
+            node=self._engine.node() if request.reader else None,
         )
 
     def _contracts(self, rules: Rules, known: RuleBook) -> bytes:

@@ -618,12 +618,17 @@ Global___Signer: _TypeAlias = Signer  # noqa: Y015
 class DescribeRequest(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
+    READER_FIELD_NUMBER: _builtins.int
+    reader: _builtins.bytes
+    """optional; a member who signs, as for blocks, is told of the node too"""
     def __init__(
         self,
+        *,
+        reader: _builtins.bytes = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["reader", b"reader"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -644,6 +649,7 @@ class DescribeResponse(_message.Message):
     KNOWN_RULES_FIELD_NUMBER: _builtins.int
     PLUGINS_FIELD_NUMBER: _builtins.int
     MARKET_CLOCK_FIELD_NUMBER: _builtins.int
+    NODE_FIELD_NUMBER: _builtins.int
     chain_id: _builtins.str
     height: _builtins.int
     block_time_s: _builtins.int
@@ -667,6 +673,10 @@ class DescribeResponse(_message.Message):
     def market_clock(self) -> Global___MarketClock:
         """only test ledgers have one; block_time_s is what it shows"""
 
+    @_builtins.property
+    def node(self) -> Global___Node:
+        """only for a member who has signed the request"""
+
     def __init__(
         self,
         *,
@@ -681,14 +691,43 @@ class DescribeResponse(_message.Message):
         known_rules: _abc.Iterable[_builtins.int] | None = ...,
         plugins: _abc.Iterable[Global___Plugin] | None = ...,
         market_clock: Global___MarketClock | None = ...,
+        node: Global___Node | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["market_clock", b"market_clock"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["market_clock", b"market_clock", "node", b"node"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["block_time_s", b"block_time_s", "chain_id", b"chain_id", "contracts_json", b"contracts_json", "engine", b"engine", "genesis_hash", b"genesis_hash", "height", b"height", "known_rules", b"known_rules", "market_clock", b"market_clock", "plugins", b"plugins", "rules_version", b"rules_version", "version", b"version"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["block_time_s", b"block_time_s", "chain_id", b"chain_id", "contracts_json", b"contracts_json", "engine", b"engine", "genesis_hash", b"genesis_hash", "height", b"height", "known_rules", b"known_rules", "market_clock", b"market_clock", "node", b"node", "plugins", b"plugins", "rules_version", b"rules_version", "version", b"version"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___DescribeResponse: _TypeAlias = DescribeResponse  # noqa: Y015
+
+@_typing.final
+class Node(_message.Message):
+    """The node behind a gateway, and the disk that holds its state."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    NAME_FIELD_NUMBER: _builtins.int
+    DISK_FREE_BYTES_FIELD_NUMBER: _builtins.int
+    DISK_TOTAL_BYTES_FIELD_NUMBER: _builtins.int
+    name: _builtins.str
+    """empty on a solo ledger"""
+    disk_free_bytes: _builtins.int
+    disk_total_bytes: _builtins.int
+    def __init__(
+        self,
+        *,
+        name: _builtins.str = ...,
+        disk_free_bytes: _builtins.int = ...,
+        disk_total_bytes: _builtins.int = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["disk_free_bytes", b"disk_free_bytes", "disk_total_bytes", b"disk_total_bytes", "name", b"name"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___Node: _TypeAlias = Node  # noqa: Y015
 
 @_typing.final
 class MarketClock(_message.Message):
