@@ -9,6 +9,7 @@ import pytest
 
 from market.backup.archive import BackupError
 from market.backup.lost_invoices import resume
+from market.backup.taking import back_up
 from market.billing.documents import read_issued
 from market.billing.numbering import InvoicesHeld
 from market.portal.people.accounts import Accounts
@@ -18,7 +19,7 @@ from market.service.town import Town
 from tests.market.backup.towns import balance_nano, bank_files, deliver, restored
 from tests.market.service.test_invoices import DAYS, invoices_of
 from tests.market.service.town import FIRST, bill_of, morning_after, opened
-from tests.releases.shell import attempt, run
+from tests.releases.shell import RELEASES, ask, attempt, run, unpack
 from wattloom import DAY_S
 
 pytestmark = pytest.mark.long
@@ -161,3 +162,16 @@ def test_the_time_zone_of_a_market_that_has_opened_days_cannot_be_changed(lost, 
         Town(town.path)
     file.write_text(text.replace('time_zone = "+01:00"', 'time_zone = "Africa/Lagos"'))  # the same clock
     Town(town.path)
+
+
+@pytest.mark.parametrize("release", RELEASES)
+def test_a_market_of_an_earlier_release_is_backed_up_unchanged_and_migrated_when_restored(release, tmp_path):
+    old = unpack(f"{release}/stored.tar.xz", tmp_path, "town") / "town" / "town"
+    settings = old / "market.toml"
+    settings.write_text(settings.read_text().replace("127.0.0.1:7460", "127.0.0.1:0"))
+    taken = back_up(Town(old), tmp_path)
+    assert (taken.problems, list(old.glob("*.format-*"))) == ([], [])
+    town, _ = restored(taken.file, tmp_path / "new", last_invoice=taken.facts.last_invoice)
+    assert read_issued(town.path / "invoices") == read_issued(old / "invoices") != []
+    bills = "market bills --month 2024-06 --home home0002"
+    assert ask(bills, town.path) == ask(bills, old) != []
