@@ -1,4 +1,4 @@
-"""The example: homes that trade, with an account to sign in to the portal as one of them."""
+"""The example: homes that trade, with accounts to sign in to the portal as one of them, and as staff."""
 
 from contextlib import suppress
 from dataclasses import replace
@@ -33,7 +33,7 @@ NO_BOOKS: Final = '# market = "north"'
 
 ENOUGH_HOMES: Final = 6
 
-NAME: Final = "anna"
+NAME, STAFF = "anna", "staff"
 PASSWORD: Final = "three plain words"  # noqa: S105 - of a home that nobody lives in
 
 
@@ -98,10 +98,11 @@ def shown_from_s(example: Replayed) -> int:
 
 
 def let_in(example: Replayed) -> None:
-    """Make the example's account, for the home with the most sun to spare."""
+    """Make the example's accounts: for the home with the most sun to spare, and for the utility's staff."""
     records, accounts = example.town.records(), Accounts(example.town.accounts_url)
     home = _sunny_first(example, records)[0]
-    if accounts.account(NAME) is None:
-        accounts.accept(accounts.invite(Role.HOME, home, now_s=0), NAME, PASSWORD, now_s=0)
+    for name, role, own in ((NAME, Role.HOME, home), (STAFF, Role.STAFF, "")):
+        if accounts.account(name) is None:
+            accounts.accept(accounts.invite(role, own, now_s=0), name, PASSWORD, now_s=0)
     records.close()
     accounts.close()

@@ -6,6 +6,7 @@ import tempfile
 import threading
 import time
 from collections.abc import Iterator
+from concurrent.futures import Future
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Final, Literal
@@ -173,8 +174,8 @@ def demo(
 ) -> None:
     """Simulate a small market, and show it in the web portal. Start here.
 
-    It prints the portal's URL, a user name and a password, and runs until you press Ctrl-C. Batteries and
-    other devices are simulated too: a real market (`wattloom market serve`) controls none.
+    It prints the portal's URL and how to sign in as a home and as staff, and runs until you press Ctrl-C.
+    Batteries and other devices are simulated too: a real market (`wattloom market serve`) controls none.
     """
     from market.commands import example
     from market.homes.community_solver import compile_solvers
@@ -183,10 +184,10 @@ def demo(
     with until_stopped(), tempfile.TemporaryDirectory(prefix="wattloom-") as scratch, ExitStack() as ending:
         replayed = example.open_example(to or Path(scratch) / "town", homes=homes, data=data)
         town, from_s = replayed.town, example.shown_from_s(replayed)
-        found: list[Endpoint] = []
+        reached: Future[Endpoint] = Future()
         ending.enter_context(town.take_duties(tell))
         example.let_in(replayed)
-        server = ending.enter_context(_server(town, address, is_replayed=True, ledger=lambda: found[0]))
+        server = ending.enter_context(_server(town, address, is_replayed=True, ledger=reached.result))
         pages = threading.Thread(target=server.run, daemon=True)
         pages.start()
         ending.callback(pages.join)  # before the folder goes, in which a late page would make new files
@@ -207,10 +208,11 @@ def demo(
                     is_open = True
                     tell(f"open http://localhost:{address.rpartition(':')[2]}")
                     tell(f"sign in as {example.NAME}, with the password: {example.PASSWORD}")
+                    tell(f"for the operators' console, sign in as {example.STAFF}, with the same password")
                     shown.show("the market runs until you press Ctrl-C")
 
             run_until_stopped(
-                replay(replayed, speed=speed, slow_from_s=from_s, told=told, reached=found.append)
+                replay(replayed, speed=speed, slow_from_s=from_s, told=told, reached=reached.set_result)
             )
 
 
@@ -237,6 +239,7 @@ def _server(
     from prometheus_client import CollectorRegistry, ProcessCollector
 
     from market.portal.app import create_app
+    from market.portal.console.ledger import keep_indexing
     from market.portal.context import Portal
     from market.portal.notices.sending import keep_sending
     from market.portal.people.accounts import Accounts
@@ -277,6 +280,7 @@ def _server(
         pin_origin(app, origin)
     elif ledger is None:  # not the demo, which answers by any name; a tunnel may bring it to any port
         app.config["TRUSTED_HOSTS"] = ["localhost", "127.0.0.1"]
+    keep_indexing(pages)
     if town.settings.mail is not None:
         keep_sending(app, pages, town.settings.mail, url)
     ProcessCollector(registry=(registry := CollectorRegistry()))

@@ -14,7 +14,7 @@ from identity import files
 from market.portal import description, health
 from market.portal.console import pages as console
 from market.portal.context import Portal
-from market.portal.home import agent_api, agent_place, consent, devices, home_data, keys, meter
+from market.portal.home import agent_api, agent_place, consent, devices, home_data, keys, meter, visits
 from market.portal.home import page as home
 from market.portal.money import bill_pdf, history, proof
 from market.portal.money import page as money
@@ -41,6 +41,7 @@ PAGES: Final = (
     meter.bp,
     home.bp,
     consent.bp,
+    visits.bp,
     home_data.bp,
     keys.bp,
     agent_place.bp,

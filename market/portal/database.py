@@ -87,3 +87,13 @@ placed_orders = Table(
     Column("price_nano_per_wh", BigInteger, nullable=False),
     Column("is_withdrawn", Boolean, nullable=False),
 )
+visits = Table(
+    "visits",
+    metadata,
+    Column("home", String(64), primary_key=True),
+    Column("quarter_s", BigInteger, primary_key=True, autoincrement=False),
+    Column("visitor", String(LONGEST_NAME), primary_key=True),  # stays when the account goes
+    Column("part", String(32), primary_key=True),
+    Column("role", String(16), nullable=False),
+    Column("at_s", BigInteger, nullable=False, index=True),
+)

@@ -1,6 +1,7 @@
 """Languages: pages are written in English, and a catalogue holds the same sentences in another language.
 
-`sentences.de.po` is the catalogue of German, in gettext's form; a test tells which sentences it lacks.
+`sentences.de.po` is the catalogue of German, in gettext's form, and the console has one for its own
+sentences. A test tells which sentences they lack.
 """
 
 from functools import cache
@@ -37,8 +38,8 @@ def gettext(sentence: str, **values: object) -> str:
 @cache
 def catalogue(of: str) -> dict[str, str]:
     """Return a language's sentences by the English ones."""
-    file = Path(__file__).with_name(f"sentences.{of}.po")
-    if not file.exists():
-        return {}
-    with file.open("rb") as lines:
-        return {str(each.id): str(each.string) for each in read_po(lines) if each.id and each.string}
+    found = {}
+    for file in sorted(Path(__file__).parent.rglob(f"sentences.{of}.po")):
+        with file.open("rb") as lines:
+            found |= {str(each.id): str(each.string) for each in read_po(lines) if each.id and each.string}
+    return found

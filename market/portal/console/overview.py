@@ -1,26 +1,124 @@
-"""The console's first page."""
+"""The console's first page: what needs attention, then a day of the market."""
+
+from collections.abc import Sequence
+from datetime import timedelta
+from math import ceil, floor, log10
+from typing import Final, NamedTuple
 
 import msgspec
-from flask import Blueprint
+from flask import Blueprint, Response, request
+from sqlalchemy.exc import SQLAlchemyError
 
+from market.portal import charts
 from market.portal.answers import Answer, show
+from market.portal.console import exports
+from market.portal.console.ledger import read_ledger, unanswered
+from market.portal.console.market_day import MarketDay, market_day, with_ledger
+from market.portal.console.proposals import ShownProposal, awaiting_vote
+from market.portal.console.words import day_of_text
 from market.portal.context import the_portal
+from market.portal.language import gettext
+from network.client import ClientError
+from wattloom.health import Check, State, reason_of, worst
 
 bp = Blueprint("overview", __name__)
 
+NO_LEDGER: Final = frozenset({"ledger.gateways"})
+"""While one of these checks fails, the page does not wait for the ledger."""
+
 
 class Overview(msgspec.Struct, frozen=True, kw_only=True):
-    """The utility and the market's time."""
+    """The town's checks, the worst first, and a day of its market.
+
+    Fields
+    ------
+    state : the worst of the checks
+    proposals : those that wait for the utility's vote
+    at_s, market : the market's time and day; None while a database is away
+    problem : why the market is missing, or lacks what only the ledger knows
+    """
 
     organisation: str
-    at_s: int
+    state: State
+    checks: list[Check]
+    proposals: list[ShownProposal]
+    at_s: int | None
+    market: MarketDay | None
+    problem: str
+
+
+class LogChart(NamedTuple):
+    """Paths of residuals over iterations, as multiples of their tolerances, on a logarithmic scale."""
+
+    primal: str
+    dual: str
+    tolerance: str
+    top_power: int
 
 
 @bp.get("/console", endpoint="show")
 @bp.get("/console.json", endpoint="as_json")
 def overview() -> Answer[Overview]:
-    """Show what needs attention, and a day of the market."""
-    portal = the_portal()
-    return show(
-        "overview.html", Overview(organisation=portal.town.settings.organisation, at_s=int(portal.now_s()))
+    """Show what needs attention, and today's market or that of `day`."""
+    portal, day = the_portal(), day_of_text(request.args.get("day", ""))
+    checks = portal.health.checks()
+    at_s, market, proposals, problem = None, None, [], ""
+    try:
+        at_s = int(portal.now_s())
+        market = market_day(portal, day or portal.local(at_s).date())
+        if not any(each.key in NO_LEDGER and each.state is State.FAILING for each in checks):
+            with read_ledger() as reader:
+                market, proposals = with_ledger(market, portal, reader.client), awaiting_vote(reader.client)
+    except SQLAlchemyError as error:
+        problem = gettext("The market cannot be shown: %(reason)s", reason=reason_of(error))
+    except ClientError as error:
+        problem = unanswered(error)
+    figures = Overview(
+        organisation=portal.town.settings.organisation,
+        state=worst(checks),
+        checks=checks,
+        proposals=proposals,
+        at_s=at_s,
+        market=market,
+        problem=problem,
     )
+    return show("overview.html", figures, log_chart=log_chart, one_day=timedelta(days=1))
+
+
+@bp.get("/console/day.csv")
+def day_as_csv() -> Response:
+    """Return the community's energy and prices in each slot of today, or of `day`."""
+    portal = the_portal()
+    day = market_day(
+        portal, day_of_text(request.args.get("day", "")) or portal.local(int(portal.now_s())).date()
+    )
+    session = day.sessions[0].session
+    columns = {
+        "homes_reporting": day.energy.reporting,
+        "drawn_wh": day.energy.drawn_wh,
+        "fed_in_wh": day.energy.fed_in_wh,
+        "utility_nano_per_wh": day.utility_nano_per_wh,
+        "feed_in_nano_per_wh": day.feed_in_nano_per_wh,
+        "session_nano_per_wh": session.prices_nano_per_wh if session else (),
+    }
+    rows = (
+        (exports.iso(start_s), *(each[slot] if slot < len(each) else None for each in columns.values()))
+        for slot, start_s in enumerate(portal.slots_of(day.day))
+    )
+    return exports.table(f"market-{day.day}", ("slot_start", *columns), rows)
+
+
+def log_chart(primal: Sequence[int], dual: Sequence[int], tolerances: tuple[int, int]) -> LogChart:
+    """Draw both residuals on one scale; what lies below a hundredth of its tolerance is drawn there."""
+    rows = [
+        [max(-2.0, log10(max(value, 1) / max(tolerance, 1))) for value in row]
+        for row, tolerance in zip((primal, dual), tolerances, strict=True)
+    ]
+    top, bottom = max(1, *(ceil(max(row)) for row in rows)), min(-1, *(floor(min(row)) for row in rows))
+
+    def path(row: Sequence[float]) -> str:
+        row = row if len(row) > 1 else [*row, *row]
+        across, down = charts.WIDTH / (len(row) - 1), charts.HEIGHT / (top - bottom)
+        return "M" + " L".join(f"{at * across:.1f},{(top - each) * down:.1f}" for at, each in enumerate(row))
+
+    return LogChart(path(rows[0]), path(rows[1]), path([0]), top)

@@ -2,18 +2,24 @@
 
 from typing import Final
 
-from flask import Blueprint
+from flask import Blueprint, jsonify, render_template, request
+from flask.typing import ResponseReturnValue
 
-from market.portal.console import overview
+from market.portal.console import explorer, members, network, overview, proposals, words
+from market.portal.console.ledger import unanswered
+from market.portal.console.words import Problem
 from market.portal.language import gettext
 from market.portal.people.access import require_office
+from network.client import ClientError
 
-PAGES: Final = (overview.bp,)
+PAGES: Final = (overview.bp, network.bp, explorer.bp, members.bp, proposals.bp)
 
 bp = Blueprint("console", __name__, template_folder="templates")
 bp.before_request(require_office)
 for page in PAGES:
     bp.register_blueprint(page)
+for word in words.WORDS:
+    bp.add_app_template_global(word)
 
 
 @bp.app_template_global()
@@ -21,6 +27,27 @@ def console_navigation() -> list[tuple[str, str]]:
     """Return endpoint and name of the pages that each page of the console leads to."""
     return [
         ("console.overview.show", gettext("Overview")),
+        ("console.network.show", gettext("Network")),
+        ("console.explorer.show", gettext("Explorer")),
+        ("console.members.show", gettext("Members")),
+        ("console.proposals.show", gettext("Proposals")),
         ("homes.show", gettext("Homes")),
         ("account.show", gettext("Account")),
     ]
+
+
+@bp.errorhandler(ClientError)
+def _ledger_away(error: ClientError) -> ResponseReturnValue:
+    return _refusal(unanswered(error), 503)
+
+
+@bp.errorhandler(Problem)
+def _explain(error: Problem) -> ResponseReturnValue:
+    return _refusal(str(error), error.status)
+
+
+def _refusal(problem: str, status: int) -> ResponseReturnValue:
+    """Tell operators what is wrong, in the form that was asked for."""
+    if request.path.endswith(".json"):
+        return jsonify(error=problem), status
+    return render_template("refusal.html", problem=problem), status

@@ -14,7 +14,7 @@ from market.portal.people.accounts import OFFICE
 bp = Blueprint("consent", __name__)
 
 NEED_NO_CONSENT: Final = frozenset(
-    {None, "money", "bill_pdf", "homes", "console", "account", "sign_in", "description"}
+    {None, "money", "bill_pdf", "proof", "homes", "console", "account", "sign_in", "description"}
 )
 """Blueprints that show bills, or nothing of a home. A new one is closed until it stands here."""
 

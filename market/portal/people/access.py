@@ -51,6 +51,11 @@ def require_office() -> None:
         abort(404)
 
 
+def first_page(account: Account) -> str:
+    """Return the address of the page on which somebody begins."""
+    return url_for("console.overview.show" if account.role in OFFICE else "today.show")
+
+
 def look_at(home: str) -> None:
     """Let somebody of the utility see a home's pages from now on."""
     session["home"] = home

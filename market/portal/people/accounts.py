@@ -18,14 +18,15 @@ from market.portal.database import LONGEST_NAME, MIGRATIONS, accounts, invitatio
 from market.portal.notices.subscriptions import Subscriptions
 from market.portal.people import codes
 from market.portal.people.passkeys import Passkeys
+from market.portal.people.visits import Visits
 from market.portal.trading.placed import PlacedOrders
 from wattloom import DAY_S, databases
 from wattloom.errors import WattloomError
 
 INVITED_S: Final = 14 * DAY_S
 SHORTEST_PASSWORD, LONGEST_PASSWORD = 10, 200
-SECRETS: Final = frozenset({"password", "sessions", "code_key", "digest"})
-"""Columns that no export has."""
+SECRETS: Final = frozenset({"password", "sessions", "code_key", "digest", "visitor"})
+"""Columns that no export has; a visitor's name is what staff sign in with."""
 
 
 class Role(StrEnum):
@@ -83,6 +84,7 @@ class Accounts:
         self.notices: Final = Subscriptions(self._database)
         self.orders: Final = PlacedOrders(self._database)
         self.passkeys: Final = Passkeys(self._database)
+        self.visits: Final = Visits(self._database)
 
     def close(self) -> None:
         """Let the database go."""

@@ -8,7 +8,7 @@ from flask.typing import ResponseReturnValue
 
 from market.portal.context import the_portal
 from market.portal.language import gettext
-from market.portal.people.access import guests_too, public, start_session
+from market.portal.people.access import current_account, first_page, guests_too, public, start_session
 from market.portal.people.accounts import AccountError
 from market.portal.people.challenges import begin, challenge, json_text, site
 from market.portal.people.passkeys import ask
@@ -134,7 +134,7 @@ def accept(code: str) -> ResponseReturnValue:
         invitation = accounts.invitation(code, now_s=now_s)
         return render_template("welcome.html", invitation=invitation, problem=gettext(str(error))), 400
     start_session(account)
-    return redirect(url_for("today.show"), code=303)
+    return redirect(first_page(account), code=303)
 
 
 def _waiting() -> str | None:
@@ -148,4 +148,7 @@ def _next() -> str:
     wanted = request.args.get("next", "")
     is_plain = wanted.isprintable() and "\\" not in wanted  # browsers drop tabs, and turn \ into /
     ours = is_plain and wanted.startswith("/") and not wanted.startswith("//")
-    return wanted if ours else url_for("today.show")
+    if ours:
+        return wanted
+    account = current_account()
+    return url_for("today.start") if account is None else first_page(account)

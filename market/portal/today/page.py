@@ -7,6 +7,7 @@ from market.portal.answers import Answer, show
 from market.portal.context import own_household, the_account, the_portal
 from market.portal.language import language
 from market.portal.other_sites import READING
+from market.portal.people.access import first_page
 from market.portal.today.car import read_wish
 from market.portal.today.figures import HomeDay
 from market.portal.today.hosted import hosted_day
@@ -18,7 +19,7 @@ bp = Blueprint("today", __name__)
 @bp.get("/")
 def start() -> ResponseReturnValue:
     """Lead to the first page."""
-    return redirect(url_for("today.show"))
+    return redirect(first_page(the_account()))
 
 
 @bp.get("/today", endpoint="show")

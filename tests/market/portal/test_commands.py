@@ -70,6 +70,7 @@ def test_the_demo_prints_where_to_sign_in_and_leaves_nothing_when_stopped(tmp_pa
     with subprocess.Popen(program, stderr=subprocess.PIPE, text=True, env=environment) as demo:
         try:
             assert any("sign in as anna" in line for line in demo.stderr)
+            assert any("sign in as staff" in line for line in demo.stderr)
             with urlopen(f"http://localhost:{port}/sign-in") as page:
                 assert "Sign in" in page.read().decode()
             assert list(tmp_path.glob("wattloom-*/town"))

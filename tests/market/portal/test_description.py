@@ -10,7 +10,7 @@ from market.portal.people.accounts import Role
 def test_every_page_has_its_figures_as_json_and_all_json_is_described(app, browser):
     shown, told = set(), set()
     for rule in app.url_map.iter_rules():
-        address = rule.rule.replace("<", "{").replace(">", "}")
+        address = rule.rule.replace("<int:", "<").replace("<", "{").replace(">", "}")
         if get_origin(inspect.signature(app.view_functions[rule.endpoint]).return_annotation) is Answer:
             shown.add(f"{address.removesuffix('.json')}.json")
         if address.endswith(".json"):
@@ -24,7 +24,7 @@ def test_figures_are_as_described(sign_in, portal):
     home, staff = sign_in("home0001"), sign_in("", Role.STAFF)
     description = home.get("/openapi.json").json
     for path, operations in description["paths"].items():
-        if "{height}" in path:  # needs a ledger: see console/test_explorer.py
+        if "{height}" in path:  # needs a ledger: see test_console.py
             continue
         asked = staff if path.startswith(("/homes", "/console")) else home
         answer = asked.get(path.format(day=day, month=f"{day:%Y-%m}"))

@@ -1,0 +1,179 @@
+"""The explorer: search transactions by id, home, height and day, and read blocks and transactions."""
+
+import re
+from datetime import date
+from typing import Final
+
+import msgspec
+from flask import Blueprint, Response, request, url_for
+from msgspec.structs import replace
+
+from market.agents.consent import Purpose
+from market.portal.answers import Answer, show
+from market.portal.console import exports
+from market.portal.console.blocks import BlockPage, TransactionPage, block_page, transaction_page
+from market.portal.console.ledger import read_ledger
+from market.portal.console.words import Problem, day_of_text, is_party
+from market.portal.context import the_portal
+from market.portal.home.visits import LEDGER, note_visit
+from market.portal.language import gettext
+from market.store.search import END, HEAD_BYTES, PLACE_BITS, Entry, Indexed, position_of
+
+bp = Blueprint("explorer", __name__)
+
+PAGE: Final = 50
+MOST_EXPORTED: Final = 100_000
+BEHIND_S: Final = 300
+"""An index whose last block is older is said to be behind."""
+
+HEIGHT: Final = re.compile(r"[0-9]{1,10}")
+ID: Final = re.compile(rf"[0-9a-f]{{{2 * HEAD_BYTES},64}}")
+DAY: Final = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}")
+LONGEST_QUERY: Final = 130
+
+
+class Query(msgspec.Struct, frozen=True, kw_only=True):
+    """A search as it was understood; `text` is what was typed, and `tx_id` may be an id's beginning."""
+
+    text: str = ""
+    party_id: str = ""
+    tx_id: str = ""
+    height: int = 0
+    day: date | None = None
+    refused: bool = False
+
+
+class Found(msgspec.Struct, frozen=True, kw_only=True):
+    """What a search has found, newest first.
+
+    Fields
+    ------
+    older : the value of `before` for the next page; None on the last
+    indexed : the blocks that were searched; None before the first
+    problem : why nothing was searched
+    """
+
+    query: Query
+    entries: list[Entry] = []
+    older: int | None = None
+    indexed: Indexed | None = None
+    is_behind: bool = False
+    problem: str = ""
+
+
+@bp.get("/console/explorer", endpoint="show")
+@bp.get("/console/explorer.json", endpoint="as_json")
+def search() -> Answer[Found]:
+    """Search transactions by `q`: an id, home, party, height or day. `day` and `refused` narrow a list."""
+    portal = the_portal()
+    indexed = portal.views.search.indexed()
+    is_behind = indexed is None or indexed.time_s < portal.now_s() - BEHIND_S
+    found = Found(query=_typed(), indexed=indexed, is_behind=is_behind)
+    try:
+        query = _understood(found.query)
+        entries = _entries(query, most=PAGE + 1)
+    except Problem as error:
+        answer = show("explorer.html", replace(found, problem=str(error)))
+        answer.status_code = error.status
+        return answer
+    if not request.path.endswith(".json") and (only := _only_page(query, entries)):
+        return Answer(status=303, headers={"Location": only})
+    older = entries[PAGE - 1].position if len(entries) > PAGE else None
+    return show("explorer.html", replace(found, query=query, entries=entries[:PAGE], older=older))
+
+
+@bp.get("/console/explorer.csv")
+def as_csv() -> Response:
+    """Return all that a search finds."""
+    entries = _entries(_understood(_typed()), most=MOST_EXPORTED + 1)
+    if len(entries) > MOST_EXPORTED:
+        raise Problem(
+            gettext("An export holds at most %(most)s rows. Choose a day or a home.", most=MOST_EXPORTED), 422
+        )
+    rows = (
+        (
+            each.height,
+            each.place,
+            exports.iso(each.time_s),
+            each.tx_id,
+            each.function,
+            each.caller,
+            each.refusal,
+        )
+        for each in entries
+    )
+    return exports.table(
+        "transactions", ("height", "place", "time", "tx_id", "function", "caller", "refusal"), rows
+    )
+
+
+@bp.get("/console/blocks/<int:height>", endpoint="block")
+@bp.get("/console/blocks/<int:height>.json", endpoint="block_as_json")
+def block(height: int) -> Answer[BlockPage]:
+    """Show a block, checked against its validators' signatures."""
+    with read_ledger() as reader:
+        figures = block_page(reader, height)
+    return show("block.html", figures, first=max(0, request.args.get("from", 0, type=int)))
+
+
+@bp.get("/console/blocks/<int:height>/<int:place>", endpoint="transaction")
+@bp.get("/console/blocks/<int:height>/<int:place>.json", endpoint="transaction_as_json")
+def transaction(height: int, place: int) -> Answer[TransactionPage]:
+    """Show a transaction with its arguments, result and events; places count from 0."""
+    with read_ledger() as reader:
+        return show("transaction.html", transaction_page(reader, height, place))
+
+
+def _typed() -> Query:
+    refused = request.args.get("refused", "0") not in ("0", "false")
+    return Query(text=request.args.get("q", "").strip()[:LONGEST_QUERY], refused=refused)
+
+
+def _understood(typed: Query) -> Query:
+    """Tell what the text names; a home's name goes before a height or an id that it looks like."""
+    portal, text = the_portal(), typed.text.lower()
+    query = replace(typed, day=day_of_text(request.args.get("day", "")))
+    if not text:
+        return query
+    party_id = text if is_party(text) else portal.town.party(text)
+    if is_party(party_id):
+        home = party_id.removeprefix(portal.town.party(""))
+        if (household := portal.records.household(home)) is not None:
+            if not household.allows(Purpose.SUPPORT):
+                raise Problem(
+                    gettext("This home keeps its pages to itself. Its bills lead to their blocks."), 403
+                )
+            note_visit(home, LEDGER)
+        if household is not None or party_id == text or portal.views.search.knows(party_id):
+            return replace(query, party_id=party_id)
+    if DAY.fullmatch(text):
+        return replace(query, day=day_of_text(text))
+    tx_id, height = text if ID.fullmatch(text) else "", int(text) if HEIGHT.fullmatch(text) else 0
+    if tx_id or height:  # eight digits may be either
+        return replace(query, tx_id=tx_id, height=height)
+    raise Problem(
+        gettext(
+            "This is no home, height or day, nor 8 or more digits of a transaction's id. Check the spelling."
+        )
+    )
+
+
+def _entries(query: Query, *, most: int) -> list[Entry]:
+    portal = the_portal()
+    index, before = portal.views.search, max(0, min(request.args.get("before", END, type=int), END))
+    if query.tx_id and ((found := index.by_id(query.tx_id)) or not query.height):
+        return found
+    if query.height:
+        first, end = position_of(query.height, None), min(before, (query.height + 1) << PLACE_BITS)
+        return index.entries(most=most, refused=query.refused, since=first, before=end)
+    during = None if query.day is None else portal.slots_of(query.day)
+    return index.entries(
+        most=most, party_id=query.party_id, refused=query.refused, during=during, before=before
+    )
+
+
+def _only_page(query: Query, entries: list[Entry]) -> str:
+    """Return the page of the one block or transaction that was asked for; empty if a list was."""
+    if query.tx_id and len(entries) == 1 and entries[0].tx_id.startswith(query.tx_id):
+        return url_for(".transaction", height=entries[0].height, place=entries[0].place)
+    return url_for(".block", height=query.height) if query.height and not query.refused else ""

@@ -1,0 +1,35 @@
+"""Tables to download: members' text stays text in a spreadsheet."""
+
+import csv
+import io
+from collections.abc import Iterable, Sequence
+from typing import Final
+
+from flask import Response
+
+from market.portal.answers import download
+from market.portal.console.words import plain
+from market.portal.context import the_portal
+
+FORMULA: Final = ("=", "+", "-", "@")
+"""A spreadsheet computes a cell that begins so. Source: OWASP, CSV Injection."""
+
+
+def table(name: str, columns: Sequence[str], rows: Iterable[Sequence[str | int | None]]) -> Response:
+    """Return a CSV file."""
+    text = io.StringIO()
+    writer = csv.writer(text, quoting=csv.QUOTE_NONNUMERIC)
+    writer.writerow(columns)
+    writer.writerows([_cell(each) if isinstance(each, str) else each for each in row] for row in rows)
+    return download(text.getvalue().encode(), f"{name}.csv", "text/csv")
+
+
+def iso(at_s: int) -> str:
+    """Return a time in the community's time zone, with its offset."""
+    return the_portal().local(at_s).isoformat()
+
+
+def _cell(text: str) -> str:
+    """Mark each formula as text, also behind a semicolon: many spreadsheets begin a cell there."""
+    text = text if text.isprintable() else plain(text)
+    return ";".join(f"'{part}" if part.lstrip(' "').startswith(FORMULA) else part for part in text.split(";"))

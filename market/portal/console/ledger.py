@@ -1,0 +1,51 @@
+"""How the console reads the ledger: under the key of the utility's auditor, which can write nothing."""
+
+from contextlib import suppress
+from typing import Final
+
+from market.portal import signing
+from market.portal.context import Portal, the_portal
+from market.portal.language import gettext
+from market.store.blocks import Reader
+from market.store.indexer import Indexer
+from network.client import ClientError, NotAnswered
+from wattloom.health import Part, State
+from wattloom.supervision import Task
+
+INDEX_EVERY_S: Final = 5.0
+
+INDEXING: Final = Task(
+    Part.PORTAL,
+    "explorer",
+    "Staff and auditors: the explorer's search lacks the newest transactions.",
+    "Remove the cause that the check names; the portal goes on where it was.",
+    does="indexes the ledger's blocks",
+    fails_as=State.WARNING,
+)
+
+
+def read_ledger(portal: Portal | None = None) -> Reader:
+    """Return a reader for one request."""
+    portal = portal or the_portal()
+    return Reader(portal.ledger(), portal.town.member("auditor"), patience_s=signing.PATIENCE_S)
+
+
+def unanswered(error: ClientError) -> str:
+    """Say why a page lacks what the ledger knows."""
+    return gettext("The ledger gives no answer: %(reason)s", reason=str(error))
+
+
+def index_blocks(portal: Portal) -> None:
+    """Bring the explorer's index up to the ledger's height; raise `ClientError`, or a database's errors."""
+    with read_ledger(portal) as reader:
+        Indexer(portal.views.database).catch_up(reader)
+
+
+def keep_indexing(portal: Portal) -> None:
+    """Begin to do so again and again, for as long as the process lives."""
+
+    def step() -> None:
+        with suppress(NotAnswered):  # the ledger's own checks say so, and the explorer says how far it is
+            index_blocks(portal)
+
+    portal.tasks.repeat_in_thread(INDEXING, step, every_s=INDEX_EVERY_S)

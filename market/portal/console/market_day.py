@@ -1,0 +1,193 @@
+"""The figures of a day's market: the community's energy and prices, sessions, and order books."""
+
+from collections.abc import Iterator
+from datetime import date, timedelta
+from typing import Final
+
+import msgspec
+import numpy as np
+from msgspec.structs import replace
+
+from chaincode.auction.messages import SlotRef
+from chaincode.auction.records import Slot
+from chaincode.transactive.messages import PageOfRecords, SessionId, SessionView
+from chaincode.transactive.records import Residual
+from market.agents.store import Reading, Source, metered
+from market.portal.context import Portal
+from market.service.agenda import Duty
+from market.store.records import Book, DayTotals, Session
+from market.tariffs.tariff import TariffError
+from network.client import Client, list_all
+
+OPEN_BOOKS: Final = 4
+NOTES: Final = 200
+"""So many of the journal's newest entries are searched for why a day has no session."""
+
+
+class Energy(msgspec.Struct, frozen=True, kw_only=True):
+    """What all homes draw and feed in, per slot up to the last that is known; by meters, else by devices.
+
+    Fields
+    ------
+    reporting : how many homes are in each slot's sums
+    shared_wh : what some homes fed in while others drew it
+    peak_w, peak_s : the highest mean power from the grid in a slot, and when that began; 0 without any
+    """
+
+    homes: int
+    reporting: list[int]
+    drawn_wh: list[int]
+    fed_in_wh: list[int]
+    from_grid_wh: int
+    to_grid_wh: int
+    shared_wh: int
+    peak_w: int
+    peak_s: int
+    peak_export_w: int
+
+
+class Convergence(msgspec.Struct, frozen=True, kw_only=True):
+    """The residuals of each iteration, and the tolerances that end a session."""
+
+    converged: bool
+    primal_nano_kwh: list[int]
+    dual_nano_per_kwh: list[int]
+    primal_tolerance_nano_kwh: int
+    dual_tolerance_nano_per_kwh: int
+
+
+class DaySession(msgspec.Struct, frozen=True, kw_only=True):
+    """The last session for a day's delivery; `note` is what the service's journal says of it."""
+
+    day: date
+    session: Session | None
+    note: str
+    convergence: Convergence | None = None
+
+
+class MarketDay(msgspec.Struct, frozen=True, kw_only=True):
+    """A day of the market.
+
+    Fields
+    ------
+    utility_nano_per_wh, feed_in_nano_per_wh : the tariff in each slot; empty where it has no price
+    sessions : for this day, and for the next
+    session_at : the time of day at which sessions open; empty if the market has none
+    books : those that are matched, the latest first
+    open_books : the next that take orders, on today's page
+    totals : once its metering period is opened
+    """
+
+    day: date
+    start_s: int
+    slot_s: int
+    slots: int
+    energy: Energy
+    utility_nano_per_wh: list[int]
+    feed_in_nano_per_wh: list[int]
+    sessions: list[DaySession]
+    session_at: str
+    books: list[Book]
+    open_books: list[Slot]
+    totals: DayTotals | None
+
+
+def market_day(portal: Portal, day: date) -> MarketDay:
+    """Return what the utility's databases know of a day."""
+    slots, settings = portal.slots_of(day), portal.town.settings
+    try:
+        prices = portal.prices(slots)
+        utility, feed_in = prices.utility.tolist(), prices.feed_in.tolist()
+    except TariffError:  # the list of checks says so
+        utility, feed_in = [], []
+    journal = portal.records.journal(NOTES, without=Duty.SLOT)
+    notes = {each.subject_s: each.note for each in journal if each.duty is Duty.SESSION}
+    return MarketDay(
+        day=day,
+        start_s=slots.start,
+        slot_s=slots.step,
+        slots=len(slots),
+        energy=_energy(portal, day),
+        utility_nano_per_wh=utility,
+        feed_in_nano_per_wh=feed_in,
+        sessions=[_session(portal, each, notes) for each in (day, day + timedelta(days=1))],
+        session_at="" if settings.trading.coordination == "none" else settings.day.session,
+        books=portal.views.books(slots.start, slots.stop)[::-1],
+        open_books=[],
+        totals=next(iter(portal.views.totals(slots.start, slots.stop)), None),
+    )
+
+
+def with_ledger(figures: MarketDay, portal: Portal, client: Client) -> MarketDay:
+    """Add what only the ledger has: residuals, and open books. Raise `ClientError`."""
+    sessions = [
+        replace(each, convergence=_convergence(client, each.session.session_id)) if each.session else each
+        for each in figures.sessions
+    ]
+    settings, now_s = portal.town.settings, int(portal.now_s())
+    open_books = []
+    if figures.totals is not None and portal.local(now_s).date() == figures.day:
+        both = (*portal.slots_of(figures.day), *portal.slots_of(figures.day + timedelta(days=1)))
+        starts = [each for each in both if each - 60 * settings.trading.gate_closure_minutes > now_s]
+        asked = (SlotRef(market_id=settings.market_id, slot_start_s=each) for each in starts[:OPEN_BOOKS])
+        open_books = [client.evaluate("auction:read_slot", each, Slot) for each in asked]
+    return replace(figures, sessions=sessions, open_books=open_books)
+
+
+def _session(portal: Portal, day: date, notes: dict[int, str]) -> DaySession:
+    slots = portal.slots_of(day)
+    found = portal.views.sessions(slots.start, slots.stop)
+    last = max(found, key=lambda each: each.opened.height, default=None)
+    return DaySession(day=day, session=last, note=notes.get(slots.start, ""))
+
+
+def _convergence(client: Client, session_id: str) -> Convergence:
+    view = client.evaluate("transactive:read_session", SessionId(session_id=session_id), SessionView)
+    asked = PageOfRecords(session_id=session_id, limit=1_000)
+    residuals = list(list_all(client, "transactive:list_residuals", asked, Residual))
+    return Convergence(
+        converged=view.progress.converged,
+        primal_nano_kwh=[each.primal_nano_kwh for each in residuals],
+        dual_nano_per_kwh=[each.dual_nano_per_kwh for each in residuals],
+        primal_tolerance_nano_kwh=view.session.terms.primal_tolerance_nano_kwh,
+        dual_tolerance_nano_per_kwh=view.session.terms.dual_tolerance_nano_per_kwh,
+    )
+
+
+def _energy(portal: Portal, day: date) -> Energy:
+    slots = portal.slots_of(day)
+    homes = list(_readings(portal, day))
+    net_wh, known = np.zeros((len(homes), len(slots)), np.int64), np.zeros((len(homes), len(slots)), np.bool_)
+    for row, both in enumerate(homes):
+        for reading in both:
+            told = np.setdiff1d(np.arange(min(len(reading.net_wh), len(slots))), reading.missing).astype(int)
+            net_wh[row, told], known[row, told] = np.array(reading.net_wh, np.int64)[told], True
+    reporting = np.trim_zeros(known.sum(axis=0), "b")
+    net_wh = net_wh[:, : len(reporting)]
+    drawn, fed_in = net_wh.clip(min=0).sum(axis=0), -net_wh.clip(max=0).sum(axis=0)
+    net = drawn - fed_in
+    peak_wh = int(net.max(initial=0))
+    return Energy(
+        homes=len(homes),
+        reporting=reporting.tolist(),
+        drawn_wh=drawn.tolist(),
+        fed_in_wh=fed_in.tolist(),
+        from_grid_wh=int(net.clip(min=0).sum()),
+        to_grid_wh=-int(net.clip(max=0).sum()),
+        shared_wh=int(np.minimum(drawn, fed_in).sum()),
+        peak_w=peak_wh * 3_600 // slots.step,
+        peak_s=slots[int(net.argmax())] if peak_wh else 0,
+        peak_export_w=-int(net.min(initial=0)) * 3_600 // slots.step,
+    )
+
+
+def _readings(portal: Portal, day: date) -> Iterator[tuple[Reading, Reading]]:
+    """Yield what each home's devices have told of a day, and then what its meters have counted."""
+    slots = portal.slots_of(day)
+    live, drawn, fed_in = (
+        portal.records.readings(slots.start, slots.start + 1, source=source).get(slots.start, {})
+        for source in (Source.LIVE, Source.METER, Source.FEED_IN_METER)
+    )
+    for each in portal.records.households():
+        if each.takes_part(day):
+            yield live.get(each.home, Reading(net_wh=[])), metered(each, drawn, fed_in, len(slots))

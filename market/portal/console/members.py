@@ -1,0 +1,115 @@
+"""Members: the consortium's organisations, the money that each stands for, and what they owe each other."""
+
+from collections.abc import Iterable
+
+import msgspec
+from flask import Blueprint, Response
+
+from chaincode.accounts.records import Debt, Issuer, PageOfOrganisations
+from chaincode.api.records import decode
+from chaincode.governance.messages import AddOrganisation, PageRequest, Proposal, Validators
+from chaincode.registry import keys
+from chaincode.registry.records import Organisation
+from identity.parsing import parse
+from market.portal.answers import Answer, show
+from market.portal.console import exports
+from market.portal.console.ledger import read_ledger, unanswered
+from market.portal.context import the_portal
+from market.service.proofs import read_lineage
+from network.client import Client, ClientError, list_all
+
+bp = Blueprint("members", __name__)
+
+
+class Member(msgspec.Struct, frozen=True, kw_only=True):
+    """An organisation of the consortium.
+
+    Fields
+    ------
+    liable_nano, limit_nano : the money that it stands for, and how much the members allow
+    authority_ends_s : when the certificate of its authority ends
+    """
+
+    organisation: str
+    votes: int
+    validators: list[str]
+    liable_nano: int
+    limit_nano: int
+    authority_ends_s: int
+
+
+class MembersPage(msgspec.Struct, frozen=True, kw_only=True):
+    """The members, and their debts with positive amounts; without the ledger, `problem` says why."""
+
+    own: str
+    members: list[Member] = []
+    debts: list[Debt] = []
+    problem: str = ""
+
+
+@bp.get("/console/members", endpoint="show")
+@bp.get("/console/members.json", endpoint="as_json")
+def members() -> Answer[MembersPage]:
+    """Show the members, and what they owe each other."""
+    own = the_portal().town.settings.organisation
+    try:
+        with read_ledger() as reader:
+            figures = MembersPage(own=own, members=read_members(reader.client), debts=_debts(reader.client))
+    except ClientError as error:
+        figures = MembersPage(own=own, problem=unanswered(error))
+    return show("members.html", figures)
+
+
+@bp.get("/console/debts.csv")
+def debts_as_csv() -> Response:
+    """Return what the members owe each other."""
+    with read_ledger() as reader:
+        rows = [(each.debtor, each.creditor, each.amount_nano) for each in _debts(reader.client)]
+    return exports.table("debts", ("debtor", "creditor", "amount_nano"), rows)
+
+
+def read_members(client: Client) -> list[Member]:
+    """Return the organisations on the ledger, by name; raise `ClientError`."""
+    town = the_portal().town
+    validators = client.evaluate("governance:read_validators", None, Validators)
+    listed = list_all(client, "accounts:list_issuers", PageOfOrganisations(), Issuer)
+    issuers = {each.organisation: each for each in listed}
+    # No query lists members, so each name that the ledger mentions is looked up in the registry.
+    names = {town.settings.organisation, *validators.electors, *issuers, *_proposed(client)}
+    names |= {each.organisation for each in validators.seats}
+    proof = client.prove_state(
+        [("registry", keys.organisation(each)) for each in sorted(names)], read_lineage(town)
+    )
+    found = []
+    for each in (decode(value.value.encode(), Organisation) for value in proof.values):
+        seats = [seat for seat in validators.seats if seat.organisation == each.organisation]
+        issuer = issuers.get(each.organisation, Issuer(organisation=each.organisation))
+        votes = sum(seat.power for seat in seats) or int(each.organisation in validators.electors)
+        found.append(
+            Member(
+                organisation=each.organisation,
+                votes=votes,
+                validators=[seat.node for seat in seats],
+                liable_nano=issuer.liable_nano,
+                limit_nano=issuer.limit_nano,
+                authority_ends_s=parse(each.ca_certificate).not_after_s,
+            )
+        )
+    return found
+
+
+def _proposed(client: Client) -> Iterable[str]:
+    proposals = list_all(client, "governance:list_proposals", PageRequest(limit=50), Proposal)
+    return (each.action.organisation for each in proposals if isinstance(each.action, AddOrganisation))
+
+
+def _debts(client: Client) -> list[Debt]:
+    """Return each debt from the side that owes, the largest first."""
+    debts = [
+        each
+        if each.amount_nano > 0
+        else Debt(debtor=each.creditor, creditor=each.debtor, amount_nano=-each.amount_nano)
+        for each in list_all(client, "accounts:list_debts", PageOfOrganisations(), Debt)
+        if each.amount_nano
+    ]
+    return sorted(debts, key=lambda each: -each.amount_nano)

@@ -1,0 +1,224 @@
+"""The network: validators and their missed blocks, gateways with versions and disks, and certificates."""
+
+import time
+from collections import Counter
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from functools import partial
+from math import floor
+from typing import Final
+
+import msgspec
+from flask import Blueprint
+from msgspec.structs import replace
+
+from chaincode.governance.messages import PageRequest, UpgradeView, Validators
+from chaincode.governance.records import Incident, Seat, SeatStatus, address_of
+from market.portal.answers import Answer, show
+from market.portal.console.ledger import read_ledger, unanswered
+from market.portal.console.members import read_members
+from market.portal.context import the_portal
+from market.portal.language import gettext
+from market.service.health.files import key_ends_s
+from market.service.health.ledger import BLOCKS as DOWN_AFTER
+from market.service.health.ledger import ask_gateway
+from market.store.blocks import NOT_KEPT, Reader
+from network.chain.validators import Flag
+from network.client import Client, ClientError, LedgerBlock, Refused, list_all
+from network.wire.cometbft_pb2 import Block
+from wattloom import DAY_S
+from wattloom.health import Check, Part, State, state_by_days_left, state_of_disk
+
+bp = Blueprint("network", __name__)
+
+BLOCKS: Final = 100
+SIGNS_AFTER: Final = 2
+"""A seat signs from so many blocks after the one in which it was taken."""
+
+
+class ValidatorRow(msgspec.Struct, frozen=True, kw_only=True):
+    """A validator in the last blocks. A vote that came late is missing from a block too.
+
+    Fields
+    ------
+    blocks, missed : how many it should have signed, and how many of them lack its vote
+    last_signed_height : 0 if it has signed none of them
+    is_down : it has missed the newest ones, all in a row
+    """
+
+    node: str
+    organisation: str
+    status: SeatStatus
+    blocks: int
+    missed: int
+    proposed: int
+    last_signed_height: int
+    is_down: bool
+
+
+class GatewayRow(msgspec.Struct, frozen=True, kw_only=True):
+    """A gateway that the market uses; what it does not tell is 0 or empty."""
+
+    address: str
+    answers: bool
+    certificate_ends_s: int
+    node: str = ""
+    version: str = ""
+    known_rules: tuple[int, ...] = ()
+    height: int = 0
+    disk_free_bytes: int = 0
+    disk_total_bytes: int = 0
+    disk_state: State = State.OK
+
+
+class Certificate(msgspec.Struct, frozen=True, kw_only=True):
+    """A certificate, and how urgent it is to renew it."""
+
+    name: str
+    ends_s: int
+    days_left: int
+    state: State
+
+
+class Chain(msgspec.Struct, frozen=True, kw_only=True):
+    """The ledger as its gateways describe it; a solo ledger has no validators."""
+
+    chain_id: str
+    engine: str
+    genesis_hash: str
+    height: int
+    block_time_s: int
+    rules: UpgradeView
+    validators: list[ValidatorRow]
+    misbehaviour: list[Incident]
+
+
+class NetworkPage(msgspec.Struct, frozen=True, kw_only=True):
+    """The network; without an answer of the ledger, `chain` is None and `problem` says why.
+
+    Fields
+    ------
+    checks : those of the ledger, and of disks
+    certificates : the one that ends first comes first
+    """
+
+    chain: Chain | None
+    problem: str
+    checks: list[Check]
+    gateways: list[GatewayRow]
+    certificates: list[Certificate]
+
+
+@bp.get("/console/network", endpoint="show")
+@bp.get("/console/network.json", endpoint="as_json")
+def network() -> Answer[NetworkPage]:
+    """Show validators, gateways, disks and certificates."""
+    portal = the_portal()
+    checks = [each for each in portal.health.checks() if each.part is Part.LEDGER or each.name == "disk"]
+    chain, problem, ends_s = None, "", key_ends_s(portal.town)
+    with read_ledger() as reader:
+        with ThreadPoolExecutor(len(reader.addresses)) as pool:
+            gateways = list(
+                pool.map(partial(_gateway, reader, portal.ledger().ca_certificate), reader.addresses)
+            )
+        ends_s |= {f"the TLS certificate of {each.address}": each.certificate_ends_s for each in gateways}
+        newest = max(gateways, key=lambda each: each.height)
+        try:
+            if newest.answers:
+                with reader.client_of([newest.address]) as client:
+                    chain = _chain(client)
+                    members = read_members(client)
+                ends_s |= {f"the authority of {each.organisation}": each.authority_ends_s for each in members}
+            else:
+                problem = gettext("No gateway answers.")
+        except ClientError as error:
+            problem = unanswered(error)
+    figures = NetworkPage(
+        chain=chain, problem=problem, checks=checks, gateways=gateways, certificates=_certificates(ends_s)
+    )
+    return show("network.html", figures)
+
+
+def _gateway(reader: Reader, roots: bytes, address: str) -> GatewayRow:
+    asked = ask_gateway(roots, address)
+    row = GatewayRow(address=address, answers=False, certificate_ends_s=asked.certificate_ends_s or 0)
+    if (found := asked.found) is None:
+        return row
+    row = replace(
+        row, answers=True, version=found.version, known_rules=found.known_rules, height=found.height
+    )
+    with suppress(ClientError), reader.client_of([address]) as client:  # the checks tell why it refuses
+        if node := client.describe_node():
+            free, total = node.disk_free_bytes, node.disk_total_bytes
+            state = state_of_disk(free, total)
+            return replace(
+                row, node=node.name, disk_free_bytes=free, disk_total_bytes=total, disk_state=state
+            )
+    return row
+
+
+def _chain(client: Client) -> Chain:
+    ledger = client.describe()
+    seats = client.evaluate("governance:read_validators", None, Validators).seats
+    return Chain(
+        chain_id=ledger.chain_id,
+        engine=ledger.engine,
+        genesis_hash=ledger.genesis_hash.hex(),
+        height=ledger.height,
+        block_time_s=ledger.block_time_s,
+        rules=client.evaluate("governance:read_upgrade", None, UpgradeView),
+        validators=validator_rows(client, seats, ledger.height) if seats and ledger.height else [],
+        misbehaviour=list(list_all(client, "governance:list_misbehaviour", PageRequest(limit=50), Incident)),
+    )
+
+
+def validator_rows(client: Client, seats: list[Seat], height: int) -> list[ValidatorRow]:
+    """Count votes as the chain records them: each block holds those for the one before."""
+    signers: dict[int, set[bytes]] = {}
+    proposed = Counter[bytes]()
+    for stored in _last_blocks(client, height):
+        block = Block.FromString(stored.block)
+        proposed[block.header.proposer_address] += 1
+        if votes := block.last_commit.signatures:
+            signers[stored.height - 1] = {
+                each.validator_address for each in votes if each.block_id_flag != Flag.ABSENT
+            }
+    rows = []
+    for seat in seats:
+        address, first = address_of(seat.public_key), seat.since_height and seat.since_height + SIGNS_AFTER
+        due = [each for each in signers if each >= first and seat.status is SeatStatus.ACTIVE]
+        signed = [each for each in due if address in signers[each]]
+        rows.append(
+            ValidatorRow(
+                node=seat.node,
+                organisation=seat.organisation,
+                status=seat.status,
+                blocks=len(due),
+                missed=len(due) - len(signed),
+                proposed=proposed[address],
+                last_signed_height=max(signed, default=0),
+                is_down=len(due) >= DOWN_AFTER and not set(due[-DOWN_AFTER:]).intersection(signed),
+            )
+        )
+    return rows
+
+
+def _last_blocks(client: Client, height: int) -> Iterator[LedgerBlock]:
+    """Yield the last blocks; only the newest of a node that has just joined from a snapshot."""
+    try:
+        yield from client.blocks(max(1, height - BLOCKS + 1), to_height=height)
+    except Refused as refusal:
+        if refusal.code != NOT_KEPT:
+            raise
+        yield from client.blocks(height, to_height=height)
+
+
+def _certificates(ends_s: dict[str, int]) -> list[Certificate]:
+    portal = the_portal()
+    now_s = min(time.time(), portal.now_s()) if portal.town.is_simulated else time.time()
+    left_days = {name: (end_s - now_s) / DAY_S for name, end_s in ends_s.items() if end_s}
+    return [
+        Certificate(name=name, ends_s=ends_s[name], days_left=floor(days), state=state_by_days_left(days))
+        for name, days in sorted(left_days.items(), key=lambda each: each[1])
+    ]

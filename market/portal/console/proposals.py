@@ -1,0 +1,230 @@
+"""Proposals: what each would change, who has voted, and the command to vote. No voting key is here."""
+
+from typing import Any, Final
+
+import msgspec
+from flask import Blueprint, Response
+
+from chaincode.governance import messages as actions
+from chaincode.governance.messages import PageRequest, Parameters, Proposal, Status
+from chaincode.governance.records import Admission, Vote
+from market.portal.answers import Answer, show
+from market.portal.console import exports
+from market.portal.console.ledger import read_ledger, unanswered
+from market.portal.console.words import cents
+from market.portal.context import the_portal
+from market.portal.language import gettext
+from network.client import Client, ClientError, list_all
+from network.consortium.governance import view_proposal
+
+bp = Blueprint("proposals", __name__)
+
+CLOSED: Final = 30
+"""So many of the last closed proposals are shown; the export has all."""
+
+
+class Change(msgspec.Struct, frozen=True, kw_only=True):
+    """A parameter that an open proposal would change; `before` is None where the genesis states it."""
+
+    name: str
+    before: Any
+    after: Any
+
+
+class ShownProposal(msgspec.Struct, frozen=True, kw_only=True):
+    """A proposal, as its members need it to decide.
+
+    Fields
+    ------
+    effect : what happens if it passes
+    yes, no, needed : votes, one for each active validator; of an open proposal
+    awaited : electors who have not voted on an open proposal
+    commands : by which the utility votes for it and against it; empty if it cannot
+    """
+
+    number: int
+    status: Status
+    failure: str
+    organisation: str
+    text: str
+    opened_at_s: int
+    ends_at_s: int
+    action: Any
+    effect: str
+    changes: list[Change]
+    votes: list[Vote]
+    yes: int
+    no: int
+    needed: int
+    awaited: list[str]
+    commands: list[str]
+
+
+class ProposalsPage(msgspec.Struct, frozen=True, kw_only=True):
+    """Open proposals and the last closed ones, the newest first; without the ledger, `problem` says why."""
+
+    open: list[ShownProposal] = []
+    closed: list[ShownProposal] = []
+    problem: str = ""
+
+
+@bp.get("/console/proposals", endpoint="show")
+@bp.get("/console/proposals.json", endpoint="as_json")
+def proposals() -> Answer[ProposalsPage]:
+    """Show proposals with their effect and votes."""
+    try:
+        with read_ledger() as reader:
+            found = _all(reader.client)
+            closed = [each for each in found if each.status is not Status.OPEN][:CLOSED]
+            figures = ProposalsPage(
+                open=[_shown(reader.client, each) for each in found if each.status is Status.OPEN],
+                closed=[_shown(reader.client, each) for each in closed],
+            )
+    except ClientError as error:
+        figures = ProposalsPage(problem=unanswered(error))
+    return show("proposals.html", figures)
+
+
+@bp.get("/console/proposals.csv")
+def as_csv() -> Response:
+    """Return all proposals with their votes."""
+    with read_ledger() as reader:
+        found = [_shown(reader.client, each) for each in _all(reader.client)]
+    rows = (
+        (
+            each.number,
+            each.status.value,
+            each.organisation,
+            exports.iso(each.opened_at_s),
+            exports.iso(each.ends_at_s),
+            each.text,
+            each.effect,
+            msgspec.json.encode(each.action).decode(),
+            *(
+                " ".join(vote.organisation for vote in each.votes if vote.approve is side)
+                for side in (True, False)
+            ),
+        )
+        for each in found
+    )
+    columns = ("number", "status", "by", "opened", "ends", "text", "effect", "action", "for", "against")
+    return exports.table("proposals", columns, rows)
+
+
+def awaiting_vote(client: Client) -> list[ShownProposal]:
+    """Return the open proposals on which the utility can still vote; raise `ClientError`."""
+    found = (_shown(client, each) for each in _all(client) if each.status is Status.OPEN)
+    return [each for each in found if each.commands]
+
+
+def _all(client: Client) -> list[Proposal]:
+    return list(list_all(client, "governance:list_proposals", PageRequest(limit=50), Proposal))[::-1]
+
+
+def _shown(client: Client, listed: Proposal) -> ShownProposal:
+    view = view_proposal(client, listed.number)
+    proposal, voted = view.proposal, {each.organisation for each in view.votes}
+    is_open = proposal.status is Status.OPEN
+    awaited = [each for each in view.electors if each not in voted] if is_open else []
+    return ShownProposal(
+        number=proposal.number,
+        status=proposal.status,
+        failure=proposal.failure,
+        organisation=proposal.organisation,
+        text=proposal.text,
+        opened_at_s=proposal.opened_at_s,
+        ends_at_s=proposal.expires_at_s if is_open else proposal.closed_at_s,
+        action=msgspec.to_builtins(proposal.action),
+        effect=effect_of(proposal.action),
+        changes=_changes(client, proposal.action) if is_open else [],
+        votes=view.votes,
+        yes=view.yes,
+        no=view.no,
+        needed=view.needed,
+        awaited=awaited,
+        commands=_commands(proposal.number) if the_portal().town.settings.organisation in awaited else [],
+    )
+
+
+def _commands(number: int) -> list[str]:
+    """Return the two commands; a number and the utility's own name are all that goes into them."""
+    settings = the_portal().town.settings
+    if settings.ledger.gateways:
+        vote = f"wattloom network vote NETWORK {number} --as {settings.organisation}"
+        return [vote, f"{vote} --against"]
+    submit = "wattloom submit governance:vote --town TOWN --as ADMIN"
+    return [f"""{submit} '{{"number": {number}, "approve": {side}}}'""" for side in ("true", "false")]
+
+
+def _changes(client: Client, action: actions.Action) -> list[Change]:
+    """Return what differs from today; a group is set as a whole, so also fields that nobody meant."""
+    if not isinstance(action, actions.SetParameters):
+        return []
+    present = msgspec.to_builtins(client.evaluate("governance:read_parameters", None, Parameters))
+    groups = {name: each for name, each in msgspec.to_builtins(action).items() if isinstance(each, dict)}
+    return [
+        Change(name=f"{group}.{name}", before=before, after=after)
+        for group, fields in groups.items()
+        for name, after in fields.items()
+        if (before := (present[group] or {}).get(name)) != after
+    ]
+
+
+def effect_of(action: actions.Action) -> str:
+    """Say what happens when an action is carried out."""
+    fields = {name: getattr(action, name) for name in action.__struct_fields__}
+    sentences: dict[type, str] = {
+        actions.AddOrganisation: gettext("%(organisation)s becomes a member, and can read the ledger."),
+        actions.RemoveOrganisation: gettext(
+            "%(organisation)s is removed with its validators, and its homes can no longer trade."
+        ),
+        actions.AddManufacturer: gettext("Meters of the manufacturer %(manufacturer)s are trusted."),
+        actions.AddValidator: gettext(
+            "The node %(node)s of %(organisation)s is offered a validator's seat, and with it a vote."
+        ),
+        actions.RemoveValidator: gettext(
+            "The node %(node)s loses its validator's seat, and its organisation that vote."
+        ),
+        actions.ReinstateValidator: gettext("The node %(node)s is offered its seat again."),
+        actions.SetParameters: gettext("Parameters of the ledger change for all members."),
+        actions.CancelUpgrade: gettext("The planned upgrade is cancelled."),
+    }
+    said = [sentences.get(type(action), "") % fields]
+    match action:
+        case actions.AddValidator(instead_of=str(node)):
+            said.append(gettext("The seat of %(node)s ends then.", node=node))
+        case actions.ReinstateValidator(public_key=bytes()):
+            said.append(gettext("It gets a new key."))
+        case actions.SetObservers():
+            is_open = action.admission is Admission.OPEN
+            said.append(
+                gettext("Any node may follow the ledger.")
+                if is_open
+                else gettext("Only listed nodes may follow the ledger.")
+            )
+            said.append(
+                gettext(
+                    "The list gains %(added)s and loses %(removed)s.",
+                    added=len(action.add),
+                    removed=len(action.remove),
+                )
+            )
+        case actions.SetIssuingLimit():
+            said.append(
+                gettext(
+                    "%(organisation)s may be liable for up to %(amount)s.",
+                    organisation=action.organisation,
+                    amount=cents(action.limit_nano),
+                )
+            )
+        case actions.Upgrade():
+            contracts = [f"Wattloom {action.version}"] if action.version else []
+            contracts += [f"{name} {version}" for name, version in action.plugins.items()]
+            said.append(
+                gettext(
+                    "From block %(height)s on, these rules hold: %(rules)s. A node without them stops.",
+                    height=action.from_height,
+                    rules=", ".join(contracts),
+                )
+            )
+    return " ".join(said).strip() or type(action).__name__

@@ -1,0 +1,138 @@
+"""The console's numbers and times, and the ledger's records as people read them."""
+
+from contextlib import suppress
+from datetime import date
+from decimal import Decimal
+from typing import Any, Final
+
+import msgspec
+from babel.numbers import format_decimal
+
+from chaincode.api import Int64Array
+from market.portal.context import the_portal
+from market.portal.language import gettext, locale
+from market.store.indexer import PARTY
+from market.tariffs.tariff import TariffError
+from network.describing.results import SCALES, TIMES_S
+
+DEEPEST: Final = 20
+"""Deeper JSON is shown as text."""
+
+YEARS: Final = range(1971, 2200)
+
+PACKED: Final = (*(end for end, _, _ in SCALES), "weights")
+"""Text in a field whose name ends so is a packed array. Events have no schema that would tell."""
+
+
+class Problem(Exception):
+    """A page cannot be shown; the sentence is for the operator, and `status` is HTTP's."""
+
+    def __init__(self, sentence: str, status: int = 400) -> None:
+        super().__init__(sentence)
+        self.status = status
+
+
+def day_of_text(text: str) -> date | None:
+    """Return a day as somebody has typed it, None for no text; raise `Problem`."""
+    with suppress(ValueError):
+        if not text or (day := date.fromisoformat(text)).year in YEARS:
+            return day if text else None
+    raise Problem(gettext("Write a day as 2026-05-04."))
+
+
+def decoded(data: bytes) -> Any:  # noqa: ANN401 - any JSON
+    """Return a record of the ledger with its packed arrays as lists; what is no JSON, as text."""
+    if not data:
+        return None
+    try:
+        return _unpacked("", msgspec.json.decode(data), DEEPEST)
+    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+        return data.decode(errors="replace")
+
+
+def _unpacked(name: str, value: object, depth: int) -> object:
+    if depth < 0:
+        raise RecursionError
+    if isinstance(value, dict):
+        return {key: _unpacked(key, each, depth - 1) for key, each in value.items()}
+    if isinstance(value, list):
+        return [_unpacked(name, each, depth - 1) for each in value]
+    if isinstance(value, str) and name.endswith(PACKED):
+        with suppress(ValueError):
+            return list(Int64Array.unpack(value))
+    return value
+
+
+def field_text(name: str, value: object) -> str:
+    """Return a field's value in the unit that people use, exactly; its name tells the ledger's unit."""
+    if isinstance(value, str):
+        return plain(value)
+    if type(value) is not int:
+        return msgspec.json.encode(value).decode()
+    if name == "rho_nano":  # a penalty, and no money
+        return str(value)
+    for end, places, unit in SCALES:
+        if name.endswith(end):
+            is_energy = unit == " kWh"
+            exact = _exact(value, places, "#,##0" if is_energy else "#,##0.00")
+            return f"{exact} {'kWh' if is_energy else _currency() + unit.replace(' per ', '/')}".strip()
+    if name.endswith("_s"):
+        return moment(value) if value in TIMES_S else f"{value} s"
+    return str(value)
+
+
+def plain(text: str) -> str:
+    """Return a member's words without characters that hide or reorder what stands around them."""
+    return "".join(
+        each if each.isprintable() else " " if each.isspace() else "\N{REPLACEMENT CHARACTER}"
+        for each in text
+    )
+
+
+def is_party(value: object) -> bool:
+    """Tell whether a value has the form of a party id."""
+    return isinstance(value, str) and PARTY.fullmatch(f'"{value}"'.encode()) is not None
+
+
+def cents(nano: int) -> str:
+    """Return an amount, rounded to cents."""
+    rounded = Decimal(nano).scaleb(-9).quantize(Decimal("0.01")) + 0
+    return f"{format_decimal(rounded, '#,##0.00', locale=locale())} {_currency()}".strip()
+
+
+def per_kwh(nano_per_wh: int) -> str:
+    """Return a price with four decimals."""
+    price = format_decimal(Decimal(nano_per_wh).scaleb(-6), "#,##0.0000", locale=locale())
+    return f"{price} {_currency()}".strip()
+
+
+def count(value: int) -> str:
+    """Return a whole number with its thousands apart."""
+    return str(format_decimal(value, locale=locale()))
+
+
+def size(in_bytes: int) -> str:
+    """Return a size on disk."""
+    return f"{format_decimal(in_bytes / 1e9, '#,##0.0', locale=locale())} GB"
+
+
+def moment(at_s: int) -> str:
+    """Return a time in the community's time zone, to the second."""
+    return f"{the_portal().local(at_s):%Y-%m-%d %H:%M:%S}"
+
+
+def _exact(value: int, places: int, pattern: str) -> str:
+    scaled = Decimal(value).scaleb(-places)
+    return str(format_decimal(scaled, pattern, locale=locale(), decimal_quantization=False))
+
+
+def _currency() -> str:
+    """Return the tariff's currency; the console has to open while the tariff is missing."""
+    try:
+        return the_portal().currency
+    except TariffError:
+        return ""
+
+
+WORDS: Final = (field_text, plain, is_party, cents, per_kwh, count, size, moment)
+"""What templates see."""

@@ -1,0 +1,82 @@
+"""Visits: a home sees when staff or an auditor opened its pages."""
+
+from typing import Final
+
+import msgspec
+from flask import Blueprint, Response, current_app, g, request
+
+from market.portal.answers import Answer, show
+from market.portal.context import own_household, the_account, the_portal
+from market.portal.language import gettext
+from market.portal.people.accounts import OFFICE
+from market.portal.people.visits import Visit
+
+bp = Blueprint("visits", __name__)
+
+SHOW_NO_HOME: Final = frozenset({"homes", "console", "account", "sign_in"})
+"""Blueprints that show nothing of the chosen home. A new one counts as a visit until it stands here."""
+
+LEDGER: Final = "ledger"
+SHOWN: Final = 500
+
+
+class SeenVisit(msgspec.Struct, frozen=True, kw_only=True):
+    """When somebody of the utility opened a part of the pages; the utility knows who it was."""
+
+    at_s: int
+    role: str
+    part: str
+
+
+class VisitsPage(msgspec.Struct, frozen=True, kw_only=True):
+    """The last visits of the past year, the newest first."""
+
+    visits: list[SeenVisit]
+
+
+@bp.get("/home/visits", endpoint="show")
+@bp.get("/home/visits.json", endpoint="as_json")
+def visits() -> Answer[VisitsPage]:
+    """Show when staff or an auditor opened the home's pages."""
+    return show("visits.html", VisitsPage(visits=visits_to(own_household().home, SHOWN)))
+
+
+@bp.app_template_global()
+def visits_to(home: str, most: int) -> list[SeenVisit]:
+    """Return the last visits to a home, as the home may see them."""
+    found = the_portal().accounts.visits.newest(home=home, most=most)
+    return [SeenVisit(at_s=each.at_s, role=each.role, part=each.part) for each in found]
+
+
+@bp.app_template_global()
+def part_name(part: str) -> str:
+    """Return what people call a part of a home's pages."""
+    names = {
+        "today": gettext("Today"),
+        "market": gettext("Market"),
+        "money": gettext("Money"),
+        "home": gettext("Home"),
+        "data": gettext("Download of all data"),
+        LEDGER: gettext("Search of the ledger"),
+    }
+    return names.get(part, part)
+
+
+def note_visit(home: str, part: str) -> None:
+    """Log that who asks has opened something of a home."""
+    portal, account = the_portal(), the_account()
+    portal.accounts.visits.note(
+        Visit(home=home, at_s=int(portal.now_s()), visitor=account.name, role=account.role.value, part=part)
+    )
+
+
+@bp.after_app_request
+def _note(response: Response) -> Response:
+    """Log a visit before its page leaves; a page whose visit cannot be logged is not shown."""
+    account, view = g.get("account"), current_app.view_functions.get(request.endpoint or "")
+    if account is None or account.role not in OFFICE or not account.home or response.status_code != 200:
+        return response
+    if request.blueprints and request.blueprints[-1] not in SHOW_NO_HOME and not hasattr(view, "is_public"):
+        part = request.path.split("/")[1].partition(".")[0]
+        note_visit(account.home, "data" if request.path == "/home/data.zip" else part)
+    return response

@@ -1,0 +1,52 @@
+"""The log of visits: when staff or an auditor opened a home's pages."""
+
+from typing import Final
+
+import msgspec
+from sqlalchemy import bindparam, delete, insert, select
+
+from market.portal.database import visits
+from wattloom import DAY_S, databases
+
+KEPT_S: Final = 366 * DAY_S
+TOGETHER_S: Final = 900
+"""An open page loads itself again and again; within a quarter hour that is one visit."""
+
+
+class Visit(msgspec.Struct, frozen=True, kw_only=True):
+    """A visit to a part of a home's pages: today, market, money, home, data, or ledger."""
+
+    home: str
+    at_s: int
+    visitor: str
+    role: str
+    part: str
+
+
+_KEY: Final = ("home", "quarter_s", "visitor", "part")
+_KNOWN: Final = select(visits.c.at_s).where(*(visits.c[name] == bindparam(name) for name in _KEY))
+
+
+class Visits:
+    """The table of visits."""
+
+    def __init__(self, database: databases.Database) -> None:
+        self._database = database
+
+    def note(self, visit: Visit) -> None:
+        """Keep a visit, and forget those of over a year ago."""
+        row = msgspec.structs.asdict(visit) | {"quarter_s": visit.at_s - visit.at_s % TOGETHER_S}
+        key = {name: row[name] for name in _KEY}
+        if self._database.rows(_KNOWN, **key):
+            return
+        with self._database.writing() as connection:
+            connection.execute(delete(visits).where(visits.c.at_s < visit.at_s - KEPT_S))
+            if connection.execute(_KNOWN, key).first() is None:
+                connection.execute(insert(visits), row)
+
+    def newest(self, *, home: str | None = None, most: int | None = None) -> list[Visit]:
+        """Return the visits to a home, or to all homes, the last first."""
+        found = select(*(visits.c[name] for name in Visit.__struct_fields__))
+        found = found if home is None else found.where(visits.c.home == home)
+        rows = self._database.rows(found.order_by(visits.c.at_s.desc(), *visits.primary_key).limit(most))
+        return [Visit(**row._asdict()) for row in rows]

@@ -1,0 +1,100 @@
+"""The console of a new town on four real validators, and of towns that releases have stored."""
+
+import shlex
+import time
+from contextlib import ExitStack, closing, contextmanager
+from dataclasses import replace
+
+import pytest
+
+from market.portal.app import create_app
+from market.portal.console.ledger import index_blocks
+from market.portal.context import Portal
+from market.portal.people.accounts import Accounts, Role
+from market.service.ledger import endpoint_of
+from market.service.town import Town
+from market.service.views import open_views
+from market.store.views import Views
+from network.client import Client
+from network.consortium import processes
+from network.consortium.checks import with_free_ports
+from network.consortium.create import create_network
+from network.consortium.spec import parse_spec
+from tests.market.portal.conftest import patient_portal, with_ledger
+from tests.market.portal.test_console import signed_in
+from tests.network.waiting import wait_for
+from tests.releases.shell import RELEASES, run, unpack
+
+pytestmark = pytest.mark.long
+
+
+@contextmanager
+def portal_of(town, now_s=time.time):
+    with ExitStack() as stack, patient_portal():
+        opened = (town.records(), open_views(town), Accounts(town.accounts_url))
+        records, views, accounts = (stack.enter_context(closing(each)) for each in opened)
+        yield Portal(town, records, Views(views), accounts, now_s, lambda: endpoint_of(town))
+
+
+@contextmanager
+def town_on_network(folder):
+    """Yield a network, with one open proposal, and the portal of a town without homes."""
+    spec = parse_spec("{organisations: [north, east, south, west], parameters: {heartbeat_s: 1}}")
+    network = create_network(with_free_ports(spec), folder / "net")
+    (folder / "limit.json").write_text(
+        '{"type": "set_issuing_limit", "organisation": "east", "limit_nano": 9000000000000}'
+    )
+    try:
+        processes.start(network.nodes())
+        run(f"market init {folder}/town --network {folder}/net --organisation north")
+        run(f"network propose {folder}/net {folder}/limit.json --as east")
+        with portal_of(Town(folder / "town")) as portal:
+            yield network, portal
+    finally:
+        processes.stop(network.nodes())
+
+
+def test_the_console_names_a_validator_that_is_down_and_its_command_votes(engine_program, tmp_path):
+    with town_on_network(tmp_path) as (network, portal):
+        staff = signed_in(create_app(portal), portal, Role.STAFF)
+        gateways = staff.get("/console/network.json").json["gateways"]
+        assert sorted(each["node"] for each in gateways) == ["east-1", "north-1", "south-1", "west-1"]
+        assert all(0 < each["disk_free_bytes"] < each["disk_total_bytes"] for each in gateways)
+        endpoint = portal.ledger()
+        with Client(endpoint.addresses, ca_certificate=endpoint.ca_certificate) as stranger:
+            assert stranger.describe_node() is None
+
+        [proposal] = wait_for(lambda: staff.get("/console.json").json["proposals"], "the proposal waits")
+        run(shlex.join(shlex.split(proposal["commands"][0])[1:]).replace("NETWORK", str(network.path)))
+        wait_for(lambda: not staff.get("/console.json").json["proposals"], "the vote is counted")
+        [proposal] = staff.get("/console/proposals.json").json["open"]
+        assert (proposal["yes"], proposal["needed"], proposal["awaited"]) == (1, 3, ["east", "south", "west"])
+
+        index_blocks(portal)
+        [vote] = staff.get("/console/explorer.json?q=north.admin").json["entries"]
+        block = staff.get(f"/console/blocks/{vote['height']}.json").json
+        assert block["is_verified"]
+        assert {block["proposer"], *block["signers"]} <= {each["node"] for each in gateways}
+
+        processes.stop([each for each in network.nodes() if each.name == "west-1"])
+
+        def down():
+            rows = staff.get("/console/network.json").json["chain"]["validators"]
+            return [each["node"] for each in rows if each["is_down"] and each["missed"] >= 8]
+
+        wait_for(lambda: down() == ["west-1"], "west-1 alone is shown as down")
+        assert "does not sign" in staff.get("/console/network").text
+
+
+@pytest.mark.parametrize("release", RELEASES)
+def test_the_ledger_of_a_stored_town_is_indexed_from_its_first_block(release, tmp_path):
+    town = Town(unpack(f"{release}/stored.tar.xz", tmp_path, "town") / "town" / "town")
+    with portal_of(town) as opened:
+        now_s, party = opened.records.last_entry().at_s, town.party("home0002")
+        with with_ledger(replace(opened, now_s=lambda: now_s)) as portal:
+            index_blocks(portal)
+        found = portal.views.search.entries(most=10_000, party_id=party)
+        billed = {each.billed.tx_id for each in portal.views.bills(party, 0, 2**40)}
+    assert billed
+    assert billed <= {each.tx_id for each in found}
+    assert all(each.caller for each in found if each.tx_id)
