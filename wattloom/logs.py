@@ -17,7 +17,7 @@ class Log:
         import structlog
 
         if _on_first_line and not structlog.is_configured():
-            configure()
+            configure(as_sentences=True)
         return getattr(structlog.get_logger(), method)
 
 
@@ -41,17 +41,29 @@ class _Patient:
 
 
 def configure_on_first_line() -> None:
-    """Let the first line that is logged configure the log, unless `configure` was called before."""
+    """Let a command tell people of its warnings in sentences, unless it is a server and calls `configure`."""
     global _on_first_line
     _on_first_line = True
 
 
-def configure(level: str = "warning") -> None:
-    """Log from `level` on: lines for people on a terminal, JSON elsewhere."""
+def _sentence(_logger: object, _method: str, line: dict[str, Any]) -> str:
+    """Return a line of the log as commands word their own warnings."""
+    del line["timestamp"]
+    parts = [line.pop("level"), line.pop("event"), line.pop("reason", "")]
+    tracebacks = [line.pop(name) for name in ("exception", "traceback") if name in line]
+    facts = ", ".join(f"{name} {value}" for name, value in line.items())
+    told = ": ".join(map(str, filter(None, parts))) + (f" ({facts})" if facts else "")
+    return "\n".join(["".join(each if each.isprintable() else "?" for each in told), *tracebacks])
+
+
+def configure(level: str = "warning", *, as_sentences: bool = False) -> None:
+    """Log from `level` on: lines for people on a terminal, JSON elsewhere; or sentences, without times."""
     import structlog
 
     finish: list[Any] = [structlog.processors.format_exc_info, structlog.processors.JSONRenderer()]
-    if sys.stderr.isatty():
+    if as_sentences:
+        finish = [structlog.processors.format_exc_info, _sentence]
+    elif sys.stderr.isatty():
         finish = [structlog.dev.ConsoleRenderer(exception_formatter=structlog.dev.plain_traceback)]
     structlog.configure(
         processors=[

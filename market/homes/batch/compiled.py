@@ -80,7 +80,7 @@ def _folder(base: str) -> Path:
     version = hashlib.sha256(b"".join(contents)).hexdigest()[:16]
     folder = Path(base or cache_folder() / "compiled") / version
     if not folder.exists():
-        log.warning("compiling the home solver", once="per version and user", seconds=10, kept=str(folder))
+        log.warning(f"compiling the home solver, which takes about ten seconds once; it is kept in {folder}")
     return folder
 
 
