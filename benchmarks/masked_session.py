@@ -120,7 +120,9 @@ class Street(MemoryLedger):
             home = RegisteredHome(party_id=party_id, limit_wh=14_000)
             self.submit(caller("town.office", "registrar"), "registry:register_home", home)
 
-    def open_day(self, slots: range, tariff: SlotTariff, start_price_per_kwh: FloatArray) -> str:
+    def open_day(
+        self, slots: range, tariff: SlotTariff, start_price_per_kwh: FloatArray, *, keeps_peak: bool = False
+    ) -> str:
         """Open a period and its session as the service does; return the session's id."""
         period = OpenPeriod(
             slot_start_s=slots.start,
@@ -139,6 +141,7 @@ class Street(MemoryLedger):
             agents=sorted(self.parties[: self.agents]),
             terms=terms,
             within_s=900,
+            keeps_peak=keeps_peak,
         )
         self.submit(HOST, "transactive:open_masked", opening)
         return opening.session_id

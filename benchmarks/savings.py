@@ -21,11 +21,15 @@ from msgspec.structs import asdict, replace
 
 from chaincode.api import Int64Array
 from chaincode.metering.records import Period
+from chaincode.transactive.congestion import plan_of
+from chaincode.transactive.grid_limits import per_slot_wh
+from chaincode.transactive.grid_records import ALL, Congestion, DayLimits, GroupDay, Limited, Window
 from market.agents.agent import Agent
 from market.agents.alone import relive_alone
 from market.agents.balance import Balance
 from market.agents.batch import TICKS, begin_slot, close_slots, live_through, observe, signal_in
 from market.agents.consent import WITH_BALANCE
+from market.agents.envelopes import Envelopes, envelopes_of
 from market.agents.household import Household
 from market.agents.ledger import Alone, shared_prices_of
 from market.agents.outlook import day_problems
@@ -33,8 +37,6 @@ from market.agents.simulated import SimulatedDevices, Surroundings
 from market.agents.store import MemoryStore, Source
 from market.billing.billed import BilledPeriod
 from market.billing.key import SharingKey, make_period
-from market.coordination.homes import Homes, run_in_process
-from market.coordination.questions import NotConverged
 from market.homes.checks import FloatArray
 from market.homes.home import Home
 from market.local_time import Ints
@@ -42,7 +44,9 @@ from market.replay.baselines import bill_in_memory
 from market.replay.result import TownResult, by_month, month_result
 from market.replay.town import EXAMPLE_TARIFF, Replayed, open_town
 from market.service.agenda import moment_s
-from market.units import NANO, WH_PER_KWH, to_wh
+from market.transactive.hosted_plan import HostedPlan, plan_hosted
+from market.transactive.terms import masked_terms
+from market.units import NANO, WH_PER_KWH, to_pico, to_wh
 
 RESTLESS_S: Final = 300
 RESTLESS_SHAPES: Final = (2.0, 16.0)
@@ -51,9 +55,28 @@ RESTLESS_SHAPES: Final = (2.0, 16.0)
 
 @dataclass(slots=True)
 class Sessions(Alone):
-    """A `Ledger` in memory: each day's joint plan, (N, T) Wh, and the period that has its price."""
+    """A `Ledger` in memory: each day's joint plan, (N, T) Wh, and the period that has its price.
+
+    Attributes
+    ----------
+    windows : the limits of all homes together
+    limited : each day's limits with its plan, and each home's planned flow
+    """
 
     planned: dict[date, tuple[Ints, Period]] = field(default_factory=dict)
+    windows: Sequence[Window] = ()
+    limited: dict[date, tuple[DayLimits, dict[str, list[int]]]] = field(default_factory=dict)
+
+    def stated(self, day: date, *, homes: int) -> Limited:
+        """Return the limits of a day."""
+        imports, exports = per_slot_wh(self.windows, self.calendar.slots_of(day))
+        return Limited(group=ALL, homes=[], size=homes, import_wh=imports, export_wh=exports)
+
+    async def envelopes(self, homes: Sequence[Household], day: date, /, *, ask: bool = True) -> Envelopes:  # noqa: ARG002 - the port's
+        """Return each home's share of the limits."""
+        unplanned = DayLimits(groups=[GroupDay(limits=self.stated(day, homes=len(homes)))])
+        limits, flows_wh = self.limited.get(day, (unplanned, {}))
+        return envelopes_of(limits, [each.home for each in homes], flows_wh, len(self.calendar.slots_of(day)))
 
     async def plans(self, homes: Sequence[Household], day: date, /) -> Ints:
         """Return the day's joint plan; zero without one."""
@@ -70,14 +93,33 @@ def _restless(energy_wh: Ints, parts: int, shape: float, chance: np.random.Gener
     return np.diff(np.rint(shares * energy_wh[:, None]), prepend=0).astype(np.int64).ravel()
 
 
+def _as_read(stated: Limited, joint: HostedPlan, *, slot_s: int) -> DayLimits:
+    """Return what the contract shows of a session that has confirmed a plan."""
+    congestion = Congestion(
+        price_pico_per_kwh=Int64Array(map(to_pico, joint.congestion_per_kwh[ALL].tolist())),
+        flow_wh=Int64Array(to_wh(joint.flow_kwh.sum(axis=0)).tolist()),
+        peak_wh=joint.peak_wh,
+    )
+    plan = plan_of(stated, joint.groups, congestion, slot_s=slot_s)
+    return DayLimits(groups=[GroupDay(limits=stated, plan=plan)], is_over=True)
+
+
 class TownInMemory:
     """The homes of a replay that has not begun, with agents, simulated devices and no service; see `main`."""
 
     def __init__(
-        self, replayed: Replayed, *, resale: bool = False, live_balance: bool = False, restless: bool = False
+        self,
+        replayed: Replayed,
+        *,
+        resale: bool = False,
+        live_balance: bool = False,
+        restless: bool = False,
+        may_raise_peak: bool = False,
+        limits: Sequence[Window] = (),
     ) -> None:
         self.replayed, self.settings = replayed, replayed.town.settings
-        self.ledger = Sessions(self.settings.calendar, replayed.town.tariff(), resale)
+        self.ledger = Sessions(self.settings.calendar, replayed.town.tariff(), resale, windows=limits)
+        self.keeps_peak = not may_raise_peak
         records, measured = replayed.town.records(), replayed.measured
         self.homes = [
             replace(each, consents=WITH_BALANCE) if live_balance else each for each in records.households()
@@ -101,8 +143,14 @@ class TownInMemory:
             devices = SimulatedDevices(home, around, at_s=replayed.start_s)
             self.agents.append(Agent(home, self.ledger, self.store, devices))
 
-    def months(self) -> Iterator[tuple[date, TownResult]]:
-        """Live through all days; yield the first day and the result of each calendar month."""
+    def months(self, alone_as: "TownInMemory | None" = None) -> Iterator[tuple[date, TownResult]]:
+        """Live through all days; yield the first day and the result of each calendar month.
+
+        The homes' days alone are taken from `alone_as`, if a town of the same homes has lived them before.
+        """
+        known = {} if alone_as is None else alone_as.store.readings(0, 2**62, source=Source.ALONE)
+        for start_s, told in known.items():
+            self.store.put_readings(start_s, told, source=Source.ALONE)
         first, alone = self.replayed.first, Alone(self.ledger.calendar, self.ledger.tariff)
         observe(self.agents, self.replayed.start_s)
         asyncio.run(self._live(first - timedelta(days=1)))
@@ -110,7 +158,8 @@ class TownInMemory:
             billed = []
             for day in days:
                 asyncio.run(self._live(day))
-                relive_alone(self.homes, alone, self.store, day)
+                if not known:
+                    relive_alone(self.homes, alone, self.store, day)
                 billed += self._bill(day)
             yield days[0], month_result(self.homes, alone, self.store, days, billed)
 
@@ -131,16 +180,20 @@ class TownInMemory:
         return day_problems(self.agents, self.settings.slots_of(day), at_s=at_s)
 
     def _plan_together(self, day: date, at_s: int) -> None:
-        homes = Homes(self.problems(day, at_s))
-        try:
-            price_per_kwh = run_in_process(homes).outcome.price_per_kwh
-        except NotConverged:  # the service would iterate on the ledger, so this understates its saving
+        homes, slots = self.problems(day, at_s), self.settings.slots_of(day)
+        names, stated = [each.home_id for each in homes], self.ledger.stated(day, homes=len(homes))
+        terms = masked_terms(homes[0].tariff, slots, homes=len(homes), start_price_per_kwh=np.zeros(1))
+        joint = plan_hosted(homes, names, [stated], terms, keeps_peak=self.keeps_peak)
+        if joint is None:  # the service would iterate on the ledger, so this understates its saving
             typer.echo(f"{day}: no joint plan was found, so homes only share", err=True)
             nothing_wh = np.zeros((len(self.homes), len(self.settings.slots_of(day))), dtype=np.int64)
             self.ledger.planned[day] = nothing_wh, self._period(day, np.zeros(0, dtype=np.int64))
             return
-        plan_nano_per_wh = np.rint(price_per_kwh * NANO / WH_PER_KWH).astype(int)
-        self.ledger.planned[day] = to_wh(homes.trade_kwh), self._period(day, plan_nano_per_wh)
+        plan_nano_per_wh = np.rint(joint.price_per_kwh * NANO / WH_PER_KWH).astype(int)
+        self.ledger.planned[day] = to_wh(joint.trade_kwh), self._period(day, plan_nano_per_wh)
+        if joint.groups:
+            flows_wh = dict(zip(names, to_wh(joint.flow_kwh).tolist(), strict=True))
+            self.ledger.limited[day] = _as_read(stated, joint, slot_s=slots.step), flows_wh
 
     def _period(self, day: date, plan_nano_per_wh: Ints) -> Period:
         town, slots = self.replayed.town, self.settings.slots_of(day)
@@ -155,8 +208,8 @@ class TownInMemory:
             plan_nano_per_wh=Int64Array(plan_nano_per_wh.tolist()),
         )
 
-    def peaks_kw(self) -> dict[str, tuple[float, float]]:
-        """Return the community's highest draw and feed-in in a slot so far, in the market and alone."""
+    def flows_kw(self) -> dict[str, FloatArray]:
+        """Return the community's import less export in each slot so far, in the market and alone."""
         first_s, found = self.settings.slots_of(self.replayed.first).start, {}
         lived = self.store.readings(first_s, 2**62, source=Source.LIVE)
         for way, source in (("market", Source.LIVE), ("alone", Source.ALONE)):
@@ -165,9 +218,13 @@ class TownInMemory:
                 np.sum([each.net_wh for each in (told | days.get(start_s, {})).values()], axis=0)
                 for start_s, told in lived.items()
             ]
-            net_kw = np.concatenate(net_wh) * 3600 / WH_PER_KWH / self.settings.slot_s
-            found[way] = round(float(net_kw.max()), 1), round(-float(net_kw.min()), 1)
+            found[way] = np.concatenate(net_wh) * 3600 / WH_PER_KWH / self.settings.slot_s
         return found
+
+    def peaks_kw(self) -> dict[str, tuple[float, float]]:
+        """Return the community's highest draw and feed-in in a slot so far, in the market and alone."""
+        flows = self.flows_kw().items()
+        return {way: (round(float(kw.max()), 1), round(-float(kw.min()), 1)) for way, kw in flows}
 
     def _bill(self, day: date) -> list[BilledPeriod]:
         town, slots, period = self.replayed.town, self.settings.slots_of(day), self.ledger.planned[day][1]
@@ -203,11 +260,18 @@ def main(
         bool,
         typer.Option(help="Add noise within each slot, and steer by readings that are five minutes old."),
     ] = False,
+    may_raise_peak: Annotated[bool, typer.Option(help="Plan without the peak rule.")] = False,
 ) -> None:
     """Print a line of JSON for each month, and one for all of them."""
     with tempfile.TemporaryDirectory(prefix="wattloom-") as scratch:
         replayed = open_town(Path(scratch) / "town", data, days=days, tariff=tariff, most_homes=homes)
-        town = TownInMemory(replayed, resale=resale, live_balance=live_balance, restless=restless)
+        town = TownInMemory(
+            replayed,
+            resale=resale,
+            live_balance=live_balance,
+            restless=restless,
+            may_raise_peak=may_raise_peak,
+        )
         months = []
         for first, result in town.months():
             months.append(result)

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from chaincode.api import Context, Contract, Forbidden, Int64Array, Page
 from chaincode.api.records import organisation_of
-from chaincode.transactive import admm, confirming, keys, limits, masked, rounds, sessions
+from chaincode.transactive import admm, confirming, grid_limits, keys, limits, masked, rounds, sessions
 from chaincode.transactive.messages import (
     BillRef,
     PageOfRecords,
@@ -143,6 +143,7 @@ transactive = Contract(
 )
 
 COORDINATOR, HOME, UTILITY, AUDITOR = "coordinator", "home", "utility", "auditor"
+GRID_OPERATOR = "grid-operator"
 MEMBERS = [COORDINATOR, HOME, AUDITOR]
 
 transactive.transaction(roles=[COORDINATOR])(sessions.open_session)
@@ -152,6 +153,8 @@ transactive.transaction(roles=[HOME], agents=True)(confirming.confirm)
 transactive.transaction(roles=[COORDINATOR], since=2)(masked.open_masked)
 transactive.transaction(roles=[HOME, COORDINATOR], agents=True, since=2)(masked.join_masked)
 transactive.transaction(roles=[HOME, COORDINATOR], agents=True, since=2)(masked.submit_masked)
+transactive.transaction(roles=[GRID_OPERATOR], since=2)(grid_limits.set_group)
+transactive.transaction(roles=[GRID_OPERATOR], since=2)(grid_limits.state_limits)
 transactive.timer(masked.end_masked_round, since=2)
 transactive.timer(sessions.start)
 transactive.timer(rounds.update_duals)
@@ -159,6 +162,7 @@ transactive.timer(confirming.finalise)
 transactive.timer(limits.forget)
 transactive.query(roles=MEMBERS)(read_session)
 transactive.query(roles=MEMBERS, since=2)(masked.read_masked)
+transactive.query(roles=[*MEMBERS, UTILITY, GRID_OPERATOR], since=2)(grid_limits.read_limits)
 transactive.query(roles=MEMBERS)(list_residuals)
 transactive.query(roles=MEMBERS)(list_sessions)
 transactive.query(roles=MEMBERS)(read_bill)

@@ -48,6 +48,16 @@ def tally(session_id: str) -> str:
     return keys.join("tally", session_id)
 
 
+def congestion(session_id: str) -> str:
+    """`congestion/<id>`: the congestion prices of a masked session with limits, and its groups' sums."""
+    return keys.join("congestion", session_id)
+
+
+def group(organisation: str, name: str) -> str:
+    """`group/<organisation>/<name>`: homes behind one feeder or transformer, and their limits."""
+    return keys.join("group", organisation, name)
+
+
 def residual(session_id: str, iteration: int) -> str:
     """`residual/<id>/<iteration>`: the log of the updates."""
     return keys.join("residual", session_id, keys.number(iteration))

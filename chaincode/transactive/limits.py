@@ -47,7 +47,8 @@ def forget(ctx: Context, void: SessionId) -> None:
     # READ
     session_id = void.session_id
     session = ctx.state.get(keys.session(session_id), Session)
-    single = (keys.session, keys.progress, keys.roster, keys.prices, keys.pairs, keys.masking, keys.tally)
+    single = [keys.session, keys.progress, keys.roster, keys.prices, keys.pairs]
+    single += [keys.masking, keys.tally, keys.congestion]
     found = [key for key in (name(session_id) for name in single) if ctx.state.exists(key)]
     for part, kind in (("seat", Seat), ("trade", Trade), ("residual", Residual)):
         found += [key for key, _ in ctx.state.range(kind, part, session_id)]

@@ -7,6 +7,8 @@ With S the sum of N homes' decisions, and anchors that sum to zero, exchange ADM
 
 The participants never change after joining. A sum without one of them, less an earlier sum with it, would be
 close to its decision; so a round that lacks an answer is discarded and asked again of the same participants.
+
+The grid operator's limits add rows to each answer, and a congestion price; see `congestion`.
 """
 
 from collections.abc import Sequence
@@ -17,7 +19,7 @@ from chaincode.api import Context, Int64Array, InvalidArgument
 from chaincode.api.records import INT64_MIN
 from chaincode.metering.connection import HOUR_S
 from chaincode.registry.homes import load_home
-from chaincode.transactive import keys, rounds, sessions
+from chaincode.transactive import congestion, keys, rounds, sessions
 from chaincode.transactive.admm import Residuals
 from chaincode.transactive.errors import (
     AlreadyJoined,
@@ -26,10 +28,13 @@ from chaincode.transactive.errors import (
     NotAParticipant,
     WrongShape,
 )
+from chaincode.transactive.grid_limits import limits_over
+from chaincode.transactive.grid_records import Congestion
 from chaincode.transactive.masked_records import (
     EXTRA_NUMBERS,
     MIN_AGENTS,
     MOST_DISCARDED,
+    MOST_FLOW,
     NANO_KWH_PER_MWH,
     JoinMasked,
     MaskedView,
@@ -65,6 +70,7 @@ def open_masked(ctx: Context, request: OpenMasked) -> Receipt:
     Raises
     ------
     InvalidArgument : the terms are not metered and in exchange form, or the agents are not of the homes
+    WrongShape : first congestion prices are not T
     NotFound, SessionBound : as `open_session`, whose other refusals hold too
     """
     # CHECK
@@ -73,10 +79,15 @@ def open_masked(ctx: Context, request: OpenMasked) -> Receipt:
         raise InvalidArgument(reason="a masked session is metered, and in exchange form")
     if agents != sorted(set(agents) & set(request.homes)):
         raise InvalidArgument(reason="agents must be among homes, sorted, without duplicates")
+    for prices in request.start_congestion_pico_per_kwh.values():
+        if len(prices) != terms.slots:
+            raise WrongShape(field="start_congestion_pico_per_kwh", length=len(prices), needed=terms.slots)
     # WRITE
     session = sessions.create(
         ctx, OpenSession(session_id=request.session_id, homes=request.homes, terms=terms)
     )
+    groups = congestion.among(limits_over(ctx, ctx.caller.organisation, terms.delivery()), request.homes)
+    keeps_peak = request.keeps_peak and not groups
     masking = Masking(
         hosted=len(request.homes) - len(agents),
         agents=agents,
@@ -84,10 +95,14 @@ def open_masked(ctx: Context, request: OpenMasked) -> Receipt:
         too_few_agents=0 < len(agents) < MIN_AGENTS,
         limit_wh=sum(load_home(ctx, home).limit_wh for home in request.homes) * terms.slot_s // HOUR_S,
         ends_s=ctx.block_time_s + request.within_s,
+        groups=[congestion.everybody(request.homes, terms.slots)] if keeps_peak else groups,
+        keeps_peak=keeps_peak,
     )
+    if masking.groups:
+        ctx.state.put(keys.congestion(session.session_id), _first_congestion(request, masking))
     ctx.state.put(keys.masking(session.session_id), masking)
     joining = Progress(phase=Phase.JOINING, awaited=len(_invited(session, masking)))
-    progress = _open_round(ctx, session, joining, 0)
+    progress = _open_round(ctx, session, joining, masking, 0)
     sessions.announce(ctx, session, request.homes, progress)
     if masking.too_few_agents and masking.hosted < MIN_HOMES:
         progress = sessions.void_session(ctx, session, progress, reason="too-few-homes")
@@ -132,7 +147,7 @@ def submit_masked(ctx: Context, request: SubmitMasked) -> Receipt:
     NotAParticipant : the caller does not take part
     WrongPhase, ClosedRound : the session does not iterate, or is at another round
     AlreadySubmitted : the round has the caller's answer
-    WrongShape : not T + 3 numbers
+    WrongShape : not R T + 3 numbers
     """
     # READ
     session_id, party_id = request.session_id, ctx.caller.party_id
@@ -173,7 +188,7 @@ def end_masked_round(ctx: Context, due: StepDeadline) -> None:
         ctx.take_work(1)
         return
     session, progress, masking = _load(ctx, due.session_id)
-    ctx.take_work(20 + masking.hosted // 10 + len(masking.agents))
+    ctx.take_work(20 + masking.hosted // 10 + len(masking.agents) + 10 * len(masking.groups))
     if progress.phase is Phase.JOINING:
         _start(ctx, session, progress, masking)
     else:
@@ -199,6 +214,7 @@ def read_masked(ctx: Context, request: SessionId) -> MaskedView:
         mu_pico_per_kwh=prices.mu_pico_per_kwh,
         pooled_nano_kwh=prices.pooled_nano_kwh,
         bought_wh=tally.total[-2] if progress.phase is Phase.SETTLED else 0,
+        congestion=ctx.state.find(keys.congestion(request.session_id), Congestion),
     )
 
 
@@ -208,17 +224,26 @@ def _load(ctx: Context, session_id: str) -> tuple[Session, Progress, Masking]:
     return session, ctx.state.get(keys.progress(session_id), Progress), masking
 
 
+def _first_congestion(request: OpenMasked, masking: Masking) -> Congestion:
+    cap, nothing = congestion.cap_pico_per_kwh(request.terms, masking.groups), [0] * request.terms.slots
+    rows = [request.start_congestion_pico_per_kwh.get(each.group, nothing) for each in masking.groups]
+    prices = Int64Array(clamp(price, -cap, cap) for row in rows for price in row)
+    return Congestion(price_pico_per_kwh=prices, flow_wh=Int64Array.zeros(len(prices)))
+
+
 def _invited(session: Session, masking: Masking) -> list[str]:
     """Return who may join."""
     host = [session.coordinator] if masking.hosted else []
     return host if masking.too_few_agents else [*host, *masking.agents]
 
 
-def _open_round(ctx: Context, session: Session, progress: Progress, number: int) -> Progress:
+def _open_round(
+    ctx: Context, session: Session, progress: Progress, masking: Masking, number: int
+) -> Progress:
     session_id, terms = session.session_id, session.terms
     deadline_s = ctx.block_time_s + (terms.round_s if number else terms.join_s)
     progress = replace(progress, present=0, deadline_s=deadline_s)
-    nothing = Int64Array.zeros(terms.slots + EXTRA_NUMBERS)
+    nothing = Int64Array.zeros(masking.rows * terms.slots + EXTRA_NUMBERS)
     ctx.state.put(keys.tally(session_id), Tally(round=number, total=nothing, answered=[]))
     ctx.state.put(keys.progress(session_id), progress)
     due = StepDeadline(session_id=session_id, phase=progress.phase, number=number)
@@ -227,16 +252,23 @@ def _open_round(ctx: Context, session: Session, progress: Progress, number: int)
 
 
 def _start(ctx: Context, session: Session, progress: Progress, masking: Masking) -> Progress:
-    """Fix the participants, without the agents if they are too few, and open the first round."""
+    """Fix the participants, without agents that are too few to hide each other, and open the first round."""
     session_id, host = session.session_id, session.coordinator
-    agents = {each for each in masking.agents if each in masking.public_keys}
-    if masking.agents and len(agents) < MIN_AGENTS:
-        only_host = {each: key for each, key in masking.public_keys.items() if each == host}
-        agents, masking = set(), replace(masking, public_keys=only_host, too_few_agents=True)
-        ctx.state.put(keys.masking(session_id), masking)
+    joined = [each for each in masking.agents if each in masking.public_keys]
+    agents = set(congestion.hidden(joined, masking.groups))
     invited = ctx.state.get(keys.roster(session_id), Roster).homes
     hosted = set(invited) - set(masking.agents) if host in masking.public_keys else set()
     homes = sorted(hosted | agents)
+    masking = replace(
+        masking,
+        public_keys={
+            each: key for each, key in masking.public_keys.items() if each == host or each in agents
+        },
+        too_few_agents=bool(masking.agents) and not agents,
+        too_few_alike=[each for each in joined if each not in agents],
+        groups=congestion.summed(masking.groups, homes),
+    )
+    ctx.state.put(keys.masking(session_id), masking)
     if sessions.delivery_has_begun(ctx, session.terms.slot_start_s):
         return sessions.void_session(ctx, session, progress, reason="delivery-has-begun")
     if len(homes) < MIN_HOMES:
@@ -244,7 +276,7 @@ def _start(ctx: Context, session: Session, progress: Progress, masking: Masking)
     ctx.state.put(keys.roster(session_id), Roster(homes=homes))
     senders = len(masking.public_keys)
     first = Progress(phase=Phase.ITERATING, awaited=senders, participants=len(homes), iteration=1)
-    progress = _open_round(ctx, session, first, 1)
+    progress = _open_round(ctx, session, first, masking, 1)
     ctx.emit("started", Started(session_id=session_id, homes=homes, deadline_s=progress.deadline_s))
     return progress
 
@@ -261,30 +293,37 @@ def _close(ctx: Context, session: Session, progress: Progress, masking: Masking,
     if tally.round - progress.iteration == MOST_DISCARDED:
         reason = "participants-missing" if missing else "impossible-sums"
         return sessions.void_session(ctx, session, progress, reason=reason)
-    return _open_round(ctx, session, progress, tally.round + 1)
+    return _open_round(ctx, session, progress, masking, tally.round + 1)
 
 
 def _is_possible(total: Sequence[int], masking: Masking, *, homes: int) -> bool:
     """Tell whether the masks have cancelled, and connections could carry the sums; then nothing overflows."""
-    *trades, moved, bought_wh, weight = total
+    *rows, moved, bought_wh, weight = total
+    slots = len(rows) // masking.rows
     return (
         weight == homes
         and moved >= 0
-        and 0 <= bought_wh <= masking.limit_wh * len(trades)
-        and max(map(abs, trades)) <= masking.limit_wh * NANO_KWH_PER_WH
+        and 0 <= bought_wh <= masking.limit_wh * slots
+        and max(map(abs, rows[:slots])) <= masking.limit_wh * NANO_KWH_PER_WH
+        and max(map(abs, rows)) <= MOST_FLOW * masking.limit_wh * NANO_KWH_PER_WH
     )
 
 
 def _update(ctx: Context, session: Session, progress: Progress, masking: Masking, tally: Tally) -> Progress:
     # READ
     session_id, terms, iteration = session.session_id, session.terms, progress.iteration
-    *trades, moved, bought_wh, _ = tally.total.values
+    *rows, moved, bought_wh, _ = tally.total.values
+    trades = rows[: terms.slots]
     mu = ctx.state.get(keys.prices(session_id), Prices).mu_pico_per_kwh
     # CHECK
     homes, rho_nano, fifths = progress.participants, terms.rho_at(iteration), terms.relaxation_fifths
     imbalance = sum(trade**2 for trade in trades)
     moves = fifths**2 * max(moved * NANO_KWH_PER_MWH**2 - imbalance // homes, 0) // 25
-    residuals = Residuals.of(primal_squared=imbalance, moves_squared=moves, rho_nano=rho_nano)
+    before = _congestion_after(ctx, session, masking, rows[terms.slots :]) if masking.groups else None
+    congested, excess = Int64Array(()), 0
+    if before is not None:
+        congested, excess = congestion.step(before, rows[terms.slots :], masking.groups, terms, rho_nano)
+    residuals = Residuals.of(primal_squared=imbalance + excess, moves_squared=moves, rho_nano=rho_nano)
     converged = residuals.within(
         primal_nano_kwh=terms.primal_tolerance_nano_kwh, dual_nano_per_kwh=terms.dual_tolerance_nano_per_kwh
     )
@@ -295,11 +334,15 @@ def _update(ctx: Context, session: Session, progress: Progress, masking: Masking
         mu = _next_prices(mu, pooled, terms, rho_nano=rho_nano, homes=homes)
     # WRITE
     ctx.state.put(keys.prices(session_id), Prices(mu_pico_per_kwh=mu, pooled_nano_kwh=pooled))
+    if before is not None:
+        after = before if is_last else replace(before, price_pico_per_kwh=congested)
+        ctx.state.put(keys.congestion(session_id), after)
     residual = rounds.log_residuals(ctx, session, iteration, residuals, [])
     if is_last:
         progress = hand_over_price(ctx, session, replace(progress, converged=converged), traded_wh=bought_wh)
     else:
-        progress = _open_round(ctx, session, replace(progress, iteration=iteration + 1), tally.round + 1)
+        following = replace(progress, iteration=iteration + 1)
+        progress = _open_round(ctx, session, following, masking, tally.round + 1)
     updated = DualsUpdated(
         session_id=session_id,
         iteration=iteration,
@@ -310,6 +353,16 @@ def _update(ctx: Context, session: Session, progress: Progress, masking: Masking
     )
     ctx.emit("duals_updated", updated)
     return progress
+
+
+def _congestion_after(ctx: Context, session: Session, masking: Masking, flows: Sequence[int]) -> Congestion:
+    """Return the present congestion prices with a round's sums; the first round sets the peak."""
+    known = ctx.state.get(keys.congestion(session.session_id), Congestion)
+    count, peak_wh = len(known.flow_wh), known.peak_wh
+    if masking.keeps_peak and peak_wh is None:
+        peak_wh = congestion.peak_wh(flows[count:], homes=len(masking.groups[0].homes))
+    flow_wh = Int64Array(round_half_up(flow, NANO_KWH_PER_WH) for flow in flows[:count])
+    return replace(known, flow_wh=flow_wh, peak_wh=peak_wh)
 
 
 def _next_prices(

@@ -2,10 +2,11 @@
 
 from typing import Annotated
 
-from msgspec import Meta
+from msgspec import Meta, field
 
 from chaincode.api import Int64Array, Record
 from chaincode.api.records import Name, PartyId
+from chaincode.transactive.grid_records import Congestion, Limited
 from chaincode.transactive.messages import Count
 from chaincode.transactive.records import Progress, Session
 from chaincode.transactive.terms import MAX_HOMES, MIN_HOMES, Terms, Waiting
@@ -19,8 +20,11 @@ MAX_AGENTS = 300
 MOST_DISCARDED = 3
 """So many rounds of a session may be discarded; one more makes it void."""
 
+MOST_FLOW = 4
+"""A sum of flows beyond so many times all connections is impossible; panels may exceed a connection."""
+
 EXTRA_NUMBERS = 3
-"""An answer has one number for each slot, and then its movement, its purchases and its weight."""
+"""An answer has rows of one number for each slot, and then its movement, its purchases and its weight."""
 
 NANO_KWH_PER_MWH = 1_000
 """Movement is squared in milliwatt-hours, so that its sum fits in 64 bits."""
@@ -34,6 +38,8 @@ class OpenMasked(Record, frozen=True, kw_only=True):
     homes : all that are invited, sorted, each once
     agents : those of them that answer for themselves; the coordinator answers for the others together
     within_s : the first iteration that ends so long after opening is the last
+    keeps_peak : on a day without limits, homes together draw no more in any slot than at their peak alone
+    start_congestion_pico_per_kwh : the first congestion prices (T,) of groups, by name; else zero
     """
 
     session_id: Name
@@ -41,6 +47,8 @@ class OpenMasked(Record, frozen=True, kw_only=True):
     agents: Annotated[list[PartyId], Meta(max_length=MAX_AGENTS)]
     terms: Terms
     within_s: Waiting
+    keeps_peak: bool = False
+    start_congestion_pico_per_kwh: dict[Name, Int64Array] = field(default_factory=dict)
 
 
 class JoinMasked(Record, frozen=True, kw_only=True):
@@ -51,10 +59,11 @@ class JoinMasked(Record, frozen=True, kw_only=True):
 
 
 class SubmitMasked(Record, frozen=True, kw_only=True):
-    """A participant's answer in a round: T + 3 numbers, each plus its masks, modulo 2^64.
+    """A participant's answer in a round: R T + 3 numbers, each plus its masks, modulo 2^64.
 
-    Unmasked they are sums over its homes: of the decision in each slot (1e-9 kWh), of the squared distances
-    between decision and anchor (mWh^2), of what is bought (Wh), and of 1.
+    Unmasked they are sums over its homes. The R rows (1e-9 kWh) hold the decision, then the flow in each of
+    the session's groups, then under the peak rule the flow of the plan alone. The last three numbers are the
+    squared distances between decision and anchor (mWh^2), what is bought (Wh), and 1.
     """
 
     session_id: Name
@@ -73,6 +82,9 @@ class Masking(Record, frozen=True, kw_only=True):
     too_few_agents : fewer than three agents were invited, or have joined: they do not take part
     limit_wh : what the connections of all invited homes carry in a slot
     ends_s : the first iteration that ends from then on is the last
+    too_few_alike : agents that have joined and do not take part: fewer than three are in the same groups
+    groups : those with limits on the day; from the first round on with the homes whose flows are added up
+    keeps_peak : the only group is `all`, and its limit is the peak of the homes' plans alone
     """
 
     hosted: int
@@ -81,6 +93,14 @@ class Masking(Record, frozen=True, kw_only=True):
     too_few_agents: bool
     limit_wh: int
     ends_s: int
+    too_few_alike: list[str] = field(default_factory=list)
+    groups: list[Limited] = field(default_factory=list)
+    keeps_peak: bool = False
+
+    @property
+    def rows(self) -> int:
+        """How many rows of T numbers an answer has."""
+        return 1 + len(self.groups) + self.keeps_peak
 
 
 class Tally(Record, frozen=True, kw_only=True):
@@ -99,7 +119,7 @@ class MaskedView(Record, frozen=True, kw_only=True):
 
     `progress.participants` counts homes, hosted ones each. `pooled_nano_kwh` is the relaxed sum of the last
     iteration's decisions, from which each home finds its anchor. `bought_wh` is what homes plan to get from
-    each other, once the session is settled.
+    each other, once the session is settled. `congestion` is null in a session without groups.
     """
 
     session: Session
@@ -110,6 +130,7 @@ class MaskedView(Record, frozen=True, kw_only=True):
     mu_pico_per_kwh: Int64Array
     pooled_nano_kwh: Int64Array
     bought_wh: int
+    congestion: Congestion | None = None
 
 
 class RoundDiscarded(Record, frozen=True, kw_only=True):

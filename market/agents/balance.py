@@ -7,10 +7,12 @@ Nothing of this reaches the ledger. Power is in W, and positive where it is draw
 
 import math
 import threading
+from collections.abc import Sequence
 from typing import Annotated, Final, NamedTuple
 
 import msgspec
 from msgspec import Meta
+from msgspec.structs import replace
 
 FRESH_S: Final = 180
 """Reports, meter readings and signals count for so long."""
@@ -25,6 +27,22 @@ MOST_W: Final = 2e6
 """Twice the largest grid connection."""
 
 
+Power = Annotated[float, Meta(ge=-MOST_W, le=MOST_W)]
+
+
+class Room(msgspec.Struct, frozen=True, kw_only=True):
+    """A home's envelope, and how far its devices can move its meter to keep a limit.
+
+    Homes of the same `groups` pool their envelopes: one may pass its own by what the others leave unused.
+    """
+
+    groups: Annotated[int, Meta(ge=0, lt=2**32)]
+    lower_w: Power
+    upper_w: Power
+    lowest_w: Power
+    highest_w: Power
+
+
 class Report(msgspec.Struct, frozen=True, kw_only=True):
     """All that a home tells the community.
 
@@ -33,11 +51,17 @@ class Report(msgspec.Struct, frozen=True, kw_only=True):
     draw_w : what its meter would show if it did not follow; negative: it would feed in
     less_w : how much less it offers to draw, or more to feed in, for neighbours that lack energy
     more_w : how much more it offers to draw of neighbours' spare energy
+    room : None while the grid sets it no limit
     """
 
-    draw_w: Annotated[float, Meta(ge=-MOST_W, le=MOST_W)]
+    draw_w: Power
     less_w: Annotated[float, Meta(ge=0, le=MOST_W)] = 0.0
     more_w: Annotated[float, Meta(ge=0, le=MOST_W)] = 0.0
+    room: Room | None = None
+
+    def at(self, share: float) -> float:
+        """Return what the meter shows if the home follows a signal's share."""
+        return self.draw_w + share * (self.more_w if share > 0 else self.less_w)
 
 
 class Signal(msgspec.Struct, frozen=True, kw_only=True):
@@ -47,10 +71,12 @@ class Signal(msgspec.Struct, frozen=True, kw_only=True):
     ------
     at_s : when it was made, Unix seconds
     share : of the home's own offer; -1 asks for all of `less_w`, 1 for all of `more_w`
+    relief : by `Room.groups`; after that, -1 asks to go all the way to `lowest_w`, and 1 to `highest_w`
     """
 
     at_s: int
     share: Annotated[float, Meta(ge=-1, le=1)]
+    relief: dict[int, Annotated[float, Meta(ge=-1, le=1)]] = {}
 
     def is_fresh(self, at_s: int) -> bool:
         """Tell whether it may be followed at a time."""
@@ -85,8 +111,11 @@ class Balance:
         limit_w = 1_000 * connection_kw
         draw_w = min(max(report.draw_w, -limit_w), limit_w)
         less_w, more_w = min(report.less_w, limit_w + draw_w), min(report.more_w, limit_w - draw_w)
+        if (room := report.room) is not None:
+            names = "lower_w", "upper_w", "lowest_w", "highest_w"
+            room = replace(room, **{name: min(max(getattr(room, name), -limit_w), limit_w) for name in names})
         with self._lock:
-            self._reports[home] = at_s, Report(draw_w=draw_w, less_w=less_w, more_w=more_w)
+            self._reports[home] = at_s, Report(draw_w=draw_w, less_w=less_w, more_w=more_w, room=room)
 
     def forget(self, home: str) -> None:
         """Drop the report of a home that no longer takes part."""
@@ -110,10 +139,12 @@ class Balance:
             sums = self._sums(at_s)
             is_metered = self._metered_s is not None and abs(at_s - self._metered_s) <= FRESH_S
             draw_w = sums.draw_w + (self._unreported_w if is_metered else 0.0)
+            reports = [report for _, report in self._reports.values()]
         if sums.homes < FEWEST_HOMES:
             return None
         offered_w = max(sums.less_w if draw_w > 0 else sums.more_w, abs(draw_w), 1.0)
-        return Signal(at_s=at_s, share=round(-draw_w / offered_w, 3))
+        share = round(-draw_w / offered_w, 3)
+        return Signal(at_s=at_s, share=share, relief=_relief(reports, share))
 
     def _sums(self, at_s: int) -> _Sums:
         self._reports = {home: told for home, told in self._reports.items() if abs(at_s - told[0]) <= FRESH_S}
@@ -124,3 +155,21 @@ class Balance:
             less_w=sum(each.less_w for each in reports),
             more_w=sum(each.more_w for each in reports),
         )
+
+
+def _relief(reports: Sequence[Report], share: float) -> dict[int, float]:
+    """Return what brings the homes of the same groups within their envelopes together, if enough report."""
+    pools: dict[int, list[tuple[float, Room]]] = {}
+    for report in reports:
+        if report.room is not None:
+            pools.setdefault(report.room.groups, []).append((report.at(share), report.room))
+    found = {}
+    for groups, pool in pools.items():
+        if len(pool) >= FEWEST_HOMES:
+            over_w = max(sum(draw_w - room.upper_w for draw_w, room in pool), 0.0)
+            under_w = max(sum(room.lower_w - draw_w for draw_w, room in pool), 0.0)
+            less_w = sum(max(draw_w - room.lowest_w, 0.0) for draw_w, room in pool)
+            more_w = sum(max(room.highest_w - draw_w, 0.0) for draw_w, room in pool)
+            relief = under_w / max(more_w, under_w, 1.0) - over_w / max(less_w, over_w, 1.0)
+            found[groups] = math.copysign(math.ceil(1_000 * abs(relief)) / 1_000, relief)  # to the safe side
+    return found

@@ -15,6 +15,7 @@ from msgspec.structs import replace
 from market.agents.agent import Agent
 from market.agents.balance import Balance, Signal
 from market.agents.course import course_of
+from market.agents.envelopes import Envelopes
 from market.agents.history import recent_days, state_before
 from market.agents.ledger import Exchange, exchange_over, planned_over
 from market.agents.outlook import foresee
@@ -179,6 +180,7 @@ def plan_slot(
     nothing = np.zeros(ahead.load_kwh.shape, dtype=np.int64)
     exchange = exchange or Exchange(nothing, nothing)
     aims_wh, tariffs = exchange.aims_wh, ledger.tariffs(ahead.homes, starts)
+    envelopes = exchange.envelopes or Envelopes.wide(*nothing.shape)
     found = plan_on(
         ahead.homes,
         tariffs,
@@ -188,6 +190,7 @@ def plan_slot(
         trades_wh=aims_wh,
         states=ahead.states,
         resale=ledger.resale,
+        envelopes=envelopes,
     )
     plans = []
     for row, (agent, planned) in enumerate(zip(agents, found, strict=True)):
@@ -204,6 +207,7 @@ def plan_slot(
                 trades_wh=exchange.trades_wh[row],
                 shared_per_kwh=exchange.shared_per_kwh,
                 may_resell=ledger.resale,
+                envelope=envelopes.of(row),
             )
         failed = [_no_plan(planned.failure)] if planned.failure else []
         named = [*agent.device_faults, *faults, *failed]

@@ -13,6 +13,7 @@ from typing import Final, NamedTuple
 import msgspec
 import numpy as np
 
+from market.agents.envelopes import Envelopes
 from market.agents.household import HomeBattery, Household
 from market.agents.meter_prices import at_one_meter
 from market.agents.planning import Planned
@@ -60,11 +61,24 @@ class BatteryCourse(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class CarCourse(msgspec.Struct, frozen=True, kw_only=True):
-    """A car's planned power, and the most that pays from the home's own sun and from neighbours."""
+    """A car's planned power, and the most that pays from the home's own sun and from neighbours.
+
+    For a limit it may take `can_wait_w` less than planned, and up to `most_w`.
+    """
 
     planned_w: float
     with_sun_w: float
     with_neighbours_w: float
+    can_wait_w: float = 0.0
+    most_w: float = 0.0
+
+
+class Bounds(msgspec.Struct, frozen=True, kw_only=True):
+    """A home's envelope in one slot, W at its meter; `groups` is as in `Envelopes`: 0 for the peak rule."""
+
+    lower_w: float
+    upper_w: float
+    groups: int
 
 
 class Course(msgspec.Struct, frozen=True, kw_only=True):
@@ -74,6 +88,7 @@ class Course(msgspec.Struct, frozen=True, kw_only=True):
     ------
     aim_w, firm_w : power from neighbours that was planned the day before, and the part that is a firm trade
     peak_w : the highest draw that devices may cause; less than the connection under a peak charge
+    bounds : the home's share of the grid's limits; None: the slot has none
     """
 
     start_s: int
@@ -85,6 +100,7 @@ class Course(msgspec.Struct, frozen=True, kw_only=True):
     battery: BatteryCourse | None = None
     car: CarCourse | None = None
     heat_pump_c: float | None = None
+    bounds: Bounds | None = None
 
 
 def course_of(
@@ -98,6 +114,7 @@ def course_of(
     trades_wh: Ints,
     shared_per_kwh: float | None = None,
     may_resell: bool = False,
+    envelope: Envelopes | None = None,
 ) -> Course:
     """Return the course through the first of a plan's H slots.
 
@@ -107,8 +124,10 @@ def course_of(
     aims_wh, trades_wh : (H,), the exchange with neighbours that it aims at, and the firm trades in that
     shared_per_kwh : the price between neighbours if they balance in this slot; None: the middle price
     may_resell : whether the battery may give neighbours energy that it has bought
+    envelope : (H,), the home's share of the grid's limits
     """
     slots, slot_h = len(starts), starts.step / 3600
+    envelope = envelope or Envelopes.wide(1, slots).of(0)
     peak_w = connection_w = 1_000 * household.connection_kw
     if tariff.peak_price_per_kw:
         planned_w = float(np.max(planned.beyond_wh + aims_wh)) / slot_h
@@ -121,8 +140,12 @@ def course_of(
     if battery is not None:
         counted_kwh = (trades_wh + AIM_SHARE * (aims_wh - trades_wh)) / WH_PER_KWH
         free_kwh = peak_w * slot_h / WH_PER_KWH - need_kwh
-        beyond_kwh = need_kwh - counted_kwh + ERRORS[:, None] * np.abs(net_kwh)
-        buying, feeding_in, taking, giving = _levels(battery, tariff, prices, beyond_kwh, free_kwh, slot_h)
+        futures_kwh = need_kwh + ERRORS[:, None] * np.abs(net_kwh)
+        least_kwh, most_kwh = _left_to_battery(envelope, need_kwh, futures_kwh)
+        room_kwh = least_kwh, np.minimum(most_kwh, free_kwh)
+        buying, feeding_in, taking, giving = _levels(
+            battery, tariff, prices, futures_kwh - counted_kwh, room_kwh, slot_h
+        )
         own_sun_w = planned.start.own_sun_wh * battery.efficiency / slot_h
         battery_course = BatteryCourse(
             battery=battery,
@@ -145,7 +168,26 @@ def course_of(
         battery=battery_course,
         car=car_course,
         heat_pump_c=min(max(indoor_c[0], pump.low_c), pump.high_c) if pump and indoor_c else None,
+        bounds=_bounds(envelope, connection_w=connection_w, slot_h=slot_h),
     )
+
+
+def _bounds(envelope: Envelopes, *, connection_w: float, slot_h: float) -> Bounds | None:
+    """Return the envelope of the first slot; twice the connection stands for no bound."""
+    both_w = np.array([envelope.lower_wh[0], envelope.upper_wh[0]]) / slot_h
+    if np.isinf(both_w).all():
+        return None
+    lower_w, upper_w = np.clip(both_w, -2 * connection_w, 2 * connection_w).round().tolist()
+    return Bounds(lower_w=lower_w, upper_w=upper_w, groups=int(envelope.groups[0]))
+
+
+def _left_to_battery(
+    envelope: Envelopes, need_kwh: FloatArray, futures_kwh: FloatArray
+) -> tuple[FloatArray, FloatArray]:
+    """Return the least and the most that a battery may take within an envelope, (futures, H) each."""
+    lower_kwh, upper_kwh = envelope.lower_wh / WH_PER_KWH, envelope.upper_wh / WH_PER_KWH
+    most_kwh = np.where(envelope.groups, upper_kwh - futures_kwh, np.maximum(upper_kwh - need_kwh, 0.0))
+    return lower_kwh - futures_kwh, most_kwh
 
 
 class _Prices(NamedTuple):
@@ -171,7 +213,7 @@ def _levels(
     tariff: SlotTariff,
     prices: _Prices,
     need_kwh: FloatArray,
-    free_kwh: FloatArray,
+    room_kwh: tuple[FloatArray, FloatArray],
     slot_h: float,
 ) -> list[Levels]:
     """Return the levels at each of the prices.
@@ -182,9 +224,9 @@ def _levels(
     Parameters
     ----------
     need_kwh : (futures, H), what the meter would show without the battery, beyond the exchange
-    free_kwh : (H,), what the highest draw leaves to the battery
+    room_kwh : (futures, H), the least and the most that envelope and highest draw let the battery take
     """
-    slots, efficiency, most_kwh = free_kwh.size, battery.efficiency, battery.power_kw * slot_h
+    slots, efficiency, most_kwh = need_kwh.shape[1], battery.efficiency, battery.power_kw * slot_h
     buy, sell, now = tariff.energy_prices(slots), tariff.feed_in_prices(slots), np.array(prices)
     filling = (now + battery.wear_per_kwh + TIE_PER_KWH * np.array([1, -1, -1, -1])) / efficiency
     keeping = (now + TIE_PER_KWH * np.array([1, -1, 1, 1])) * efficiency
@@ -194,7 +236,7 @@ def _levels(
     out_kwh = np.where(sell > sells_above, most_kwh, lack_kwh * (buy > sells_above))
     bought_kwh = most_kwh * np.where(buy < buys_below - 2 * TIE_PER_KWH, 1.0, EASY_SHARE * (buy < buys_below))
     in_kwh = np.maximum(bought_kwh, spare_kwh * (sell < buys_below))
-    taken_kwh = np.clip(np.minimum(in_kwh - out_kwh, free_kwh), -most_kwh, most_kwh)
+    taken_kwh = np.clip(np.clip(in_kwh - out_kwh, *room_kwh), -most_kwh, most_kwh)
     rises_wh = WH_PER_KWH * np.minimum(taken_kwh * efficiency, taken_kwh / efficiency).mean(axis=1)
     full_wh = WH_PER_KWH * battery.capacity_kwh
     reserve_wh, levels_wh = battery.reserve_share * full_wh, []
@@ -223,4 +265,6 @@ def _car(planned: Planned, tariff: SlotTariff, prices: _Prices, *, most_w: float
         planned_w=power_w(np.inf),
         with_sun_w=power_w(prices.feeding_in),
         with_neighbours_w=power_w(prices.taking),
+        can_wait_w=planned.car_can_wait_wh / slot_h,
+        most_w=most_w,
     )

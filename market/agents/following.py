@@ -2,13 +2,15 @@
 
 A home first finds what is best for itself at the utility's prices. It offers the community only what pays it
 at the price between neighbours, and a signal can ask for no more than that offer. Without a fresh signal it
-keeps to its own plan. Power is in W, and positive where it is drawn.
+keeps to its own plan. The grid's limits go before all that; see `limiting`. Power is in W, and positive where
+it is drawn.
 """
 
 from typing import Final, NamedTuple
 
 from market.agents.balance import Report, Signal
 from market.agents.course import BatteryCourse, Course, Levels
+from market.agents.limiting import Reach, Steered
 from market.agents.ports import SetPoints, Telemetry
 
 SHORTEST_S: Final = 120
@@ -41,12 +43,14 @@ def report_of(course: Course | None, telemetry: Telemetry) -> Report:
     """Return what a home tells the community; it does not depend on how the home answers the signal."""
     if course is None:
         return Report(draw_w=float(round(telemetry.grid_w)))
-    rest_w, battery, car = _choices(course, telemetry)
+    rest_w, battery, car = found = _choices(course, telemetry)
+    bounds = course.bounds if _holds(course, telemetry) else None
     choices = [each for each in (battery, car) if each is not None]
     return Report(
         draw_w=float(round(rest_w + (battery.own_w if battery else 0.0))),
         less_w=float(round(sum(each.own_w - each.least_w for each in choices))),
         more_w=float(round(sum(each.most_w - each.own_w for each in choices))),
+        room=None if bounds is None else _steered(course, telemetry, found).room(bounds),
     )
 
 
@@ -54,13 +58,22 @@ def set_points(course: Course, telemetry: Telemetry, signal: Signal | None, *, u
     """Return what devices are to do now; with a course of another time they stay in their normal mode."""
     if not _holds(course, telemetry):
         return SetPoints(until_s=until_s)
-    rest_w, battery, car = _choices(course, telemetry)
-    share = _clip(signal.share, -1.0, 1.0) if signal is not None and signal.is_fresh(telemetry.at_s) else None
+    rest_w, battery, car = found = _choices(course, telemetry)
+    signal = signal if signal is not None and signal.is_fresh(telemetry.at_s) else None
+    share = None if signal is None else _clip(signal.share, -1.0, 1.0)
     car_w = None if car is None else car.at(share or 0.0)
     battery_w = None
-    if battery is not None and course.battery is not None:
+    if battery is not None:
         planned_w = _clip(course.aim_w - rest_w, battery.least_w, battery.most_w)
         battery_w = planned_w if share is None else battery.at(share)
+    if (bounds := course.bounds) is not None:
+        relief = None if signal is None else signal.relief.get(bounds.groups)
+        kept_w = _steered(course, telemetry, found).within(bounds, battery_w or 0.0, car_w or 0.0, relief)
+        battery_w, car_w = None if battery is None else kept_w[0], None if car is None else kept_w[1]
+        if car is not None and car_w is not None:
+            rest_w += min(telemetry.car_w or 0.0, car_w, car.own_w) - min(telemetry.car_w or 0.0, car.own_w)
+            car = car._replace(own_w=min(car_w, car.own_w))
+    if battery_w is not None and course.battery is not None:
         car_more_w = car_w - min(telemetry.car_w or 0.0, car.own_w) if car and car_w else 0.0
         if abs(battery_w - _usual_w(course.battery, telemetry, rest_w + car_more_w)) <= SAME_W:
             battery_w = None
@@ -97,14 +110,7 @@ def _battery(
     course: Course, levels: BatteryCourse, telemetry: Telemetry, rest_w: float, car: _Choice | None
 ) -> _Choice:
     has, stored_wh = levels.battery, telemetry.stored_wh or 0.0
-    hours = max(course.end_s - telemetry.at_s, SHORTEST_S) / 3600
-    above_reserve_wh = max(stored_wh - 1_000 * has.capacity_kwh * has.reserve_share, 0.0)
-    lowest_w = -min(
-        1_000 * has.power_kw,
-        above_reserve_wh * has.efficiency / hours,
-        max(rest_w, 0.0) + levels.export_w,
-        max(course.connection_w + rest_w, 0.0),
-    )
+    hours, lowest_w = _hours_left(course, telemetry), _lowest_w(course, levels, telemetry, rest_w)
     highest_w = _clip(course.peak_w - rest_w, lowest_w, 1_000 * has.power_kw)
 
     def wanted_w(at: Levels) -> float:
@@ -121,6 +127,39 @@ def _battery(
     left_w = course.peak_w - rest_w - (car.most_w - min(telemetry.car_w or 0.0, car.own_w) if car else 0.0)
     most_w = min(best_w(levels.taking, levels.feeding_in), left_w)
     return _Choice(min(best_w(levels.buying, levels.giving), own_w), own_w, max(most_w, own_w))
+
+
+def _hours_left(course: Course, telemetry: Telemetry) -> float:
+    return max(course.end_s - telemetry.at_s, SHORTEST_S) / 3600
+
+
+def _lowest_w(course: Course, levels: BatteryCourse, telemetry: Telemetry, rest_w: float) -> float:
+    """Return the most that the battery can and may give for the rest of the slot, as a negative power."""
+    has = levels.battery
+    above_reserve_wh = max((telemetry.stored_wh or 0.0) - 1_000 * has.capacity_kwh * has.reserve_share, 0.0)
+    return -min(
+        1_000 * has.power_kw,
+        above_reserve_wh * has.efficiency / _hours_left(course, telemetry),
+        max(rest_w, 0.0) + levels.export_w,
+        max(course.connection_w + rest_w, 0.0),
+    )
+
+
+def _steered(course: Course, telemetry: Telemetry, found: _Choices) -> Steered:
+    """Return how far devices go for a limit. For the peak rule they only leave optional charging."""
+    rest_w, is_firm = found.rest_w, course.bounds is not None and course.bounds.groups != 0
+    battery, car, drawn_w = Reach(), Reach(), 0.0
+    if found.car is not None and course.car is not None:
+        drawn_w, planned_w = telemetry.car_w or 0.0, course.car.planned_w
+        car = Reach(max(planned_w - course.car.can_wait_w, 0.0) if is_firm else planned_w, course.car.most_w)
+        rest_w -= min(drawn_w, found.car.own_w)
+    if found.battery is not None and course.battery is not None:
+        has, hours = course.battery.battery, _hours_left(course, telemetry)
+        room_wh = max(1_000 * has.capacity_kwh - (telemetry.stored_wh or 0.0), 0.0)
+        lowest_w = _lowest_w(course, course.battery, telemetry, rest_w + min(drawn_w, car.least_w))
+        most_w = min(1_000 * has.power_kw, room_wh / has.efficiency / hours)
+        battery = Reach(lowest_w if is_firm else min(found.battery.own_w, 0.0), most_w)
+    return Steered(rest_w, battery, car, drawn_w)
 
 
 def _usual_w(levels: BatteryCourse, telemetry: Telemetry, rest_w: float) -> float:

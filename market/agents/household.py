@@ -8,13 +8,16 @@ import msgspec
 import numpy as np
 from msgspec import Meta
 
+from chaincode.transactive.congestion import WORTH
 from market.agents.consent import ON_JOINING, Consent, Purpose
 from market.agents.devices import CarWish, DeviceState, HeatPump, HomeCar, Outlook
+from market.agents.envelopes import Envelopes
 from market.agents.meter_prices import at_one_meter
 from market.homes.checks import FloatArray
 from market.homes.devices.device import Device
 from market.homes.devices.loads_and_renewables import MustRun, Renewable
 from market.homes.devices.storage import Battery
+from market.homes.envelope import Envelope
 from market.homes.home import Home, SlotTariff
 from market.homes.own_sun import OwnSun
 from market.local_time import Ints
@@ -121,6 +124,7 @@ def home_over(
     state: DeviceState,
     trades_wh: Ints | None = None,
     resale: bool = False,
+    envelope: Envelopes | None = None,
 ) -> Home:
     """Return the home's own problem over T slots, from what it uses and generates, (T,) each.
 
@@ -131,6 +135,7 @@ def home_over(
     ----------
     trades_wh : (T,), what it is to get from neighbours, if that is settled; the problem is of the rest
     resale : whether its battery may give neighbours energy that it has bought
+    envelope : (T,), its share of the grid's limits; they weigh more than any price, and less than comfort
     """
     net_kwh = load_kwh - sun_kwh
     if trades_wh is not None:
@@ -165,6 +170,10 @@ def home_over(
         )
     peak_per_kwh = tariff.peak_price_per_kw * 3600 / slot_s
     dearest = max(float(np.abs(tariff.energy_prices(load_kwh.size)).max()) + peak_per_kwh, 0.01)
+    bounds = None
+    if envelope is not None and envelope.groups.any():
+        bounds = _bounds(envelope, trades_wh, wide_kwh=2 * limit_kwh, penalty_per_kwh=WORTH * dearest)
+    dearest *= 1 + WORTH  # with the highest congestion price
     free_kwh = limit_kwh - load_kwh
     if (pump := household.heat_pump) is not None and outlook.outdoor_c is not None:
         devices.append(pump.over(outlook.outdoor_c, indoor_c=state.indoor_c, dearest_per_kwh=dearest))
@@ -183,7 +192,20 @@ def home_over(
         tuple(devices),
         trade_limit_kwh=limit_kwh,
         own_sun=own_sun,
+        envelope=bounds,
     )
+
+
+def _bounds(
+    envelope: Envelopes, trades_wh: Ints | None, *, wide_kwh: float, penalty_per_kwh: float
+) -> Envelope:
+    """Return the grid operator's limits as bounds on the flow beyond trades; `wide_kwh` stands for none."""
+    upper_wh = np.where(envelope.groups, envelope.upper_wh, np.inf)
+    lower_kwh, upper_kwh = (
+        np.clip((each - (0 if trades_wh is None else trades_wh)) / WH_PER_KWH, -wide_kwh, wide_kwh)
+        for each in (envelope.lower_wh, upper_wh)
+    )
+    return Envelope(lower_kwh, upper_kwh, penalty_per_kwh)
 
 
 def beyond_trades(

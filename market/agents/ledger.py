@@ -1,7 +1,7 @@
 """The market as an agent sees it: what energy costs, and what its home is to exchange with neighbours."""
 
 from collections.abc import Awaitable, Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import date, timedelta
 from typing import NamedTuple, Protocol
 
@@ -9,6 +9,7 @@ import numpy as np
 
 from chaincode.metering.prices import community_price, prices_of
 from chaincode.metering.records import HomePeriod, Period, PeriodRef, Trades
+from market.agents.envelopes import Envelopes, KnownLimits, envelopes_of
 from market.agents.household import Household
 from market.endpoint import LedgerClient
 from market.homes.checks import FloatArray
@@ -52,21 +53,27 @@ class Ledger(Protocol):
         """Return the price between neighbours where they balance, (T,) per kWh; None if it is unknown."""
         ...
 
+    async def envelopes(self, homes: Sequence[Household], day: date, /, *, ask: bool = True) -> Envelopes:
+        """Return each home's share of the grid's limits on a day; without `ask`, by those last heard of."""
+        ...
+
 
 class Exchange(NamedTuple):
     """What N homes get from neighbours in H slots, (N, H) Wh: by firm trades, and by sessions' plans.
 
-    `shared_per_kwh` is the price between neighbours in the first slot, if they balance.
+    `shared_per_kwh` is the price between neighbours in the first slot, if they balance. `envelopes` bound
+    their meters; None: nothing does.
     """
 
     trades_wh: Ints
     planned_wh: Ints
     shared_per_kwh: float | None = None
+    envelopes: Envelopes | None = None
 
     @property
     def aims_wh(self) -> Ints:
         """What devices aim at; an order makes a part of the plan firm."""
-        trades_wh, planned_wh, _ = self
+        trades_wh, planned_wh = self.trades_wh, self.planned_wh
         is_larger = (trades_wh * planned_wh >= 0) & (np.abs(planned_wh) > np.abs(trades_wh))
         return np.where(is_larger, planned_wh, trades_wh)
 
@@ -78,13 +85,15 @@ async def exchange_over(ledger: Ledger, homes: Sequence[Household], starts: rang
     ]
     prices = await ledger.shared_prices(ledger.calendar.day(starts[0]))
     place = ledger.calendar.place(starts[0])[1]
-    return Exchange(trades_wh, planned_wh, None if prices is None else float(prices[place]))
+    envelopes = await _envelopes_over(ledger, homes, starts, ask=True)
+    return Exchange(trades_wh, planned_wh, None if prices is None else float(prices[place]), envelopes)
 
 
 async def planned_over(ledger: Ledger, homes: Sequence[Household], starts: range) -> Exchange:
-    """Return the sessions' plans alone, which are known while the ledger is away."""
+    """Return the sessions' plans and the last limits, which are known while the ledger is away."""
     planned_wh = await _over(ledger, homes, starts, ledger.plans)
-    return Exchange(np.zeros_like(planned_wh), planned_wh)
+    envelopes = await _envelopes_over(ledger, homes, starts, ask=False)
+    return Exchange(np.zeros_like(planned_wh), planned_wh, envelopes=envelopes)
 
 
 async def _over(
@@ -93,10 +102,23 @@ async def _over(
     starts: range,
     read: Callable[[Sequence[Household], date], Awaitable[Ints]],
 ) -> Ints:
-    first, last = (ledger.calendar.day(starts[at]) for at in (0, -1))  # a day of 23 hours fits between them
+    days, slots = _days_of(ledger.calendar, starts)
+    return np.concatenate([await read(homes, day) for day in days], axis=1)[:, slots]
+
+
+async def _envelopes_over(
+    ledger: Ledger, homes: Sequence[Household], starts: range, *, ask: bool
+) -> Envelopes:
+    days, slots = _days_of(ledger.calendar, starts)
+    return Envelopes.joined([await ledger.envelopes(homes, day, ask=ask) for day in days], slots)
+
+
+def _days_of(calendar: SlotCalendar, starts: range) -> tuple[list[date], slice]:
+    """Return the days of some slots, and where those stand among the slots of these days."""
+    first, last = (calendar.day(starts[at]) for at in (0, -1))  # a day of 23 hours fits between them
+    place = calendar.place(starts[0])[1]
     days = [first + timedelta(days=more) for more in range((last - first).days + 1)]
-    place = ledger.calendar.place(starts[0])[1]
-    return np.concatenate([await read(homes, day) for day in days], axis=1)[:, place : place + len(starts)]
+    return days, slice(place, place + len(starts))
 
 
 def shared_prices_of(period: Period | None) -> FloatArray | None:
@@ -145,6 +167,10 @@ class Alone:
         """Know no neighbours."""
         return None
 
+    async def envelopes(self, homes: Sequence[Household], day: date, /, *, ask: bool = True) -> Envelopes:  # noqa: ARG002 - the port's
+        """Know no limits."""
+        return Envelopes.wide(len(homes), len(self.calendar.slots_of(day)))
+
 
 @dataclass(slots=True)
 class OwnLedger:
@@ -153,6 +179,7 @@ class OwnLedger:
     Attributes
     ----------
     planned : gives the home's plan of a day's session, (T,) Wh; None if it has none
+    flows : gives the flow that it has planned there, in the same way
     """
 
     calendar: SlotCalendar
@@ -161,6 +188,8 @@ class OwnLedger:
     party_id: str
     planned: Callable[[date], Sequence[int] | None]
     resale: bool = False
+    flows: Callable[[date], Sequence[int] | None] = lambda _day: None
+    limits: KnownLimits = field(default_factory=KnownLimits)
 
     def tariffs(self, homes: Sequence[Household], starts: range, /) -> list[SlotTariff]:
         """Return what energy costs the home in slots."""
@@ -191,6 +220,13 @@ class OwnLedger:
             if refusal.code != "NOT_FOUND":
                 raise
             return None
+
+    async def envelopes(self, _homes: Sequence[Household], day: date, /, *, ask: bool = True) -> Envelopes:
+        """Return the home's share of the grid's limits on a day, (1, T); with `ask`, raise `ClientError`."""
+        organisation, slots = self.party_id.partition(".")[0], self.calendar.slots_of(day)
+        limits = await self.limits.of(day, self.client if ask else None, organisation, slots)
+        flows_wh = {self.party_id: flow_wh} if (flow_wh := self.flows(day)) else {}
+        return envelopes_of(limits, [self.party_id], flows_wh, len(slots))
 
     def _row(self, energy_wh: Sequence[int] | None, day: date) -> Ints:
         slots = len(self.calendar.slots_of(day))

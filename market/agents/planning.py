@@ -6,7 +6,8 @@ import msgspec
 import numpy as np
 from msgspec.structs import replace
 
-from market.agents.devices import DeviceState, Outlook
+from market.agents.devices import Charger, DeviceState, Outlook
+from market.agents.envelopes import Envelopes
 from market.agents.household import Household, home_over
 from market.agents.reasons import Action, actions_of
 from market.homes.checks import BadHome, FloatArray, SolveFailed
@@ -25,6 +26,7 @@ class Planned(msgspec.Struct, kw_only=True):
     beyond_wh : import less export beyond firm trades
     steered_wh, heat_pump_wh : what car and heat pump take, and the heat pump's part of it
     stored_wh, car_wh, indoor_c : the `DeviceState` at the end of each slot
+    car_can_wait_wh : how much of its first slot's energy the car can safely take later
     failure : why no plan was found, so that the rows are those of devices at rest; else empty
     """
 
@@ -36,6 +38,7 @@ class Planned(msgspec.Struct, kw_only=True):
     indoor_c: list[float] = []
     heat_pump_wh: list[int] = []
     actions: list[Action] = []
+    car_can_wait_wh: int = 0
     failure: str = ""
 
 
@@ -49,6 +52,7 @@ def plan_on(
     trades_wh: Ints,
     states: Sequence[DeviceState],
     resale: bool = False,
+    envelopes: Envelopes | None = None,
 ) -> list[Planned]:
     """Plan each of N homes by itself; one that cannot keep its trades holds up no other.
 
@@ -57,6 +61,7 @@ def plan_on(
     outlook : one for all homes, or each home's own
     load_kwh, sun_kwh, trades_wh : (N, H)
     resale : whether batteries may give neighbours energy that they have bought
+    envelopes : each home's share of the grid's limits
     """
     outlooks = [outlook] * len(households) if isinstance(outlook, Outlook) else outlook
     spare_kwh, slots = sun_kwh - load_kwh, load_kwh.shape[1]
@@ -76,6 +81,7 @@ def plan_on(
                 state=states[row],
                 trades_wh=trades_wh[row],
                 resale=resale,
+                envelope=None if envelopes is None else envelopes.of(row),
             )
         except BadHome as refusal:
             _rest(found[row], households[row], str(refusal))
@@ -84,6 +90,7 @@ def plan_on(
             _rest(found[row], households[row], str(plan))
             continue
         _follow(found[row], plan, households[row])
+        found[row].car_can_wait_wh = _car_can_wait_wh(homes[row], plan)
         found[row].actions = actions_of(
             households[row],
             plan,
@@ -110,6 +117,17 @@ def _solve(homes: Sequence[Home]) -> list[Schedule | SolveFailed]:
 
     plans = CommunitySolver.of(homes).keep(np.zeros((len(homes), homes[0].slots)))
     return [plan or alone(home) for home, plan in zip(homes, plans, strict=True)]
+
+
+def _car_can_wait_wh(home: Home, plan: Schedule) -> int:
+    """Return half of what the charger has to spare until the car's next due time; forecasts may be wrong."""
+    charger = next((each for each in home.devices if isinstance(each, Charger)), None)
+    if charger is None:
+        return 0
+    charge_kwh = plan.net_demand_kwh[charger.name]
+    spare_kwh = np.cumsum(np.r_[0.0, (charger.most_kwh - charge_kwh)[1:]])
+    until_due_kwh = spare_kwh[next(iter(np.flatnonzero(charger.due_kwh)), -1)]
+    return max(int(WH_PER_KWH * min(until_due_kwh / 2, charge_kwh[0])), 0)
 
 
 def _rest(planned: Planned, household: Household, failure: str) -> None:

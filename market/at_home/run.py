@@ -16,6 +16,7 @@ from market.agents.alone import relive_alone
 from market.agents.balance import Answer
 from market.agents.batch import step
 from market.agents.devices import CarWish
+from market.agents.envelopes import KnownLimits
 from market.agents.history import recent_days, state_before
 from market.agents.ledger import Alone, OwnLedger
 from market.at_home.balance_link import BALANCE_S, BalanceLink
@@ -53,7 +54,7 @@ class HomeProcess:
 
     def __init__(self, link: MarketLink, *, dry_run: bool) -> None:
         self._link, self._dry_run, self._home = link, dry_run, link.facts.member.home
-        self._sessions = OwnSessions(link.store)
+        self._sessions, self._limits = OwnSessions(link.store), KnownLimits()
         self._devices = self._open_devices()
         hold_s = max(HOLD_S, SIMULATED_HOLD_S * link.clock.pace)
         self._agent = Agent(link.store.known, self._ledger(), link.store, self._devices, hold_s=hold_s)
@@ -246,6 +247,8 @@ class HomeProcess:
             facts.party_id,
             self._sessions.planned,
             facts.battery_resale,
+            self._sessions.flows,
+            self._limits,
         )
 
     def _open_devices(self) -> HomeDevices | None:

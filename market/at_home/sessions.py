@@ -23,10 +23,11 @@ LOOK_S: Final = 300
 
 
 class PlannedDay(msgspec.Struct, frozen=True, kw_only=True):
-    """How a session has ended, and what the home means to get from neighbours, (T,) Wh."""
+    """How a session has ended, what the home means to get from neighbours, and its flow; (T,) Wh."""
 
     session: SessionDay
     plan_wh: list[int]
+    flow_wh: list[int] = []
 
 
 class OwnSessions:
@@ -47,6 +48,10 @@ class OwnSessions:
     def planned(self, day: date) -> Sequence[int] | None:
         """Return the home's plan of a day; None if it has none."""
         return next((each.plan_wh for each in self.days if each.session.day == day), None)
+
+    def flows(self, day: date) -> Sequence[int] | None:
+        """Return the import less export that the home has planned for a day, if a group's sum holds it."""
+        return next((each.flow_wh for each in self.days if each.session.day == day), None)
 
     async def take_part(self, link: MarketLink, agent: Agent) -> None:
         """Take part in tomorrow's session, if the home trades then; return when that or the day is over."""
@@ -74,7 +79,9 @@ class OwnSessions:
         found = await participant.run(session_id, CommunitySolver.of(problems))
         prices = [] if found.prices_per_kwh is None else found.prices_per_kwh.tolist()
         ended = SessionDay(day=day, standing=found.standing, prices_per_kwh=prices)
-        self.days = [*self.days, PlannedDay(session=ended, plan_wh=found.plans_wh[0].tolist())][-KEPT_DAYS:]
+        flow_wh = [] if found.flows_wh is None else found.flows_wh[0].tolist()
+        planned = PlannedDay(session=ended, plan_wh=found.plans_wh[0].tolist(), flow_wh=flow_wh)
+        self.days = [*self.days, planned][-KEPT_DAYS:]
         self._store.put_note("sessions", self.days)
         log.info(
             found.standing.sentence, day=str(day), standing=found.standing.value, rounds=found.iterations

@@ -11,6 +11,7 @@ import numpy.typing as npt
 from market.homes import checks
 from market.homes.checks import BadHome
 from market.homes.devices.device import Device, HomeSetting, Series
+from market.homes.envelope import Envelope
 from market.homes.own_sun import OwnSun
 
 
@@ -129,6 +130,7 @@ class Home:
     trade_limit_kwh : the most that the home may buy from or sell to its neighbours in a slot, |x[t]|
     demand_response : the event that the home takes part in, if any
     own_sun : limits what its battery gives to neighbours; None: it may resell energy that it bought
+    envelope : bounds on the flow at its meter; None: the grid sets none
     """
 
     home_id: str
@@ -139,6 +141,7 @@ class Home:
     trade_limit_kwh: float = 10.0
     demand_response: DemandResponse | None = None
     own_sun: OwnSun | None = None
+    envelope: Envelope | None = None
 
     def __post_init__(self) -> None:
         with checks.naming(home=self.home_id):

@@ -11,6 +11,8 @@ import numpy as np
 
 from market.homes.checks import FloatArray, SolveFailed
 from market.homes.devices.device import Data, DeviceModel, spread
+from market.homes.devices.loads_and_renewables import Renewable
+from market.homes.envelope import Envelope
 from market.homes.home import Home, Schedule
 from market.homes.own_sun import OwnSun
 
@@ -27,7 +29,7 @@ class HomeModel:
                     0 <= g[t] <= m h,  m0 <= m <= P_G            eqs (2), (3): m is the peak in kW
                     r[t] >= 0,  r[t] + g[t] <= B[t]              where demand response is paid for
                     n[t] >= 0,  n[t] >= x[t]                     bought from neighbours, where charged
-                    |x[t]| <= trade limit, the devices' own constraints, and those of `OwnSun`
+                    |x[t]| <= trade limit, the devices' own constraints, those of `OwnSun` and `Envelope`
 
     Demand is positive, supply negative; feed-in f never passes through the balance. m0 is the peak so far;
     where the meter's peak counts, g + x takes the place of g under it.
@@ -37,6 +39,7 @@ class HomeModel:
     ----------
     objective : F; `constraints` are all of them, `own_constraints` all but the trade limit
     balance : g + x - net demand, (T,); `balanced` is the constraint that makes it zero
+    flow_kwh : import less export at the meter, (T,); a variable of the problem if the home has an envelope
 
     Parameters
     ----------
@@ -66,9 +69,12 @@ class HomeModel:
             self.service_incomes["demand_response"] = cp.multiply(own["reward_per_kwh"], self.reduced_kwh)
         peak_kw = cp.Variable(name="peak_kw")
         charges, buying = _charges_on_trades(own, self.trade_kwh)
+        self.flow_kwh = cp.Variable(setting.slots, name="flow_kwh")
+        penalty, enveloped = _within_envelope(own, self.parts, self.flow_kwh)
         self.objective = (
             own["energy_price_per_kwh"] @ self.grid_kwh
             + charges
+            + penalty
             + own["peak_price_per_kw"] * peak_kw
             - own["peak_cost_so_far"]
             - own["feed_in_price_per_kwh"] @ self.fed_in_kwh
@@ -82,6 +88,7 @@ class HomeModel:
             *taking_part,
             *buying,
             *_no_resale(own, self.parts),
+            *enveloped,
             self.grid_kwh >= 0,
             tariff.peak_draw(self.grid_kwh, self.trade_kwh) <= peak_kw * setting.slot_h,
             peak_kw >= own["peak_so_far_kw"],
@@ -190,8 +197,17 @@ def data_of(home: Home) -> list[Data]:
         }
     if home.own_sun is not None:
         own |= home.own_sun.data()
+    if home.envelope is not None:
+        suns = tuple(each.name for each in home.devices if isinstance(each, Renewable))
+        own |= home.envelope.data() | {"suns": suns, "all_sun_kwh": sun_of(home)}
     setting = home.setting
     return [own, *(device.data(setting) for device in home.devices)]
+
+
+def sun_of(home: Home) -> FloatArray:
+    """Return all that the home's panels and turbines can give, (T,), kWh per slot."""
+    yields = (each.available_kwh for each in home.devices if isinstance(each, Renewable))
+    return np.asarray(sum(yields, start=np.zeros(home.slots)))
 
 
 def is_number(value: object) -> bool:
@@ -219,6 +235,17 @@ def _no_resale(own: Data, parts: Mapping[str, DeviceModel]) -> list[cp.Constrain
     battery, steered = own["sun_devices"]
     steered_kwh = sum((parts[name].net_demand_kwh for name in steered), start=cp.Constant(0.0))
     return OwnSun.constraints(own, parts[battery].series["level_kwh"], steered_kwh)
+
+
+def _within_envelope(
+    own: Data, parts: Mapping[str, DeviceModel], flow_kwh: cp.Variable
+) -> tuple[cp.Expression, list[cp.Constraint]]:
+    """Return the cost and the constraints of `Envelope`, if the home has one."""
+    if "suns" not in own:
+        return cp.Constant(0.0), []
+    demands = (part.net_demand_kwh for name, part in parts.items() if name not in own["suns"])
+    penalty, bounds = Envelope.state(own, flow_kwh)
+    return penalty, [flow_kwh == sum(demands, start=-own["all_sun_kwh"]), *bounds]
 
 
 def _reduced_draw(own: Data, grid_kwh: cp.Variable) -> tuple[cp.Expression, list[cp.Constraint]]:

@@ -78,7 +78,7 @@ class CompiledModel:
 
     Attributes
     ----------
-    trade : where the trade stands in z
+    trade, flow : where the trade and the flow at the meter stand in z; the flow only with an envelope
     """
 
     def __init__(self, home: Home) -> None:
@@ -96,6 +96,8 @@ class CompiledModel:
             (each, slice(starts[each.id], starts[each.id] + each.size)) for each in problem.variables()
         ]
         self.trade = next(at for variable, at in self._variables if variable is self._stated.trade_kwh)
+        flows = (at for variable, at in self._variables if variable is self._stated.flow_kwh)
+        self.flow = next(flows, slice(0, 0))
         self._places = [
             (part, name, slice(start, start + parameter.size))
             for part, parameters in enumerate(self._parameters)

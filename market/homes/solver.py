@@ -158,6 +158,7 @@ class HomeSolver:
         self._data = data_of(home)
         self._compiled = compiled_model(home, self._data)
         self.program, self.trade = self._compiled.program(self._data), self._compiled.trade
+        self.flow = self._compiled.flow
 
     @cached_property
     def standard(self) -> StandardForm:

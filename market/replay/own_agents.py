@@ -79,6 +79,7 @@ class _Home:
             self._party_id,
             lambda day: self._store.day_plans(settings.slots_of(day).start).get(name),
             settings.trading.battery_resale,
+            lambda day: self._store.day_flows(settings.slots_of(day).start).get(name),
         )
         self._hosting = Hosting(self._ledger, self._store, houses, market.clock)
         self._sessions: dict[date, asyncio.Task[None]] = {}
@@ -125,7 +126,7 @@ class _Home:
                 agents = self._hosting.agents_of(self._store.households())
                 group = CommunitySolver.of(day_problems(agents, slots, at_s=slots.start - 1))
                 found = await Participant(self._client, self._party_id, self).run(session_id, group)
-                self._store.put_day_plans(slots.start, {self._name: found.plans_wh[0].tolist()})
+                self._store.put_day_plans(slots.start, *found.by_home([self._name]))
         except Exception:  # as at home, the session goes on without it
             log.exception("a simulated home misses its session", home=self._name)
 

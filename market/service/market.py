@@ -8,6 +8,7 @@ import numpy as np
 
 from chaincode.api import Record
 from chaincode.metering.records import HomeTrades, PageOfPeriod, Period, PeriodRef
+from market.agents.envelopes import Envelopes, KnownLimits, envelopes_of
 from market.agents.household import Household
 from market.agents.ledger import shared_prices_of, tariffs_of
 from market.endpoint import Endpoint
@@ -143,6 +144,7 @@ class HostedLedger:
         self._market = market
         self.calendar = market.settings.calendar
         self._prices: tuple[date | None, FloatArray | None] = None, None
+        self._limits = KnownLimits()
         self.resale = market.settings.trading.battery_resale
 
     def tariffs(self, homes: Sequence[Household], starts: range, /) -> list[SlotTariff]:
@@ -163,6 +165,16 @@ class HostedLedger:
             prices = shared_prices_of(await self._market.period(day))
             self._prices = None if prices is None else day, prices
         return self._prices[1]
+
+    async def envelopes(self, homes: Sequence[Household], day: date, /, *, ask: bool = True) -> Envelopes:
+        """Return each home's share of the grid's limits on a day, (N, T)."""
+        market, slots = self._market, self.calendar.slots_of(day)
+        limits = await self._limits.of(
+            day, market.utility if ask else None, market.settings.organisation, slots
+        )
+        planned = market.records.day_flows(slots.start) if limits.groups else {}
+        flows_wh = {market.town.party(home): each for home, each in planned.items()}
+        return envelopes_of(limits, [market.town.party(each.home) for each in homes], flows_wh, len(slots))
 
 
 async def submit_once(client: AsyncClient, function: str, argument: Record) -> bool:

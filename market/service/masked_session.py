@@ -12,28 +12,31 @@ from msgspec.structs import replace
 from chaincode.api import Int64Array
 from chaincode.metering.billing import prices_of
 from chaincode.metering.records import Period
+from chaincode.transactive.grid_records import Limited
 from chaincode.transactive.masked_records import MAX_AGENTS, MIN_AGENTS, MaskedView, OpenMasked
 from chaincode.transactive.records import Phase
 from chaincode.transactive.terms import MIN_HOMES, Terms
-from market.coordination.homes import Homes, run_in_process
-from market.coordination.questions import NotConverged
+from market.agents.envelopes import read_limits
 from market.homes.checks import FloatArray
 from market.homes.community_solver import CommunitySolver
 from market.homes.home import Home
 from market.service.market import Market, submit_once
 from market.service.records import Records
+from market.transactive.hosted_plan import HostedPlan, plan_hosted
 from market.transactive.participant import Participant
 from market.transactive.sessions import PLAIN_FIFTHS
 from market.transactive.terms import masked_terms
 from market.transactive.waiting import until_ended
 from market.units import NANO, WH_PER_KWH, to_nano, to_pico
-from wattloom.logs import log
 
 WITHIN_S: Final = 600
 """The service's other duties wait for the session, so slow agents get no more iterations after this."""
 
 LONGEST_STEP_S, LONGEST_SESSION_S = 3_600, 6 * 3_600
 """Where contracts live faster than life, all steps must still fit between noon and midnight."""
+
+CONFIRMING_RHO: Final = 0.01
+"""$/kWh^2, of a session that only confirms the hosted homes' plan."""
 
 PATIENCE_S: Final = 20.0
 """So long, in life, agents in other processes may take for a step before a replay's clock jumps past it."""
@@ -68,7 +71,11 @@ async def plan_day(market: Market, period: Period, hosted: Sequence[Home], at_ho
         terms = masked_terms(
             market.tariffs(slots)[0], slots, homes=len(homes), start_price_per_kwh=start_price
         )
-        terms, start_kwh = _with_joint_plan(market, terms, hosted, is_alone=len(agents) < MIN_AGENTS)
+        stated = await read_limits(coordinator, market.settings.organisation, slots)
+        joint = _joint_plan(market, terms, hosted, [each.limits for each in stated.groups])
+        congested: dict[str, Int64Array] = {}
+        if joint is not None and len(agents) < MIN_AGENTS:
+            terms, congested = _confirming(terms, joint)
         pace = market.clock.pace
         opening = OpenMasked(
             session_id=session_id,
@@ -80,43 +87,51 @@ async def plan_day(market: Market, period: Period, hosted: Sequence[Home], at_ho
                 round_s=min(terms.round_s * pace, LONGEST_STEP_S),
             ),
             within_s=min((terms.join_s + WITHIN_S) * pace, LONGEST_SESSION_S),
+            keeps_peak=not market.settings.trading.may_raise_peak,
+            start_congestion_pico_per_kwh=congested,
         )
         await submit_once(coordinator, "transactive:open_masked", opening)
         if hosted:
             host = Participant(
                 coordinator, party("coordinator"), _Memory(market.records), pass_deadline=pass_deadline
             )
-            planned = await host.run(session_id, CommunitySolver.of(hosted), start_kwh=start_kwh)
-            plans = zip((home.home_id for home in hosted), planned.plans_wh.tolist(), strict=True)
-            market.records.put_day_plans(period.slot_start_s, dict(plans))
+            planned = await host.run(
+                session_id,
+                CommunitySolver.of(hosted),
+                start_kwh=None if joint is None else joint.trade_kwh,
+                start_flow_kwh=None if joint is None else joint.flow_kwh,
+            )
+            market.records.put_day_plans(
+                period.slot_start_s, *planned.by_home(each.home_id for each in hosted)
+            )
     view = await until_ended(coordinator, session_id, pass_deadline=pass_deadline)
     return "; ".join(_describe(view, left_out=len(left_out)))
 
 
-def _with_joint_plan(
-    market: Market, terms: Terms, hosted: Sequence[Home], *, is_alone: bool
-) -> tuple[Terms, FloatArray | None]:
-    """Return the terms, and what hosted homes would plan among themselves, (n, T).
+def _joint_plan(
+    market: Market, terms: Terms, hosted: Sequence[Home], stated: Sequence[Limited]
+) -> HostedPlan | None:
+    """Return what hosted homes would plan among themselves; they start the session from that."""
+    trading = market.settings.trading
+    if len(hosted) < MIN_HOMES or trading.coordination == "admm":
+        return None
+    parties = [market.town.party(home.home_id) for home in hosted]
+    return plan_hosted(hosted, parties, stated, terms, keeps_peak=not trading.may_raise_peak)
 
-    They start from that. If nobody else can take part, so does the price, and one iteration confirms both.
-    """
-    if len(hosted) < MIN_HOMES or market.settings.trading.coordination == "admm":
-        return terms, None
-    sides = Homes(hosted)
-    try:
-        outcome = run_in_process(sides).outcome
-    except NotConverged as error:  # only the start is lost: the ledger iterates, and asks for less precision
-        log.warning("hosted homes begin the session without a joint plan", reason=str(error))
-        return terms, None
-    if is_alone:
-        prices = Int64Array(map(to_pico, outcome.price_per_kwh.tolist()))
-        terms = replace(
-            terms,
-            start_price_pico_per_kwh=prices,
-            rho_nano=to_nano(outcome.rho),
-            relaxation_fifths=PLAIN_FIFTHS,
-        )
-    return terms, sides.anchor_kwh
+
+def _confirming(terms: Terms, joint: HostedPlan) -> tuple[Terms, dict[str, Int64Array]]:
+    """Return terms and congestion prices with which one iteration confirms a plan that nobody else joins."""
+
+    def in_pico(prices_per_kwh: FloatArray) -> Int64Array:
+        return Int64Array(map(to_pico, prices_per_kwh.tolist()))
+
+    confirming = replace(
+        terms,
+        start_price_pico_per_kwh=in_pico(joint.price_per_kwh),
+        rho_nano=to_nano(CONFIRMING_RHO),
+        relaxation_fifths=PLAIN_FIFTHS,
+    )
+    return confirming, {group: in_pico(prices) for group, prices in joint.congestion_per_kwh.items()}
 
 
 async def _yesterdays_prices(market: Market, day: date, period: Period) -> FloatArray:
@@ -143,6 +158,11 @@ def _describe(view: MaskedView, *, left_out: int) -> list[str]:
             notes += [
                 f"{agents} of them by masked decisions of their own, in {progress.iteration} iterations"
             ]
+    if masking.too_few_alike and not masking.too_few_agents:
+        alike = len(masking.too_few_alike)
+        notes += [
+            f"{alike} agents at home are too few in their groups of the grid: they only follow the price"
+        ]
     if masking.too_few_agents:
         notes += [f"fewer than {MIN_AGENTS} agents at home have joined: they only follow the price"]
     if left_out:

@@ -114,6 +114,13 @@ journal = Table(
 )
 
 
+class _DayPlan(msgspec.Struct, frozen=True):
+    """A row of `day_plans` whose session has added up the home's flow; else the row is the plan alone."""
+
+    plan_wh: list[int]
+    flow_wh: list[int]
+
+
 class Entry(NamedTuple):
     """What became of an event."""
 
@@ -125,6 +132,7 @@ class Entry(NamedTuple):
 
 
 _encode = msgspec.json.encode
+_DAY_PLAN: Final = msgspec.json.Decoder(list[int] | _DayPlan)
 
 
 def _within(start: Column[int]) -> ColumnElement[bool]:
@@ -268,13 +276,28 @@ class Records:
 
     def day_plans(self, day_start_s: int) -> dict[str, list[int]]:
         """Return what hosted homes plan to get from neighbours in the slots of a day, Wh."""
-        rows = self._database.rows(_DAY_PLANS, day_start_s=day_start_s)
-        return {row.home: msgspec.json.decode(row.plan, type=list[int]) for row in rows}
+        kept = self._day_plans(day_start_s).items()
+        return {home: each if isinstance(each, list) else each.plan_wh for home, each in kept}
 
-    def put_day_plans(self, day_start_s: int, made: Mapping[str, Sequence[int]]) -> None:
-        """Keep the plans of a day's session, and forget that session's memory and old plans."""
+    def day_flows(self, day_start_s: int) -> dict[str, list[int]]:
+        """Return the import less export that hosted homes plan in the slots of a day, Wh."""
+        kept = self._day_plans(day_start_s).items()
+        return {home: each.flow_wh for home, each in kept if not isinstance(each, list)}
+
+    def _day_plans(self, day_start_s: int) -> dict[str, list[int] | _DayPlan]:
+        rows = self._database.rows(_DAY_PLANS, day_start_s=day_start_s)
+        return {row.home: _DAY_PLAN.decode(row.plan) for row in rows}
+
+    def put_day_plans(
+        self,
+        day_start_s: int,
+        made: Mapping[str, Sequence[int]],
+        flows: Mapping[str, list[int]] | None = None,
+    ) -> None:
+        """Keep the plans and flows of a day's session, and forget that session's memory and old plans."""
+        kept = {**made, **{home: _DayPlan(list(made[home]), each) for home, each in (flows or {}).items()}}
         rows: list[dict[str, object]] = [
-            {"home": home, "day_start_s": day_start_s, "plan": _encode(plan)} for home, plan in made.items()
+            {"home": home, "day_start_s": day_start_s, "plan": _encode(plan)} for home, plan in kept.items()
         ]
         with self._database.writing() as connection:
             _replace(connection, day_plans, rows, "home", "day_start_s")

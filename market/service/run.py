@@ -6,6 +6,7 @@ from typing import Final
 
 from market.service.agenda import TOO_LATE, WAITS, Duty, Event, agenda, events_of, outcome_of
 from market.service.bills import bill_days
+from market.service.grid_limits import check_limits
 from market.service.invoices import write_held_back, write_invoices
 from market.service.ledger import extend_certificate
 from market.service.market import Market
@@ -128,7 +129,8 @@ async def _agree(market: Market, event: Event) -> str:
     extend_certificate(market.town)
     notes = await open_days(market)
     notes += await await_prices(market, market.day(event.subject_s))
-    return "; ".join([await agree_on_day(market, event), *notes])
+    agreed = await agree_on_day(market, event)
+    return "; ".join([agreed, *await check_limits(market, event.at_s), *notes])
 
 
 async def _live(market: Market, event: Event) -> str:
@@ -136,6 +138,7 @@ async def _live(market: Market, event: Event) -> str:
         await open_days(market)
     notes = await set_prices(market)
     await live_slot(market, event)
+    await check_limits(market, event.at_s)
     return "; ".join(notes)
 
 

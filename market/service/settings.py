@@ -97,6 +97,7 @@ class TradingSettings(_Section, frozen=True, kw_only=True):
         all: then neighbours only share
     settlement : metered: sessions only plan, and homes pay their tariff less a rebate; firm: sessions trade
     battery_resale : whether batteries may buy energy to sell it to neighbours; else they sell only own sun
+    may_raise_peak : whether joint plans may draw more than the same homes at their peak alone, without limits
     gate_closure_minutes : how long before delivery that is
     market : the utility in whose order books agents trade what newer forecasts change; empty: in none
     hold_node : folder of the utility's hold node, to which homes declare private trades; empty: it has none
@@ -105,6 +106,7 @@ class TradingSettings(_Section, frozen=True, kw_only=True):
     coordination: Literal["second-order", "admm", "none"] = "second-order"
     settlement: Literal["metered", "firm"] = "metered"
     battery_resale: bool = False
+    may_raise_peak: bool = False
     gate_closure_minutes: Annotated[int, Meta(ge=1, le=60)] = 5
     market: str = ""
     hold_node: str = ""
@@ -236,6 +238,7 @@ invoices_on = 5               # day of the month on which the last month's invoi
 coordination = "second-order" # how they find plans; "admm": slowly, on the ledger; "none": they only share
 settlement = "metered"        # the tariff for metered energy, less a rebate; "firm": plans are binding trades
 battery_resale = false        # true: batteries may buy from the grid to sell to neighbours
+may_raise_peak = false        # true: joint plans may draw more than the homes would at their peak alone
 gate_closure_minutes = 5      # until so long before delivery
 # hold_node = "../node"       # your hold node: bills leave out the private trades that are declared to it
 # market = "north"            # in whose books agents order, for the homes that have chosen that

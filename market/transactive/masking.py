@@ -6,6 +6,7 @@ import numpy as np
 
 from chaincode.api import Int64Array
 from chaincode.api.records import encode
+from chaincode.transactive.congestion import hidden
 from chaincode.transactive.masked_records import MIN_AGENTS, MaskedView
 from market.coordination.errors import RosterRefused
 from market.coordination.masked_sums import pair_masks
@@ -26,12 +27,13 @@ class Masks:
 
     Raises
     ------
-    RosterRefused : a home would be among fewer than three agents, or a key is unusable
+    RosterRefused : a home would be among fewer than three agents of the same groups, or a key is unusable
     """
 
     def __init__(self, party_id: str, private_key: bytes, view: MaskedView) -> None:
         public_keys, host = view.masking.public_keys, view.session.coordinator
-        if party_id != host and len(public_keys.keys() - {host}) < MIN_AGENTS:  # whatever a gateway says
+        hiding = hidden(public_keys.keys() - {host}, view.masking.groups)
+        if party_id != host and party_id not in hiding:  # whatever a gateway says
             raise RosterRefused(f"fewer than {MIN_AGENTS} agents cannot hide each other")
         key = session_key(view.session.session_id, private_key)
         self._party_id = party_id
@@ -44,7 +46,8 @@ class Masks:
         Masks depend on the round and its prices, so they cancel only among those who were asked the same.
         They depend on the pair's names too: else a copy of a neighbour's key would make two masks cancel.
         """
-        asked = encode([view.round, view.progress.iteration, view.mu_pico_per_kwh, view.pooled_nano_kwh])
+        prices = [view.mu_pico_per_kwh, view.pooled_nano_kwh, *([view.congestion] if view.congestion else [])]
+        asked = encode([view.round, view.progress.iteration, *prices])
         words = np.array(numbers, dtype=np.int64).view(np.uint64)
         for other, secret in self._secrets.items():
             pair = (each.encode() for each in sorted((self._party_id, other)))

@@ -5,7 +5,7 @@ writes them before it sends anything: so after a kill it sends the same again, a
 """
 
 import secrets
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from contextlib import aclosing
 from dataclasses import dataclass
 from enum import StrEnum
@@ -16,6 +16,7 @@ import numpy as np
 from msgspec.structs import replace
 
 from chaincode.api import Record
+from chaincode.api.records import organisation_of
 from chaincode.transactive.errors import AlreadyJoined, AlreadySubmitted, ClosedRound, WrongPhase
 from chaincode.transactive.masked_records import NANO_KWH_PER_MWH, JoinMasked, MaskedView, SubmitMasked
 from chaincode.transactive.records import Phase
@@ -23,6 +24,7 @@ from chaincode.transactive.terms import MAX_HOMES
 from market.coordination.errors import RosterRefused
 from market.coordination.roster import KEY_BYTES
 from market.local_time import Ints
+from market.transactive.flows import Flows, memberships
 from market.transactive.masking import Masks, roster_hash, session_key
 from market.transactive.waiting import ENDED, Deadline, await_session, read_masked, steps
 from market.units import NANO, Array, from_nano, from_pico, to_wh
@@ -71,6 +73,7 @@ class Standing(StrEnum):
 
     PLANNED = "planned"
     TOO_FEW = "too-few"
+    TOO_FEW_ALIKE = "too-few-alike"
     ABSENT = "absent"
     KEY_TAKEN = "key-taken"
     BROKEN_OFF = "broken-off"
@@ -86,6 +89,11 @@ _SENTENCES: Final = {
     Standing.TOO_FEW: (
         "Fewer than three homes run their own agent, so they cannot hide each other's plans. Your agent has "
         "sent no plan, and follows the community's price. You still get your rebate."
+    ),
+    Standing.TOO_FEW_ALIKE: (
+        "Fewer than three homes on your part of the grid run their own agent, so they cannot hide each "
+        "other's plans. Your agent has sent no plan, and follows the community's price. You still get your "
+        "rebate."
     ),
     Standing.ABSENT: (
         "Your home was not invited to plan with its neighbours, or came too late. It follows the community's "
@@ -111,6 +119,7 @@ class DayPlan:
     plans_wh : (n, T), what each home means to get from neighbours; negative: to give them
     prices_per_kwh : (T,), the dual price; None if the session is void
     neighbours : the other homes with their own agent, whose masks have hidden these plans
+    flows_wh : (n, T), the import less export that each home plans; None unless a group's sum holds it
     """
 
     standing: Standing
@@ -118,6 +127,12 @@ class DayPlan:
     prices_per_kwh: Array | None
     iterations: int
     neighbours: tuple[str, ...] = ()
+    flows_wh: Ints | None = None
+
+    def by_home(self, names: Iterable[str]) -> tuple[dict[str, list[int]], dict[str, list[int]]]:
+        """Return plans and flows by the homes' names."""
+        flows, homes = [] if self.flows_wh is None else self.flows_wh.tolist(), list(names)
+        return dict(zip(homes, self.plans_wh.tolist(), strict=True)), dict(zip(homes, flows, strict=False))
 
 
 class OtherSlots(WattloomError):
@@ -125,7 +140,11 @@ class OtherSlots(WattloomError):
 
 
 class _State(msgspec.Struct, frozen=True, kw_only=True):
-    """A participant's memory. Decisions and anchors, by home, and `numbers` are those of `iteration`."""
+    """A participant's memory. Decisions and anchors, by home, and `numbers` are those of `iteration`.
+
+    Where homes are in a group's sum, a decision has their trades and then their flows, and `charges_per_kwh`
+    has the congestion prices that they have answered.
+    """
 
     session_id: str
     public_key: bytes
@@ -135,6 +154,7 @@ class _State(msgspec.Struct, frozen=True, kw_only=True):
     numbers: list[int] = []
     decisions_kwh: dict[str, list[float]] = {}
     anchors_kwh: dict[str, list[float]] = {}
+    charges_per_kwh: dict[str, list[float]] = {}
 
 
 class Participant:
@@ -153,11 +173,18 @@ class Participant:
         self._pass_deadline = pass_deadline
         self._masks: Masks | None = None
 
-    async def run(self, session_id: str, group: Group, *, start_kwh: Array | None = None) -> DayPlan:
+    async def run(
+        self,
+        session_id: str,
+        group: Group,
+        *,
+        start_kwh: Array | None = None,
+        start_flow_kwh: Array | None = None,
+    ) -> DayPlan:
         """Take part until the session has ended; after a stop, or after the end, call it again.
 
         `start_kwh` (n, T) is a joint plan of the group's homes: their first anchors, and their plans if the
-        session gives none.
+        session gives none. `start_flow_kwh` has its flows; without them homes start from their plans alone.
 
         Raises
         ------
@@ -173,12 +200,14 @@ class Participant:
             )
         start = np.zeros((len(group.homes), terms.slots)) if start_kwh is None else start_kwh
         self._state, self._masks = self._recall(session_id), None
+        self._flows: Flows | None = None
+        self._start_flow_kwh = start_flow_kwh
         async with aclosing(steps(self._client, session_id, pass_deadline=self._pass_deadline)) as views:
             async for view in views:
                 if view.progress.phase not in ENDED:
                     await self._act(view, group, start)
         if self._state.private_key:  # blocks are kept for ever, so the key is not
-            self._keep(replace(self._state, private_key=b"", numbers=[], anchors_kwh={}))
+            self._keep(replace(self._state, private_key=b"", numbers=[], anchors_kwh={}, charges_per_kwh={}))
         return self._day_plan(view, group, start)
 
     def _recall(self, session_id: str) -> _State:
@@ -205,7 +234,7 @@ class Participant:
         if view.progress.phase is Phase.JOINING and joined_with is None:
             is_agent = self._party_id in masking.agents and not masking.too_few_agents
             if is_agent:  # a home that cannot solve its problem must fail before others depend on it
-                _answer(view, group, start)
+                self._decide(view, group, start)
             if is_agent or (self._party_id == view.session.coordinator and masking.hosted):
                 self._keep(state)
                 await self._send(
@@ -233,18 +262,33 @@ class Participant:
 
     def _decide(self, view: MaskedView, group: Group, start: Array) -> _State:
         """Move the anchors by the last sum, and answer the new prices."""
-        state, anchors = self._state, start
+        state, anchors, terms = self._state, start, view.session.terms
+        slots, flows = terms.slots, self._flows_of(view, group)
+        width = slots if flows is None else 2 * slots
+        before, decided = (_rows(each, group, width) for each in (state.anchors_kwh, state.decisions_kwh))
         if state.iteration:
-            relaxation = view.session.terms.relaxation_fifths / 5
-            before, decided = _rows(state.anchors_kwh, group), _rows(state.decisions_kwh, group)
             share = from_nano(view.pooled_nano_kwh) / view.progress.participants
-            anchors = before + relaxation * (decided - before) - share
-        decisions = _answer(view, group, anchors)
+            anchors = (before + terms.relaxation_fifths / 5 * (decided - before))[:, :slots] - share
+        sums, charges = np.zeros((view.masking.rows - 1, slots)), np.zeros((len(anchors), 0))
+        if flows is None:
+            decisions = _answer(view, group, anchors)
+        else:
+            charges = flows.prices(view)
+            if state.iteration:
+                rise = charges - _rows(state.charges_per_kwh, group, slots)
+                held = decided[:, slots:] - rise / (terms.rho_at(state.iteration) / NANO)
+            else:
+                held = flows.solver.alone_kwh if self._start_flow_kwh is None else self._start_flow_kwh
+            prices = np.hstack([np.broadcast_to(from_pico(view.mu_pico_per_kwh), charges.shape), charges])
+            anchors = np.hstack([anchors, held])
+            decisions = flows.solver.solve_exchange(prices, anchors, _rho(view))
+            sums = flows.rows(view, decisions[:, slots:])
+        trades = decisions[:, :slots]
         moved = (((decisions - anchors) * NANO / NANO_KWH_PER_MWH) ** 2).sum(axis=1)
         numbers = [
-            *np.rint(decisions.sum(axis=0) * NANO).astype(np.int64).tolist(),
+            *np.rint(np.append(trades.sum(axis=0), sums) * NANO).astype(np.int64).tolist(),
             int(np.minimum(moved, MOST_MOVED).sum()),
-            int(np.maximum(to_wh(decisions), 0).sum()),
+            int(np.maximum(to_wh(trades), 0).sum()),
             view.masking.hosted if self._party_id == view.session.coordinator else 1,
         ]
         names = [home.home_id for home in group.homes]
@@ -254,13 +298,29 @@ class Participant:
             numbers=numbers,
             decisions_kwh=dict(zip(names, decisions.tolist(), strict=True)),
             anchors_kwh=dict(zip(names, anchors.tolist(), strict=True)),
+            charges_per_kwh=dict(zip(names, charges.tolist(), strict=True)),
         )
+
+    def _flows_of(self, view: MaskedView, group: Group) -> Flows | None:
+        """Return the homes' flows, if a group's sum holds one of them."""
+        parties = self._parties(view, group)
+        if not memberships(view, parties).any():
+            return None
+        self._flows = self._flows or Flows(group.homes, parties)
+        return self._flows
+
+    def _parties(self, view: MaskedView, group: Group) -> list[str]:
+        if self._party_id != view.session.coordinator:
+            return [self._party_id] * len(group.homes)
+        return [f"{organisation_of(self._party_id)}.{home.home_id}" for home in group.homes]
 
     def _day_plan(self, view: MaskedView, group: Group, start: Array) -> DayPlan:
         masking, iterations = view.masking, view.progress.iteration
         joined_with, is_void = masking.public_keys.get(self._party_id), view.progress.phase is Phase.VOID
         if masking.too_few_agents and self._party_id in masking.agents:
             standing = Standing.TOO_FEW
+        elif self._party_id in masking.too_few_alike:
+            standing = Standing.TOO_FEW_ALIKE
         elif joined_with not in (None, self._state.public_key):
             standing = Standing.KEY_TAKEN
         elif is_void:
@@ -273,8 +333,10 @@ class Participant:
         if standing is not Standing.PLANNED:
             return DayPlan(standing, to_wh(_answer(view, group, start)), prices, iterations)
         others = sorted(masking.public_keys.keys() - {self._party_id, view.session.coordinator})
-        plans = to_wh(_rows(self._state.decisions_kwh, group))
-        return DayPlan(standing, plans, prices, iterations, tuple(others))
+        slots, has_flows = len(prices), memberships(view, self._parties(view, group)).any()
+        plans = to_wh(_rows(self._state.decisions_kwh, group, 2 * slots if has_flows else slots))
+        flows = plans[:, slots:] if has_flows else None
+        return DayPlan(standing, plans[:, :slots], prices, iterations, tuple(others), flows)
 
     async def _send(self, function: str, argument: Record) -> None:
         try:
@@ -285,10 +347,13 @@ class Participant:
 
 
 def _answer(view: MaskedView, group: Group, anchors_kwh: Array) -> Array:
-    rho = view.session.terms.rho_at(max(view.progress.iteration, 1)) / NANO
-    return group.solve_exchange(from_pico(view.mu_pico_per_kwh), anchors_kwh, rho)
+    return group.solve_exchange(from_pico(view.mu_pico_per_kwh), anchors_kwh, _rho(view))
 
 
-def _rows(by_home: dict[str, list[float]], group: Group) -> Array:
+def _rho(view: MaskedView) -> float:
+    return view.session.terms.rho_at(max(view.progress.iteration, 1)) / NANO
+
+
+def _rows(by_home: dict[str, list[float]], group: Group, width: int) -> Array:
     """Return kept rows in the group's order; a home that came to it during a stop begins at zero."""
-    return np.array([by_home.get(home.home_id, [0.0] * home.slots) for home in group.homes])
+    return np.array([by_home.get(home.home_id, [0.0] * width) for home in group.homes])

@@ -163,7 +163,7 @@ class StandardForm:
         return b"|".join([repr(self.sizes).encode(), self.trade.tobytes(), *indices])
 
 
-def standardise(program: QuadraticProgram, trade: slice) -> StandardForm:
+def standardise(program: QuadraticProgram, trade: slice | IntArray) -> StandardForm:
     """Return the standard form of a home's programme, whose trade stands in the columns `trade`."""
     n, k = program.c.size, program.h.size
     below, above = np.flatnonzero(np.isfinite(program.lower)), np.flatnonzero(np.isfinite(program.upper))

@@ -44,7 +44,7 @@ def lived(town):
 
 def test_without_joint_plans_each_home_saves_exactly_its_rebate(tmp_path, monkeypatch):
     town = opened(tmp_path / "town", write_days(tmp_path / "data", days=10), days=1)
-    in_memory = TownInMemory(town)
+    in_memory = TownInMemory(town, may_raise_peak=True)  # its envelopes come of joint plans
     monkeypatch.setattr(Sessions, "plans", Sessions.trades)
     [(_, found)] = in_memory.months()
     assert found.saved == pytest.approx(found.rebate, abs=1e-6)

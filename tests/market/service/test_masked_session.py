@@ -17,8 +17,9 @@ from identity.tls import TlsIdentity
 from market.agents.devices import DeviceState, Outlook
 from market.agents.household import Household, home_over
 from market.agents.store import Reading, Source
-from market.coordination.questions import NotConverged
+from market.homes.checks import SolveFailed
 from market.homes.community_solver import CommunitySolver
+from market.homes.flows import FlowSolver
 from market.service import masked_session
 from market.service.clock import ReplayClock
 from market.service.ledger import running_ledger
@@ -123,7 +124,7 @@ async def everything(market, tap):
 
 def exposed(series, plans_wh):
     """Return the rows of the plans that show in any series, or in the difference of any two alike."""
-    masked = [each for each in series if len(each) == 27]
+    masked = [each for each in series if len(each) == 3 * 24 + 3]  # trade, flow, and flow alone
     differences = [one - other for at, one in enumerate(masked) for other in masked[:at]]
     windows = np.concatenate(
         [
@@ -157,7 +158,8 @@ async def test_all_traffic_and_blocks_hold_no_plan_unless_masks_are_off(tmp_path
         handed = np.array((await market.period(FIRST)).plan_nano_per_wh.values) / 10**6
         assert handed == pytest.approx(found[0].prices_per_kwh, abs=1e-6)
         assert market.records.session_memory() is None
-        assert exposed(await everything(market, tap), plans_wh) == ([] if has_masks else [0, 1, 2])
+        series, flows_wh = await everything(market, tap), np.concatenate([each.flows_wh for each in found])
+        assert exposed(series, plans_wh) == exposed(series, flows_wh) == ([] if has_masks else [0, 1, 2])
 
 
 @pytest.mark.parametrize("settlement", ["metered", pytest.param("firm", marks=pytest.mark.long)])
@@ -175,10 +177,10 @@ async def test_hosted_homes_plans_stay_off_the_ledger_unless_they_trade_firmly(
 async def test_the_ledger_finds_the_plan_that_hosted_homes_do_not_find_among_themselves(
     tmp_path, monkeypatch
 ):
-    def fail(_):
-        raise NotConverged(problem="too many iterations")
+    def fail(*_, **__):
+        raise SolveFailed(engine="piqp", status="too many iterations", subject="the community")
 
-    monkeypatch.setattr(masked_session, "run_in_process", fail)
+    monkeypatch.setattr(FlowSolver, "solve_together", fail)
     async with overheard(tmp_path, monkeypatch) as (market, _):
         _, note = await noon(market, {})
         assert re.match(r"6 homes plan to share [1-9]", note)

@@ -1,0 +1,125 @@
+"""Records of the grid operator's limits, and of what a session makes of them."""
+
+from typing import Annotated, Literal
+
+from msgspec import Meta
+
+from chaincode.api import Int64Array, Record
+from chaincode.api.records import Name, PartyId, TimeS
+from chaincode.transactive.terms import MAX_HOMES
+
+ALL = "all"
+"""The group that every organisation has: all its homes."""
+
+MAX_GROUPS, MAX_LISTED, MAX_WINDOWS = 20, 3 * MAX_HOMES, 1_000
+"""Groups of an organisation, the homes that they list together, and windows of one group."""
+
+KEPT_S = 35 * 86_400
+"""A window is forgotten so long after its end, when its group is next changed."""
+
+PowerW = Annotated[int, Meta(ge=0, le=10**9, description="mean power in a slot, whole watts")]
+
+
+class Window(Record, frozen=True, kw_only=True):
+    """The most that a group's meters may draw and feed in together in a half-open time; null: no limit."""
+
+    start_s: TimeS
+    end_s: TimeS
+    import_w: PowerW | None = None
+    export_w: PowerW | None = None
+
+
+class SetGroup(Record, frozen=True, kw_only=True):
+    """The homes behind one feeder or transformer, sorted, each once; none removes the group."""
+
+    organisation: Name
+    group: Name
+    homes: Annotated[list[PartyId], Meta(max_length=MAX_HOMES)]
+
+
+class StateLimits(Record, frozen=True, kw_only=True):
+    """Limits of a group, in order of time; each window replaces what was stated for its time."""
+
+    organisation: Name
+    group: Name
+    windows: Annotated[list[Window], Meta(min_length=1, max_length=MAX_WINDOWS)]
+
+
+class Group(Record, frozen=True, kw_only=True):
+    """A group and its limits, in order of time; `all` lists no homes."""
+
+    group: str
+    homes: list[str]
+    windows: list[Window]
+
+
+class LimitsOfDay(Record, frozen=True, kw_only=True):
+    """The slots of an organisation's day."""
+
+    organisation: Name
+    slot_start_s: TimeS
+    slot_s: Literal[900, 1800, 3600]
+    slots: Annotated[int, Meta(ge=1, le=100)]
+
+
+class Limited(Record, frozen=True, kw_only=True):
+    """A group's limits in T slots, Wh; null: no limit.
+
+    Fields
+    ------
+    homes : in a session those whose flows are added up; else all that the group lists
+    size : how many homes the group has; each that is not added up has an even share of the limits
+    """
+
+    group: str
+    homes: list[str]
+    size: int
+    import_wh: list[int | None]
+    export_wh: list[int | None]
+
+
+class Congestion(Record, frozen=True, kw_only=True):
+    """The dual variables of a session's G limits, and the last sums; group by group, slots within.
+
+    Fields
+    ------
+    price_pico_per_kwh : positive where homes would draw too much, negative where they would feed in too much
+    flow_wh : import less export that the group's homes plan together
+    peak_wh : under the peak rule, the highest slot of the homes' plans alone, from the first iteration on
+    """
+
+    price_pico_per_kwh: Int64Array
+    flow_wh: Int64Array
+    peak_wh: int | None = None
+
+
+class GroupPlan(Record, frozen=True, kw_only=True):
+    """What a settled session has planned for a group, (T,) each.
+
+    Fields
+    ------
+    homes : whose flows are in `flow_wh`
+    price_nano_per_wh : the congestion price; it enters no bill
+    shortfall_wh : by how much the plan passes these homes' share of the limit; negative: of the export limit
+    peak_wh : the highest slot of the same homes' plans alone, if the session has kept to that
+    """
+
+    homes: list[str]
+    flow_wh: list[int]
+    price_nano_per_wh: list[int]
+    shortfall_wh: list[int]
+    peak_wh: int | None = None
+
+
+class GroupDay(Record, frozen=True, kw_only=True):
+    """A group's limits as they stand now, and its plan; null if no session has planned this group."""
+
+    limits: Limited
+    plan: GroupPlan | None = None
+
+
+class DayLimits(Record, frozen=True, kw_only=True):
+    """All groups of an organisation on a day; `is_over` tells that the day's session is settled or void."""
+
+    groups: list[GroupDay]
+    is_over: bool = False

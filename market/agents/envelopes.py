@@ -1,0 +1,115 @@
+"""Each home's share of the grid's limits: an operating envelope, which bounds the flow at its meter.
+
+A home in a group's sum gets its planned flow, and an even part of what the group's plan leaves free. Any
+other home of the group gets an even part of the limit. So the envelopes of a group add up to its limit, and
+no agent needs to know another's plan.
+"""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from datetime import date, timedelta
+from typing import NamedTuple
+
+import numpy as np
+
+from chaincode.api.errors import UnknownFunction
+from chaincode.transactive.grid_records import ALL, DayLimits, GroupDay, LimitsOfDay
+from market.endpoint import LedgerClient
+from market.homes.checks import FloatArray
+from market.local_time import Ints
+from network.client import Refused
+
+NO_LIMITS = DayLimits(groups=[])
+
+
+class Envelopes(NamedTuple):
+    """Bounds on import less export in slots, Wh; (N, H) each, or (H,) of one home. Infinite: there is none.
+
+    `groups` has a bit for each group that limits the home in the slot. A bound without any is the peak
+    rule's, which holds back charging and forces nothing.
+    """
+
+    lower_wh: FloatArray
+    upper_wh: FloatArray
+    groups: Ints
+
+    @classmethod
+    def wide(cls, homes: int, slots: int) -> "Envelopes":
+        """Return envelopes that bound nothing."""
+        shape = homes, slots
+        return cls(np.full(shape, -np.inf), np.full(shape, np.inf), np.zeros(shape, dtype=np.int64))
+
+    @classmethod
+    def joined(cls, days: Sequence["Envelopes"], slots: slice) -> "Envelopes":
+        """Return some slots of days that follow each other."""
+        lower_wh, upper_wh, groups = (
+            np.concatenate(each, axis=1)[:, slots] for each in zip(*days, strict=True)
+        )
+        return cls(lower_wh, upper_wh, groups)
+
+    def of(self, row: int) -> "Envelopes":
+        """Return one home's."""
+        return Envelopes(self.lower_wh[row], self.upper_wh[row], self.groups[row])
+
+
+def envelopes_of(
+    day: DayLimits, parties: Sequence[str], flows_wh: Mapping[str, Sequence[int]], slots: int
+) -> Envelopes:
+    """Return the envelopes of homes on a day, given the flows of their session's plans, by party."""
+    found = Envelopes.wide(len(parties), slots)
+    peak_wh = np.full((len(parties), slots), np.inf)
+    for number, group in enumerate(day.groups):
+        limits, listed = group.limits, set(group.limits.homes)
+        imports, exports = (
+            np.array([np.inf if each is None else each for each in both]) / max(limits.size, 1)
+            for both in (limits.import_wh, limits.export_wh)
+        )
+        beyond_mean = _beyond_mean(group, flows_wh)
+        for row, party in enumerate(parties):
+            if limits.group == ALL or party in listed:
+                own_wh = beyond_mean.get(party, 0.0)
+                found.upper_wh[row] = np.minimum(found.upper_wh[row], own_wh + imports)
+                found.lower_wh[row] = np.maximum(found.lower_wh[row], own_wh - exports)
+                found.groups[row] |= (np.isfinite(imports) | np.isfinite(exports)) << number
+                if group.plan is not None and group.plan.peak_wh is not None and party in beyond_mean:
+                    peak_wh[row] = own_wh + group.plan.peak_wh / len(group.plan.homes)
+    return found._replace(upper_wh=np.where(found.groups, found.upper_wh, peak_wh))
+
+
+def _beyond_mean(group: GroupDay, flows_wh: Mapping[str, Sequence[int]]) -> dict[str, FloatArray]:
+    """Return by how much the planned flow of each home in a group's sum is above their mean, (T,)."""
+    if group.plan is None:
+        return {}
+    mean_wh = np.array(group.plan.flow_wh) / len(group.plan.homes)
+    return {home: np.array(flows_wh[home]) - mean_wh for home in group.plan.homes if home in flows_wh}
+
+
+async def read_limits(client: LedgerClient, organisation: str, slots: range) -> DayLimits:
+    """Return an organisation's limits in the slots of a day; none under rules 1. Raise `ClientError`."""
+    asked = LimitsOfDay(
+        organisation=organisation,
+        slot_start_s=slots.start,
+        slot_s=slots.step,  # type: ignore[arg-type]  # 900, 1800 or 3600: the settings have checked it
+        slots=len(slots),
+    )
+    try:
+        return await client.evaluate("transactive:read_limits", asked, DayLimits)
+    except Refused as refusal:
+        if refusal.code != UnknownFunction.code:
+            raise
+        return NO_LIMITS
+
+
+@dataclass(slots=True)
+class KnownLimits:
+    """The limits of days as the ledger has told them last; they hold while it is away."""
+
+    days: dict[date, DayLimits] = field(default_factory=dict)
+
+    async def of(self, day: date, client: LedgerClient | None, organisation: str, slots: range) -> DayLimits:
+        """Return a day's limits, anew if there is a client; raise `ClientError`."""
+        if client is not None:
+            told = await read_limits(client, organisation, slots)
+            recent = {each: limits for each, limits in self.days.items() if each >= day - timedelta(days=2)}
+            self.days = recent | {day: told}
+        return self.days.get(day, NO_LIMITS)
