@@ -3,7 +3,7 @@
 import re
 from collections.abc import Callable, Iterator, Sized
 from contextlib import suppress
-from datetime import date, datetime
+from datetime import date, datetime, time
 from decimal import Decimal
 from difflib import get_close_matches
 from functools import cache
@@ -21,11 +21,17 @@ _NUMBER: Final = re.compile(r"[-+]?([0-9][0-9_]{0,39}\.?[0-9]{0,40}|\.[0-9]{1,40
 _TRUTH: Final = {"true": True, "yes": True, "on": True, "false": False, "no": False, "off": False}
 _LISTS: Final = (kinds.ListType, kinds.VarTupleType, kinds.SetType, kinds.FrozenSetType)
 _MAPPINGS: Final = (kinds.StructType, kinds.DictType)
-_EXACT: Final[dict[type, type]] = {kinds.BoolType: bool, kinds.DateType: date, kinds.NoneType: type(None)}
+_EXACT: Final[dict[type, type]] = {
+    kinds.BoolType: bool,
+    kinds.DateType: date,
+    kinds.TimeType: time,
+    kinds.NoneType: type(None),
+}
 _WORDS: Final[dict[type, str]] = {
     kinds.BoolType: "true or false",
     kinds.DateType: "a day as year-month-day, such as 2026-01-31",
     kinds.DateTimeType: "a time such as 2026-01-31T09:00:00+01:00",
+    kinds.TimeType: 'a time of day such as "07:00"',
     kinds.DecimalType: "a number such as 15.25, without a unit",
     kinds.DictType: "a mapping of names to values",
 }
@@ -172,6 +178,8 @@ def _from_text(text: str, kind: kinds.Type) -> object:
         return date.fromisoformat(text)
     if isinstance(kind, kinds.DateTimeType):
         return datetime.fromisoformat(text)
+    if isinstance(kind, kinds.TimeType) and re.fullmatch(r"[0-9]?[0-9](:[0-9]{2}){1,2}", text):
+        return time.fromisoformat(text if text[2] == ":" else f"0{text}")
     if isinstance(kind, kinds.BoolType):
         return _TRUTH.get(text.lower())
     if isinstance(kind, kinds.EnumType | kinds.LiteralType):

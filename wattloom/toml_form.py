@@ -45,7 +45,10 @@ def _explained(complaint: str, text: str) -> FieldError:
     found = re.match(r"line (\d+)", where)
     line = int(found[1]) if found else text.rstrip().count("\n") + 1
     remedy = next(remedy for pattern, remedy in _REMEDIES.items() if re.search(pattern, problem))
-    if "\u00a0" in text.split("\n")[line - 1].partition("#")[0]:
+    written = text.split("\n")[line - 1].partition("#")[0]
+    if re.search(r"=\s*[0-9]+:[0-9]+\s*\Z", written):
+        remedy = _REMEDIES[""]
+    if "\u00a0" in written:
         remedy = "it has a no-break space; type the line anew"
     field = field_name(_places(text).get(line, ()))
     return FieldError(field, f"is not valid TOML ({problem}); {remedy}", lines=(line,))

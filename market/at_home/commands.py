@@ -137,9 +137,12 @@ def run(
     """
     os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")  # one home's problem gains nothing by more
     from market.at_home.folder import HomeFolder
+    from market.at_home.status import MOVED_BACK, status_of
 
     logs.configure("info")
     home = HomeFolder(folder)
+    if status_of(home).has_left:
+        fail(MOVED_BACK)
     with home.lock():
         from market.at_home.run import run_home
 

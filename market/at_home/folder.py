@@ -114,7 +114,7 @@ class HomeFolder:
             with suppress(BlockingIOError):
                 return files.lock(self.path / LOCK)
             time.sleep(0.05)
-        raise HomeError(f"{self.path}: its agent runs already; stop that `wattloom home run` first")
+        raise HomeError(f"{self.path}: its agent is running; stop that `wattloom home run` first")
 
     def is_running(self) -> bool:
         """Tell whether an agent runs on this folder."""

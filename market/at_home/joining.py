@@ -15,6 +15,7 @@ from market.agents.store import Source
 from market.at_home.folder import HomeFolder
 from market.at_home.link import MarketLink, utility_of
 from market.at_home.settings import HomeError, HomeSettings
+from market.at_home.store import HANDED_OVER, HAS_LEFT
 from market.at_home.utility import NotAdmitted
 from network.client import NotAnswered
 
@@ -49,6 +50,7 @@ def pair(folder: HomeFolder, settings: HomeSettings, code: str) -> HomeSettings:
     for start_s, reading in welcome.readings.items():
         if not store.readings(start_s, start_s + 1, source=Source.LIVE):
             store.put_readings(start_s, {home: reading}, source=Source.LIVE)
+    store.put_note(HANDED_OVER, max(welcome.readings, default=0))
     return settings if folder.settings_file.exists() else replace(settings, **asdict(welcome.model))
 
 
@@ -68,12 +70,14 @@ def start(folder: HomeFolder, settings: HomeSettings, tell: Callable[[str], None
             tell(f"and confirm the key {key_id}; this command waits for that")
         is_told = True
         time.sleep(ASK_AGAIN_S)
+    folder.store(settings, facts).put_note(HAS_LEFT, None)
 
 
 def leave(folder: HomeFolder) -> None:
     """Hand the agent back to the utility, with the model of the home's devices."""
-    settings = folder.settings()
-    utility_of(folder, settings, folder.facts().member.home).call(pairing.LEAVE, settings.model, Nothing)
+    settings, facts = folder.settings(), folder.facts()
+    utility_of(folder, settings, facts.member.home).call(pairing.LEAVE, settings.model, Nothing)
+    folder.store(settings, facts).put_note(HAS_LEFT, value=True)
 
 
 async def _reach_ledger(folder: HomeFolder, settings: HomeSettings) -> None:

@@ -192,6 +192,5 @@ def _tables(answers: Mapping[str, str]) -> dict[str, Any]:
         if not dot:
             tables[name] = value.split(",") if name == "sun_forecast" else value
         elif isinstance(tables.setdefault(table, {}), dict):
-            is_time = table == "car" and field.startswith(("returns", "leaves")) and value.count(":") == 1
-            tables[table][field] = f"{value.zfill(5)}:00" if is_time else value
+            tables[table][field] = value
     return tables

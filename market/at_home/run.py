@@ -27,6 +27,7 @@ from market.at_home.page.server import serving_page
 from market.at_home.page.status import Source, Status
 from market.at_home.sessions import OwnSessions
 from market.at_home.status import LastStep
+from market.at_home.store import HANDED_OVER
 from market.at_home.utility import WrongClock
 from market.devices.opening import HomeDevices, open_devices
 from market.devices.sensors import Figures
@@ -199,6 +200,7 @@ class HomeProcess:
             session=newest.day if newest else None,
             standing=newest.standing.value if newest else "",
             standing_sentence=newest.standing.sentence if newest else "",
+            balance=status.balance,
         )
         file = self._link.folder.status_file
         file.with_suffix(".new").write_bytes(msgspec.json.encode(last))  # not synced: that wears memory cards
@@ -215,6 +217,8 @@ class HomeProcess:
             {"session", "ledger"} if "ledger" in own else set()
         )  # one sentence for a ledger that is away
         sentences = [sentence for job, sentence in own.items() if job == "ledger" or job not in is_said]
+        if problem := self._link.clock.problem():  # it explains why ledger and portal refuse
+            sentences = [problem]
         if "step" not in own:
             sentences += [each.sentence for each in self._agent.faults if each.kind not in is_said]
             sentences += devices.status.notes if devices else ()
@@ -225,6 +229,7 @@ class HomeProcess:
             dry_run=self._dry_run,
             faults=list(dict.fromkeys(sentences)),
             sessions=[each.session for each in self._sessions.days],
+            balance=self._balance.following(self._agent, self._link.clock.now_s()),
         )
 
     def _figures(self, now_s: int) -> Figures:
@@ -294,6 +299,7 @@ class HomeProcess:
             set_wish=set_wish,
             car_wh=car_wh,
             portal_url=link.settings.portal,
+            handed_over_s=link.store.note(HANDED_OVER, int) or 0,
         )
 
 

@@ -8,12 +8,18 @@ import msgspec
 
 from market.agents.pairing import SettledDay
 from market.agents.ports import SetPoints, Telemetry
+from market.at_home.balance_link import Following
 from market.at_home.folder import HomeFolder
+from market.at_home.store import HAS_LEFT
 from market.local_time import local_time
 from market.units import NANO, WH_PER_KWH
 
 SILENT_S: Final = 300
 """An agent whose last step is older than this hangs."""
+
+MOVED_BACK: Final = (
+    "this home has moved back to its utility; to return, run `wattloom home init` with a new code"
+)
 
 
 class LastStep(msgspec.Struct, frozen=True, kw_only=True):
@@ -37,6 +43,7 @@ class LastStep(msgspec.Struct, frozen=True, kw_only=True):
     session: date | None = None
     standing: str = ""
     standing_sentence: str = ""
+    balance: Following = Following.OFF
 
 
 class DayCost(msgspec.Struct, frozen=True, kw_only=True):
@@ -63,10 +70,13 @@ class HomeStatus(msgspec.Struct, frozen=True, kw_only=True):
     is_running: bool
     last_step: LastStep | None
     bills: list[DayCost]
+    has_left: bool = False
 
     @property
     def problems(self) -> list[str]:
         """A sentence for each thing that is wrong."""
+        if self.has_left:
+            return [MOVED_BACK]
         if not self.is_running:
             return ["the agent does not run; start `wattloom home run`"]
         if self.last_step is None:
@@ -83,6 +93,7 @@ def status_of(folder: HomeFolder) -> HomeStatus:
         step = msgspec.json.decode(folder.status_file.read_bytes(), type=LastStep) if is_running else None
     except (FileNotFoundError, msgspec.DecodeError):
         step = None
+    store = folder.store(settings, facts)
     return HomeStatus(
         home=facts.party_id,
         portal=settings.portal,
@@ -91,7 +102,8 @@ def status_of(folder: HomeFolder) -> HomeStatus:
         currency=facts.tariff.currency,
         is_running=is_running,
         last_step=step,
-        bills=[DayCost.of(each) for each in folder.store(settings, facts).bills()[-7:]],
+        bills=[DayCost.of(each) for each in store.bills()[-7:]],
+        has_left=bool(store.note(HAS_LEFT, bool)),
     )
 
 
@@ -106,6 +118,7 @@ def in_words(status: HomeStatus, folder: HomeFolder) -> dict[str, str]:
         if step.telemetry is not None:
             lines["power"] = _power(step.telemetry)
         lines["session"] = f"for {step.session}: {step.standing_sentence}" if step.session else "none yet"
+        lines["live balance"] = step.balance.sentence
     lines["last bill"] = cost_in_words(status.bills[-1], status.currency) if status.bills else "none yet"
     return lines
 

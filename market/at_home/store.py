@@ -27,6 +27,9 @@ HOME_STORE: Final = SqliteFormat(
     "CREATE TABLE notes (name TEXT PRIMARY KEY, note BLOB NOT NULL)"
 )
 
+HANDED_OVER, HAS_LEFT = "handed_over_s", "has_left"
+"""Names of notes: the midnight of the last day whose readings came from the utility; the end of pairing."""
+
 KEPT_S: Final = 400 * DAY_S
 """Readings are kept so long: a year of them takes 2 MB."""
 

@@ -175,7 +175,7 @@ def demo(
     """Simulate a small market, and show it in the web portal. Start here.
 
     It prints the portal's URL and how to sign in as a home and as staff, and runs until you press Ctrl-C.
-    Batteries and other devices are simulated too: a real market (`wattloom market serve`) controls none.
+    Batteries and other devices are simulated too.
     """
     from market.commands import example
     from market.homes.community_solver import compile_solvers

@@ -84,7 +84,8 @@ class MqttDevices:
             mistakes = [mistake for at, mistake in self._mistakes.values() if at >= oldest]
             stale = [name for name in self._values if name not in values and name in _READINGS]
         if values.get("grid_w") is None:
-            silence = f"no grid_w has come on {self._topic} in {FRESH_S} s; publish it at least once a minute"
+            since = f"in {FRESH_S} s" if "grid_w" in self._values else "yet"
+            silence = f"no grid_w has come on {self._topic} {since}; publish it at least once a minute"
             raise DeviceError(mistakes[0] if mistakes else silence)
         by_hand = values.get("by_hand", ())
         self._read_back(values, by_hand)

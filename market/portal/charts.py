@@ -65,9 +65,10 @@ def below(path: str) -> str:
     return f"{path} V{HEIGHT} H{path[1 : path.index(',')]} Z" if path else ""
 
 
-def line(row: Sequence[int], *, slots: int, top: int, first: int = 0) -> str:
+def line(row: Sequence[int], *, slots: int, top: int, first: int = 0, without: Sequence[int] = ()) -> str:
     """Return the path that joins what holds at the end of each slot."""
-    points = [f"{_x(place + 1, slots)},{_y(value, top)}" for place, value in enumerate(row, start=first)]
+    known = ((place, value) for place, value in enumerate(row, start=first) if place not in without)
+    points = [f"{_x(place + 1, slots)},{_y(value, top)}" for place, value in known]
     return f"M{' L'.join(points)}" if points else ""
 
 

@@ -25,7 +25,8 @@ class DayCost(msgspec.Struct, frozen=True, kw_only=True):
     Fields
     ------
     tariff_nano : the utility's price of the same energy
-    saved_nano : estimate of what the community has saved it; negative: a loss. None on a day with trades
+    saved_nano : estimate of what the community has saved it; negative: a loss. None on a day with trades,
+        and on one that was lived with the utility's model of the devices
     devices_nano : the part of it that comes from devices that ran otherwise, battery wear included
     """
 
@@ -106,7 +107,7 @@ def _moment(seen: Telemetry) -> Moment:
 def _cost(source: Source, household: Household, bill: SettledDay) -> DayCost:
     paid_nano, rebate_nano, saved_nano = sum(bill.total_nano), sum(bill.rebate_nano), None
     # A private trade lowers the bill by what the home pays elsewhere, and looks like any other trade here.
-    if bill.tariff_nano == paid_nano + rebate_nano:
+    if bill.tariff_nano == paid_nano + rebate_nano and bill.start_s > source.handed_over_s:
         with suppress(NoPrice):
             slots = source.calendar.slots_of(bill.day)
             prices = source.tariff().prices(slots)

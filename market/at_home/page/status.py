@@ -10,6 +10,7 @@ from market.agents.devices import CarWish
 from market.agents.pairing import SettledDay
 from market.agents.ports import SetPoints, Telemetry
 from market.agents.store import Store
+from market.at_home.balance_link import Following
 from market.local_time import SlotCalendar
 from market.tariffs.tariff import Tariff
 from market.transactive.participant import Standing
@@ -41,6 +42,7 @@ class Status(msgspec.Struct, frozen=True, kw_only=True):
     dry_run: bool = False
     faults: list[str] = []
     sessions: list[SessionDay] = []
+    balance: Following = Following.OFF
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -52,6 +54,7 @@ class Source:
     bills : the days that the utility has billed, in any order
     car_wh : what the car has taken since it was plugged in, the running slot included; None: unknown
     set_wish : keeps the family's wish for the car, and has the agent plan again; None withdraws it
+    handed_over_s : the midnight of the last day that the utility's agent has lived, wholly or in part
     """
 
     home: str
@@ -64,6 +67,7 @@ class Source:
     set_wish: Callable[[CarWish | None], None]
     car_wh: Callable[[], int | None] = lambda: None
     portal_url: str = ""
+    handed_over_s: int = 0
 
     @property
     def zone(self) -> tzinfo:

@@ -30,7 +30,8 @@ def day_table(figures: HomeDay) -> list[Hour]:
     )
     steered = zip_longest(use, curve.car_w[: len(use)], curve.heat_pump_w[: len(use)], fillvalue=0)
     use = [max(0, all_w - car_w - pump_w) for all_w, car_w, pump_w in steered]
-    stored = [*curve.stored_wh, *curve.planned_wh]
+    stored = dict(enumerate([*curve.stored_wh, *curve.planned_wh]))
+    known = stored.keys() - set(curve.missing)
     has_sun = any(sun)
     return [
         Hour(
@@ -39,7 +40,7 @@ def day_table(figures: HomeDay) -> list[Hour]:
             use=_mean(use, first, per_hour, curve.missing),
             car=_mean(curve.car_w, first, per_hour, curve.missing),
             heat_pump=_mean(curve.heat_pump_w, first, per_hour, curve.missing),
-            battery=percent(stored[first], capacity_wh) if capacity_wh and first < len(stored) else "",
+            battery=percent(stored[first], capacity_wh) if capacity_wh and first in known else "",
             price=price(curve.price_nano_per_wh[first]) if curve.price_nano_per_wh else "",
         )
         for first in _hours(curve)

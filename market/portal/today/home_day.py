@@ -5,12 +5,14 @@ from datetime import timedelta
 from itertools import zip_longest
 
 import numpy as np
+from msgspec.structs import replace
 
 from market.agents.consent import Purpose
 from market.agents.forecasts import LOAD_DAYS, Profile
 from market.agents.history import counted_days, profile_from
 from market.agents.household import Household
 from market.agents.store import Plan, Reading, Source, Store
+from market.data.quality import Quality
 from market.homes.checks import FloatArray
 from market.local_time import SlotCalendar
 from market.portal.today.battery import Battery, battery_of
@@ -102,7 +104,10 @@ def _curve(
     price_nano_per_wh: list[int],
 ) -> Curve:
     plan = plan or Plan(from_s=slots.start, net_wh=[], stored_wh=[])
-    first, done = (plan.from_s - slots.start) // slots.step, len(today.net_wh)
+    first = (plan.from_s - slots.start) // slots.step
+    if plan.stored_wh and len(today.net_wh) < first <= len(slots):
+        today = _with_gap(today, first, stored_wh=plan.stored_wh[0])
+    done = len(today.net_wh)
 
     def watts(row: Sequence[int]) -> list[int]:
         return [wh * 3600 // slots.step for wh in row]
@@ -128,10 +133,23 @@ def _curve(
         missing=today.missing,
         expected_sun_w=watts(sun_wh),
         expected_use_w=watts([wh + steered.get(place, 0) for place, wh in enumerate(usual_wh)]),
-        planned_wh=plan.stored_wh[max(0, -first) :][: len(slots) - len(today.stored_wh)],
+        planned_wh=plan.stored_wh[max(0, done - first) :][: len(slots) - len(today.stored_wh)],
         car_w=car_w if household.car else [],
         heat_pump_w=heat_pump_w if household.heat_pump else [],
         price_nano_per_wh=price_nano_per_wh,
+    )
+
+
+def _with_gap(today: Reading, slots: int, *, stored_wh: int) -> Reading:
+    """Return a day in which the slots until a new plan are missing, as they are for an agent that starts."""
+    gap = slots - len(today.net_wh)
+    return replace(
+        today,
+        net_wh=today.net_wh + [0] * gap,
+        load_wh=today.load_wh + [0] * gap,
+        sun_wh=today.sun_wh + [0] * gap,
+        stored_wh=today.stored_wh + [stored_wh] * gap,
+        quality=[*(today.quality or [Quality.ESTIMATED] * len(today.net_wh)), *[Quality.MISSING] * gap],
     )
 
 

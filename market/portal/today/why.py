@@ -74,10 +74,10 @@ def device_name(device: DeviceName) -> str:
 def action_because(action: Action, why: Why) -> str:
     """Say what a device will do, and what decided it."""
     if action.device == "car" and action.from_s < (why.at_once_until_s or 0):
-        return gettext("Charges at once, because you asked for it.")
+        return gettext("Begins at once, because you asked for it.")
     if action.energy_wh < 0:
         sentences = {
-            Reason.NEIGHBOURS: gettext("Mostly delivers energy to neighbours, as planned with them."),
+            Reason.NEIGHBOURS: gettext("Mostly delivers energy to neighbours, who are expected to need it."),
             Reason.PRICE: gettext("Powers your home while a kWh would cost you %(price)s."),
         }
     elif action.device == "heat_pump":

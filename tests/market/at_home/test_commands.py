@@ -72,6 +72,8 @@ def test_init_changes_nothing_until_it_reaches_the_ledger_and_goes_on_with_the_s
         assert "clock is 3 hours behind" in wattloom_home("leave", folder).output
     assert wattloom_home("leave", folder).exit_code == 0
     assert portal.records.household(HOME) == before
+    for command in ("status", "run"):
+        assert "has moved back" in wattloom_home(command, folder).output
     of_another = pairing_code(url, portal.accounts, "home0002")
     assert "holds the data of town.home0001" in wattloom_home(*init, of_another).output
 
@@ -108,3 +110,16 @@ def test_systemd_takes_the_unit(tmp_path):
     assert f'home run "{tmp_path}/100%% home"' in unit.read_text()
     subprocess.run([analyze, "verify", "--man=no", "--recursive-errors=no", unit], check=True)
     subprocess.run([analyze, "security", "--offline=true", "--threshold=30", unit], check=True)
+
+
+@pytest.mark.parametrize(
+    ("written", "sentence"),
+    [('"6:30"', ""), ("06:30:00", ""), ("06:30", "straight quotes"), ('"25:00"', 'such as "07:00"')],
+)
+def test_a_time_of_day_is_read_as_people_write_it(tmp_path, written, sentence):
+    home = HomeFolder.create(tmp_path / "home")
+    home.settings_file.write_text(f'portal = "https://example.org"\n[car]\nleaves = {written}\n')
+    if sentence:
+        assert sentence in wattloom_home("unit", home.path).output
+    else:
+        assert str(home.settings().car.leaves) == "06:30:00"

@@ -24,7 +24,7 @@ def test_an_agent_steers_through_faults_of_portal_and_ledger_and_leaves_no_devic
         forced = agent.folder.path / "forced"
         agent.start("--dry-run")
         assert agent.until_step(lambda step: step.set_points).doing.startswith("Would ")
-        assert "runs already" in wattloom_home("run", agent.folder.path).output
+        assert "is running" in wattloom_home("run", agent.folder.path).output
         assert not forced.exists()
         agent.stop()
 

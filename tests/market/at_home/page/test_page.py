@@ -1,3 +1,4 @@
+import dataclasses
 import re
 from datetime import date
 
@@ -11,6 +12,7 @@ from market.agents.household import Household
 from market.agents.ledger import Alone
 from market.agents.simulated import SimulatedDevices, Surroundings
 from market.agents.store import Source
+from market.at_home.balance_link import Following
 from market.at_home.page.status import SessionDay
 from market.tariffs.tariff import read_tariff
 from market.transactive.participant import Standing
@@ -110,6 +112,24 @@ def test_the_saving_counts_what_steering_has_cost_and_is_left_out_on_a_day_with_
     assert browser.get("/today.json").json["bill"]["saved_nano"] is None
 
 
+def test_a_day_before_pairing_has_no_estimate(family):
+    family.source = dataclasses.replace(family.source, handed_over_s=at(0) - 86_400)
+    assert family.browser().get("/today.json").json["bill"]["saved_nano"] is None
+
+
+def test_the_first_plan_of_a_new_agent_is_shown_from_now_on(family, browser):
+    family.store.put_readings(at(0), {"ours": reading(0)}, source=Source.LIVE)
+    page = browser.get("/today").text
+    assert [row(page, time)[4] for time in ("03:00", "12:00", "13:00")] == ["", "60%", "70%"]
+
+
+@pytest.mark.parametrize("following", Following)
+def test_the_page_says_in_both_languages_what_the_live_balance_asks(family, browser, following):
+    family.report(balance=following)
+    assert following.sentence in browser.get("/today").text
+    assert following.sentence not in browser.get("/today", headers=GERMAN).text
+
+
 def test_a_new_home_without_devices_has_a_page():
     family = Family(Household(home="ours", meter="ours"))
     assert "Nothing has come from your home" in family.browser().get("/today").text
@@ -199,7 +219,7 @@ async def test_a_real_agent_obeys_the_wishes_of_the_page(tmp_path):
     assert (await after(wish="none"))[0] == 0
     car_w, page = await after(wish="now", energy_kwh="6")
     assert car_w == 4_000
-    assert "Charges at once, because you asked for it." in page
+    assert "Begins at once, because you asked for it." in page
     car_w, page = await after(wish="ready-by", energy_kwh="30", time="20:00")
     assert car_w == pytest.approx(4_000, abs=10)
     assert "will not have enough by 20:00" in page
