@@ -11,6 +11,7 @@ from benchmarks import (
     abci,
     agent_at_home,
     auction,
+    backup,
     bids,
     convergence,
     existence,
@@ -65,6 +66,7 @@ MEASUREMENTS: dict[str, tuple[str, Measurement]] = {
     "session": ("a session on a solo ledger: seconds and bytes of one iteration", ledger_session.run),
     "masked": ("masked sessions: iterations, and percent of the joint saving lost", masked_session.run),
     "meter_file": ("checking a month of quarter hours: CPU time and memory", meter_file.run),
+    "backup": ("a market of 90 days: backing it up, verifying and restoring", backup.run),
     "portal": ("Today of 1,000 homes with a year of data, and 1,000 open pages", portal.run),
     "at_home": ("`wattloom home run` beside Home Assistant: memory and CPU time", agent_at_home.run),
     "network": ("signed transfers on a network of validators on this machine", network.run),
@@ -74,7 +76,18 @@ MEASUREMENTS: dict[str, tuple[str, Measurement]] = {
 USUAL = [
     name
     for name in MEASUREMENTS
-    if name not in ("masked", "at_home", "meter_file", "network", "portal", "session", "simulation", "trades")
+    if name
+    not in (
+        "masked",
+        "at_home",
+        "backup",
+        "meter_file",
+        "network",
+        "portal",
+        "session",
+        "simulation",
+        "trades",
+    )
 ]
 """What is measured without being named: networks (`ENGINE=cometbft`), long sessions and months are slow."""
 
