@@ -27,6 +27,7 @@ COMMANDS: Final = {
     "bill": "market.billing.commands:app",
     "compare": "market.studies.comparison:app",
     "demo": "market.day.commands:app",
+    "grid": "market.commands.grid:app",
     "hold": "market.holds.node_commands:app",
     "home": "market.at_home.commands:app",
     "identity": "network.identity_commands:app",
@@ -56,6 +57,7 @@ SUMMARIES: Final = {
     "bill": "Bill an energy community that shares its surplus, and check bills.",
     "compare": "Simulate one day three ways: grid only, auction and ADMM.",
     "demo": "Simulate one day of trading by ADMM on a new ledger.",
+    "grid": "Buy demand response and reserve from homes, and state limits, as a grid operator.",
     "hold": "Run a hold node, which reserves private payments off the ledger.",
     "home": "Run a home's own agent, which plans privately and steers its devices.",
     "identity": "Manage keys and certificates, and run the service that enrols meters.",
@@ -80,7 +82,7 @@ SUMMARIES: Final = {
 """Help of each command, so that lists need no import; a test compares it with the command's own."""
 
 PANELS: Final[Panels] = {
-    "Run a market": ("market", "tariff", "readings", "bill", "unit"),
+    "Run a market": ("market", "tariff", "readings", "bill", "grid", "unit"),
     "At home": ("home", "account", "meter"),
     "Ledger and network": ("ledger", "network", "identity", "submit", "query", "lint-chaincode", "loadtest"),
     "Private trades": ("negotiate", "purse", "hold"),

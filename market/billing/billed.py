@@ -17,6 +17,7 @@ from chaincode.metering.records import (
     SumsRef,
     Trades,
 )
+from market.billing.services import Served, read_served
 from market.billing.statement import Statement
 from market.endpoint import LedgerClient
 from network.client import Refused, list_all_async
@@ -27,13 +28,14 @@ PAGE_HOMES, PAGE_SLOTS = 1_000, 50_000
 
 @dataclass(frozen=True, slots=True)
 class BilledPeriod:
-    """A home's statement of a period, and what the ledger has of both."""
+    """A home's statement of a period, what the ledger has of both, and what its events have paid."""
 
     statement: Statement
     period: Period
     sums: Sums
     trades: Trades
     bill: HomeBill
+    served: Sequence[Served] = ()
 
     def mismatch(self) -> str:
         """Say why no costs follow from the statement; empty if they do."""
@@ -84,9 +86,11 @@ async def _read_period(client: LedgerClient, ref: PeriodRef, told: Sequence[Stat
         )
         for version in {each.sums for each in bills.values()}
     }
-    found: dict[str, BilledPeriod] = {}
+    served, found = await read_served(client, ref), dict[str, BilledPeriod]()
     for each in told:
         bill, known = bills.get(each.party_id), found.get(each.party_id)
         if bill is not None and (known is None or known.statement.digest != bill.digest):
-            found[each.party_id] = BilledPeriod(each, period, sums[bill.sums], trades[each.party_id], bill)
+            found[each.party_id] = BilledPeriod(
+                each, period, sums[bill.sums], trades[each.party_id], bill, served.get(each.party_id, ())
+            )
     return list(found.values())

@@ -25,6 +25,7 @@ from market.billing.numbering import BANK as BANK
 from market.billing.numbering import INVOICES_FOLDER as INVOICES_FOLDER
 from market.billing.numbering import ISSUED as ISSUED
 from market.billing.numbering import last_banked, read_gap, write_gap
+from market.billing.services import by_slot
 from market.endpoint import LedgerClient
 from market.local_time import Ints, local_time
 from market.tariffs.charges import by_name, sum_of_rates
@@ -48,6 +49,9 @@ COLUMNS = (
 SPOT_COLUMNS = ("spot_price", "energy_price", "from_utility_price", "to_utility_price")
 """Follow in a month with spot prices, each of one kWh without VAT: the exchange's price, the tariff's
 lines that follow it, all charges on the utility's energy, and the feed-in price."""
+
+SERVICES_COLUMN = "services"
+"""Comes last in a month with services to the grid: what an event cost, in its first slot of delivery."""
 
 
 def read_issued(folder: Path) -> list[IssuedInvoice]:
@@ -92,7 +96,10 @@ def slots_table(new: NewInvoice, tariff: Tariff) -> bytes:
     delivered, text = new.figures.delivered, io.StringIO()
     table = csv.writer(text, lineterminator="\n")
     spot_cells = _spot_cells(tariff, delivered.starts_s)
-    table.writerow((*COLUMNS, *SPOT_COLUMNS) if spot_cells else COLUMNS)
+    services_nano = by_slot(new.figures.served)
+    table.writerow(
+        (*COLUMNS, *(SPOT_COLUMNS if spot_cells else ()), *([SERVICES_COLUMN] if services_nano else []))
+    )
     rows = zip(
         delivered.starts_s.tolist(),
         delivered.metered_wh.tolist(),
@@ -118,6 +125,7 @@ def slots_table(new: NewInvoice, tariff: Tariff) -> bytes:
                 f"{ledger_nano / NANO:.6f}",
                 f"{rebate_nano / NANO:.9f}",
                 *spot_cells.get(start_s, ()),
+                *([f"{services_nano.get(start_s, 0) / NANO:.9f}"] if services_nano else []),
             )
         )
     return text.getvalue().encode()

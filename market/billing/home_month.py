@@ -15,21 +15,23 @@ from chaincode.api import Record
 from chaincode.metering.billing import HomeEnergy
 from chaincode.metering.records import Period, Sums
 from market.billing.billed import BilledPeriod
+from market.billing.services import Served, lines_of
 from market.billing.slot_bills import SlotBills, slot_bills
 from market.local_time import Ints, local_time
-from market.tariffs.invoice import NANO_PER_CENT, Delivered, Invoice, make_invoice
+from market.tariffs.invoice import NANO_PER_CENT, SERVICES, Delivered, Invoice, make_invoice
 from market.tariffs.tariff import Tariff
 
 MOST_ROUNDING_NANO = 2 * NANO_PER_CENT
 """Charges, VAT and income are each rounded by at most half a cent; energy by far less."""
 
 
-class Reconciliation(Record, frozen=True, kw_only=True):
+class Reconciliation(Record, frozen=True, kw_only=True, omit_defaults=True):
     """How the ledger's amounts make the invoice's total, in nano of the currency; positive: the home pays.
 
     Fields
     ------
     trades_nano, bills_nano : what the ledger has billed: firm trades, and energy beyond them
+    services_nano : what it has moved for services to the grid; negative: the home has earned
     on_trades_nano : charges on traded energy from neighbours, such as for the grid, that the bills lack
     fixed_nano : fixed and peak charges
     vat_nano : on all charges
@@ -38,6 +40,7 @@ class Reconciliation(Record, frozen=True, kw_only=True):
 
     trades_nano: int
     bills_nano: int
+    services_nano: int = 0
     on_trades_nano: int
     fixed_nano: int
     vat_nano: int
@@ -46,7 +49,7 @@ class Reconciliation(Record, frozen=True, kw_only=True):
     @property
     def ledger_nano(self) -> int:
         """All that the ledger has billed."""
-        return self.trades_nano + self.bills_nano
+        return self.trades_nano + self.bills_nano + self.services_nano
 
 
 class DayFigures(Record, frozen=True, kw_only=True):
@@ -70,6 +73,7 @@ class HomeMonth:
     ----------
     ledger_nano, rebates_nano : (T,), what each slot cost on the ledger, and the rebate that this includes
     wrong : sentences on what does not fit
+    served : its events that have paid or charged; `ledger_nano` and `days` are without them
     """
 
     party_id: str
@@ -81,6 +85,7 @@ class HomeMonth:
     open_nano: int
     wrong: tuple[str, ...]
     rebates_nano: Ints = field(default_factory=lambda: np.zeros(0, dtype=np.int64))
+    served: Sequence[Served] = ()
 
     @property
     def rebate_nano(self) -> int:
@@ -133,7 +138,8 @@ def bill_month(tariff: Tariff, billed: Sequence[BilledPeriod]) -> HomeMonth:
     unkept = ~by_meter & (agreed * beyond < 0) & (missing > prices.utility)  # less is a part of a Wh
     unkept_wh = np.where(unkept, np.minimum(np.abs(agreed), np.abs(beyond)), 0)
     delivered = _with_parts_of_wh(_with_losses(plain, missing * ~by_meter, unkept_wh), missing * by_meter)
-    invoice = make_invoice(tariff, delivered)
+    served = [each for period in billed for each in period.served]
+    invoice = make_invoice(tariff, delivered, lines_of(served))
     reconciliation = _reconcile(
         invoice,
         trades_nano=int(slots.paid_nano.sum()),
@@ -160,6 +166,7 @@ def bill_month(tariff: Tariff, billed: Sequence[BilledPeriod]) -> HomeMonth:
         open_nano=sum(each.bill.due_nano for each in billed),
         wrong=tuple(wrong),
         rebates_nano=slots.rebate_nano,
+        served=served,
     )
 
 
@@ -205,10 +212,12 @@ def _reconcile(invoice: Invoice, *, trades_nano: int, bills_nano: int, on_trades
     net_nano = sum(line.amount_nano for line in invoice.charges)
     fixed_nano = sum(line.amount_nano for line in invoice.charges if line.part in ("peak", "fixed"))
     vat_nano = round(Fraction(invoice.vat_percent) * net_nano / 100)
-    known_nano = trades_nano + bills_nano + on_trades_nano + fixed_nano + vat_nano
+    services_nano = sum(line.amount_nano for line in invoice.income if line.part == SERVICES)
+    known_nano = trades_nano + bills_nano + services_nano + on_trades_nano + fixed_nano + vat_nano
     return Reconciliation(
         trades_nano=trades_nano,
         bills_nano=bills_nano,
+        services_nano=services_nano,
         on_trades_nano=on_trades_nano,
         fixed_nano=fixed_nano,
         vat_nano=vat_nano,

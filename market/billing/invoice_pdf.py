@@ -11,7 +11,7 @@ from fpdf import FPDF
 from market.billing.customers import Customer
 from market.billing.invoices import IssuedInvoice
 from market.billing.wording import Wording
-from market.tariffs.invoice import NANO_PER_CENT, Line
+from market.tariffs.invoice import NANO_PER_CENT, Line, to_cents
 from market.units import WH_PER_KWH
 
 FONTS = Path(matplotlib.get_data_path()) / "fonts" / "ttf"
@@ -38,12 +38,14 @@ def rebate_sentences(issued: IssuedInvoice, words: Wording) -> list[str]:
     sentences = []
     if rebate_cents := ((issued.rebate_nano or 0) + NANO_PER_CENT // 2) // NANO_PER_CENT:
         sentences.append(words.say("rebate", rebate=words.money(rebate_cents)))
+    if (earned_cents := to_cents(-issued.reconciliation.services_nano)) > 0:
+        sentences.append(words.say("services", earned=words.money(earned_cents)))
     if issued.alone_cents != issued.invoice.total_cents:
         text = "tariff_costs" if issued.alone_cents >= 0 else "tariff_earns"
         sentences.append(words.say(text, alone=words.money(abs(issued.alone_cents))))
     if (more_cents := issued.invoice.total_cents - issued.alone_cents) > 0:
         sentences.append(words.say("worse", more=words.money(more_cents)))
-    if rebate_cents and rebate_cents != -more_cents:
+    if rebate_cents and rebate_cents != -more_cents and not issued.reconciliation.services_nano:
         sentences.append(words.say("rounded"))
     return sentences
 

@@ -33,6 +33,9 @@ nothing: {en: There is nothing to pay., de: Es ist nichts zu zahlen.}
 rebate:
   en: This month includes your community rebate of {rebate}, before VAT.
   de: Dieser Monat enthält Ihren Gemeinschaftsrabatt von {rebate}, ohne USt.
+services:
+  en: You earned {earned} by services to the grid.
+  de: Mit Diensten für das Netz haben Sie {earned} verdient.
 tariff_costs:
   en: At the tariff alone, the same metered energy would cost {alone} in all.
   de: Zum Tarif allein würde dieselbe gemessene Energie insgesamt {alone} kosten.
@@ -76,6 +79,7 @@ ledger_text:
   de: Das Ledger der Gemeinschaft rechnet Ihre Energie jeden Tag ab. Alle in der Gemeinschaft können prüfen, dass niemand es geändert hat.
 trades_nano: {en: Energy traded with neighbours, de: Mit Nachbarn gehandelte Energie}
 bills_nano: {en: Energy as metered and shared, de: Gemessene und geteilte Energie}
+services_nano: {en: Services to the grid, de: Dienste für das Netz}
 on_trades_nano: {en: Charges on traded energy, de: Abgaben auf gehandelte Energie}
 fixed_nano: {en: Fixed charges, de: Feste Kosten}
 vat_nano: {en: VAT, de: USt.}
@@ -94,6 +98,9 @@ names:
   Agreed but not delivered or used: {de: "Vereinbart, aber nicht geliefert oder genutzt"}
   Private trades reversed: {de: Private Geschäfte rückabgewickelt}
   Energy sold to neighbours: {de: An Nachbarn verkaufte Energie}
+  Demand response: {de: Lastverschiebung für das Netz}
+  Reserve for the grid: {de: Reserve für das Netz}
+  Promised to the grid and not delivered: {de: Dem Netz zugesagt und nicht geliefert}
   Energy fed in: {de: Eingespeiste Energie}
   spot price: {de: Börsenpreis}
   month: {de: Monat}

@@ -1,8 +1,8 @@
 """The proof of a home's bills: one file that anybody checks offline with the ledger's genesis hash.
 
 It has the home's statements, the tariffs, and the ledger's records with their proof: bills, periods, the
-community's sums, and the home's own trades. The billing transaction itself stays out, because it lists other
-homes' amounts. The bill that it wrote names it.
+community's sums, the home's own trades and its payments for services. The billing transaction itself stays
+out, because it lists other homes' amounts. The bill that it wrote names it.
 """
 
 import time
@@ -13,13 +13,17 @@ from typing import Annotated, Final, Literal, TypeVar
 
 from msgspec import Meta
 
-from chaincode.api import Record
+from chaincode.api import NotFound, Record
 from chaincode.api.records import MalformedRecord, decode
 from chaincode.metering import keys
 from chaincode.metering.firm_trades import days_of, in_days
 from chaincode.metering.records import Commitment, HomeBill, Period, Quality, Sums, Traded
+from chaincode.services import keys as services_keys
+from chaincode.services.messages import HomeEvent, PageOfEvents
+from chaincode.services.records import GridEvent, Phase, Promise
 from market.billing.billed import BilledPeriod
 from market.billing.home_month import HomeMonth, bill_month
+from market.billing.services import Served, moves_money
 from market.billing.statement import Statement, compare
 from market.local_time import Ints, local_time
 from market.tariffs.errors import TariffError
@@ -28,13 +32,14 @@ from market.tariffs.sealed import FixedPrices, digest_of, unseal
 from market.tariffs.tariff import Tariff
 from market.units import NANO
 from network.chain.errors import ChainError
-from network.client import Client, NotAnswered
+from network.client import Client, NotAnswered, Refused, list_all
 from network.proofs import Lineage, StateProof, verify_state
 from wattloom.errors import WattloomError
 
 R = TypeVar("R", bound=Record)
 
 METERING: Final = "metering"
+SERVICES: Final = "services"
 
 MOST_PERIODS: Final = 31
 
@@ -157,15 +162,39 @@ def _gather(
             keys.commitment(each.party_id, each.slot_start_s, Quality.SIGNED),
             *(keys.traded(each.party_id, day) for day in days_of(period.starts())),
         ]
-    state = client.prove_state([(METERING, key) for key in (*bills, *wanted)], known)
+    named = [(METERING, key) for key in (*bills, *wanted)]
+    state = client.prove_state([*named, *((SERVICES, key) for key in _served(client, statements))], known)
     return BillProof(periods=periods, state=state), bills
+
+
+def _served(client: Client, statements: Sequence[Statement]) -> Iterator[str]:
+    """Yield the keys of events and promises that have paid or charged the home in its periods."""
+    if not statements or client.describe().rules_version < 2:
+        return
+    home, starts = statements[0].party_id, {each.slot_start_s for each in statements}
+    asked = PageOfEvents(organisation=statements[0].period.organisation, from_s=min(starts))
+    for event in list_all(client, "services:list_events", asked, GridEvent):
+        if event.period_start_s > max(starts):
+            return
+        if event.period_start_s in starts and event.phase is Phase.SETTLED:
+            try:
+                own = client.evaluate(
+                    "services:read_promise", HomeEvent(party_id=home, event=event.ref), Promise
+                )
+            except Refused as refusal:
+                if refusal.code != NotFound.code:
+                    raise
+                continue
+            if moves_money(own):
+                yield services_keys.event(event.organisation, event.start_s, event.programme_id)
+                yield services_keys.promise(home, event.start_s, event.programme_id)
 
 
 def check_proof(proof: BillProof, genesis_hash: bytes) -> Verdict:
     """Recompute the bills of a proof; raise `ProofInvalid` if it proves nothing."""
     try:
         header = verify_state(proof.state, genesis_hash)  # (1) the validators have signed the records
-        state = {each.key: each.value for each in proof.state.values if each.contract == METERING}
+        state = {each.key: each.value for each in proof.state.values if each.contract in (METERING, SERVICES)}
         found = _Findings(state)
         _require_order([each.statement for each in proof.periods])  # (2) one home, and no period twice
         for each in proof.periods:
@@ -175,7 +204,7 @@ def check_proof(proof: BillProof, genesis_hash: bytes) -> Verdict:
         invoiced = month if invoice is None or month is None else found.month(invoice.first, invoice.last)
     except (ChainError, TariffError) as error:
         raise ProofInvalid(str(error)) from error
-    total_nano = None if month is None else month.reconciliation.ledger_nano
+    total_nano = None if month is None else month.reconciliation.trades_nano + month.reconciliation.bills_nano
     invoice_cents = None if invoiced is None else invoiced.invoice.total_cents
     wrong = found.wrong + ([] if month is None else list(month.wrong))
     wrong += _false_claims(proof, total_nano, invoice_cents)  # (5) and come to what the home was shown
@@ -198,7 +227,7 @@ def check_proof(proof: BillProof, genesis_hash: bytes) -> Verdict:
 
 @dataclass(slots=True)
 class _Findings:
-    """The periods that have been checked against proven values of `metering`, which `state` has by key."""
+    """The periods that have been checked against proven values, which `state` has by key."""
 
     state: dict[str, str]
     billed: list[BilledPeriod] = field(default_factory=list)
@@ -256,7 +285,21 @@ class _Findings:
         for day in bill.traded_days or ():  # no proof shows that a key is absent
             self._get(keys.traded(home, day), Traded)
         traded = [self._find(keys.traded(home, day), Traded) or Traded() for day in days_of(period.starts())]
-        return BilledPeriod(statement, period, sums, in_days(traded, period.starts()), bill)
+        return BilledPeriod(
+            statement, period, sums, in_days(traded, period.starts()), bill, self._served(home, period)
+        )
+
+    def _served(self, home: str, period: Period) -> list[Served]:
+        """Return the home's proven payments for the events of a period."""
+        found = []
+        for key in sorted(key for key in self.state if key.startswith("promise/")):
+            own = self._get(key, Promise)
+            if own.party_id == home and period.slot_start_s <= own.event.start_s < period.end_s:
+                event_key = services_keys.event(
+                    period.organisation, own.event.start_s, own.event.programme_id
+                )
+                found.append(Served(self._get(event_key, GridEvent), own))
+        return found
 
     def _get(self, key: str, kind: type[R]) -> R:
         if (found := self._find(key, kind)) is None:

@@ -1,12 +1,15 @@
 """What a grid operator does on the ledger, as plain functions for commands, pages and other systems.
 
-Each takes a client that acts with the role `grid-operator`; those that read take any member's. Opening,
-announcing and calling may be repeated: the same request changes nothing. Refusals are those of `services`.
+Each takes a client with the role `grid-operator`, unless it says otherwise; any member may read. Paying,
+opening, announcing and calling may be repeated: the same request changes nothing. Refusals are the ledger's.
 """
 
 from collections.abc import AsyncIterator
+from typing import Final
 
-from chaincode.api import AlreadyExists, Record
+from chaincode.accounts.errors import InsufficientFunds
+from chaincode.accounts.records import Amount, Party
+from chaincode.api import AlreadyExists, NotFound, Record
 from chaincode.api.errors import UnknownFunction
 from chaincode.services.messages import (
     Announce,
@@ -19,12 +22,50 @@ from chaincode.services.messages import (
 )
 from chaincode.services.records import Board, EventRef, GridEvent, Programme, Promise, Terms
 from market.endpoint import LedgerClient
+from market.units import NANO
 from network.client import Refused, list_all_async
 from wattloom.errors import WattloomError
+
+MISSING: Final = {
+    "accounts:account/": "the grid operator has no account yet; the utility opens it: wattloom grid fund",
+    "services:programme/": "there is no open programme of this name; see wattloom grid status",
+    "services:event/": "the programme has no event with this start; see wattloom grid status",
+    "services:promise/": "the home has no part in this event",
+    "services:member/": "the home has not opted in to this programme",
+}
+"""What it means if the ledger lacks a key that begins so."""
 
 
 class GridError(WattloomError):
     """A grid operator's request cannot be carried out; the text says what to do."""
+
+
+def explain(refusal: Refused) -> str:
+    """Return a refusal in a grid operator's terms, with the remedy."""
+    details, key = refusal.details, str(refusal.details.get("key", ""))
+    if refusal.code == UnknownFunction.code:
+        return "this ledger has rules 1, which know no services; its members must vote for rules 2"
+    if refusal.code == InsufficientFunds.code:
+        needed, free = (int(details[name]) / NANO for name in ("needed_nano", "free_nano"))
+        return f"this needs {needed:.2f}, and {free:.2f} is free; the utility adds money: wattloom grid fund"
+    if refusal.code == NotFound.code:
+        return next((words for start, words in MISSING.items() if key.startswith(start)), str(refusal))
+    return str(details.get("reason", refusal))
+
+
+async def open_account(client: LedgerClient, party_id: str) -> None:
+    """Open a grid operator's account unless it has one; as itself, or as its organisation's registrar."""
+    await _once(client, "accounts:open", Party(party_id=party_id))
+
+
+async def pay_in(bank: LedgerClient, payment: Amount) -> bool:
+    """Credit what a grid operator has paid, as the settlement agent; tell whether the reference was new."""
+    return await _once(bank, "accounts:mint", payment)
+
+
+async def pay_out(bank: LedgerClient, payment: Amount) -> bool:
+    """Debit what is paid back to it, as the settlement agent; tell whether the reference was new."""
+    return await _once(bank, "accounts:burn", payment)
 
 
 async def open_programme(
@@ -105,9 +146,12 @@ async def list_promises(client: LedgerClient, ref: EventRef) -> list[Promise]:
     return [each async for each in listed]
 
 
-async def _once(client: LedgerClient, function: str, argument: Record) -> None:
+async def _once(client: LedgerClient, function: str, argument: Record) -> bool:
+    """Submit what may have been done before; tell whether it was new."""
     try:
         await client.submit(function, argument)
     except Refused as refusal:
         if refusal.code != AlreadyExists.code:
             raise
+        return False
+    return True

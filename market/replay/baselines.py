@@ -20,7 +20,7 @@ from market.homes.devices.loads_and_renewables import MustRun, Renewable
 from market.homes.devices.storage import Battery, planned_wear
 from market.homes.home import Home
 from market.local_time import Ints
-from market.tariffs.invoice import Delivered, Invoice, make_invoice
+from market.tariffs.invoice import SERVICES, Delivered, Invoice, make_invoice
 from market.tariffs.tariff import Tariff
 from market.units import NANO, WH_PER_KWH
 
@@ -52,10 +52,9 @@ class Situation:
 
 
 def energy_cost(invoice: Invoice) -> float:
-    """Return the sum of an invoice's lines without VAT and fixed charges, before it is rounded to cents."""
-    return (
-        sum(line.amount_nano for line in (*invoice.charges, *invoice.income) if line.part != "fixed") / NANO
-    )
+    """Return the sum of an invoice's lines without VAT, fixed charges and services, before any rounding."""
+    lines = (*invoice.charges, *invoice.income)
+    return sum(line.amount_nano for line in lines if line.part not in ("fixed", SERVICES)) / NANO
 
 
 def at_tariff(tariff: Tariff, slots: range, net_wh: Ints) -> float:

@@ -3,6 +3,7 @@
 from collections.abc import Callable
 
 from market.endpoint import Endpoint
+from market.replay.grid import GridScript
 from market.replay.own_agents import own_agents
 from market.replay.result import TownResult, result_of
 from market.replay.town import Replayed
@@ -21,10 +22,11 @@ async def replay(
     told: Told,
     slow_from_s: int = 0,
     reached: Callable[[Endpoint], None] = lambda _: None,
+    grid: GridScript | None = None,
 ) -> TownResult:
     """Run a town from its first day, or from where it was stopped, to its last bill; see `ReplayClock`.
 
-    `reached` is told where the ledger is.
+    `reached` is told where the ledger is; `grid` is what a grid operator does meanwhile.
     """
     records = replayed.town.records()
     last = records.last_entry()
@@ -37,6 +39,8 @@ async def replay(
             clock = await clock_of(replayed.town, endpoint)
         from_s = replayed.start_s if isinstance(clock, ReplayClock) else None  # it may have jumped already
         market = Market(replayed.town, records, endpoint, clock, replayed.houses)
+        if grid is not None:
+            grid.attach(market, done_s=0 if last is None else last.at_s - market.settings.slot_s)
         try:
             with beating(replayed.town, "service", market.tasks) as beat:
                 beat.gateways = endpoint.addresses

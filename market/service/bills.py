@@ -18,6 +18,7 @@ from market.data.quality import Quality
 from market.holds.declarations import PrivateTrade
 from market.service.agenda import Event, Incomplete
 from market.service.erasure import erase_due
+from market.service.grid_services import serve_grid
 from market.service.market import Market
 from market.service.private_trades import LATE_DAYS, billed_otherwise, declared_trades, trades_of_day
 from market.service.readings import readings_of, take_inbox
@@ -31,7 +32,7 @@ MARGIN_S: Final = 3_600
 
 
 async def bill_days(market: Market, event: Event) -> str:
-    """Take new readings, and bill yesterday and all days that they change; say what came of it."""
+    """Take new readings, bill yesterday and days that they change, prove events; say what came of it."""
     notes = await asyncio.to_thread(take_inbox, market.town, market.records)
     notes += await asyncio.to_thread(erase_due, market.town, market.records, market.day(event.at_s))
     await _estimate_alone(market, market.day(event.subject_s))
@@ -55,7 +56,9 @@ async def bill_days(market: Market, event: Event) -> str:
                 market.records.settle_day(day_start_s, due[day_start_s])
         is_complete &= not isinstance(note, Incomplete)
         notes.append(note if day_start_s == event.subject_s else f"{market.day(day_start_s)}: {note}")
-    told = "; ".join(reversed(notes))
+    served = await serve_grid(market)
+    is_complete &= not any(isinstance(note, Incomplete) for note in served)
+    told = "; ".join([*reversed(notes), *served])
     return told if is_complete else Incomplete(told)
 
 

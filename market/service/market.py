@@ -1,6 +1,6 @@
 """What all duties share: the town, its ledger through one connection, its homes, and the time."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from datetime import date
 from typing import Final
 
@@ -38,6 +38,7 @@ class Market:
     tasks : supervises the service's background tasks; their checks stand in the town's list
     on_ledger : names of the homes that the ledger knows
     connections_kw : the connection of each of them, as the ledger was last told
+    before_planning : awaited with the time at the end of each slot; a replay's grid operator acts then
     lacks_days : whether one of the days to come could not be opened
     spot_asked : when the source of spot prices was last asked in vain, and why it had none
     """
@@ -60,6 +61,7 @@ class Market:
         self.homes: Sequence[Household] = records.households()
         self.on_ledger: set[str] = set()
         self.connections_kw: dict[str, float] = {}
+        self.before_planning: Callable[[int], Awaitable[None]] | None = None
         self.lacks_days = False
         self.spot_asked = 0.0, ""
         self.tariff = town.tariff()

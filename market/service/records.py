@@ -32,6 +32,7 @@ from market.agents.balance import Report, Signal
 from market.agents.household import Household
 from market.agents.store import Plan, Reading, Source
 from market.billing.statement import Statement
+from market.grid.baselines import Baseline
 from market.service.agenda import Duty, Event
 from wattloom import databases
 
@@ -102,6 +103,14 @@ live_signal = Table(
     metadata,
     Column("number", Integer, primary_key=True, autoincrement=False),
     Column("signal", LargeBinary, nullable=False),
+)
+baselines = Table(
+    "baselines",
+    metadata,
+    Column("digest", String(64), primary_key=True),
+    Column("home", String(64), primary_key=True),
+    Column("made_s", BigInteger, nullable=False),
+    Column("baseline", LargeBinary, nullable=False),
 )
 journal = Table(
     "journal",
@@ -336,6 +345,26 @@ class Records:
             connection.execute(delete(live_signal))
             if signal is not None:
                 connection.execute(insert(live_signal), {"number": 0, "signal": _encode(signal)})
+
+    def baselines(self, digest: str, *, home: str | None = None) -> dict[str, Baseline]:
+        """Return the baselines that have a hash together, or that of one home among them."""
+        asked = select(baselines).where(baselines.c.digest == digest)
+        rows = self._database.rows(asked if home is None else asked.where(baselines.c.home == home))
+        return {row.home: decode(row.baseline, Baseline) for row in rows}
+
+    def put_baselines(self, digest: str, made: Mapping[str, Baseline], *, made_s: int) -> None:
+        """Keep homes' baselines; before the ledger hears of their hash."""
+        rows: list[dict[str, object]] = [
+            {"digest": digest, "home": home, "made_s": made_s, "baseline": encode(each)}
+            for home, each in made.items()
+        ]
+        self._put(baselines, rows, "digest", "home")
+
+    def forget_baselines(self, *, before_s: int, but: Iterable[str]) -> None:
+        """Delete baselines that were made before a time, unless they have one of some hashes."""
+        with self._database.writing() as connection:
+            old = baselines.c.made_s < before_s, baselines.c.digest.not_in(sorted(but))
+            connection.execute(delete(baselines).where(*old))
 
     def last_entry(self) -> Entry | None:
         """Return the newest entry of the journal."""

@@ -9,6 +9,7 @@ from chaincode.auction.messages import PlaceOrder
 from chaincode.auction.records import Order, OrderTerms, Side
 from chaincode.metering.billing import prices_of
 from market.service.agenda import Event
+from market.service.grid_services import keep_baselines
 from market.service.market import Market
 from network.client import Refused
 from network.transactions import NONCE_BYTES, sign
@@ -22,6 +23,9 @@ ORDER_WITHIN_S: Final = 300
 
 async def live_slot(market: Market, event: Event) -> None:
     """Close the slot that is over, let hosted agents plan on, and order for the slot after the next."""
+    if market.before_planning is not None:
+        await market.before_planning(event.at_s)
+    await keep_baselines(market)
     agents = await market.hosting.end_slot(market.homes, event.subject_s)
     wanted_wh = {
         each.household.home: each.plan.order_wh

@@ -11,6 +11,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import IO, Final
 
+from cryptography.x509 import load_der_x509_certificate
 from msgspec.structs import replace
 
 from identity import files
@@ -51,6 +52,9 @@ OFFICERS: Final = {
     "auditor": "auditor",
 }
 """Name and role of each of a utility's officers; each has its key in `keys/NAME`."""
+
+GRID_OPERATOR: Final = "grid-operator"
+"""Name and role of a grid operator whose key the town keeps."""
 
 
 class Town:
@@ -225,6 +229,18 @@ class Town:
     def member(self, name: str) -> ClientIdentity:
         """Return an officer's or a home's own key."""
         return ClientIdentity.load(self.keys / name)
+
+    def grid_operator(self) -> ClientIdentity:
+        """Return the grid operator's key in `keys`; it is made at first use, for replays and enrolment."""
+        if not (self.keys / GRID_OPERATOR).exists():
+            self.certify_grid_operator(GRID_OPERATOR).save(self.keys / GRID_OPERATOR)
+        return self.member(GRID_OPERATOR)
+
+    def certify_grid_operator(self, name: str) -> ClientIdentity:
+        """Return a new key in the role of a grid operator, valid as long as the utility's own."""
+        authority, utility = Authority.load(self.keys / "ca"), self.member("utility")
+        since_s = int(load_der_x509_certificate(utility.certificate).not_valid_before_utc.timestamp())
+        return authority.issue_client(name, role=GRID_OPERATOR, not_before_s=since_s, days=KEY_DAYS)
 
     def agent(self, home: str) -> AgentIdentity:
         """Return the key that trades for a home."""

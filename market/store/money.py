@@ -8,6 +8,7 @@ from chaincode.api.records import is_bearer, organisation_of
 from chaincode.escrow.agreements import Agreement
 from chaincode.escrow.records import Ordered, Paid, Reclaimed
 from chaincode.metering.records import Reconciled
+from chaincode.services.messages import Settled
 from chaincode.transactive.messages import WithdrawalsPaid
 from market.store import database as tables
 from market.store.records import Kind
@@ -42,6 +43,12 @@ def moved_by(event: Event) -> Iterator[Moved]:
         case "metering", "reconciled":
             bill = event.read(Reconciled)
             yield Moved(bill.party_id, -bill.moved_nano, Kind.BILL, str(bill.slot_start_s))
+        case "services", "settled":
+            served = event.read(Settled)
+            subject = f"{served.event.programme_id}/{served.event.start_s}"
+            yield Moved(served.event.buyer, -served.event.paid_nano, Kind.SERVICES, subject)
+            for payment in served.payments:
+                yield Moved(payment.party_id, payment.amount_nano, Kind.SERVICES, subject)
         case "escrow", "purses_ordered":
             ordered = event.read(Ordered)
             yield Moved(ordered.payer, -ordered.order.total_nano, Kind.PURSES, ordered.order_id)

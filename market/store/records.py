@@ -138,6 +138,7 @@ class Kind(StrEnum):
     BILL = "bill"
     AGREEMENT = "agreement"
     PURSES = "purses"
+    SERVICES = "services"
 
 
 class Movement(Record, frozen=True, kw_only=True):
@@ -146,7 +147,8 @@ class Movement(Record, frozen=True, kw_only=True):
     Fields
     ------
     at_s : when it moved; for orders the day (UTC) that they deliver on, which has one movement
-    subject : the bank's reference, the other party, the session, the market, or the period's beginning
+    subject : the bank's reference, the other party, the session, the market, the period's beginning, or
+        an event of the grid as PROGRAMME/START_S
     moved : where it stands on the ledger; of orders the last book
     """
 

@@ -21,6 +21,9 @@ from market.tariffs.times import Calendar
 NANO_PER_CENT = 10_000_000
 """One cent of money in nano."""
 
+SERVICES = "services"
+"""The part of lines that a grid operator pays or charges."""
+
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Delivered:
@@ -78,7 +81,7 @@ class Line:
 
     Attributes
     ----------
-    part : energy, grid, levy, duty, peak, fixed, income, or trades
+    part : energy, grid, levy, duty, peak, fixed, income, trades, or services
     quantity, unit : how much of what, such as 200 kWh; a line of money alone has no unit
     price : of one unit, in the currency; None where it changes from slot to slot
     amount_nano, cents : the exact amount, and the one that is billed
@@ -98,7 +101,9 @@ class Line:
         if not self.quantity:
             return None
         return (
-            Decimal(-self.amount_nano if self.part == "income" else self.amount_nano) / 10**9 / self.quantity
+            Decimal(-self.amount_nano if self.part in ("income", SERVICES) else self.amount_nano)
+            / 10**9
+            / self.quantity
         )
 
 
@@ -110,7 +115,7 @@ class Invoice:
     ----------
     charges : lines with VAT; they add up to `net_cents`
     income : lines without VAT, which add up to `income_cents`: what the home is paid for its energy
-        (negative), and money for trades that did not flow
+        (negative), and for services to the grid, and money for trades that did not flow
     total_cents : what the home pays; negative: is paid
     """
 
@@ -128,8 +133,8 @@ class Invoice:
         return self.net_cents + self.vat_cents + self.income_cents
 
 
-def make_invoice(tariff: Tariff, delivered: Delivered) -> Invoice:
-    """Return one home's invoice.
+def make_invoice(tariff: Tariff, delivered: Delivered, services: Sequence[Line] = ()) -> Invoice:
+    """Return one home's invoice; the lines of `services` join its income.
 
     Raises
     ------
@@ -146,7 +151,7 @@ def make_invoice(tariff: Tariff, delivered: Delivered) -> Invoice:
         if line.quantity
     ]
     income = [line for line in _income_lines(tariff, delivered, calendar) if line.quantity]
-    income += _money_lines(delivered)
+    income += [*_money_lines(delivered), *services]
     net_nano, income_nano = (sum(line.amount_nano for line in lines) for lines in (charges, income))
     net_cents, income_cents = to_cents(net_nano), to_cents(income_nano)
     return Invoice(

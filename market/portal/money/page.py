@@ -252,6 +252,7 @@ def payment_name(payment: Movement) -> str:
         Kind.TRANSFER: gettext("Transfer"),
         Kind.AGREEMENT: gettext("Agreement with a neighbour"),
         Kind.PURSES: gettext("Private trade"),
+        Kind.SERVICES: gettext("Services to the grid"),
     }
     return names[payment.kind]
 

@@ -1,0 +1,78 @@
+"""What a grid operator types in commands and forms: times, prices and power, as the ledger's numbers."""
+
+from datetime import UTC, datetime, tzinfo
+from decimal import Decimal, InvalidOperation
+from typing import Final, TypeVar
+
+import msgspec
+
+from chaincode.api import Record
+from market.grid.operator import GridError
+from market.units import NANO, WH_PER_KWH
+
+R = TypeVar("R", bound=Record)
+
+YEARS: Final = range(2000, 2200)
+
+
+def moment_s(field: str, text: str, zone: tzinfo | None) -> int:
+    """Read a time such as 2026-01-15T18:00, by the market's clock unless it has an offset.
+
+    Raises
+    ------
+    GridError : it is no time, or its offset is needed: no zone is known, or clocks change in that hour
+    """
+    try:
+        found = datetime.fromisoformat(text.strip())
+    except ValueError:
+        found = None
+    if found is None or found.year not in YEARS or ":" not in text:
+        raise GridError(f"{field}: {text!r} is no time; write it as 2026-01-15T18:00")
+    if found.tzinfo is not None:
+        return int(found.timestamp())
+    example = f"{found:%Y-%m-%dT%H:%M}+01:00"
+    if zone is None:
+        raise GridError(f"{field}: the market's time zone is not known here; add the offset, as in {example}")
+    first, second = (found.replace(tzinfo=zone, fold=fold).timestamp() for fold in (0, 1))
+    if first != second:
+        raise GridError(f"{field}: clocks change at {text}; add the offset, as in {example}")
+    return int(first)
+
+
+def time_text(at_s: int, zone: tzinfo | None) -> str:
+    """Write a time as `moment_s` reads it."""
+    return datetime.fromtimestamp(at_s, zone or UTC).isoformat(timespec="minutes")
+
+
+def scaled(field: str, text: str, factor: int, *, most: int) -> int:
+    """Return a decimal number times a factor, exactly; raise `GridError` unless it is from 0 to `most`."""
+    try:
+        number = Decimal(text.strip())
+    except InvalidOperation:
+        number = Decimal("NaN")
+    if not number.is_finite() or not 0 <= number <= most:
+        raise GridError(f"{field}: {text!r} is no number from 0 to {most}; write it as 2.5")
+    if number * factor != int(number * factor):
+        raise GridError(f"{field}: {text} has too many decimals; round it")
+    return int(number * factor)
+
+
+def price_nano_per_wh(field: str, per_kwh: str) -> int:
+    """Read a price per kWh, such as 0.50."""
+    return scaled(field, per_kwh, NANO // WH_PER_KWH, most=100)
+
+
+def power_w(field: str, kw: str) -> int:
+    """Read a power in kW, such as 2.5."""
+    return scaled(field, kw, WH_PER_KWH, most=10**6)
+
+
+def checked(record: R) -> R:
+    """Return a record that is within the ledger's bounds; raise `GridError` with the field that is not."""
+    try:
+        return msgspec.convert(msgspec.to_builtins(record), type(record))
+    except msgspec.ValidationError as error:
+        problem, _, field = str(error).partition(" - at `$.")
+        is_name = field.startswith("programme_id")
+        wanted = "write lower-case letters, digits and hyphens" if is_name else problem.lower()
+        raise GridError(f"{field.rstrip('`')}: {wanted}") from error

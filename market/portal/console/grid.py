@@ -1,0 +1,171 @@
+"""The grid operator's page: what the community offers and has delivered, and forms that announce and call.
+
+Only these forms of the console change anything. Staff send them, and only if the market keeps the grid
+operator's key; an operator that keeps its own uses the commands.
+"""
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from typing import Final, TypeVar
+
+import msgspec
+from flask import Blueprint, abort, redirect, render_template, request, url_for
+from flask.typing import ResponseReturnValue
+
+from chaincode.accounts.records import Account, Party
+from chaincode.api import NotFound
+from chaincode.services.delivery import calls_of
+from chaincode.services.messages import Announce
+from chaincode.services.records import EventRef
+from identity.credentials import ClientIdentity
+from market.grid import asking, operator
+from market.grid.overview import GridOverview, can_be_called, read_overview
+from market.portal import signing
+from market.portal.answers import Answer, show
+from market.portal.context import the_account, the_portal
+from market.portal.language import gettext
+from market.portal.people.access import guests_too
+from market.portal.people.accounts import Role
+from market.service.town import GRID_OPERATOR
+from network.client import AsyncClient, ClientError, CommitUnknown, Refused
+from wattloom.logs import log
+
+T = TypeVar("T")
+
+bp = Blueprint("grid", __name__)
+bp.add_app_template_global(calls_of)
+bp.add_app_template_global(can_be_called)
+
+MOST_MINUTES: Final = 25 * 60
+
+
+class Grid(msgspec.Struct, frozen=True, kw_only=True):
+    """Programmes and events; None and a `problem` while the ledger is away.
+
+    Fields
+    ------
+    account : that of the grid operator whose key the market keeps, if there is one
+    can_announce : whether this person may send the page's forms
+    """
+
+    overview: GridOverview | None = None
+    account: Account | None = None
+    can_announce: bool = False
+    problem: str = ""
+
+
+@bp.get("/console/grid", endpoint="show")
+@bp.get("/console/grid.json", endpoint="as_json")
+def grid() -> Answer[Grid]:
+    """Show what homes offer in each programme, and what each event of the last 60 days has delivered."""
+    return show("grid.html", _figures())
+
+
+def _figures() -> Grid:
+    portal = the_portal()
+    town, at_s = portal.town, int(portal.now_s())
+
+    async def read(client: AsyncClient) -> Grid:
+        overview = await read_overview(client, town.settings.organisation, at_s=at_s)
+        try:
+            party = Party(party_id=town.party(GRID_OPERATOR))
+            account = await client.evaluate("accounts:statement", party, Account)
+        except Refused as refusal:
+            if refusal.code != NotFound.code:
+                raise
+            account = None
+        return Grid(overview=overview, account=account, can_announce=_can_announce())
+
+    try:
+        return _run(town.member("auditor"), read)
+    except ClientError as error:
+        log.warning("the grid's page lacks the ledger", reason=str(error))
+        return Grid(problem=gettext("The ledger does not answer, so programmes and events cannot be shown."))
+
+
+def _can_announce() -> bool:
+    return the_account().role is Role.STAFF and (the_portal().town.keys / GRID_OPERATOR).is_dir()
+
+
+def _run(member: ClientIdentity, act: Callable[[AsyncClient], Awaitable[T]]) -> T:
+    endpoint = the_portal().ledger()
+
+    async def run() -> T:
+        async with AsyncClient(
+            endpoint.addresses,
+            ca_certificate=endpoint.ca_certificate,
+            identity=member,
+            patience_s=signing.PATIENCE_S,
+            clock=endpoint.clock,
+        ) as client:
+            return await act(client)
+
+    return asyncio.run(run())
+
+
+def send(done: str, act: Callable[[AsyncClient], Awaitable[object]]) -> ResponseReturnValue:
+    """Do what a form asks for as the grid operator; show the page again, with the form if it is refused."""
+    if not _can_announce():
+        abort(403)
+    try:
+        _run(the_portal().town.member(GRID_OPERATOR), act)
+    except operator.GridError as error:
+        problem, status = str(error), 422
+    except Refused as refusal:
+        problem, status = operator.explain(refusal), 409
+    except ClientError as error:
+        is_open = isinstance(error, CommitUnknown)
+        unknown = gettext("The ledger has not answered in time. Look below before you send this again.")
+        problem, status = (
+            unknown if is_open else gettext("The ledger does not answer. Nothing was sent."),
+            503,
+        )
+    else:
+        log.info("staff act for the grid operator", done=done, account=the_account().name)
+        return redirect(url_for(".show", done=done), code=303)
+    return render_template("grid.html", figures=_figures(), refusal=problem), status
+
+
+def _event() -> EventRef:
+    """Return the event that a form names; raise `GridError`."""
+    settings, form = the_portal().town.settings, request.form
+    start_s = asking.moment_s(gettext("Start"), form.get("start", ""), settings.zone)
+    programme_id = form.get("programme", "")
+    return asking.checked(
+        EventRef(organisation=settings.organisation, programme_id=programme_id, start_s=start_s)
+    )
+
+
+@bp.post("/console/grid/announce")
+@guests_too
+def announce() -> ResponseReturnValue:
+    """Announce an event."""
+
+    async def act(client: AsyncClient) -> None:
+        ref, form = _event(), request.form
+        duration_s = 60 * asking.scaled(gettext("Minutes"), form.get("minutes", ""), 1, most=MOST_MINUTES)
+        wanted_w = asking.power_w("kW", form.get("kw") or "0")
+        asking.checked(Announce(programme_id=ref.programme_id, start_s=ref.start_s, duration_s=duration_s))
+        await operator.announce(client, ref, duration_s, wanted_w=wanted_w)
+
+    return send("announced", act)
+
+
+@bp.post("/console/grid/call")
+@guests_too
+def call() -> ResponseReturnValue:
+    """Call an event's reserve, or test it, from the next slot on."""
+    return send("called", lambda client: operator.call(client, _event(), is_test="test" in request.form))
+
+
+@bp.post("/console/grid/cancel")
+@guests_too
+def cancel() -> ResponseReturnValue:
+    """Cancel an event whose promises are not firm yet."""
+    return send("cancelled", lambda client: operator.cancel(client, _event()))
+
+
+@bp.app_template_global()
+def event_start(start_s: int) -> str:
+    """Write an event's start as forms send it back."""
+    return asking.time_text(start_s, the_portal().town.settings.zone)

@@ -1,0 +1,77 @@
+"""A replay's grid operator: a script of programmes, opt-ins, events and calls, each at its time."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from chaincode.accounts.records import Amount
+from chaincode.services.messages import Announce, CallReserve, OpenProgramme, OptIn
+from market.grid.operator import open_account, pay_in
+from market.service.market import Market, submit_once
+from market.service.town import GRID_OPERATOR
+from network.client import Refused
+from wattloom.logs import log
+
+
+class HomeOptIn(NamedTuple):
+    """A home, by its name, opts in to a programme."""
+
+    home: str
+    programme_id: str
+    power_w: int
+
+
+class Step(NamedTuple):
+    """What is done at the end of the first slot that ends at `at_s` or later, before agents plan."""
+
+    at_s: int
+    action: OpenProgramme | Announce | CallReserve | HomeOptIn
+
+
+@dataclass
+class GridScript:
+    """What the grid operator pays in, and what it and the homes do.
+
+    A replay that goes on after a stop repeats the steps of its last slot, which changes nothing if each call
+    names its start.
+
+    Attributes
+    ----------
+    refused : the steps that the ledger has refused, each with the reason
+    """
+
+    funds_nano: int
+    steps: Sequence[Step]
+    refused: list[tuple[Step, str]] = field(default_factory=list)
+
+    def attach(self, market: Market, *, done_s: int) -> None:
+        """Let a market do the steps after `done_s` at their times."""
+        waiting = sorted((each for each in self.steps if each.at_s > done_s), key=lambda each: each.at_s)
+
+        async def act(at_s: int) -> None:
+            while waiting and waiting[0].at_s <= at_s:
+                try:
+                    await self._do(market, waiting[0])
+                except Refused as refusal:
+                    log.warning("a step of the grid's script is refused", at_s=at_s, reason=str(refusal))
+                    self.refused.append((waiting[0], str(refusal)))
+                del waiting[0]
+
+        market.before_planning = act
+
+    async def _do(self, market: Market, step: Step) -> None:
+        grid, action = market.utility.acting_as(market.town.grid_operator()), step.action
+        match action:
+            case OpenProgramme():
+                party_id = market.town.party(GRID_OPERATOR)
+                await open_account(grid, party_id)
+                funds = Amount(party_id=party_id, amount_nano=self.funds_nano, reference="replay")
+                await pay_in(market.member("bank"), funds)
+                await submit_once(grid, "services:open_programme", action)
+            case Announce():
+                await submit_once(grid, "services:announce", action)
+            case CallReserve():
+                await submit_once(grid, "services:call", action)
+            case HomeOptIn():
+                request = OptIn(programme_id=action.programme_id, power_w=action.power_w)
+                await market.member(action.home).submit("services:opt_in", request)

@@ -1,0 +1,105 @@
+"""`wattloom grid` against a town's running ledger, whose clock is life's."""
+
+import asyncio
+import json
+import time
+from datetime import UTC, datetime
+
+import pytest
+from typer.testing import CliRunner
+
+from market.agents.household import Household
+from market.service.clock import LiveClock
+from market.service.grid_services import keep_baselines
+from market.service.ledger import running_ledger
+from market.service.market import Market, SilentHouses
+from market.service.opening import prepare
+from market.service.settings import TEMPLATE
+from market.service.town import Town
+from tests.market.replay.days import TARIFF
+from tests.market.service.test_grid_services import serve, small_town
+from tests.market.service.town import opened
+from wattloom.cli import app
+from wattloom.errors import WattloomError
+from wattloom.ports import free_address
+
+
+async def grid(words, *more):
+    """Return exit code and output of a command; a user's mistake is told as the entry point tells it."""
+    done = await asyncio.to_thread(CliRunner().invoke, app, ["grid", *words.split(), *map(str, more)])
+    if isinstance(done.exception, WattloomError):
+        return 1, str(done.exception)
+    assert done.exception is None or isinstance(done.exception, SystemExit), done.exception
+    return done.exit_code, " ".join(done.output.split())
+
+
+async def test_a_grid_operator_gets_its_key_and_funds_and_announces_from_its_own_folder(tmp_path):
+    named = {"organisation": "town", "chain_id": "town", "tariff": "tariff.yaml", "address": free_address()}
+    now_s = int(time.time())
+    town = Town.create(
+        tmp_path / "town", TEMPLATE.substitute(**named, time_zone="+01:00", slot_minutes=60), now_s=now_s
+    )
+    (town.path / "tariff.yaml").write_text(TARIFF)
+    town.add_homes([Household(home="ann", meter="AT1")], now_s=now_s)
+    own, utility = ("--town", tmp_path / "grid"), ("--town", town.path)
+    day = datetime.fromtimestamp(now_s + 2 * 86_400, UTC).date()
+    async with running_ledger(town, LiveClock()) as endpoint:
+        market = Market(town, town.records(), endpoint, LiveClock(), SilentHouses())
+        await prepare(market)
+        assert (await grid("enrol", town.path, "--to", tmp_path / "grid"))[0] == 0
+        opening, announcing = (
+            "open evening --service demand-response --price 0.50",
+            f"announce evening {day}T18:00",
+        )
+        assert "wattloom grid fund" in (await grid(opening, *own))[1]
+        assert "has 1.00 free" in (await grid("fund 1 --reference first", *utility))[1]
+        assert (
+            "counted before; town.grid-operator has 1.00"
+            in (await grid("fund 1 --reference first", *utility))[1]
+        )
+        assert (
+            await grid(opening, *own)
+            == await grid(opening, *own)
+            == (0, "evening is open: homes of town can opt in")
+        )
+        assert "other terms" in (await grid(f"{opening} --penalty 0", *own))[1]
+        assert "between 500 and 14000 W" in (await grid("opt-in evening --kw 15 --as ann", *utility))[1]
+        assert (await grid("opt-in evening --kw 2.5 --as ann", *utility))[0] == 0
+        assert "no recent baselines" in (await grid(announcing, "--minutes", 120, *own))[1]
+        await keep_baselines(market)
+        assert "needs 2.50, and 1.00 is free" in (await grid(announcing, "--minutes", 120, *own))[1]
+        assert "whole slots of 60 minutes" in (await grid(announcing, "--minutes", 20, *own))[1]
+        await grid("fund 99 --reference second", *utility)
+        for _ in range(2):
+            assert await grid(announcing, "--minutes", 120, *own) == (
+                0,
+                f"evening from {day}T18:00+01:00: 2.5 kW from 1 home, firm from {day}T17:00+01:00; "
+                "2.50 is locked",
+            )
+        assert "another length" in (await grid(announcing, "--minutes", 60, *own))[1]
+        assert "only reserve is called" in (await grid("call evening", *own))[1]
+        assert "and 97.50 is free" in (await grid("refund 100 --reference back", *utility))[1]
+        assert (await grid(f"skip evening {day}T18:00 --as ann", *utility))[0] == 0
+        shown = json.loads((await grid("status --json", *own))[1])
+        assert (shown["offers"][0]["programme"]["power_w"], shown["events"][0]["promised_w"]) == (2_500, 0)
+        for words in (f"cancel evening {day}T18:00", "close evening"):
+            assert (await grid(words, *own))[0] == 0
+        assert "has 0.00 free and 0.00 locked" in (await grid("refund 100 --reference back", *utility))[1]
+        assert "lower-case letters" in (await grid("close Evening", *own))[1]
+        await market.close()
+        market.records.close()
+
+
+@pytest.mark.long
+async def test_reports_show_what_was_delivered_and_an_audit_agrees(tmp_path):
+    town = small_town(tmp_path / "town")
+    async with opened(town) as market:
+        await serve(market)
+    async with running_ledger(town, LiveClock()) as endpoint:
+        there = ("--town", town.path, "--ledger", endpoint.addresses[0])
+        _, told = await grid("event reserve 2024-06-06T16:00", *there)
+        assert "call from 2024-06-06T17:00+01:00 to 2024-06-06T18:00+01:00" in told
+        assert "town.ann 2.00 2.00 2.00 1.16 0.00 town.bob 2.00 2.00 1.00 0.50 0.40" in told
+        assert "reserve reserve 0.5 0.02 2 4.00 75 %" in (await grid("status --days 36600", *there))[1]
+        code, told = await grid("audit --days 36600", *there)
+        assert (code, told.endswith("2 of 2 settled events agree")) == (0, True)

@@ -1,0 +1,114 @@
+"""The console's page for the grid operator, on a ledger that has settled an event and a reserve."""
+
+import asyncio
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, closing
+from datetime import date
+from types import SimpleNamespace
+
+import pytest
+
+from chaincode.services.records import EventRef
+from market.grid import operator
+from market.portal.app import create_app
+from market.portal.context import Portal
+from market.portal.people.accounts import Accounts, Role
+from market.service.views import open_views
+from market.store.views import Views
+from tests.market.portal.conftest import PASSWORD, with_ledger
+from tests.market.service.test_grid_services import HOUR_S, at, serve, small_town
+from tests.market.service.town import opened
+
+pytestmark = pytest.mark.long
+
+TODAY = date(2024, 6, 7)
+
+
+async def served(town):
+    """Settle two events, and go on to an hour in which reserve stands ready."""
+    async with opened(town) as market:
+        await serve(market)
+        ref = EventRef(organisation="town", programme_id="reserve", start_s=at(TODAY, 16))
+        await operator.announce(market.utility.acting_as(town.grid_operator()), ref, 4 * HOUR_S)
+        await market.clock.wait_until(at(TODAY, 16) + 600)
+
+
+def open_console(stack, folder):
+    town = small_town(folder / "town")
+    with ThreadPoolExecutor(1) as thread:  # Playwright may have this thread's event loop
+        thread.submit(asyncio.run, served(town)).result()
+    databases = (town.records(), open_views(town), Accounts(town.accounts_url))
+    records, views, accounts = (stack.enter_context(closing(each)) for each in databases)
+    portal = Portal(town, records, Views(views), accounts, lambda: at(TODAY, 16) + 600, None)
+    app, browsers = create_app(stack.enter_context(with_ledger(portal))), {}
+    for role, home in ((Role.STAFF, ""), (Role.AUDITOR, ""), (Role.HOME, "ann")):
+        accounts.accept(accounts.invite(role, home, now_s=0), role.value, PASSWORD, now_s=0)
+        browsers[role.value] = app.test_client()
+        browsers[role.value].post("/sign-in", data={"name": role.value, "password": PASSWORD})
+    return SimpleNamespace(town=town, app=app, **browsers)
+
+
+@pytest.fixture(scope="module")
+def console(tmp_path_factory):
+    with ExitStack() as stack:
+        yield open_console(stack, tmp_path_factory.mktemp("grid"))
+
+
+def events_of(console):
+    return console.auditor.get("/console/grid.json").json["overview"]["events"]
+
+
+def test_the_page_shows_what_homes_offer_and_what_each_event_delivered(console):
+    offers = console.auditor.get("/console/grid.json").json["overview"]["offers"]
+    assert [(each["programme"]["power_w"], each["relief_wh"], each["asked_wh"]) for each in offers] == [
+        (4_000, 8_000, 8_000),
+        (4_000, 3_000, 4_000),
+    ]
+    page = console.auditor.get("/console/grid").text.replace("\xa0", " ")
+    assert "3.0 kWh of 4.0 kWh" in page
+    assert 'action="/console/grid' not in page
+
+
+def test_staff_announce_once_and_cancel(console):
+    form = {"programme": "evening", "start": "2024-06-08T18:00", "minutes": "120", "kw": "3"}
+    before = events_of(console)
+    for _ in range(2):
+        assert console.staff.post("/console/grid/announce", data=form).status_code == 303
+    new, *others = events_of(console)
+    assert (new["start_s"], new["promised_w"], others) == (at(TODAY, 24 + 18), 3_000, before)
+    assert console.staff.post("/console/grid/cancel", data=form).status_code == 303
+    assert events_of(console) == before
+
+
+def test_staff_test_the_reserve_from_the_next_slot(console):
+    assert "Test now" in console.staff.get("/console/grid").text
+    form = {"programme": "reserve", "start": "2024-06-07T16:00+01:00", "test": "1"}
+    assert console.staff.post("/console/grid/call", data=form).status_code == 303
+    assert events_of(console)[0]["calls"] == [
+        {"start_s": at(TODAY, 17), "end_s": at(TODAY, 18), "is_test": True}
+    ]
+
+
+@pytest.mark.parametrize(
+    ("changes", "status", "words"),
+    [
+        ({"start": "<b>soon"}, 422, "&lt;b&gt;soon&#39; is no time"),
+        ({"minutes": "0"}, 422, "duration_s"),
+        ({"programme": "../x"}, 422, "lower-case letters"),
+        ({"start": "2024-06-07T17:00"}, 409, "240 minutes of notice"),
+    ],
+)
+def test_a_refused_form_says_why_and_changes_nothing(console, changes, status, words):
+    form = {"programme": "evening", "start": "2024-06-08T18:00", "minutes": "120"} | changes
+    before, answer = events_of(console), console.staff.post("/console/grid/announce", data=form)
+    assert (answer.status_code, words in answer.text, events_of(console)) == (status, True, before)
+
+
+def test_only_staff_announce_and_only_with_the_key_that_the_market_keeps(console):
+    form = {"programme": "evening", "start": "2024-06-09T18:00", "minutes": "60"}
+    assert console.auditor.post("/console/grid/announce", data=form).status_code == 403
+    assert console.home.post("/console/grid/announce", data=form).status_code == 404
+    key = console.town.keys / "grid-operator"
+    away = key.rename(key.with_name("away"))
+    assert console.staff.post("/console/grid/announce", data=form).status_code == 403
+    away.rename(key)
