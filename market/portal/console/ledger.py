@@ -32,6 +32,8 @@ def read_ledger(portal: Portal | None = None) -> Reader:
 
 def unanswered(error: ClientError) -> str:
     """Say why a page lacks what the ledger knows."""
+    if isinstance(error, NotAnswered):  # gRPC's own words add nothing to those of the checks
+        return gettext("No gateway answers.")
     return gettext("The ledger gives no answer: %(reason)s", reason=str(error))
 
 

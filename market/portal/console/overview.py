@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from datetime import timedelta
 from math import ceil, floor, log10
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
 import msgspec
 from flask import Blueprint, Response, request
@@ -22,9 +22,6 @@ from network.client import ClientError
 from wattloom.health import Check, State, reason_of, worst
 
 bp = Blueprint("overview", __name__)
-
-NO_LEDGER: Final = frozenset({"ledger.gateways"})
-"""While one of these checks fails, the page does not wait for the ledger."""
 
 
 class Overview(msgspec.Struct, frozen=True, kw_only=True):
@@ -66,7 +63,7 @@ def overview() -> Answer[Overview]:
     try:
         at_s = int(portal.now_s())
         market = market_day(portal, day or portal.local(at_s).date())
-        if not any(each.key in NO_LEDGER and each.state is State.FAILING for each in checks):
+        if not _is_ledger_away(checks):
             with read_ledger() as reader:
                 market, proposals = with_ledger(market, portal, reader.client), awaiting_vote(reader.client)
     except SQLAlchemyError as error:
@@ -122,3 +119,11 @@ def log_chart(primal: Sequence[int], dual: Sequence[int], tolerances: tuple[int,
         return "M" + " L".join(f"{at * across:.1f},{(top - each) * down:.1f}" for at, each in enumerate(row))
 
     return LogChart(path(rows[0]), path(rows[1]), path([0]), top)
+
+
+def _is_ledger_away(checks: Sequence[Check]) -> bool:
+    """Tell whether it is no use to wait for the ledger; a town's own runs inside its service."""
+    states = {each.key: each.state for each in checks}
+    if "ledger.gateways" in states:
+        return states["ledger.gateways"] is State.FAILING
+    return states.get("market.service", State.OK) is not State.OK

@@ -5,6 +5,7 @@ from typing import Any, Final
 import msgspec
 from flask import Blueprint, Response
 
+from chaincode.accounts.records import Issuer, PageOfOrganisations
 from chaincode.governance import messages as actions
 from chaincode.governance.messages import PageRequest, Parameters, Proposal, Status
 from chaincode.governance.records import Admission, Vote
@@ -158,6 +159,12 @@ def _commands(number: int) -> list[str]:
 
 def _changes(client: Client, action: actions.Action) -> list[Change]:
     """Return what differs from today; a group is set as a whole, so also fields that nobody meant."""
+    if isinstance(action, actions.SetIssuingLimit):
+        issuers = list_all(client, "accounts:list_issuers", PageOfOrganisations(), Issuer)
+        limit_nano = next(
+            (each.limit_nano for each in issuers if each.organisation == action.organisation), 0
+        )
+        return [Change(name="limit_nano", before=limit_nano, after=action.limit_nano)]
     if not isinstance(action, actions.SetParameters):
         return []
     present = msgspec.to_builtins(client.evaluate("governance:read_parameters", None, Parameters))

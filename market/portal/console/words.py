@@ -7,6 +7,7 @@ from typing import Any, Final
 
 import msgspec
 from babel.numbers import format_decimal
+from flask import g
 
 from chaincode.api import Int64Array
 from market.portal.context import the_portal
@@ -128,10 +129,12 @@ def _exact(value: int, places: int, pattern: str) -> str:
 
 def _currency() -> str:
     """Return the tariff's currency; the console has to open while the tariff is missing."""
-    try:
-        return the_portal().currency
-    except TariffError:
-        return ""
+    if "currency" not in g:  # a broken tariff would be read again for each amount
+        try:
+            g.currency = the_portal().currency
+        except TariffError:
+            g.currency = ""
+    return str(g.currency)
 
 
 WORDS: Final = (field_text, plain, is_party, cents, per_kwh, count, size, moment)

@@ -20,7 +20,9 @@ async function renew() {
   const answer = await fetch(location.href, { cache: "reload" });
   if (main.dataset.pollS && answer.status >= 500) throw new Error(answer.statusText); // a proxy's answer would not ask again
   if (!answer.ok || answer.redirected) return location.reload();
-  const fresh = new DOMParser().parseFromString(await answer.text(), "text/html").getElementById("main");
+  const page = new DOMParser().parseFromString(await answer.text(), "text/html");
+  const fresh = page.getElementById("main");
+  document.title = page.title; // the console counts its faults there
   clearTimeout(postponed);
   if (performance.now() < typesUntil) return void (postponed = setTimeout(renew, TYPING_MS));
   for (const field of main.querySelectorAll("input[name]")) {

@@ -364,7 +364,7 @@ def test_without_consent_a_home_is_not_searched_and_its_bills_can_be_checked(con
 
 def test_pages_say_so_while_the_ledger_or_a_database_is_away(sign_in, portal, tmp_path):
     staff = sign_in("", Role.STAFF)
-    assert "gives no answer" in staff.get("/console/members").text
+    assert "No gateway answers" in staff.get("/console/members").text
     assert "No gateway answers" in staff.get("/console/network").text
     assert "No block is indexed yet" in staff.get("/console/explorer").text
     assert staff.get("/console/blocks/1").status_code == 503
