@@ -51,6 +51,7 @@ nav:
       - how-to/utility/spot-prices.md
       - how-to/utility/invoices.md
       - how-to/utility/portal.md
+      - how-to/utility/console.md
       - how-to/utility/monitoring.md
       - how-to/utility/backup.md
       - how-to/utility/renew-keys.md

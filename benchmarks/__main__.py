@@ -15,6 +15,7 @@ from benchmarks import (
     bids,
     convergence,
     existence,
+    explorer,
     gateway,
     homes,
     identity,
@@ -68,6 +69,7 @@ MEASUREMENTS: dict[str, tuple[str, Measurement]] = {
     "meter_file": ("checking a month of quarter hours: CPU time and memory", meter_file.run),
     "backup": ("a market of 90 days: backing it up, verifying and restoring", backup.run),
     "portal": ("Today of 1,000 homes with a year of data, and 1,000 open pages", portal.run),
+    "explorer": ("the explorer's search in a million transactions", explorer.run),
     "at_home": ("`wattloom home run` beside Home Assistant: memory and CPU time", agent_at_home.run),
     "network": ("signed transfers on a network of validators on this machine", network.run),
 }
@@ -78,6 +80,7 @@ USUAL = [
     for name in MEASUREMENTS
     if name
     not in (
+        "explorer",
         "masked",
         "at_home",
         "backup",
