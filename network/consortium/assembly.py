@@ -1,7 +1,7 @@
 """The genesis that the founders' parts make: the same for whoever computes it, whenever, in any order."""
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
@@ -11,7 +11,9 @@ from chaincode.api.execution import LEDGER
 from chaincode.api.records import decode, encode
 from chaincode.api.state import MemoryReader, Overlay
 from chaincode.genesis import GenesisEntry, GenesisState, write_genesis
+from identity import files
 from identity.certificates import PublicAuthority
+from identity.credentials import to_pem
 from network.chain.genesis import Genesis
 from network.consortium.create import NO_PREDECESSOR, make_genesis
 from network.consortium.errors import FoundingRefused
@@ -91,6 +93,11 @@ def read_founding(path: Path) -> Founding:
     return found
 
 
+def tls_roots(founders: Iterable[Founder]) -> bytes:
+    """Return the PEM that vouches for all founders' gateways."""
+    return to_pem(tuple(founder.tls_root for founder in founders))
+
+
 def told_differences(ours: Terms, theirs: Terms) -> str:
     """Say in a line how other terms differ."""
     found = ours.differences(theirs)
@@ -104,6 +111,11 @@ def _found(terms: Terms, handed_in: Sequence[SignedFounder]) -> Founding:
     signed = _one_of_each(spec, handed_in)
     founders = [each.founder for each in signed]
     _require_own_nodes(spec, founders)
+    if len(tls_roots(founders)) > files.MAX_FILE_BYTES:
+        raise FoundingRefused(
+            f"the founders' TLS roots have more than the {files.MAX_FILE_BYTES} bytes that clients read: "
+            "shorten the organisations' names, or let some join later by a vote"
+        )
     genesis = make_genesis(
         spec,
         authorities={

@@ -12,9 +12,8 @@ from typing import Final
 from chaincode.api.versions import NEWEST_RULES
 from identity import files
 from identity.certificates import BACKDATE_S, PublicAuthority
-from identity.credentials import to_pem
 from identity.tls import TlsAuthority
-from network.consortium.assembly import Founding, told_differences
+from network.consortium.assembly import Founding, tls_roots, told_differences
 from network.consortium.create import (
     NO_PLUGINS,
     new_authority,
@@ -155,8 +154,7 @@ def confirm(path: Path, founding: Founding, *, genesis_hash: str) -> NetworkFold
                 NodeFolder(each / settings.node) for each in (folder.unconfirmed_path, folder.nodes_path)
             )
             write_place(waiting, final, settings=settings, genesis=founding.genesis)
-    roots = to_pem(tuple(founder.tls_root for founder in founding.founders.values()))
-    write_whole(folder.gateway_roots_path, roots, mode=files.PUBLIC)
+    write_whole(folder.gateway_roots_path, tls_roots(founding.founders.values()), mode=files.PUBLIC)
     write_whole(folder.founding_path, file_text(founding.file))
     write_whole(folder.spec_path, spec_text(founding.spec))
     write_whole(folder.genesis_path, founding.genesis.encode())

@@ -7,6 +7,7 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
+from identity import files
 from identity.certificates import Authority
 from identity.credentials import load_pem
 from identity.tls import TlsAuthority
@@ -248,6 +249,12 @@ def test_parts_that_make_no_network_are_refused(parts, tmp_path):
     twice = "{organisations: [north], accounts: [{party_id: north.a}, {party_id: north.a}]}"
     with pytest.raises(FoundingRefused, match="no node could start"):
         assemble(prepare_all(tmp_path, twice, ["north"]))
+
+
+def test_more_tls_roots_than_clients_read_are_refused_before_anybody_confirms(parts, monkeypatch):
+    monkeypatch.setattr(files, "MAX_FILE_BYTES", 2_000)
+    with pytest.raises(FoundingRefused, match="TLS roots have more than"):
+        assemble(parts)
 
 
 def test_a_part_from_the_future_is_not_confirmed(parts, north, tmp_path):
