@@ -352,6 +352,11 @@ class Records:
         rows = self._database.rows(asked if home is None else asked.where(baselines.c.home == home))
         return {row.home: decode(row.baseline, Baseline) for row in rows}
 
+    def baselines_of_home(self, home: str) -> dict[str, Baseline]:
+        """Return all baselines that are kept of a home, by the hash that the ledger has."""
+        rows = self._database.rows(select(baselines).where(baselines.c.home == home))
+        return {row.digest: decode(row.baseline, Baseline) for row in rows}
+
     def put_baselines(self, digest: str, made: Mapping[str, Baseline], *, made_s: int) -> None:
         """Keep homes' baselines; before the ledger hears of their hash."""
         rows: list[dict[str, object]] = [

@@ -120,6 +120,7 @@ async def test_earnings_are_the_same_on_ledger_read_model_invoice_table_bank_fil
         assert await balance_nano(market, "grid-operator") == (10_000 - 526) * CENT
         event = await read_event(market.utility, EVENT)
         assert baselines_of(market.records, town.settings, event, home="ann") == {"ann": [500] * 24}
+        assert market.records.baselines_of_home("ann")[event.baselines.digest].workday.import_wh == 12_000
         assert await audit_event(market.utility, market.records, town.settings, event) == []
 
         note, (ann, bob) = await invoices_of(market, date(2024, 7, 5))
