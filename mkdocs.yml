@@ -66,6 +66,8 @@ nav:
       - how-to/operator/upgrade.md
       - Capacity: how-to/operator/capacity.md
       - how-to/operator/load-tests.md
+  - For grid operators:
+      - how-to/grid-operator/services.md
   - For families:
       - how-to/family/portal.md
       - how-to/family/check-a-bill.md
@@ -107,6 +109,7 @@ nav:
           - escrow: reference/contracts/escrow.md
           - governance: reference/contracts/governance.md
           - metering: reference/contracts/metering.md
+          - services: reference/contracts/services.md
           - transactive: reference/contracts/transactive.md
       - reference/energy-models.md
       - reference/performance.md
