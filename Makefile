@@ -41,6 +41,7 @@ test-long: $(STAMP)  ## the other tests: running networks, tutorials, many repet
 	$(BIN)/python tools/run_tests.py --long $(PYTEST_ARGS)
 
 soak: engine services  ## crash and random tests that run for hours
+	@bash tools/install_openadr_server.sh
 	$(BIN)/python -m pytest -m soak --timeout 7200 $(PYTEST_ARGS)
 
 check: $(STAMP)  ## format, lint, types, import directions, chaincode rules, freshness of what is generated, links of the manual

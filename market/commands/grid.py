@@ -6,7 +6,7 @@ import typer
 
 from chaincode.services.messages import Announce, OpenProgramme, OptIn, ProgrammeId
 from chaincode.services.records import GridEvent, Netting, Service, Terms
-from market.commands import grid_reports, grid_setup
+from market.commands import grid_openadr, grid_reports, grid_setup
 from market.commands.grid_desk import Desk, ProgrammeName, Start, print_record
 from market.grid import asking, operator
 from market.grid.overview import reserve_at
@@ -22,9 +22,12 @@ WEEK_MINUTES: Final = 7 * 24 * 60
 
 def open_programme(
     name: ProgrammeName,
-    service: Annotated[Service, typer.Option(help="Service to buy: demand-response or reserve.")],
-    price: Annotated[
-        str, typer.Option(metavar="NUMBER", help="Price of delivered energy, per kWh, such as 0.50.")
+    service: Annotated[
+        Service, typer.Option(metavar="NAME", help="Service to buy: demand-response or reserve.")
+    ],
+    price_per_kwh: Annotated[
+        str,
+        typer.Option("--price", metavar="NUMBER", help="Price of delivered energy, per kWh, such as 0.50."),
     ],
     ledger: LedgerOptions,
     ready_price: Annotated[
@@ -73,7 +76,9 @@ def open_programme(
     ] = USUAL.cap_percent,
     netting: Annotated[
         Netting,
-        typer.Option(help="Homes whose meters must show the relief together: the programme's, or all."),
+        typer.Option(
+            metavar="NAME", help="Homes whose meters must show the relief together: the programme's, or all."
+        ),
     ] = USUAL.netting,
     as_json: AsJson = False,
 ) -> None:
@@ -82,9 +87,11 @@ def open_programme(
         fail(f"--gate-minutes {gate_minutes}: must be less than --notice-minutes, so that homes can skip")
     terms = Terms(
         service=service,
-        price_nano_per_wh=asking.price_nano_per_wh("--price", price),
+        price_nano_per_wh=asking.price_nano_per_wh("--price", price_per_kwh),
         ready_nano_per_wh=asking.price_nano_per_wh("--ready-price", ready_price),
-        penalty_nano_per_wh=asking.price_nano_per_wh("--penalty", price if penalty is None else penalty),
+        penalty_nano_per_wh=asking.price_nano_per_wh(
+            "--penalty", price_per_kwh if penalty is None else penalty
+        ),
         kept_percent=kept_percent,
         notice_s=60 * notice_minutes,
         gate_s=60 * gate_minutes,
@@ -220,6 +227,7 @@ app.command(rich_help_panel=SERVICES)(with_ledger(cancel))
 app.command("close", rich_help_panel=SERVICES)(with_ledger(close_programme))
 app.command(rich_help_panel=SERVICES)(with_ledger(grid_reports.status))
 app.command(rich_help_panel=SERVICES)(with_ledger(grid_reports.event))
+app.command(rich_help_panel="OpenADR")(with_ledger(grid_openadr.openadr))
 app.command(rich_help_panel=UTILITY)(grid_setup.enrol)
 app.command(rich_help_panel=UTILITY)(with_ledger(grid_setup.fund))
 app.command(rich_help_panel=UTILITY)(with_ledger(grid_setup.refund))

@@ -1,0 +1,133 @@
+"""The grid operator's OpenADR 3.1 server (VTN), reached with OAuth client credentials.
+
+No redirect is followed, so secret and token reach the named servers alone. No error quotes them.
+"""
+
+import ssl
+from contextlib import closing
+from http import HTTPStatus
+from http.client import HTTPException
+from pathlib import Path
+from typing import Annotated, Final, TypeVar
+from urllib.error import URLError
+from urllib.parse import urlencode, urlsplit
+from urllib.request import HTTPHandler, HTTPSHandler, OpenerDirector, ProxyHandler, Request
+
+import msgspec
+from msgspec import Meta
+
+from market.grid.operator import GridError
+from market.tariffs.spot import is_loopback
+
+T = TypeVar("T")
+
+PAGE, MOST_OBJECTS = 50, 10_000
+MOST_BYTES: Final = 16 << 20
+TIMEOUT_S: Final = 20
+
+
+class _Token(msgspec.Struct):
+    access_token: Annotated[str, Meta(pattern=r"\A[!-~]+\Z")]
+
+
+class Server:
+    """One VTN; calls raise `GridError`.
+
+    Parameters
+    ----------
+    token_url : of the OAuth server; empty: the VTN's own
+    ca : TLS root certificate of both; None: the system's
+    """
+
+    def __init__(
+        self, url: str, client_id: str, secret: str, *, token_url: str = "", ca: Path | None = None
+    ) -> None:
+        self._url, self._token = url.rstrip("/"), ""
+        self._token_url = token_url or f"{self._url}/auth/token"
+        for each in (self._url, self._token_url):
+            _require_safe(each)
+        self.client_id, self._secret = client_id, secret
+        try:
+            context = ssl.create_default_context(cafile=ca)
+        except OSError as error:
+            raise GridError(f"{ca}: is no readable root certificate (PEM)") from error
+        self._opener = OpenerDirector()
+        for handler in (ProxyHandler({}), HTTPHandler(), HTTPSHandler(context=context)):
+            self._opener.add_handler(handler)
+
+    def all_of(self, collection: str, kind: type[T]) -> list[T]:
+        """Return all objects of a collection, such as `events`."""
+        found = self._pages(collection)
+        if len(found) > PAGE and found != self._pages(collection):  # else one could look deleted
+            raise GridError(f"{self._url}: its {collection} changed while they were read")
+        try:
+            return msgspec.convert(found, list[kind])  # type: ignore[valid-type]
+        except msgspec.ValidationError as error:
+            raise GridError(f"{self._url}: its {collection} are not OpenADR 3.1 ({error})") from error
+
+    def add(self, collection: str, new: object) -> None:
+        """Create an object, such as a report."""
+        self._call(f"{self._url}/{collection}", object, msgspec.json.encode(new))
+
+    def _pages(self, collection: str) -> list[object]:
+        found: list[object] = []
+        while len(found) <= MOST_OBJECTS:
+            page = self._call(f"{self._url}/{collection}?skip={len(found)}&limit={PAGE}", list[object])
+            found += page
+            if len(page) < PAGE:
+                return found
+        raise GridError(f"{self._url}: has more than {MOST_OBJECTS:,} {collection}; delete old ones there")
+
+    def _call(self, url: str, kind: type[T], body: bytes | None = None) -> T:
+        for is_new in (not self._token, True):
+            if is_new:
+                self._sign_in()
+            headers = {"Authorization": f"Bearer {self._token}", "Content-Type": "application/json"}
+            status, answer = self._send(url, body, headers)
+            if status not in (HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN):  # a token may have expired
+                break
+        remedy = "check the URL, and that the client may read events and write reports"
+        return _decoded(url, status, answer, kind, remedy=remedy)
+
+    def _sign_in(self) -> None:
+        form = {
+            "grant_type": "client_credentials",
+            "client_id": self.client_id,
+            "client_secret": self._secret,
+        }
+        status, answer = self._send(self._token_url, urlencode(form).encode(), {})
+        remedy = "check client ID, secret and --token-url"
+        self._token = _decoded(self._token_url, status, answer, _Token, remedy=remedy).access_token
+
+    def _send(self, url: str, body: bytes | None, headers: dict[str, str]) -> tuple[int, bytes]:
+        try:
+            request = Request(url, body, headers)  # noqa: S310 - the opener knows only HTTP
+            with closing(self._opener.open(request, timeout=TIMEOUT_S)) as answer:
+                return answer.status, answer.read(MOST_BYTES)
+        except (OSError, HTTPException) as error:
+            reason = error.reason if isinstance(error, URLError) else error
+            raise GridError(f"{url.partition('?')[0]}: cannot be reached ({reason})") from error
+
+
+def _decoded(url: str, status: int, answer: bytes, kind: type[T], *, remedy: str) -> T:
+    named = url.partition("?")[0]
+    if status not in (HTTPStatus.OK, HTTPStatus.CREATED):
+        raise GridError(f"{named}: answers with HTTP status {status}; {remedy}")
+    try:
+        return msgspec.json.decode(answer, type=kind)
+    except (msgspec.MsgspecError, RecursionError):
+        raise GridError(f"{named}: does not answer as an OpenADR 3.1 server does; {remedy}") from None
+
+
+def _require_safe(url: str) -> None:
+    try:
+        parts = urlsplit(url)
+        is_plain = (
+            parts.port != 0 and parts.hostname and not (parts.username or parts.query or parts.fragment)
+        )
+    except ValueError:
+        is_plain = False
+    if not (is_plain and url.isascii() and parts.scheme in ("http", "https")):
+        raise GridError("the server's URL must be written as https://vtn.example.org, without a password")
+    if parts.scheme == "http" and not is_loopback(url):
+        raise GridError(f"{url}: http:// would show the client's secret on the way; write https://")
