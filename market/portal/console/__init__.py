@@ -1,1 +1,1 @@
-"""The console: what staff and auditors see of market, network and ledger. It changes nothing."""
+"""The console: what staff and auditors see of market, network and ledger. Only `grid` changes anything."""
