@@ -57,6 +57,8 @@ nav:
       - how-to/utility/renew-keys.md
       - how-to/utility/billing.md
   - For operators:
+      - Production: how-to/operator/production.md
+      - Services and containers: how-to/operator/services.md
       - how-to/operator/solo.md
       - how-to/operator/network.md
       - how-to/operator/founding.md

@@ -23,6 +23,7 @@ MOST_EXPOSURE = 20
 SERVICES = {
     "wattloom-market": "market serve town",
     "wattloom-portal": "market portal town --url https://energy.example.org --trusted-proxy 192.0.2.10",
+    "wattloom-backup": "market backup town --to backups",
     "wattloom-identity": "identity serve service --metrics-port 9470",
     "wattloom-hold": "hold serve node",
     "wattloom-ledger": "ledger serve ledger --open-reading",
@@ -53,6 +54,7 @@ def test_systemd_takes_every_unit_and_finds_it_hardened(here, analyze):
         wattloom(f"unit --to units {command}")
     units = sorted(Path("units").iterdir())
     assert {each.name for each in units} == {
+        "wattloom-backup.timer",
         *(f"{each}.service" for each in SERVICES),
     }
     judged = subprocess.run([analyze, "verify", "--man=no", *units], capture_output=True, text=True)
@@ -85,6 +87,15 @@ def test_a_unit_has_the_options_as_given_and_absolute_paths(here):
     assert words("second.service", "ReadWritePaths") == [town, str(here / "ledger")]
 
 
+def test_a_backup_may_write_its_target_and_the_hold_node_that_the_market_reads(here):
+    settings = here / "town" / "market.toml"
+    settings.write_text(settings.read_text().replace("# hold_node =", "hold_node ="))
+    wattloom("unit --to units --at 09:00 --at 21:00 market backup town --to backups")
+    folders = [str(here / name) for name in ("town", "node", "backups")]
+    assert words("wattloom-backup.service", "ReadWritePaths") == folders
+    assert settings_of("units/wattloom-backup.timer")["OnCalendar"] == ["*-*-* 09:00:00", "*-*-* 21:00:00"]
+
+
 @pytest.mark.parametrize(
     ("line", "sentence"),
     [
@@ -94,6 +105,8 @@ def test_a_unit_has_the_options_as_given_and_absolute_paths(here):
         ("market serve town --colour", "No such option"),
         ("market portal town --url example.org", "write the scheme"),
         ("market portal town --trusted-proxy '*'", "write an IP address"),
+        ("market backup town --to backup.tar.gz", "backup.tar.gz: is not a folder"),
+        ("--at 24:00 market backup town --to backups", "write a time of day"),
         ("--at 09:00 market serve town", "only `market backup`"),
         ("--name ../other market serve town", "write letters"),
         ("hold serve node --address 'here:1\nUser=root'", "control characters"),

@@ -13,7 +13,7 @@ from network.consortium.layout import NetworkFolder
 from tests.docs.pages import Block, Page
 from wattloom.ports import free_ports, reserve_hundred
 
-PORTS = ("7460", "9460", "7470", "9470", "8470", "8380", "9480")
+PORTS = ("7460", "9460", "7470", "9470", "8470", "8380", "9480", "9481")
 """The ports of gateways, metrics, portal and a home's page; each run takes free ones in their place."""
 
 NETWORK_PORTS = re.compile(r"\b75(\d\d)\b")

@@ -1,0 +1,40 @@
+# A market and its portal in containers; see docs/how-to/operator/services.md.
+# The containers use the host's network, so the ledger, the portal and the metrics stay on its loopback, and
+# the host's nginx (nginx.conf) reaches the portal as it does without containers.
+name: wattloom
+
+x-wattloom: &wattloom
+  image: ${WATTLOOM_IMAGE:-wattloom:latest}
+  user: "10001:10001"
+  network_mode: host
+  init: true
+  restart: unless-stopped
+  stop_grace_period: 60s
+  read_only: true
+  cap_drop: [ALL]
+  security_opt: ["no-new-privileges:true"]
+  tmpfs: [/tmp]
+  ulimits: {nofile: 65536}
+  volumes: ["${WATTLOOM_DATA:-/srv/wattloom}:/srv/wattloom"]
+
+services:
+  market:
+    <<: *wattloom
+    command: [wattloom, market, serve, town, --metrics-port, "9480"]
+  portal:
+    <<: *wattloom
+    command: [wattloom, market, portal, town, --metrics-port, "9481", --url, "${WATTLOOM_URL:?the public URL of the portal}"]
+  identity:
+    <<: *wattloom
+    profiles: [identity]
+    command: [wattloom, identity, serve, identity, --metrics-port, "9470", --address, "${WATTLOOM_IDENTITY_ADDRESS:-127.0.0.1:7470}"]
+  hold:
+    <<: *wattloom
+    profiles: [hold]
+    command: [wattloom, hold, serve, hold, --metrics-port, "9490"]
+  # Runs once: `docker compose run --rm backup`. With another command it serves for all other work, too.
+  backup:
+    <<: *wattloom
+    profiles: [once]
+    restart: "no"
+    command: [wattloom, market, backup, town, --to, backups, --keep, "14"]
