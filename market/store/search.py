@@ -166,7 +166,7 @@ class Search:
 
     def signers(self, client_ids: Collection[str]) -> dict[str, str]:
         """Return the party of each key that the index has seen introduced."""
-        found, ids = {}, iter(client_ids)
+        found, ids = dict[str, str](), iter(client_ids)
         while some := list(islice(ids, _AT_ONCE)):
             found |= {row.client_id: row.party_id for row in self._database.rows(_SIGNERS, ids=some)}
         return found
@@ -177,7 +177,7 @@ class Search:
 
 
 def _entry(row: Row[Any]) -> Entry:
-    position, time_s, head, tail, function, caller, refusal = row
+    position, time_s, head, tail, function, caller, refusal = tuple[Any, ...](row)
     height, number = divmod(position, 1 << PLACE_BITS)
     return Entry(
         height=height,

@@ -24,9 +24,8 @@ from market.service.health.files import key_ends_s
 from market.service.health.ledger import BLOCKS as DOWN_AFTER
 from market.service.health.ledger import ask_gateway
 from market.store.blocks import NOT_KEPT, Reader
-from network.chain.validators import Flag
 from network.client import Client, ClientError, LedgerBlock, Refused, list_all
-from network.wire.cometbft_pb2 import Block
+from network.wire.cometbft_pb2 import BLOCK_ID_FLAG_ABSENT, Block
 from wattloom import DAY_S
 from wattloom.health import Check, Part, State, state_by_days_left, state_of_disk
 
@@ -182,7 +181,7 @@ def validator_rows(client: Client, seats: list[Seat], height: int) -> list[Valid
         proposed[block.header.proposer_address] += 1
         if votes := block.last_commit.signatures:
             signers[stored.height - 1] = {
-                each.validator_address for each in votes if each.block_id_flag != Flag.ABSENT
+                each.validator_address for each in votes if each.block_id_flag != BLOCK_ID_FLAG_ABSENT
             }
     rows = []
     for seat in seats:

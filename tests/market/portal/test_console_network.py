@@ -69,6 +69,7 @@ def test_the_console_names_a_validator_that_is_down_and_its_command_votes(engine
         wait_for(lambda: not staff.get("/console.json").json["proposals"], "the vote is counted")
         [proposal] = staff.get("/console/proposals.json").json["open"]
         assert (proposal["yes"], proposal["needed"], proposal["awaited"]) == (1, 3, ["east", "south", "west"])
+        assert [each["after"] for each in proposal["changes"]] == [9_000 * 10**9]
 
         index_blocks(portal)
         [vote] = staff.get("/console/explorer.json?q=north.admin").json["entries"]
