@@ -70,6 +70,7 @@ nav:
       - how-to/operator/load-tests.md
   - For grid operators:
       - how-to/grid-operator/services.md
+      - how-to/grid-operator/openadr.md
   - For families:
       - how-to/family/portal.md
       - how-to/family/check-a-bill.md
