@@ -49,6 +49,7 @@ nav:
       - how-to/utility/readings.md
       - how-to/utility/change-a-tariff.md
       - how-to/utility/spot-prices.md
+      - how-to/utility/grid-limits.md
       - how-to/utility/invoices.md
       - how-to/utility/portal.md
       - how-to/utility/console.md
@@ -119,6 +120,7 @@ nav:
   - Research:
       - research/papers.md
       - research/savings.md
+      - research/peaks.md
       - research/convergence.md
       - research/auction-study.md
       - research/linkability.md

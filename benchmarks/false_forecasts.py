@@ -54,7 +54,7 @@ class TownWithLiar(TownInMemory):
     """A town in which the home of one row lies."""
 
     def __init__(self, replayed: Replayed, row: int, lie: Lie) -> None:
-        super().__init__(replayed)
+        super().__init__(replayed, may_raise_peak=True)
         self.row, self.lie = row, lie
         if lie.resells:
             self.agents[row] = Reseller(self.homes[row], self.ledger, self.store, self.agents[row].devices)

@@ -12,14 +12,11 @@ from typing import NamedTuple
 
 import numpy as np
 
-from chaincode.api.errors import UnknownFunction
-from chaincode.transactive.grid_records import ALL, DayLimits, GroupDay, LimitsOfDay
+from chaincode.transactive.grid_records import ALL, DayLimits, GroupDay
 from market.endpoint import LedgerClient
+from market.grid.limits import NO_LIMITS, read_limits
 from market.homes.checks import FloatArray
 from market.local_time import Ints
-from network.client import Refused
-
-NO_LIMITS = DayLimits(groups=[])
 
 
 class Envelopes(NamedTuple):
@@ -82,22 +79,6 @@ def _beyond_mean(group: GroupDay, flows_wh: Mapping[str, Sequence[int]]) -> dict
         return {}
     mean_wh = np.array(group.plan.flow_wh) / len(group.plan.homes)
     return {home: np.array(flows_wh[home]) - mean_wh for home in group.plan.homes if home in flows_wh}
-
-
-async def read_limits(client: LedgerClient, organisation: str, slots: range) -> DayLimits:
-    """Return an organisation's limits in the slots of a day; none under rules 1. Raise `ClientError`."""
-    asked = LimitsOfDay(
-        organisation=organisation,
-        slot_start_s=slots.start,
-        slot_s=slots.step,  # type: ignore[arg-type]  # 900, 1800 or 3600: the settings have checked it
-        slots=len(slots),
-    )
-    try:
-        return await client.evaluate("transactive:read_limits", asked, DayLimits)
-    except Refused as refusal:
-        if refusal.code != UnknownFunction.code:
-            raise
-        return NO_LIMITS
 
 
 @dataclass(slots=True)

@@ -62,12 +62,13 @@ def enrol(
 
 
 def _hand_over(town: Town, name: str, to: Path) -> None:
-    """Write a folder that `--town` takes: the key, the gateways with their root, and the time zone."""
+    """Write a folder that `--town` takes: the key, the gateways with their root, and the market's slots."""
     key, endpoint = town.certify_grid_operator(name), endpoint_of(town)
     zone, gateways = (
         msgspec.json.encode(each).decode() for each in (town.settings.time_zone, endpoint.addresses)
     )
-    settings = f'time_zone = {zone}\n\n[ledger]\ngateways = {gateways}\ngateway_ca = "{GATEWAY_CA}"\n'
+    clock = f"time_zone = {zone}\nslot_minutes = {town.settings.slot_minutes}"
+    settings = f'{clock}\n\n[ledger]\ngateways = {gateways}\ngateway_ca = "{GATEWAY_CA}"\n'
     key.save(to / "keys" / name)
     files.write_new(to / GATEWAY_CA, endpoint.ca_certificate, mode=files.PUBLIC)
     files.write_new(to / SETTINGS, settings.encode(), mode=files.PUBLIC)

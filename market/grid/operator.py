@@ -27,6 +27,7 @@ from network.client import Refused, list_all_async
 from wattloom.errors import WattloomError
 
 MISSING: Final = {
+    "transactive:group/": "there is no such group; name its homes with wattloom grid group",
     "accounts:account/": "the grid operator has no account yet; the utility opens it: wattloom grid fund",
     "services:programme/": "there is no open programme of this name; see wattloom grid status",
     "services:event/": "the programme has no event with this start; see wattloom grid status",

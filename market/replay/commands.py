@@ -1,6 +1,7 @@
 """`wattloom market replay`: a market lives through measured days."""
 
 import asyncio
+import math
 from collections.abc import Sequence
 from datetime import timedelta
 from pathlib import Path
@@ -63,6 +64,18 @@ def replay(
             "Default: each keeps to its own plan.",
         ),
     ] = False,
+    import_limit_kw: Annotated[
+        float | None,
+        typer.Option(
+            min=0,
+            max=10**6,
+            help="Grid limit on the draw of all homes of a new replay, in kW, such as 12. Default: none.",
+        ),
+    ] = None,
+    export_limit_kw: Annotated[
+        float | None,
+        typer.Option(min=0, max=10**6, help="Grid limit on their feed-in, in kW, such as 8. Default: none."),
+    ] = None,
 ) -> None:
     """Simulate a market on past meter data, and show what each home paid.
 
@@ -71,11 +84,14 @@ def replay(
     """
     from market.homes.community_solver import compile_solvers
     from market.replay.generated import generated_homes
+    from market.replay.grid import standing_limit
     from market.replay.network import network_of, running_network
     from market.replay.run import replay as run_replay
     from market.replay.town import EXAMPLE_TARIFF, open_town
     from market.service.run import SKIPPED
 
+    if any(kw is not None and math.isnan(kw) for kw in (import_limit_kw, export_limit_kw)):
+        fail("a limit must be a number of kW, such as 12")
     network_speed = int(speed) if engine == "cometbft" else None
     file = generated_homes(to, homes=homes, days=days) if data is None else data
     with show_progress() as shown:
@@ -105,12 +121,15 @@ def replay(
 
         with replayed.town.take_duties(shown.begin), running_network(network_of(to), shown.begin):
             was_finished = replayed.is_finished()
-            found = asyncio.run(run_replay(replayed, speed=speed, told=told))
+            grid = standing_limit(replayed, import_kw=import_limit_kw, export_kw=export_limit_kw)
+            found = asyncio.run(run_replay(replayed, speed=speed, told=told, grid=grid))
     if was_finished:
         warn(
             f"{to} was finished before: this is its old result, by its own homes and tariff; "
             "for a new replay, name another folder with --to"
         )
+    if grid is not None and not found.limits.slots:
+        warn(f"{to} has lived without a limit; to replay one, name a new folder with --to")
     if late:
         tell(f"{len(late)} duties came too late and were skipped: replay with a lower --speed")
     if found.billed < days:
@@ -153,7 +172,8 @@ def _show(found: "TownResult", days: str, *, as_json: bool) -> None:
             "losers": found.losers,
             "currency": found.currency,
         }
-        show_facts(facts, as_json=True)
+        limits = {"limits": found.limits._asdict()} if found.limits.slots else {}
+        show_facts(facts | limits, as_json=True)
         return
     more_wear = found.alone - found.paid - found.saved
     rows = zip(found.homes, found.alone, found.paid, found.rebate, more_wear, found.saved, strict=True)
@@ -164,6 +184,8 @@ def _show(found: "TownResult", days: str, *, as_json: bool) -> None:
     )
     typer.echo()
     _show_ways(found)
+    if found.limits.slots:
+        typer.echo(found.limits.sentence)
     outcome = f"saved {_money(saved)}" if round(saved, 2) >= 0 else f"lost {_money(-saved)}"
     paid, invoiced, unit = _money(ways["market"].paid), _money(found.invoiced_cents / 100), found.currency
     typer.echo(f"{days}: {len(found.homes)} homes paid {paid} {unit}, and {outcome} {unit}")

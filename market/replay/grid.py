@@ -1,4 +1,4 @@
-"""A replay's grid operator: a script of programmes, opt-ins, events and calls, each at its time."""
+"""A replay's grid operator: a script of limits, programmes, opt-ins, events and calls, each at its time."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
@@ -6,7 +6,9 @@ from typing import NamedTuple
 
 from chaincode.accounts.records import Amount
 from chaincode.services.messages import Announce, CallReserve, OpenProgramme, OptIn
+from chaincode.transactive.grid_records import ALL, SetGroup, StateLimits, Window
 from market.grid.operator import open_account, pay_in
+from market.replay.town import Replayed
 from market.service.market import Market, submit_once
 from market.service.town import GRID_OPERATOR
 from network.client import Refused
@@ -25,7 +27,7 @@ class Step(NamedTuple):
     """What is done at the end of the first slot that ends at `at_s` or later, before agents plan."""
 
     at_s: int
-    action: OpenProgramme | Announce | CallReserve | HomeOptIn
+    action: OpenProgramme | Announce | CallReserve | HomeOptIn | SetGroup | StateLimits
 
 
 @dataclass
@@ -72,6 +74,24 @@ class GridScript:
                 await submit_once(grid, "services:announce", action)
             case CallReserve():
                 await submit_once(grid, "services:call", action)
+            case SetGroup():
+                await grid.submit("transactive:set_group", action)
+            case StateLimits():
+                await grid.submit("transactive:state_limits", action)
             case HomeOptIn():
                 request = OptIn(programme_id=action.programme_id, power_w=action.power_w)
                 await market.member(action.home).submit("services:opt_in", request)
+
+
+def standing_limit(
+    replayed: Replayed, *, import_kw: float | None, export_kw: float | None
+) -> GridScript | None:
+    """Return the script of limits on all homes for all traded days, stated before the first session."""
+    if import_kw is None and export_kw is None:
+        return None
+    settings = replayed.town.settings
+    import_w, export_w = (None if kw is None else round(1_000 * kw) for kw in (import_kw, export_kw))
+    start_s = settings.slots_of(replayed.first).start
+    window = Window(start_s=start_s, end_s=replayed.end_s, import_w=import_w, export_w=export_w)
+    stated = StateLimits(organisation=settings.organisation, group=ALL, windows=[window])
+    return GridScript(funds_nano=0, steps=[Step(replayed.start_s, stated)])

@@ -2,7 +2,7 @@
 
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import date, timedelta
 from itertools import groupby
 from typing import NamedTuple
@@ -28,6 +28,7 @@ from market.replay.baselines import (
     by_one_planner,
     energy_cost,
 )
+from market.replay.limits import KeptLimits, kept_limits
 from market.service.market import Market
 from market.units import NANO
 
@@ -53,6 +54,7 @@ class TownResult:
     inverter : of all homes without agents and neighbours, by the self-consumption rule
     sharing : of all homes, had they planned as `alone` and then shared
     perfect_is_least : whether the planner had the true prices and wear, and no stand-ins
+    limits : how well the grid operator's limits were kept
     """
 
     homes: tuple[str, ...]
@@ -69,6 +71,7 @@ class TownResult:
     sharing: Cost = field(default_factory=Cost)
     perfect_is_least: bool = True
     currency: str = ""
+    limits: KeptLimits = field(default_factory=KeptLimits)
 
     @property
     def saved(self) -> FloatArray:
@@ -143,7 +146,7 @@ async def result_of(market: Market, first: date, days: int) -> TownResult:
         )
         billed = await read_billed(market.utility, statements)
         months.append(month_result(market.homes, ledger, market.records, month, billed))
-    return TownResult.of(months)
+    return replace(TownResult.of(months), limits=await kept_limits(market, first, days))
 
 
 def by_month(first: date, days: int) -> Iterator[list[date]]:

@@ -16,7 +16,7 @@ from chaincode.transactive.grid_records import Limited
 from chaincode.transactive.masked_records import MAX_AGENTS, MIN_AGENTS, MaskedView, OpenMasked
 from chaincode.transactive.records import Phase
 from chaincode.transactive.terms import MIN_HOMES, Terms
-from market.agents.envelopes import read_limits
+from market.grid.limits import read_limits
 from market.homes.checks import FloatArray
 from market.homes.community_solver import CommunitySolver
 from market.homes.home import Home

@@ -6,6 +6,7 @@ operator's key; an operator that keeps its own uses the commands.
 
 import asyncio
 from collections.abc import Awaitable, Callable
+from datetime import timedelta
 from typing import Final, TypeVar
 
 import msgspec
@@ -18,7 +19,8 @@ from chaincode.services.delivery import calls_of
 from chaincode.services.messages import Announce
 from chaincode.services.records import EventRef
 from identity.credentials import ClientIdentity
-from market.grid import asking, operator
+from market.grid import asking, limits, operator
+from market.grid.figures import GroupFigures, figures_of
 from market.grid.overview import GridOverview, can_be_called, read_overview
 from market.portal import signing
 from market.portal.answers import Answer, show
@@ -46,11 +48,13 @@ class Grid(msgspec.Struct, frozen=True, kw_only=True):
     ------
     account : that of the grid operator whose key the market keeps, if there is one
     can_announce : whether this person may send the page's forms
+    limits : each group's limits, plan and shortfall, today and tomorrow
     """
 
     overview: GridOverview | None = None
     account: Account | None = None
     can_announce: bool = False
+    limits: list[GroupFigures] = []
     problem: str = ""
 
 
@@ -74,7 +78,11 @@ def _figures() -> Grid:
             if refusal.code != NotFound.code:
                 raise
             account = None
-        return Grid(overview=overview, account=account, can_announce=_can_announce())
+        calendar, groups = town.settings.calendar, []
+        for slots in (calendar.slots_of(calendar.day(at_s) + timedelta(days=more)) for more in (0, 1)):
+            stated = await limits.read_limits(client, town.settings.organisation, slots)
+            groups += figures_of(stated, slots, calendar.zone)
+        return Grid(overview=overview, account=account, can_announce=_can_announce(), limits=groups)
 
     try:
         return _run(town.member("auditor"), read)
@@ -163,6 +171,21 @@ def call() -> ResponseReturnValue:
 def cancel() -> ResponseReturnValue:
     """Cancel an event whose promises are not firm yet."""
     return send("cancelled", lambda client: operator.cancel(client, _event()))
+
+
+@bp.post("/console/grid/limit")
+@guests_too
+def limit() -> ResponseReturnValue:
+    """State a group's limits for a time."""
+
+    async def act(client: AsyncClient) -> None:
+        settings, form = the_portal().town.settings, request.form
+        start_s = asking.moment_s(gettext("Start"), form.get("start", ""), settings.zone)
+        end_s = asking.moment_s(gettext("End"), form.get("end", ""), settings.zone)
+        window = limits.window_of(start_s, end_s, form.get("import_kw"), form.get("export_kw"))
+        await limits.state_limits(client, settings.organisation, form.get("group", ""), [window])
+
+    return send("limited", act)
 
 
 @bp.app_template_global()

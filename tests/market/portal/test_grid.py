@@ -112,3 +112,14 @@ def test_only_staff_announce_and_only_with_the_key_that_the_market_keeps(console
     away = key.rename(key.with_name("away"))
     assert console.staff.post("/console/grid/announce", data=form).status_code == 403
     away.rename(key)
+
+
+def test_staff_state_a_limit_and_the_page_shows_it(console):
+    form = {"group": "all", "start": "2024-06-08T17:00", "end": "2024-06-08T19:00", "import_kw": "7.5"}
+    assert console.auditor.post("/console/grid/limit", data=form).status_code == 403
+    assert console.staff.post("/console/grid/limit", data=form | {"import_kw": "much"}).status_code == 422
+    assert "no such group" in console.staff.post("/console/grid/limit", data=form | {"group": "x"}).text
+    assert console.staff.post("/console/grid/limit", data=form).status_code == 303
+    tomorrow = console.auditor.get("/console/grid.json").json["limits"][-1]
+    assert [each["import_kw"] for each in tomorrow["slots"][16:20]] == [None, 7.5, 7.5, None]
+    assert "7.5 kW" in console.auditor.get("/console/grid").text.replace("\xa0", " ")

@@ -10,6 +10,7 @@ import pytest
 
 from benchmarks.savings import Sessions, TownInMemory
 from market.billing.documents import read_issued
+from market.replay.grid import standing_limit
 from market.replay.result import TownResult
 from market.replay.run import replay
 from market.replay.town import open_town
@@ -83,3 +84,17 @@ def test_the_benchmark_in_memory_gives_what_the_service_gives(tmp_path, resale):
     assert in_memory.paid == pytest.approx(found.paid, abs=0.01)
     assert in_memory.saved == pytest.approx(found.saved, abs=0.01)
     assert in_memory.kept == pytest.approx(found.kept, abs=0.005)
+
+
+@pytest.mark.long
+def test_a_replay_under_a_limit_pays_as_in_memory_and_its_journal_warns_the_day_before(tmp_path):
+    town = opened(tmp_path / "town", write_days(tmp_path / "data", days=10), days=1)
+    script, notes = standing_limit(town, import_kw=2.0, export_kw=None), []
+    in_memory = TownInMemory(town, limits=script.steps[0].action.windows)
+    [(_, expected)] = in_memory.months()
+    found = asyncio.run(replay(town, speed=0, told=lambda _, note: notes.append(note), grid=script))
+    assert expected.paid == pytest.approx(found.paid, abs=0.01)
+    passed = {way: int((kw > 2.003).sum()) for way, kw in in_memory.flows_kw().items()}
+    assert 0 < found.limits.passed == passed["market"] <= passed["alone"]
+    warned = next(note for note in notes if "homes plan to share" in note)
+    assert f"group all on {town.first}: the import limit cannot be kept from 07:00 to 08:00" in warned
