@@ -67,6 +67,8 @@ def unit(
     if not re.fullmatch(r"\w[\w-]{0,99}", name, re.ASCII):
         fail(f"--name {name}: write letters, digits and dashes, such as wattloom-north")
     parsed = _parse(context, command)
+    if kind == "market portal":
+        _check_proxy_options(parsed.params)
     folder = _existing(Path(parsed.params["folder"]))
     writes = [folder, *_further_folders(kind, folder, parsed.params), *map(_existing, write or ())]
     made = Unit(
@@ -113,16 +115,20 @@ def _further_folders(kind: str, folder: Path, options: dict[str, Any]) -> Iterat
     """Give the folders that a market's service changes beside its own; check its settings on the way."""
     if not kind.startswith("market"):
         return
-    from market.portal.proxies import origin_of, proxy_network
     from market.service.settings import read_settings
 
     if hold_node := read_settings(folder / "market.toml").trading.hold_node:
         yield _existing(folder / hold_node)  # a reader of SQLite writes beside the database, too
     if kind == "market backup":
         yield _existing(Path(options["to"]))
-    if options.get("url"):
+
+
+def _check_proxy_options(options: dict[str, Any]) -> None:
+    from market.portal.proxies import origin_of, proxy_network  # other services need no web packages
+
+    if options["url"]:
         origin_of(options["url"])
-    for each in options.get("trusted_proxy") or ():
+    for each in options["trusted_proxy"] or ():
         proxy_network(each)
 
 
