@@ -122,7 +122,9 @@ def read_limits(ctx: Context, request: LimitsOfDay) -> DayLimits:
     if masking and masking.keeps_peak and all(each.group != ALL for each in stated):
         stated = [_limited(ctx, organisation, Group(group=ALL, homes=[], windows=[]), slots), *stated]
     found = [
-        GroupDay(limits=each, plan=congestion and plan_of(each, summed, congestion, slot_s=slots.step))
+        GroupDay(
+            limits=each, plan=plan_of(each, summed, congestion, slot_s=slots.step) if congestion else None
+        )
         for each in stated
     ]
     return DayLimits(groups=found, is_over=True)

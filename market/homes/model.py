@@ -199,7 +199,7 @@ def data_of(home: Home) -> list[Data]:
         own |= home.own_sun.data()
     if home.envelope is not None:
         suns = tuple(each.name for each in home.devices if isinstance(each, Renewable))
-        own |= home.envelope.data() | {"suns": suns, "all_sun_kwh": sun_of(home)}
+        own |= {**home.envelope.data(), "suns": suns, "all_sun_kwh": sun_of(home)}
     setting = home.setting
     return [own, *(device.data(setting) for device in home.devices)]
 
