@@ -132,7 +132,8 @@ class Agent:
             self._release()
             return
         signal = signal if self.household.allows(Purpose.BALANCE) else None
-        points = set_points(course, seen, signal, until_s=at_s + self.hold_s if until_s is None else until_s)
+        until_s = at_s + self.hold_s if until_s is None else until_s
+        points = set_points(course, seen, signal, until_s=until_s, tally=self.tallies.get(course.start_s))
         if (car_w := self._at_once_w(course, seen, at_s)) is not None:
             points = replace(points, car_w=car_w)
         self.set_points = points  # a call that fails may have set some of them

@@ -6,6 +6,7 @@ day ahead, and keep the plan. To do any of it again changes nothing, so a host m
 
 import asyncio
 from collections.abc import Callable, Sequence
+from functools import partial
 from itertools import pairwise
 from typing import Final
 
@@ -16,13 +17,16 @@ from market.agents.agent import Agent
 from market.agents.balance import Balance, Signal
 from market.agents.course import course_of
 from market.agents.envelopes import Envelopes
-from market.agents.history import recent_days, state_before
+from market.agents.history import recent_days, seen_in, state_before
 from market.agents.ledger import Exchange, exchange_over, planned_over
-from market.agents.outlook import foresee
+from market.agents.outlook import Foreseen, foresee
 from market.agents.planning import Planned, plan_on
+from market.agents.pledges import Duty, Pledge, duty_of
+from market.agents.promising import known_pledges, pledges_of
 from market.agents.store import Fault, Plan, Reading, Source
 from market.agents.tally import with_slot
 from market.local_time import Ints
+from market.units import WH_PER_KWH
 from wattloom import DAY_S
 from wattloom.errors import WattloomError
 from wattloom.logs import log
@@ -71,22 +75,23 @@ async def _plan_safely(agents: Sequence[Agent], start_s: int) -> None:
         )
         homes = [each.household for each in agents]
         exchange = await planned_over(agents[0].ledger, homes, _ahead(agents, start_s))
+    pledges = (
+        [known_pledges(each, start_s) for each in agents] if faults else await pledges_of(agents, start_s)
+    )
     try:
-        plan_slot(agents, start_s, exchange, faults=faults)
+        plan_slot(agents, start_s, exchange, faults=faults, pledges=pledges)
     except WattloomError as error:  # such as a tariff that has ended
         log.warning("homes have no plan", reason=str(error))
-        _keep(
-            agents,
-            start_s,
-            [Plan(from_s=start_s, net_wh=[], stored_wh=[], faults=[_no_plan(str(error))])] * len(agents),
-        )
+        empty = Plan(from_s=start_s, net_wh=[], stored_wh=[], faults=[_no_plan(str(error))])
+        _keep(agents, start_s, [replace(empty, pledges=each) for each in pledges])
 
 
 async def begin_slot(agents: Sequence[Agent], start_s: int) -> None:
     """Close the slots before one, and plan from it on; raise what ledger or tariff raise."""
     if agents:
         close_slots(agents, start_s)
-        plan_slot(agents, start_s, await _exchange(agents, start_s))
+        exchange = await _exchange(agents, start_s)
+        plan_slot(agents, start_s, exchange, pledges=await pledges_of(agents, start_s))
 
 
 def observe(agents: Sequence[Agent], at_s: int) -> None:
@@ -163,7 +168,12 @@ def close_slots(agents: Sequence[Agent], at_s: int) -> None:
 
 
 def plan_slot(
-    agents: Sequence[Agent], start_s: int, exchange: Exchange | None = None, *, faults: Sequence[Fault] = ()
+    agents: Sequence[Agent],
+    start_s: int,
+    exchange: Exchange | None = None,
+    *,
+    faults: Sequence[Fault] = (),
+    pledges: Sequence[list[Pledge]] = (),
 ) -> None:
     """Plan a day from the slot that begins at a time, and keep the plans; raise `TariffError`.
 
@@ -173,6 +183,7 @@ def plan_slot(
     ----------
     exchange : what the homes get from neighbours in the plan's slots; None: nothing
     faults : that each plan is to name
+    pledges : each home's parts in the grid operator's events; empty: none has any
     """
     ledger = agents[0].ledger
     starts = _ahead(agents, start_s)
@@ -181,6 +192,8 @@ def plan_slot(
     exchange = exchange or Exchange(nothing, nothing)
     aims_wh, tariffs = exchange.aims_wh, ledger.tariffs(ahead.homes, starts)
     envelopes = exchange.envelopes or Envelopes.wide(*nothing.shape)
+    pledges = pledges or [[] for _ in agents]
+    duties = _duties(agents, pledges, ahead, starts)
     found = plan_on(
         ahead.homes,
         tariffs,
@@ -191,6 +204,7 @@ def plan_slot(
         states=ahead.states,
         resale=ledger.resale,
         envelopes=envelopes,
+        duties=duties,
     )
     plans = []
     for row, (agent, planned) in enumerate(zip(agents, found, strict=True)):
@@ -208,11 +222,32 @@ def plan_slot(
                 shared_per_kwh=exchange.shared_per_kwh,
                 may_resell=ledger.resale,
                 envelope=envelopes.of(row),
+                duty=duties[row],
             )
         failed = [_no_plan(planned.failure)] if planned.failure else []
         named = [*agent.device_faults, *faults, *failed]
-        plans.append(replace(plan, course=course, faults=named, order_wh=0 if faults else plan.order_wh))
+        order_wh = 0 if faults else plan.order_wh
+        plans.append(replace(plan, course=course, faults=named, order_wh=order_wh, pledges=pledges[row]))
     _keep(agents, start_s, plans)
+
+
+def _duties(
+    agents: Sequence[Agent], pledges: Sequence[list[Pledge]], ahead: Foreseen, starts: range
+) -> list[Duty | None]:
+    """Return what each home's promises ask of it, given what its devices have told of calls so far."""
+    if not any(pledges):
+        return [None] * len(agents)
+    calendar, net_wh = agents[0].ledger.calendar, WH_PER_KWH * (ahead.load_kwh - ahead.sun_kwh)
+    known = recent_days(calendar, agents[0].store, ahead.homes, starts.start)
+
+    def metered_wh(row: int, start_s: int) -> int | None:
+        midnight, place = calendar.place(start_s)
+        return None if seen_in(known[row], midnight, place) is None else known[row][midnight].net_wh[place]
+
+    return [
+        duty_of(pledges[row], starts, home.battery, net_wh[row], partial(metered_wh, row))
+        for row, home in enumerate(ahead.homes)
+    ]
 
 
 def _plan_of(agent: Agent, planned: Planned, start_s: int, *, unbound_wh: Ints) -> Plan:

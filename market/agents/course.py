@@ -17,6 +17,7 @@ from market.agents.envelopes import Envelopes
 from market.agents.household import HomeBattery, Household
 from market.agents.meter_prices import at_one_meter
 from market.agents.planning import Planned
+from market.agents.pledges import Duty
 from market.homes.checks import FloatArray
 from market.homes.home import SlotTariff
 from market.local_time import Ints
@@ -81,6 +82,21 @@ class Bounds(msgspec.Struct, frozen=True, kw_only=True):
     groups: int
 
 
+class DutyCourse(msgspec.Struct, frozen=True, kw_only=True):
+    """What promises to the grid ask in one slot.
+
+    Fields
+    ------
+    most_w : the meter's mean power in a call; None outside calls
+    held_wh : the least level of the battery at the slot's end; 0: it holds nothing back
+    export_w : the most that the battery may send through the meter, unless a call or a limit needs more
+    """
+
+    most_w: float | None
+    held_wh: float
+    export_w: float
+
+
 class Course(msgspec.Struct, frozen=True, kw_only=True):
     """All that the control needs to know of one slot; None for a device that is not planned.
 
@@ -89,6 +105,7 @@ class Course(msgspec.Struct, frozen=True, kw_only=True):
     aim_w, firm_w : power from neighbours that was planned the day before, and the part that is a firm trade
     peak_w : the highest draw that devices may cause; less than the connection under a peak charge
     bounds : the home's share of the grid's limits; None: the slot has none
+    duty : None while the home has promised the grid nothing
     """
 
     start_s: int
@@ -101,6 +118,7 @@ class Course(msgspec.Struct, frozen=True, kw_only=True):
     car: CarCourse | None = None
     heat_pump_c: float | None = None
     bounds: Bounds | None = None
+    duty: DutyCourse | None = None
 
 
 def course_of(
@@ -115,6 +133,7 @@ def course_of(
     shared_per_kwh: float | None = None,
     may_resell: bool = False,
     envelope: Envelopes | None = None,
+    duty: Duty | None = None,
 ) -> Course:
     """Return the course through the first of a plan's H slots.
 
@@ -125,6 +144,7 @@ def course_of(
     shared_per_kwh : the price between neighbours if they balance in this slot; None: the middle price
     may_resell : whether the battery may give neighbours energy that it has bought
     envelope : (H,), the home's share of the grid's limits
+    duty : what its promises to the grid ask of it
     """
     slots, slot_h = len(starts), starts.step / 3600
     envelope = envelope or Envelopes.wide(1, slots).of(0)
@@ -144,7 +164,7 @@ def course_of(
         least_kwh, most_kwh = _left_to_battery(envelope, need_kwh, futures_kwh)
         room_kwh = least_kwh, np.minimum(most_kwh, free_kwh)
         buying, feeding_in, taking, giving = _levels(
-            battery, tariff, prices, futures_kwh - counted_kwh, room_kwh, slot_h
+            battery, tariff, prices, futures_kwh - counted_kwh, room_kwh, slot_h, duty=duty
         )
         own_sun_w = planned.start.own_sun_wh * battery.efficiency / slot_h
         battery_course = BatteryCourse(
@@ -169,7 +189,25 @@ def course_of(
         car=car_course,
         heat_pump_c=min(max(indoor_c[0], pump.low_c), pump.high_c) if pump and indoor_c else None,
         bounds=_bounds(envelope, connection_w=connection_w, slot_h=slot_h),
+        duty=None if duty is None else _duty(duty, battery_course, slot_h),
     )
+
+
+def _duty(duty: Duty, levels: BatteryCourse | None, slot_h: float) -> DutyCourse:
+    """Return the duty of the first slot."""
+    most_w = float(duty.most_wh[0]) / slot_h if np.isfinite(duty.most_wh[0]) else None
+    if levels is None:
+        return DutyCourse(most_w=most_w, held_wh=0.0, export_w=0.0)
+    has = levels.battery
+    free_w = max(levels.export_w - float(duty.own_sun_wh[0]) * has.efficiency / slot_h, 0.0)
+    held_wh = float(_floors_wh(has, duty)[0]) if duty.held_wh[0] else 0.0
+    return DutyCourse(most_w=most_w, held_wh=held_wh, export_w=0.0 if duty.is_ready[0] else free_w)
+
+
+def _floors_wh(battery: HomeBattery, duty: Duty) -> FloatArray:
+    """Return the least level at the end of each slot, (H,)."""
+    full_wh = WH_PER_KWH * battery.capacity_kwh
+    return np.minimum(battery.reserve_share * full_wh + duty.held_wh, full_wh)
 
 
 def _bounds(envelope: Envelopes, *, connection_w: float, slot_h: float) -> Bounds | None:
@@ -215,6 +253,8 @@ def _levels(
     need_kwh: FloatArray,
     room_kwh: tuple[FloatArray, FloatArray],
     slot_h: float,
+    *,
+    duty: Duty | None,
 ) -> list[Levels]:
     """Return the levels at each of the prices.
 
@@ -240,10 +280,11 @@ def _levels(
     rises_wh = WH_PER_KWH * np.minimum(taken_kwh * efficiency, taken_kwh / efficiency).mean(axis=1)
     full_wh = WH_PER_KWH * battery.capacity_kwh
     reserve_wh, levels_wh = battery.reserve_share * full_wh, []
+    floors_wh = [reserve_wh] * (slots - 1) if duty is None else _floors_wh(battery, duty)[-2::-1].tolist()
     for value, later_wh in zip(values.ravel().tolist(), rises_wh[:, :0:-1].tolist(), strict=True):
         level_wh = reserve_wh if value > 0 else full_wh
-        for rise_wh in later_wh:
-            level_wh = min(max(level_wh - rise_wh, reserve_wh), full_wh)
+        for rise_wh, floor_wh in zip(later_wh, floors_wh, strict=True):
+            level_wh = min(max(level_wh - rise_wh, floor_wh), full_wh)
         levels_wh.append(level_wh)
     fills_wh, keeps_wh = levels_wh[: now.size], levels_wh[now.size :]
     fills_wh[0] = fills_wh[0] if fills_wh[0] > reserve_wh else 0.0  # nothing is bought just for the reserve

@@ -2,16 +2,21 @@
 
 A home first finds what is best for itself at the utility's prices. It offers the community only what pays it
 at the price between neighbours, and a signal can ask for no more than that offer. Without a fresh signal it
-keeps to its own plan. The grid's limits go before all that; see `limiting`. Power is in W, and positive where
-it is drawn.
+keeps to its own plan. The grid's limits go before all that; see `limiting`. Promises to the grid come
+next. Reports leave out what a call takes, so that no neighbour's battery soaks it up. Power is in W, and
+positive where it is drawn.
 """
 
+import math
 from typing import Final, NamedTuple
 
+from msgspec.structs import replace
+
 from market.agents.balance import Report, Signal
-from market.agents.course import BatteryCourse, Course, Levels
+from market.agents.course import BatteryCourse, Bounds, Course, Levels
 from market.agents.limiting import Reach, Steered
 from market.agents.ports import SetPoints, Telemetry
+from market.agents.tally import Tally
 
 SHORTEST_S: Final = 120
 """A battery takes so long at least to reach a level, so that the end of a slot brings no burst."""
@@ -54,8 +59,13 @@ def report_of(course: Course | None, telemetry: Telemetry) -> Report:
     )
 
 
-def set_points(course: Course, telemetry: Telemetry, signal: Signal | None, *, until_s: int) -> SetPoints:
-    """Return what devices are to do now; with a course of another time they stay in their normal mode."""
+def set_points(
+    course: Course, telemetry: Telemetry, signal: Signal | None, *, until_s: int, tally: Tally | None = None
+) -> SetPoints:
+    """Return what devices are to do now; with a course of another time they stay in their normal mode.
+
+    `tally` is what has happened in the slot so far, which a call makes up for.
+    """
     if not _holds(course, telemetry):
         return SetPoints(until_s=until_s)
     rest_w, battery, car = found = _choices(course, telemetry)
@@ -66,9 +76,8 @@ def set_points(course: Course, telemetry: Telemetry, signal: Signal | None, *, u
     if battery is not None:
         planned_w = _clip(course.aim_w - rest_w, battery.least_w, battery.most_w)
         battery_w = planned_w if share is None else battery.at(share)
-    if (bounds := course.bounds) is not None:
-        relief = None if signal is None else signal.relief.get(bounds.groups)
-        kept_w = _steered(course, telemetry, found).within(bounds, battery_w or 0.0, car_w or 0.0, relief)
+    if course.bounds is not None or course.duty is not None:
+        kept_w = _kept_w(course, telemetry, found, (battery_w or 0.0, car_w or 0.0), signal, tally)
         battery_w, car_w = None if battery is None else kept_w[0], None if car is None else kept_w[1]
         if car is not None and car_w is not None:
             rest_w += min(telemetry.car_w or 0.0, car_w, car.own_w) - min(telemetry.car_w or 0.0, car.own_w)
@@ -78,6 +87,43 @@ def set_points(course: Course, telemetry: Telemetry, signal: Signal | None, *, u
         if abs(battery_w - _usual_w(course.battery, telemetry, rest_w + car_more_w)) <= SAME_W:
             battery_w = None
     return SetPoints(until_s=until_s, battery_w=battery_w, car_w=car_w, heat_pump_c=course.heat_pump_c)
+
+
+def _kept_w(
+    course: Course,
+    telemetry: Telemetry,
+    found: _Choices,
+    wanted_w: tuple[float, float],
+    signal: Signal | None,
+    tally: Tally | None,
+) -> tuple[float, float]:
+    """Return the powers of battery and car nearest to the wanted ones that keep limits and promises."""
+    (battery_w, car_w), bounds, duty = wanted_w, course.bounds, course.duty
+    if bounds is not None:
+        relief = None if signal is None else signal.relief.get(bounds.groups)
+        battery_w, car_w = _steered(course, telemetry, found).within(bounds, battery_w, car_w, relief)
+        if not bounds.groups and found.battery is not None:  # the peak rule gives way to a promise
+            battery_w = max(battery_w, _holding_w(course, telemetry, found.rest_w))
+    if duty is None or duty.most_w is None or not course.start_s <= telemetry.at_s < course.end_s:
+        return battery_w, car_w
+    behind_wh = 0.0 if tally is None else max(tally.net_wh - duty.most_w * tally.heard_s / 3600, 0.0)
+    upper_w = duty.most_w - behind_wh / _hours_left(course, telemetry)
+    if bounds is not None:
+        upper_w = max(upper_w, bounds.lower_w)
+    called = Bounds(lower_w=-math.inf, upper_w=upper_w, groups=1)
+    return _steered(replace(course, bounds=called), telemetry, found).within(called, battery_w, car_w, None)
+
+
+def _holding_w(course: Course, telemetry: Telemetry, rest_w: float) -> float:
+    """Return the least that the battery takes in order to hold back what is promised."""
+    if course.duty is None or course.battery is None:
+        return -math.inf
+    has, least_w = course.battery.battery, -max(rest_w, 0.0) - course.duty.export_w
+    if not course.duty.held_wh:
+        return least_w
+    rise_w = (course.duty.held_wh - (telemetry.stored_wh or 0.0)) / _hours_left(course, telemetry)
+    most_w = _clip(course.connection_w - rest_w, 0.0, 1_000 * has.power_kw)
+    return _clip(max(rise_w / has.efficiency, rise_w * has.efficiency), least_w, most_w)
 
 
 def _holds(course: Course, telemetry: Telemetry) -> bool:
@@ -126,7 +172,8 @@ def _battery(
     own_w = best_w(levels.buying, levels.feeding_in)
     left_w = course.peak_w - rest_w - (car.most_w - min(telemetry.car_w or 0.0, car.own_w) if car else 0.0)
     most_w = min(best_w(levels.taking, levels.feeding_in), left_w)
-    return _Choice(min(best_w(levels.buying, levels.giving), own_w), own_w, max(most_w, own_w))
+    free = min(best_w(levels.buying, levels.giving), own_w), own_w, max(most_w, own_w)
+    return _Choice(*(max(each, _holding_w(course, telemetry, rest_w)) for each in free))
 
 
 def _hours_left(course: Course, telemetry: Telemetry) -> float:

@@ -19,7 +19,7 @@ from market.homes.devices.loads_and_renewables import MustRun, Renewable
 from market.homes.devices.storage import Battery
 from market.homes.envelope import Envelope
 from market.homes.home import Home, SlotTariff
-from market.homes.own_sun import OwnSun
+from market.homes.own_sun import SLACK_KWH, OwnSun
 from market.local_time import Ints
 from market.units import WH_PER_KWH
 
@@ -125,6 +125,7 @@ def home_over(
     trades_wh: Ints | None = None,
     resale: bool = False,
     envelope: Envelopes | None = None,
+    held_wh: FloatArray | None = None,
 ) -> Home:
     """Return the home's own problem over T slots, from what it uses and generates, (T,) each.
 
@@ -136,6 +137,7 @@ def home_over(
     trades_wh : (T,), what it is to get from neighbours, if that is settled; the problem is of the rest
     resale : whether its battery may give neighbours energy that it has bought
     envelope : (T,), its share of the grid's limits; they weigh more than any price, and less than comfort
+    held_wh : (T,), what its battery is to hold above its reserve at the end of each slot, as far as it can
     """
     net_kwh = load_kwh - sun_kwh
     if trades_wh is not None:
@@ -150,7 +152,7 @@ def home_over(
     steered_kwh = sum(each.power_kw for each in steered if each is not None) * slot_s / 3600
     netted = at_one_meter(tariff, net_kwh=load_kwh - sun_kwh, steered_kwh=steered_kwh)
     devices: list[Device] = [MustRun(load_kwh), Renewable("pv", sun_kwh, curtailable=netted is None)]
-    tariff = netted or tariff
+    tariff, free_kwh = netted or tariff, limit_kwh - load_kwh
     if household.battery is not None:
         has = household.battery
         start_share = float(np.clip(state.stored_wh / WH_PER_KWH / has.capacity_kwh, 0.0, 1.0))
@@ -166,6 +168,7 @@ def home_over(
                 start_share=start_share,
                 wear_per_kwh=has.wear_per_kwh,
                 end_share=low_share,
+                held_kwh=_held_kwh(has, held_wh, start_share, free_kwh=free_kwh, slot_s=slot_s),
             )
         )
     peak_per_kwh = tariff.peak_price_per_kw * 3600 / slot_s
@@ -174,7 +177,6 @@ def home_over(
     if envelope is not None and envelope.groups.any():
         bounds = _bounds(envelope, trades_wh, wide_kwh=2 * limit_kwh, penalty_per_kwh=WORTH * dearest)
     dearest *= 1 + WORTH  # with the highest congestion price
-    free_kwh = limit_kwh - load_kwh
     if (pump := household.heat_pump) is not None and outlook.outdoor_c is not None:
         devices.append(pump.over(outlook.outdoor_c, indoor_c=state.indoor_c, dearest_per_kwh=dearest))
     if (car := household.car) is not None:
@@ -194,6 +196,18 @@ def home_over(
         own_sun=own_sun,
         envelope=bounds,
     )
+
+
+def _held_kwh(
+    has: HomeBattery, held_wh: FloatArray | None, start_share: float, *, free_kwh: FloatArray, slot_s: int
+) -> FloatArray | None:
+    """Return the least levels of a battery, cut to what it can reach, so that a plan always exists."""
+    if held_wh is None or not held_wh.any():
+        return None
+    rises_kwh = 0.9 * has.efficiency * np.clip(free_kwh, 0.0, has.power_kw * slot_s / 3600)
+    reached_kwh = np.minimum(start_share * has.capacity_kwh + rises_kwh.cumsum(), has.capacity_kwh)
+    wanted_kwh = np.where(held_wh > 0, has.reserve_share * has.capacity_kwh + held_wh / WH_PER_KWH, 0.0)
+    return np.asarray(np.minimum(wanted_kwh, reached_kwh) - SLACK_KWH)
 
 
 def _bounds(

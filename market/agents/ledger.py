@@ -11,6 +11,7 @@ from chaincode.metering.prices import community_price, prices_of
 from chaincode.metering.records import HomePeriod, Period, PeriodRef, Trades
 from market.agents.envelopes import Envelopes, KnownLimits, envelopes_of
 from market.agents.household import Household
+from market.agents.services import Services
 from market.endpoint import LedgerClient
 from market.homes.checks import FloatArray
 from market.homes.home import SlotTariff
@@ -32,6 +33,11 @@ class Ledger(Protocol):
     @property
     def resale(self) -> bool:
         """Whether batteries may give neighbours energy that they have bought."""
+        ...
+
+    @property
+    def services(self) -> Services | None:
+        """The grid operator's events; None where agents take part in none."""
         ...
 
     def tariffs(self, homes: Sequence[Household], starts: range, /) -> list[SlotTariff]:
@@ -152,6 +158,7 @@ class Alone:
     calendar: SlotCalendar
     tariff: Tariff
     resale: bool = False
+    services: None = None
 
     def tariffs(self, homes: Sequence[Household], starts: range, /) -> list[SlotTariff]:
         """Return what energy costs each home in slots."""
@@ -190,6 +197,7 @@ class OwnLedger:
     resale: bool = False
     flows: Callable[[date], Sequence[int] | None] = lambda _day: None
     limits: KnownLimits = field(default_factory=KnownLimits)
+    services: Services | None = None
 
     def tariffs(self, homes: Sequence[Household], starts: range, /) -> list[SlotTariff]:
         """Return what energy costs the home in slots."""

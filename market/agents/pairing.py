@@ -16,11 +16,13 @@ from msgspec import Meta
 from market.agents.devices import HeatPump, HomeCar
 from market.agents.household import Boldness, HomeBattery, Household
 from market.agents.store import Reading
+from market.grid.baselines import Baseline
 from market.local_time import Ints, SlotCalendar, time_zone
 from market.tariffs.tariff import Tariff
 
 PAIR, START, LEAVE = "/agent/pair", "/agent/start", "/agent/leave"
 MARKET, BILLS, BALANCE = "/agent/market", "/agent/bills", "/agent/balance"
+BASELINE: Final = "/agent/baseline"
 
 HOME_HEADER, TIME_HEADER, SIGNATURE_HEADER = "Wattloom-Home", "Wattloom-Time", "Wattloom-Signature"
 
@@ -67,6 +69,18 @@ class Problem(msgspec.Struct, frozen=True, kw_only=True):
 
 class Nothing(msgspec.Struct, frozen=True):
     """A request or an answer without fields."""
+
+
+class AskBaseline(msgspec.Struct, frozen=True, kw_only=True):
+    """Names the baselines of an event by their hash."""
+
+    digest: Annotated[str, Meta(pattern="^[0-9a-f]{64}$")]
+
+
+class OwnBaseline(msgspec.Struct, frozen=True, kw_only=True):
+    """The home's baseline among them; None if it has none."""
+
+    baseline: Baseline | None
 
 
 class Pair(msgspec.Struct, frozen=True, kw_only=True):

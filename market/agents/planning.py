@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from market.agents.devices import Charger, DeviceState, Outlook
 from market.agents.envelopes import Envelopes
 from market.agents.household import Household, home_over
+from market.agents.pledges import Duty
 from market.agents.reasons import Action, actions_of
 from market.homes.checks import BadHome, FloatArray, SolveFailed
 from market.homes.home import Home, Schedule, SlotTariff
@@ -27,6 +28,7 @@ class Planned(msgspec.Struct, kw_only=True):
     steered_wh, heat_pump_wh : what car and heat pump take, and the heat pump's part of it
     stored_wh, car_wh, indoor_c : the `DeviceState` at the end of each slot
     car_can_wait_wh : how much of its first slot's energy the car can safely take later
+    car_lacks_wh : what the car will lack when it leaves
     failure : why no plan was found, so that the rows are those of devices at rest; else empty
     """
 
@@ -39,6 +41,7 @@ class Planned(msgspec.Struct, kw_only=True):
     heat_pump_wh: list[int] = []
     actions: list[Action] = []
     car_can_wait_wh: int = 0
+    car_lacks_wh: int = 0
     failure: str = ""
 
 
@@ -53,6 +56,7 @@ def plan_on(
     states: Sequence[DeviceState],
     resale: bool = False,
     envelopes: Envelopes | None = None,
+    duties: Sequence[Duty | None] = (),
 ) -> list[Planned]:
     """Plan each of N homes by itself; one that cannot keep its trades holds up no other.
 
@@ -62,6 +66,7 @@ def plan_on(
     load_kwh, sun_kwh, trades_wh : (N, H)
     resale : whether batteries may give neighbours energy that they have bought
     envelopes : each home's share of the grid's limits
+    duties : what each home's promises to the grid ask of it; empty: none has any
     """
     outlooks = [outlook] * len(households) if isinstance(outlook, Outlook) else outlook
     spare_kwh, slots = sun_kwh - load_kwh, load_kwh.shape[1]
@@ -70,7 +75,13 @@ def plan_on(
         for state, beyond_wh in zip(states, (to_wh(-spare_kwh) - trades_wh).tolist(), strict=True)
     ]
     homes: dict[int, Home] = {}
+    aims_wh, duties = trades_wh.copy(), duties or [None] * len(households)
+    envelopes = envelopes or Envelopes.wide(*aims_wh.shape)
     for row in (row for row, each in enumerate(households) if each.is_flexible):
+        envelope, duty = envelopes.of(row), duties[row]
+        if duty is not None:
+            aims_wh[row] = duty.aims_wh(trades_wh[row], -spare_kwh[row] * WH_PER_KWH)
+            envelope = duty.within(envelope)
         try:
             homes[row] = home_over(
                 households[row],
@@ -79,9 +90,10 @@ def plan_on(
                 load_kwh=load_kwh[row],
                 sun_kwh=sun_kwh[row],
                 state=states[row],
-                trades_wh=trades_wh[row],
+                trades_wh=aims_wh[row],
                 resale=resale,
-                envelope=None if envelopes is None else envelopes.of(row),
+                envelope=envelope,
+                held_wh=None if duty is None else duty.held_wh,
             )
         except BadHome as refusal:
             _rest(found[row], households[row], str(refusal))
@@ -90,6 +102,7 @@ def plan_on(
             _rest(found[row], households[row], str(plan))
             continue
         _follow(found[row], plan, households[row])
+        found[row].beyond_wh = (found[row].beyond_wh + aims_wh[row] - trades_wh[row]).tolist()
         found[row].car_can_wait_wh = _car_can_wait_wh(homes[row], plan)
         found[row].actions = actions_of(
             households[row],
@@ -99,6 +112,7 @@ def plan_on(
             prices=tariffs[row].energy_prices(slots),
             spare_kwh=spare_kwh[row],
             trades_kwh=trades_wh[row] / WH_PER_KWH,
+            duty=duties[row],
         )
     return found
 
@@ -142,6 +156,7 @@ def _follow(planned: Planned, plan: Schedule, household: Household) -> None:
         planned.stored_wh = to_wh(plan.devices["battery"]["level_kwh"]).tolist()
     if "car" in plan.devices:
         planned.car_wh = to_wh(plan.devices["car"]["level_kwh"]).tolist()
+        planned.car_lacks_wh = round(WH_PER_KWH * float(plan.devices["car"]["short_kwh"].sum()))
     if "heat_pump" in plan.devices:
         planned.indoor_c = plan.devices["heat_pump"]["indoor_c"].round(3).tolist()
         planned.heat_pump_wh = to_wh(plan.net_demand_kwh["heat_pump"]).tolist()

@@ -11,6 +11,7 @@ import numpy.typing as npt
 
 from market.agents.devices import DeviceState, Outlook
 from market.agents.household import Household
+from market.agents.pledges import Duty
 from market.homes.checks import FloatArray
 from market.homes.home import Schedule
 from market.units import NANO, WH_PER_KWH
@@ -35,6 +36,8 @@ class Reason(StrEnum):
     DEADLINE = "deadline"
     TOO_LITTLE_TIME = "too-little-time"
     """The car takes all that it can, and still leaves with less than it needs."""
+    GRID = "grid"
+    """The battery delivers what the home has promised the grid operator, or buys energy to hold for that."""
 
 
 class Action(msgspec.Struct, frozen=True, kw_only=True):
@@ -65,6 +68,7 @@ def actions_of(
     prices: FloatArray,
     spare_kwh: FloatArray,
     trades_kwh: FloatArray,
+    duty: Duty | None = None,
 ) -> list[Action]:
     """Return the actions of a plan that begins in a state, in order of time.
 
@@ -73,6 +77,7 @@ def actions_of(
     prices : (T,), of the utility's energy, per kWh
     spare_kwh : (T,), sun less the use that nobody steers
     trades_kwh : (T,), traded with neighbours, or planned to be shared; positive comes to the home
+    duty : what the home's promises to the grid ask of it
     """
     starts, found = outlook.starts, []
     names: tuple[DeviceName, ...] = ("battery", "car", "heat_pump")
@@ -85,13 +90,18 @@ def actions_of(
         at_limit = np.zeros(len(starts), dtype=np.bool_)
         if name == "heat_pump":
             at_limit = plan.devices[name]["off_preferred_k"] < AT_LIMIT_K
+        elif name == "battery" and duty is not None and household.battery is not None:
+            reserve_kwh = household.battery.reserve_share * household.battery.capacity_kwh
+            free_kwh = plan.devices[name]["level_kwh"] - reserve_kwh - duty.held_wh / WH_PER_KWH
+            is_held = (duty.held_wh > 0) & (free_kwh < LEAST_KWH) & (sun < kwh / 2)
+            at_limit = np.where(kwh < 0, np.isfinite(duty.most_wh), is_held)
         for run in _runs(kwh * 3600 / starts.step, at_limit):
             energy_kwh, leaves_s = float(kwh[run].sum()), 0
             if abs(energy_kwh) < LEAST_KWH:
                 continue
             price = float(kwh[run] @ prices[run]) / energy_kwh
             if at_limit[run.start]:
-                reason = Reason.COMFORT
+                reason = Reason.COMFORT if name == "heat_pump" else Reason.GRID
             elif energy_kwh < 0:
                 own_kwh = np.clip(taken - spare_kwh, 0.0, np.abs(kwh))[run].sum()
                 is_sold = trades_kwh[run].sum() < 0 and own_kwh < -energy_kwh / 2

@@ -10,6 +10,7 @@ import msgspec
 from market.agents.course import Course
 from market.agents.devices import DeviceState
 from market.agents.household import Household
+from market.agents.pledges import Pledge
 from market.agents.reasons import Action
 from market.data.quality import Quality
 
@@ -87,6 +88,7 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
     order_wh : what its agent buys (positive) or sells for the plan's second slot
     course : what it leaves to the control within its first slot; None: devices stay in their normal mode
     faults : why it is only a safe plan; empty if nothing was wrong
+    pledges : its parts in the grid operator's events that are not over
     """
 
     from_s: int
@@ -100,6 +102,7 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
     order_wh: int = 0
     course: Course | None = None
     faults: list[Fault] = []
+    pledges: list[Pledge] = []
 
     def state_at(self, at_s: int, slot_s: int) -> DeviceState:
         """Return the home's devices at the end of a slot; beyond the plan nothing is known of them."""

@@ -10,6 +10,7 @@ from typing import Final
 
 import msgspec
 
+from chaincode.services.records import EventRef
 from market.agents import pairing, store
 from market.agents.agent import HOLD_S, Agent
 from market.agents.alone import relive_alone
@@ -19,6 +20,7 @@ from market.agents.devices import CarWish
 from market.agents.envelopes import KnownLimits
 from market.agents.history import recent_days, state_before
 from market.agents.ledger import Alone, OwnLedger
+from market.agents.services import OwnServices, note_skipped
 from market.at_home.balance_link import BALANCE_S, BalanceLink
 from market.at_home.folder import HomeFolder
 from market.at_home.jobs import Jobs, until_first
@@ -32,6 +34,7 @@ from market.at_home.utility import WrongClock
 from market.devices.opening import HomeDevices, open_devices
 from market.devices.sensors import Figures
 from market.devices.statistics import SettledSlot
+from market.grid.baselines import Baseline
 from market.homes.community_solver import CommunitySolver
 from market.units import NANO, WH_PER_KWH
 from wattloom.errors import WattloomError
@@ -254,7 +257,18 @@ class HomeProcess:
             facts.battery_resale,
             self._sessions.flows,
             self._limits,
+            None if self._dry_run else OwnServices(link.client, facts.party_id, self._baseline),
         )
+
+    async def _baseline(self, digest: str) -> Baseline | None:
+        asked, call = pairing.AskBaseline(digest=digest), self._link.utility.call
+        return (await asyncio.to_thread(call, pairing.BASELINE, asked, pairing.OwnBaseline)).baseline
+
+    async def _skip(self, ref: EventRef) -> None:
+        await self._link.client.submit("services:skip", ref)
+        note_skipped(self._link.store, self._home, ref)
+        self._agent.planned_for = ()
+        self._woken.set()
 
     def _open_devices(self) -> HomeDevices | None:
         link = self._link
@@ -298,6 +312,7 @@ class HomeProcess:
             bills=lambda: link.bills,
             set_wish=set_wish,
             car_wh=car_wh,
+            skip=lambda ref: asyncio.run_coroutine_threadsafe(self._skip(ref), self._loop).result(),
             portal_url=link.settings.portal,
             handed_over_s=link.store.note(HANDED_OVER, int) or 0,
         )

@@ -8,19 +8,25 @@ from typing import Final
 
 import numpy as np
 
+from chaincode.services.messages import Announce, CallReserve, OpenProgramme
+from chaincode.services.records import HOUR_S, EventRef, Service, Terms
 from chaincode.transactive.masked_records import MIN_AGENTS
 from market.agents.devices import HeatPump, HomeCar
 from market.agents.forecasts import LOAD_DAYS
+from market.agents.store import Reading, Source
 from market.data.folder import find_pairs
+from market.data.quality import Quality
 from market.data.table import NotMeasured
 from market.local_time import day_start_s
 from market.portal.people.accounts import Accounts, Role
 from market.replay.generated import generated_homes
+from market.replay.grid import GridScript, HomeOptIn, Step
 from market.replay.own_agents import move_home
 from market.replay.town import EXAMPLE_TARIFF, Replayed, open_town
 from market.service.records import Records
 from market.service.settings import SettingsError
 from market.service.town import SETTINGS, Town
+from market.units import NANO
 
 DAYS: Final = (14, 7, 4, 2)
 """As many are traded as the data allow; 14 take five and a half hours at sixty times life's speed."""
@@ -32,6 +38,18 @@ NO_BOOKS: Final = '# market = "north"'
 """Some agents order in each slot's book here, so that people who do find a partner."""
 
 ENOUGH_HOMES: Final = 6
+
+PROGRAMMES: Final = {
+    "evening": Terms(service=Service.DEMAND_RESPONSE, price_nano_per_wh=500_000, penalty_nano_per_wh=500_000),
+    "reserve": Terms(
+        service=Service.RESERVE,
+        price_nano_per_wh=500_000,
+        ready_nano_per_wh=50_000,
+        penalty_nano_per_wh=500_000,
+    ),
+}
+OPT_IN_W: Final = 2_000
+FUNDS_NANO: Final = 100_000 * NANO
 
 NAME, STAFF = "anna", "staff"
 PASSWORD: Final = "three plain words"  # noqa: S105 - of a home that nobody lives in
@@ -77,7 +95,37 @@ def _equip(example: Replayed) -> None:
     if len(at_home := _sunny_first(example, records)[2::2][:MIN_AGENTS]) == MIN_AGENTS:
         for each in at_home:
             move_home(example.town, records, each)
+    _measure_history(example, records)
     records.close()
+
+
+def _measure_history(example: Replayed, records: Records) -> None:
+    """Let meters have counted the days before the market, so that the first event has baselines."""
+    for midnight, told in records.readings(0, example.start_s, source=Source.LIVE).items():
+        counted = {
+            home: Reading(net_wh=each.net_wh, quality=[Quality.MEASURED] * len(each.net_wh))
+            for home, each in told.items()
+        }
+        records.put_readings(midnight, counted, source=Source.METER)
+
+
+def grid_script(example: Replayed) -> GridScript:
+    """Return a grid operator with an event each evening, by turns demand response and reserve."""
+    settings, records, opens_s = example.town.settings, example.town.records(), example.start_s + HOUR_S
+    homes = [each.home for each in records.households() if each.battery or not each.is_hosted]
+    records.close()
+    steps = [
+        Step(opens_s, OpenProgramme(programme_id=name, terms=terms)) for name, terms in PROGRAMMES.items()
+    ]
+    steps += [Step(opens_s, HomeOptIn(home, name, OPT_IN_W)) for home in homes for name in PROGRAMMES]
+    for number in range(example.days):
+        midnight = settings.slots_of(example.first + timedelta(days=number)).start
+        name, start_s = list(PROGRAMMES)[number % 2], midnight + 18 * HOUR_S
+        steps.append(Step(midnight, Announce(programme_id=name, start_s=start_s, duration_s=2 * HOUR_S)))
+        if PROGRAMMES[name].service is Service.RESERVE:
+            ref = EventRef(organisation=settings.organisation, programme_id=name, start_s=start_s)
+            steps.append(Step(start_s, CallReserve(event=ref, start_s=start_s + HOUR_S)))
+    return GridScript(FUNDS_NANO, steps)
 
 
 def _ordering(homes: list[str]) -> list[str]:

@@ -212,7 +212,14 @@ def demo(
                     shown.show("the market runs until you press Ctrl-C")
 
             run_until_stopped(
-                replay(replayed, speed=speed, slow_from_s=from_s, told=told, reached=reached.set_result)
+                replay(
+                    replayed,
+                    speed=speed,
+                    slow_from_s=from_s,
+                    told=told,
+                    reached=reached.set_result,
+                    grid=example.grid_script(replayed),
+                )
             )
 
 

@@ -14,7 +14,17 @@ from identity import files
 from market.portal import description, health
 from market.portal.console import pages as console
 from market.portal.context import Portal
-from market.portal.home import agent_api, agent_place, consent, devices, home_data, keys, meter, visits
+from market.portal.home import (
+    agent_api,
+    agent_place,
+    consent,
+    devices,
+    home_data,
+    keys,
+    meter,
+    services,
+    visits,
+)
 from market.portal.home import page as home
 from market.portal.money import bill_pdf, history, proof
 from market.portal.money import page as money
@@ -39,6 +49,7 @@ PAGES: Final = (
     history.bp,
     devices.bp,
     meter.bp,
+    services.bp,
     home.bp,
     consent.bp,
     visits.bp,

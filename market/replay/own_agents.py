@@ -18,7 +18,9 @@ from market.agents.household import Household
 from market.agents.ledger import OwnLedger
 from market.agents.outlook import day_problems
 from market.agents.ports import Devices
+from market.agents.services import OwnServices
 from market.agents.store import Source
+from market.grid.baselines import Baseline
 from market.homes.community_solver import CommunitySolver
 from market.replay.houses import MeasuredHouses
 from market.service.hosting import Hosting
@@ -80,6 +82,7 @@ class _Home:
             lambda day: self._store.day_plans(settings.slots_of(day).start).get(name),
             settings.trading.battery_resale,
             lambda day: self._store.day_flows(settings.slots_of(day).start).get(name),
+            services=OwnServices(self._client, self._party_id, self._baseline),
         )
         self._hosting = Hosting(self._ledger, self._store, houses, market.clock)
         self._sessions: dict[date, asyncio.Task[None]] = {}
@@ -115,6 +118,10 @@ class _Home:
         await asyncio.gather(*self._sessions.values(), return_exceptions=True)
         self._hosting.close()
         self._store.close()
+
+    async def _baseline(self, digest: str) -> Baseline | None:
+        """Return what the portal would tell the home."""
+        return self._market.records.baselines(digest, home=self._name).get(self._name)
 
     async def _take_part(self, day: date) -> None:
         slots = self._ledger.calendar.slots_of(day)

@@ -16,6 +16,7 @@ from market.homes.checks import FloatArray
 from market.homes.home import SlotTariff
 from market.local_time import Ints, local_time
 from market.service.clock import Clock
+from market.service.hosted_services import HostedServices
 from market.service.hosting import Hosting, Houses, SilentHouses
 from market.service.records import Records
 from market.service.town import Town
@@ -148,6 +149,12 @@ class HostedLedger:
         self._prices: tuple[date | None, FloatArray | None] = None, None
         self._limits = KnownLimits()
         self.resale = market.settings.trading.battery_resale
+
+    @property
+    def services(self) -> HostedServices:
+        """The grid operator's events."""
+        market = self._market
+        return HostedServices(market.town, market.records, market.utility, market.agent)
 
     def tariffs(self, homes: Sequence[Household], starts: range, /) -> list[SlotTariff]:
         """Return what energy costs each home in slots."""

@@ -18,8 +18,10 @@ from market.devices.evcc import tariff_forecast
 from market.portal.answers import Answer, show
 from market.portal.formats import EXTENSION, the_place
 from market.portal.today.car import read_wish
+from market.portal.today.pledges import named_pledge, skip_problem
 from market.portal.today.wording import speak
 from market.portal.typed import FormError
+from network.client import ClientError
 
 LONGEST_FORM: Final = 4 * 1024
 
@@ -69,6 +71,19 @@ def wish() -> ResponseReturnValue:
         return render_template("at_home.html", figures=figures, problem=str(error)), 422
     source.set_wish(wished)
     return redirect(url_for("today.show", _anchor="car"), code=303)
+
+
+@bp.post("/today/skip")
+def skip() -> ResponseReturnValue:
+    """Skip one of the grid operator's events."""
+    figures = agent_day(_source(), _household())
+    try:
+        _source().skip(named_pledge(figures.why.pledges).event.ref)
+    except ClientError as error:
+        if _is_program():
+            return jsonify(error=skip_problem(error)), 422
+        return render_template("at_home.html", figures=figures, skip_problem=skip_problem(error)), 422
+    return redirect(url_for("today.show", _anchor="events"), code=303)
 
 
 @bp.get("/evcc/<any(grid, feedin):kind>")

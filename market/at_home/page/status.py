@@ -6,6 +6,7 @@ from datetime import date, tzinfo
 
 import msgspec
 
+from chaincode.services.records import EventRef
 from market.agents.devices import CarWish
 from market.agents.pairing import SettledDay
 from market.agents.ports import SetPoints, Telemetry
@@ -54,6 +55,7 @@ class Source:
     bills : the days that the utility has billed, in any order
     car_wh : what the car has taken since it was plugged in, the running slot included; None: unknown
     set_wish : keeps the family's wish for the car, and has the agent plan again; None withdraws it
+    skip : skips an event, and has the agent plan again; it alone waits, and raises `ClientError`
     handed_over_s : the midnight of the last day that the utility's agent has lived, wholly or in part
     """
 
@@ -67,6 +69,7 @@ class Source:
     set_wish: Callable[[CarWish | None], None]
     car_wh: Callable[[], int | None] = lambda: None
     portal_url: str = ""
+    skip: Callable[[EventRef], None] = lambda _ref: None
     handed_over_s: int = 0
 
     @property

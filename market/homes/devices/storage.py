@@ -93,6 +93,7 @@ class Battery:
     wear_per_kwh : $ per kWh charged and per kWh discharged, >= 0
     reserve_price_per_kwh : $ per kWh held ready in a slot, one number or one per slot, >= 0; None: no reserve
     end_share : the least that b[T] / E must be; None: the start's
+    held_kwh : (T,), the least level at the end of each slot, for promises to the grid; it must be reachable
     """
 
     capacity_kwh: float
@@ -106,6 +107,7 @@ class Battery:
     reserve_price_per_kwh: npt.ArrayLike | None = None
     end_share: float | None = None
     name: str = "battery"
+    held_kwh: checks.FloatArray | None = None
 
     def __post_init__(self) -> None:
         with checks.naming(device=self.name):
@@ -148,7 +150,7 @@ class Battery:
 
     def data(self, setting: HomeSetting, /) -> Data:
         """Return the data of the level's dynamics and bounds, of wear and, where it is paid for, reserve."""
-        data = {
+        data: dict[str, float | checks.FloatArray] = {
             "start_kwh": self.start_share * self.capacity_kwh,
             "end_kwh": min(self.target_share * self.capacity_kwh, self._most_kwh(setting)),
             "low_kwh": self.low_share * self.capacity_kwh,
@@ -158,6 +160,8 @@ class Battery:
             "drawn": 1.0 / self.discharge_efficiency,
             "wear_per_kwh": planned_wear(setting, self.wear_per_kwh, self.efficiencies),
         }
+        if self.held_kwh is not None:
+            data["held_kwh"] = self.held_kwh
         if self.reserve_price_per_kwh is None:
             return data
         prices = checks.per_slot(self.reserve_price_per_kwh, setting.slots)
@@ -182,6 +186,8 @@ class Battery:
         ]
         cost = data["wear_per_kwh"] * (charge + discharge)
         series = {"charge_kwh": charge, "discharge_kwh": discharge, "level_kwh": level}
+        if "held_kwh" in data:
+            constraints.append(level >= data["held_kwh"])
         if "paid_slots" not in data:
             return DeviceModel(charge - discharge, constraints, cost, series=series)
         if not data["paid_slots"]:

@@ -1,4 +1,4 @@
-"""What agents at home ask of the portal: to pair, the market's facts, their bills, and to move back.
+"""What agents at home ask of the portal: to pair, the market's facts, bills, baselines, and to move back.
 
 The records are those of `market.agents.pairing`. No request has a cookie: a pairing code or the agent's
 signature admits it.
@@ -131,6 +131,15 @@ def bills() -> Response:
                 )
             )
     return answer(pairing.NewBills(days=days))
+
+
+@bp.post(pairing.BASELINE)
+@public
+def baseline() -> Response:
+    """Tell an agent its home's baseline for an event."""
+    household, asked = signed(pairing.AskBaseline)
+    found = the_portal().records.baselines(asked.digest, home=household.home)
+    return answer(pairing.OwnBaseline(baseline=found.get(household.home)))
 
 
 @bp.post(pairing.BALANCE)

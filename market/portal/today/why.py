@@ -6,6 +6,7 @@ import msgspec
 from msgspec.structs import replace
 
 from market.agents.household import Household
+from market.agents.pledges import Pledge
 from market.agents.reasons import Action, DeviceName, Reason
 from market.agents.store import Plan
 from market.portal.formats import clock, degrees, price
@@ -25,6 +26,7 @@ class Why(msgspec.Struct, frozen=True, kw_only=True):
     unplanned : devices that it leaves out, because they are new or do not answer
     at_once_until_s : until when the car charges at any price, because its people wish it
     faults : sentences that say why it is only a safe plan
+    pledges : the home's parts in the grid operator's events that are not over
     """
 
     actions: list[Action]
@@ -34,6 +36,7 @@ class Why(msgspec.Struct, frozen=True, kw_only=True):
     unplanned: list[DeviceName]
     at_once_until_s: int | None
     faults: list[str]
+    pledges: list[Pledge] = []
 
 
 def why_of(household: Household, plan: Plan | None, *, at_s: int, slot_s: int, is_heard: bool) -> Why:
@@ -61,6 +64,7 @@ def why_of(household: Household, plan: Plan | None, *, at_s: int, slot_s: int, i
         unplanned=unplanned,
         at_once_until_s=wish.until_s if wish and wish.at_once else None,
         faults=[each.sentence for each in plan.faults],
+        pledges=[each for each in plan.pledges if each.event.end_s > at_s],
     )
 
 
@@ -75,6 +79,10 @@ def action_because(action: Action, why: Why) -> str:
     """Say what a device will do, and what decided it."""
     if action.device == "car" and action.from_s < (why.at_once_until_s or 0):
         return gettext("Begins at once, because you asked for it.")
+    if action.reason is Reason.GRID:
+        if action.energy_wh < 0:
+            return gettext("Delivers what your home has promised the grid operator.")
+        return gettext("Charges, to hold what your home has promised the grid operator.")
     if action.energy_wh < 0:
         sentences = {
             Reason.NEIGHBOURS: gettext("Mostly delivers energy to neighbours, who are expected to need it."),

@@ -12,6 +12,7 @@ from flask import Flask
 from market.portal import charts, formats
 from market.portal.formats import clock, date_of, power, weekday
 from market.portal.language import gettext, language, locale
+from market.portal.today import pledges
 from market.portal.today.battery import LEAST_W, Battery, Does
 from market.portal.today.day_table import day_table
 from market.portal.today.figures import Curve, HomeDay, Moment
@@ -35,7 +36,9 @@ def speak(app: Flask) -> None:
         cheap_hours,
         day_table,
     )
-    app.jinja_env.globals.update({word.__name__: word for word in (*formats.WORDS, *sentences)})
+    app.jinja_env.globals.update(
+        {word.__name__: word for word in (*formats.WORDS, *pledges.WORDS, *sentences)}
+    )
     app.jinja_env.globals.update(charts=charts, language=language, locale=locale, _=gettext)
 
 

@@ -1,0 +1,42 @@
+"""Services to the grid as hosted agents see them: the utility reads for all, and each signs for itself."""
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+
+from chaincode.services.messages import SetPromise
+from chaincode.services.records import GridEvent, Promise
+from market.agents.household import Household
+from market.agents.services import Invitation
+from market.endpoint import LedgerClient
+from market.grid.baselines import Baseline
+from market.grid.operator import list_promises, read_board
+from market.service.records import Records
+from market.service.town import Town
+
+
+@dataclass(frozen=True, slots=True)
+class HostedServices:
+    """The `Services` of a town's hosted homes; `agent` gives the client of a home's agent."""
+
+    town: Town
+    records: Records
+    utility: LedgerClient
+    agent: Callable[[str], LedgerClient]
+
+    async def invitations(self, homes: Sequence[Household], at_s: int, /) -> list[list[Invitation]]:
+        """Return each home's parts in events that are not over at a time."""
+        found: dict[str, list[Invitation]] = {self.town.party(each.home): [] for each in homes}
+        for event in (await read_board(self.utility, self.town.settings.organisation)).events:
+            if event.end_s > at_s:
+                for each in await list_promises(self.utility, event.ref):
+                    found.get(each.party_id, []).append(Invitation(event, each))
+        return list(found.values())
+
+    async def baselines(self, homes: Sequence[Household], event: GridEvent, /) -> list[Baseline | None]:
+        """Return each home's baseline that an event names."""
+        found = self.records.baselines(event.baselines.digest)
+        return [found.get(each.home) for each in homes]
+
+    async def promise(self, home: Household, request: SetPromise, /) -> None:
+        """Change a home's promise."""
+        await self.agent(home.home).submit("services:promise", request, Promise)

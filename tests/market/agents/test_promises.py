@@ -1,0 +1,163 @@
+"""An agent weighs the grid operator's events, holds back what it promises, and delivers it.
+
+The ledger's side is played here; `tests/market/replay/test_grid_week.py` has the real one.
+"""
+
+from dataclasses import dataclass
+from dataclasses import replace as changed
+
+import pytest
+from msgspec.structs import replace
+
+from chaincode.services.records import Baselines, Call, GridEvent, Promise, Service, Terms
+from market.agents.agent import Agent
+from market.agents.batch import begin_slot, close_slots, live_through, step
+from market.agents.devices import DeviceState, HeatPump
+from market.agents.household import HomeBattery, Household
+from market.agents.pledges import Verdict
+from market.agents.reasons import Reason
+from market.agents.services import Invitation
+from market.agents.simulated import SimulatedDevices
+from market.grid.baselines import Baseline, Profile
+from network.client import ClientError
+from tests.market.agents.test_agent import AROUND, HOUR_S, at, day_of, ledger, store_of  # noqa: F401 - a fixture
+
+STORES = Household(home="ann", meter="AT1", battery=HomeBattery(capacity_kwh=6, power_kw=3))
+RESPONSE = Terms(service=Service.DEMAND_RESPONSE, price_nano_per_wh=600_000, penalty_nano_per_wh=600_000)
+RESERVE = replace(RESPONSE, service=Service.RESERVE, ready_nano_per_wh=100_000)
+
+
+@dataclass
+class Grid:
+    """One event, and a home that usually draws `usual_wh` in each hour."""
+
+    event: GridEvent
+    promise_of: Promise
+    usual_wh: int | None
+    is_away: bool = False
+
+    async def invitations(self, _homes, _at_s):
+        if self.is_away:
+            raise ClientError("away")
+        return [[Invitation(self.event, self.promise_of)]]
+
+    async def baselines(self, _homes, _event):
+        if self.usual_wh is None:
+            return [None]
+        profile = Profile(usual_wh=[self.usual_wh] * 24, import_wh=24 * self.usual_wh)
+        return [Baseline(salt="00" * 16, workday=profile, weekend=profile)]
+
+    async def promise(self, _home, request):
+        self.promise_of = replace(self.promise_of, power_w=request.power_w)
+
+
+def grid_of(terms, hours, *, most_w=1_000, usual_wh=0):
+    event = GridEvent(
+        organisation="town",
+        programme_id="evening",
+        buyer="town.grid-operator",
+        terms=terms,
+        start_s=at(hours.start),
+        end_s=at(hours.stop),
+        period_start_s=at(0),
+        slot_s=HOUR_S,
+        announced_s=at(0),
+        baselines=Baselines(digest="0" * 64, fixed_s=at(0)),
+    )
+    return Grid(event, Promise(party_id="town.ann", event=event.ref, power_w=most_w, most_w=most_w), usual_wh)
+
+
+@pytest.fixture
+def agent_of(ledger):  # noqa: F811
+    def agent_of(home, grid, *, hour=12, around=AROUND, state=DeviceState(), **market):  # noqa: B008
+        devices = SimulatedDevices(home, around, state=state, at_s=at(hour))
+        return Agent(home, changed(ledger, services=grid, **market), store_of(home), devices)
+
+    return agent_of
+
+
+async def live(agent, hours):
+    for hour in hours:
+        agent.observe(at(hour))
+        await begin_slot([agent], at(hour))
+        live_through([agent], at(hour))
+        close_slots([agent], at(hour + 1))
+    return day_of(agent.store).net_wh
+
+
+async def test_demand_response_is_delivered_and_a_late_slot_makes_up_for_an_oven(agent_of):
+    grid, load_wh = grid_of(RESPONSE, range(18, 20)), [500] * 72
+    load_wh[18] = 2_400  # beyond the battery's power
+    home = replace(STORES, battery=HomeBattery(capacity_kwh=9, power_kw=3))
+    agent = agent_of(home, grid, around=changed(AROUND, load_wh=load_wh), hour=9)
+    await live(agent, range(9, 18))
+    assert (grid.promise_of.power_w, agent.plan.pledges[0].verdict) == (1_000, Verdict.ALL)
+    assert any(each.reason is Reason.GRID and each.from_s == at(18) for each in agent.plan.actions)
+    net_wh = await live(agent, range(18, 20))
+    assert net_wh[18] == -600
+    assert -2_150 < sum(net_wh[18:20]) <= -2_000
+
+
+async def test_reserve_is_held_back_and_delivered_without_notice_while_the_ledger_goes_away(agent_of):
+    grid = grid_of(RESERVE, range(21, 24))
+    load_wh = [1_500 if 16 <= hour < 21 else 500 for hour in range(72)]  # would empty the battery
+    agent = agent_of(STORES, grid, around=changed(AROUND, load_wh=load_wh), hour=9)
+    await live(agent, range(9, 22))
+    grid.event = replace(grid.event, calls=[Call(start_s=at(22), end_s=at(23))])
+    for at_s in range(at(22), at(23) + 1, 180):
+        await step([agent], at_s)
+        grid.is_away = True
+        agent = Agent(STORES, agent.ledger, agent.store, agent.devices) if at_s == at(22) else agent
+    assert grid.promise_of.power_w == 1_000
+    assert -1_100 < day_of(agent.store).net_wh[22] <= -1_000
+
+
+@pytest.mark.parametrize(
+    ("home", "terms", "usual_wh", "verdict"),
+    [
+        (Household(home="ann", meter="AT1"), RESPONSE, 500, Verdict.NO_DEVICES),
+        (STORES, RESPONSE, None, Verdict.NO_BASELINE),
+        (STORES, replace(RESPONSE, price_nano_per_wh=10_000), 0, Verdict.COST_LIMIT),
+        (replace(STORES, battery=HomeBattery(capacity_kwh=1, power_kw=3)), RESERVE, 0, Verdict.DEVICES_LIMIT),
+    ],
+)
+async def test_nothing_is_promised_that_cannot_be_delivered_or_does_not_pay(
+    agent_of, home, terms, usual_wh, verdict
+):
+    grid = grid_of(terms, range(18, 20), usual_wh=usual_wh)
+    agent = agent_of(home, grid)
+    await live(agent, [12])
+    assert (grid.promise_of.power_w, agent.plan.pledges[0].verdict) == (0, verdict)
+
+
+async def test_a_promise_is_cut_to_what_the_battery_can_do(agent_of):
+    grid = grid_of(RESPONSE, range(18, 20), most_w=8_000)
+    agent = agent_of(STORES, grid, hour=9)
+    await live(agent, [9])
+    assert 500 <= grid.promise_of.power_w < 2_250
+    assert agent.plan.pledges[0].verdict is Verdict.DEVICES_LIMIT
+
+
+@pytest.mark.parametrize(("resale", "power_w"), [(False, 0), (True, 1_000)])
+async def test_bought_energy_is_exported_only_where_resale_is_allowed(agent_of, resale, power_w):
+    grid = grid_of(RESPONSE, range(18, 20))
+    await live(agent_of(STORES, grid, hour=16, state=DeviceState(stored_wh=6_000), resale=resale), [16])
+    assert grid.promise_of.power_w == power_w
+
+
+@pytest.mark.parametrize(("high_c", "power_w"), [(20, 0), (22, 500)])
+async def test_a_heat_pump_pauses_only_if_rooms_may_be_warmed_ahead(agent_of, high_c, power_w):
+    grid = grid_of(RESPONSE, range(18, 20), most_w=500, usual_wh=1_300)
+    agent = agent_of(Household(home="ann", meter="AT1", heat_pump=HeatPump(high_c=high_c)), grid, hour=14)
+    net_wh = await live(agent, range(14, 20))
+    assert grid.promise_of.power_w == power_w
+    assert not power_w or sum(net_wh[18:20]) <= 2 * (1_300 - power_w)
+    assert min(day_of(agent.store).indoor_c[14:20]) > 19.97
+
+
+async def test_a_skipped_event_changes_nothing(agent_of):
+    grid = grid_of(RESPONSE, range(18, 20))
+    agent = agent_of(STORES, grid, hour=14)
+    grid.promise_of = replace(grid.promise_of, power_w=0, is_skipped=True)
+    assert await live(agent, range(14, 20)) == await live(agent_of(STORES, None, hour=14), range(14, 20))
+    assert agent.plan.pledges[0].verdict is Verdict.SKIPPED

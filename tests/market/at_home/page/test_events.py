@@ -1,0 +1,36 @@
+from dataclasses import replace
+from functools import partial
+
+from msgspec import structs
+
+from market.agents.pledges import Pledge, Verdict
+from market.agents.services import note_skipped
+from market.agents.store import Plan
+from market.at_home.page.app import create_page
+from market.at_home.page.settings import PageSettings
+from network.client import Refused
+from tests.market.agents.test_promises import RESERVE, grid_of
+from tests.market.at_home.page.family import Family, at
+
+
+def test_the_page_at_home_says_why_and_skips_an_event():
+    family, event = Family(), grid_of(RESERVE, range(18, 20)).event
+    event = structs.replace(event, start_s=at(18), end_s=at(20))
+    pledge = Pledge(event=event, power_w=900, weighed_w=900, most_w=2_000, verdict=Verdict.COST_LIMIT)
+    family.store.put_plans({"ours": Plan(from_s=at(12), net_wh=[], stored_wh=[], pledges=[pledge])})
+    named = {"event": f"evening/{at(18)}"}
+
+    def browser(skip):
+        return create_page(replace(family.source, skip=skip), PageSettings(), code=None).test_client()
+
+    def refuse(_ref):
+        raise Refused("EVENT_TOO_LATE", {}, "")
+
+    refused = browser(refuse).post("/today/skip", data=named)
+    assert refused.status_code == 422
+    assert "It is too late to skip" in refused.text
+    assert "More would cost more than it earns." in refused.text
+    assert "https://portal.example.org/home/services" in refused.text
+    skipping = browser(partial(note_skipped, family.store, "ours"))
+    assert skipping.post("/today/skip", data={"event": "other/1"}).status_code == 404
+    assert "You skip this event" in skipping.post("/today/skip", data=named, follow_redirects=True).text

@@ -1,0 +1,254 @@
+"""A replayed week with a limit, three events and two calls pays the right homes the right amounts.
+
+`reckon` finds each payment from the meters' readings and the promises, by the rules of the manual and without
+the product's arithmetic.
+"""
+
+import asyncio
+from collections import Counter
+from contextlib import closing
+from datetime import datetime, timedelta
+from math import cos, pi
+
+import pytest
+from msgspec.structs import replace
+
+from chaincode.accounts.records import Account, Party
+from chaincode.services.messages import Announce, CallReserve, OpenProgramme
+from chaincode.services.records import EventRef, Service, Terms
+from chaincode.transactive.grid_records import StateLimits, Window
+from market.agents.household import HomeBattery
+from market.agents.store import Source
+from market.grid.operator import list_events, list_promises
+from market.homes.community_solver import compile_solvers
+from market.replay.grid import GridScript, HomeOptIn, Step
+from market.replay.network import network_of, running_network
+from market.replay.own_agents import move_home
+from market.replay.run import replay
+from market.replay.town import open_town
+from market.service.clock import ReplayClock
+from market.service.ledger import running_ledger
+from market.service.town import GRID_OPERATOR
+from market.service.views import open_views
+from market.store.records import Kind
+from market.store.views import Views
+from tests.market.replay.days import JUNE, TARIFF
+
+HOUR_S = 3_600
+FIRST = JUNE + timedelta(days=8)
+"""A Sunday. Baselines need three measured days, so the events are on Thursday, Friday and Saturday."""
+
+HOSTED, AT_HOME, SKIPS, NO_DEVICES, BY_HAND, OUTSIDER = HOMES = [f"home{each:04d}" for each in range(1, 7)]
+FUNDS_NANO, LIMIT_W = 100 * 10**9, 4_500
+PRICE, READY, PENALTY = 600_000, 70_000, 1_100_000
+"""Nano per Wh: 0.60, 0.07 and 1.10 a kWh."""
+
+
+def at(day, hour):
+    return int((FIRST + timedelta(days=day, hours=hour)).timestamp())
+
+
+EVENTS = [  # programme, day, hours of the event, hours in which homes deliver
+    ("evening", 4, range(18, 20), range(18, 20)),
+    ("reserve", 5, range(17, 21), range(19, 20)),
+    ("reserve", 6, range(17, 21), range(18, 19)),
+]
+UNUSUAL_KWH = {
+    (NO_DEVICES, at(4, 18)): 4.0,  # takes back some of what its neighbours deliver
+    (BY_HAND, at(4, 18)): 0.2,  # delivers a part on Thursday, all on Friday, and nothing on Saturday
+    (BY_HAND, at(4, 19)): 0.7,
+    (BY_HAND, at(5, 19)): 0.05,
+    (OUTSIDER, at(5, 19)): 0.0,  # has not opted in
+}
+
+
+def write_street(folder):
+    rows = ["slot_start,home_id,load_kwh,pv_kwh"]
+    for number, home in enumerate(HOMES):
+        for hour in range(24 * 15):
+            now = JUNE + timedelta(hours=hour)
+            use = 0.55 + 0.5 * (now.hour in (18, 19)) + 0.011 * ((hour + number) % 7)
+            sun = 4.0 * max(-cos(2 * pi * (now.hour + 0.5) / 24), 0.0) * (0.9 + 0.05 * (now.day % 3))
+            use = UNUSUAL_KWH.get((home, int(now.timestamp())), use)
+            rows.append(f"{now.isoformat()},m{number},{use:.3f},{sun * (number < 3):.3f}")
+    (folder / "homes.csv").write_text("\n".join(rows) + "\n")
+    (folder / "tariff.yaml").write_text(TARIFF)
+
+
+def ref(number):
+    programme_id, day, hours, _ = EVENTS[number]
+    return EventRef(organisation="town", programme_id=programme_id, start_s=at(day, hours.start))
+
+
+class Script(GridScript):
+    """Also lets a family skip an event."""
+
+    async def _do(self, market, step):
+        if isinstance(step.action, EventRef):
+            await market.member(SKIPS).submit("services:skip", step.action)
+        else:
+            await super()._do(market, step)
+
+
+def script(*, calls_ahead_h):
+    rates = {"price_nano_per_wh": PRICE, "penalty_nano_per_wh": PENALTY, "gate_s": 3 * HOUR_S}
+    terms = {
+        "evening": Terms(service=Service.DEMAND_RESPONSE, **rates),
+        "reserve": Terms(service=Service.RESERVE, ready_nano_per_wh=READY, **rates),
+    }
+    window = Window(start_s=at(1, 0), end_s=at(7, 0), import_w=LIMIT_W)
+    steps = [Step(at(-1, 10), OpenProgramme(programme_id=name, terms=each)) for name, each in terms.items()]
+    steps.append(Step(at(-1, 10), StateLimits(organisation="town", group="all", windows=[window])))
+    for home in HOMES[:-1]:
+        steps += [Step(at(0, 0), HomeOptIn(home, name, 500 if home == BY_HAND else 2_000)) for name in terms]
+    for programme_id, day, hours, _ in EVENTS:
+        announced = Announce(
+            programme_id=programme_id, start_s=at(day, hours.start), duration_s=len(hours) * HOUR_S
+        )
+        steps.append(Step(at(day - 1, 21), announced))
+    steps.append(Step(at(4, 7), ref(0)))
+    for number in (1, 2):
+        _, day, _, called = EVENTS[number]
+        call = CallReserve(event=ref(number), start_s=at(day, called.start), is_test=number == 2)
+        steps.append(Step(at(day, called.start - calls_ahead_h), call))
+    return Script(FUNDS_NANO, steps)
+
+
+def lower_median(values):
+    return sorted(values)[(len(values) - 1) // 2]
+
+
+def reckon(meters, promised_w, fixed_s):
+    """Return each event's earnings and penalties by home, and what was promised and delivered, Wh.
+
+    `meters[home][day][hour]` is in Wh; `promised_w[event][home]` has every invited home.
+    """
+    earned_so_far, found = Counter(), []
+    called = {(day, hour) for _, day, _, hours in EVENTS for hour in hours}
+    for (programme, day, window, hours), promises, when_s in zip(EVENTS, promised_w, fixed_s, strict=True):
+        days = [each for each in range(7) if at(each + 1, 0) <= when_s]
+        is_weekend = {each: (FIRST + timedelta(days=each)).weekday() >= 5 for each in range(7)}
+        like = [each for each in days if is_weekend[each] == is_weekend[day]]
+        days = like if len(like) >= 3 else days
+        assert len(days) >= 3
+        delivered, relief = {}, 0
+        for home, power_w in promises.items():
+            meter = meters[home]
+            mean_import = lower_median([sum(wh for wh in meter[each] if wh > 0) for each in days]) // 24
+            below = 0
+            for hour in hours:
+                usual = lower_median([meter[each][hour] for each in days if (each, hour) not in called])
+                before = [meter[day][hours.start - 1]] if programme == "reserve" else []
+                below += min(usual, mean_import, *before) - meter[day][hour]
+                relief += usual - meter[day][hour]
+            delivered[home] = min(max(below, 0), power_w * len(hours))
+        total, money = sum(delivered.values()), {}
+        for home, power_w in promises.items():
+            missing = power_w * len(hours) - delivered[home]
+            is_kept = 5 * missing <= power_w * len(hours)
+            ready = READY * power_w * len(window) if is_kept and programme == "reserve" else 0
+            earned = (ready + PRICE * delivered[home]) * min(max(relief, 0), total) // total
+            penalty = 0 if is_kept else min(PENALTY * missing, earned_so_far[home, programme] + earned)
+            earned_so_far[home, programme] += earned - penalty
+            money[home] = earned, penalty
+        found.append((money, delivered, min(relief, total)))
+    return found
+
+
+async def on_the_ledger(town):
+    """Return the events, their promises by home, and the grid operator's account."""
+    async with (
+        running_ledger(town, ReplayClock(at(7, 12))) as endpoint,
+        endpoint.client(town.member("auditor")) as client,
+    ):
+        events = [each async for each in list_events(client, "town")]
+        listed = [await list_promises(client, each.ref) for each in events]
+        buyer = await client.evaluate(
+            "accounts:statement", Party(party_id=town.party(GRID_OPERATOR)), Account
+        )
+    return events, [{each.party_id.partition(".")[2]: each for each in row} for row in listed], buyer
+
+
+def open_week(folder, *, network_speed=None):
+    write_street(folder)
+    compile_solvers()  # before a network begins, whose time waits for nobody
+    path, tariff = folder / "town", str(folder / "tariff.yaml")
+    replayed = open_town(
+        path, folder, days=7, tariff=tariff, most_homes=6, network_speed=network_speed, live_balance=True
+    )
+    town, records = replayed.town, replayed.town.records()
+    assert datetime.combine(replayed.first, FIRST.timetz()) == FIRST
+    for home in (HOSTED, AT_HOME, SKIPS):
+        records.change_household(home, battery=HomeBattery(capacity_kwh=13, power_kw=5))
+    move_home(town, records, AT_HOME)
+    silent = town.agent(BY_HAND).key.public_key.spki.hex()  # its agent never runs, so its opt-in stands
+    records.put_households([replace(records.household(BY_HAND), own_agent=silent)])
+    records.close()
+    return replayed
+
+
+def live_week(replayed, *, calls_ahead_h):
+    grid = script(calls_ahead_h=calls_ahead_h)
+    result = asyncio.run(replay(replayed, speed=0, told=lambda *_: None, grid=grid))
+    assert (grid.refused, result.billed) == ([], 7)
+
+
+def check_money(town):
+    """Check what a week has paid, and return the meters' readings."""
+    events, promises, buyer = asyncio.run(on_the_ledger(town))
+    with closing(town.records()) as records:
+        days = [records.readings(at(day, 0), at(day, 1), source=Source.METER)[at(day, 0)] for day in range(7)]
+    assert [(each.ref, each.phase, len(each.calls)) for each in events] == [
+        (ref(number), "settled", min(number, 1)) for number in range(3)
+    ]
+
+    # The right amounts: in each promise, in the buyer's account, and in each home's movements.
+    meters = {home: [day[home].net_wh for day in days] for home in HOMES}
+    promised_w = [{home: each.power_w for home, each in row.items()} for row in promises]
+    reckoned = reckon(meters, promised_w, [each.baselines.fixed_s for each in events])
+    paid = [money for money, _, _ in reckoned]
+    assert [
+        {home: (each.earned_nano, each.penalty_nano) for home, each in row.items()} for row in promises
+    ] == paid
+    net = {home: [money[home][0] - money[home][1] for money in paid if home in money] for home in HOMES}
+    assert (buyer.free_nano, buyer.locked_nano) == (FUNDS_NANO - sum(map(sum, net.values())), 0)
+    with closing(open_views(town)) as database:
+        for home in HOMES:
+            moved = Views(database).movements(town.party(home), 0, 2**40)
+            assert [each.amount_nano for each in moved if each.kind is Kind.SERVICES] == [
+                *filter(None, net[home])
+            ]
+
+    # The right homes. Hosted batteries may decline reserve: the limit counts on their export in those hours.
+    for row, (_, delivered, _), (*_, hours) in zip(promised_w, reckoned, EVENTS, strict=True):
+        assert sorted(row) == HOMES[:-1]
+        assert (row[NO_DEVICES], row[BY_HAND]) == (0, 500)
+        assert row[AT_HOME] >= 500
+        assert all(delivered[home] == row[home] * len(hours) for home in (HOSTED, AT_HOME, SKIPS))
+    assert paid[0][HOSTED][0] > 0
+    assert (promises[0][SKIPS].is_skipped, paid[0][SKIPS]) == (True, (0, 0))
+    earns_and_pays = [tuple(map(bool, money[BY_HAND])) for money in paid]
+    assert earns_and_pays == [(True, True), (True, False), (False, True)]
+    assert 0 < reckoned[0][2] < sum(reckoned[0][1].values())  # Thursday's pay is scaled down
+    return meters
+
+
+def check_limit(meters):
+    flows_wh = [sum(meters[home][day][hour] for home in HOMES) for day in range(1, 7) for hour in range(24)]
+    assert max(flows_wh) <= LIMIT_W + 10  # the homes use 6.5 kW each evening
+
+
+@pytest.mark.long
+def test_a_week_on_solo_pays_the_right_homes_the_right_amounts(tmp_path):
+    replayed = open_week(tmp_path)
+    live_week(replayed, calls_ahead_h=1)
+    check_limit(check_money(replayed.town))
+
+
+@pytest.mark.soak
+@pytest.mark.timeout(3_600)
+def test_a_week_on_four_validators_pays_the_right_homes_the_right_amounts(tmp_path):
+    replayed = open_week(tmp_path, network_speed=900)
+    with running_network(network_of(replayed.town.path), print):
+        live_week(replayed, calls_ahead_h=3)  # an hour takes four seconds
+        check_money(replayed.town)
