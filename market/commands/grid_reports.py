@@ -43,8 +43,8 @@ def status(ledger: LedgerOptions, days: Days = SHOWN_DAYS, as_json: AsJson = Fal
     if found.baselines_s is None:
         typer.echo("no baselines yet: the market's service fixes them at the end of this slot")
     if found.events:
-        columns = ("programme", "start", "min", "phase", "homes", "kW", "asked kWh", "relief kWh", "paid")
-        show_table(columns, [_event_row(desk, each) for each in found.events])
+        names = ("programme", "start", "min", "phase", "homes", "kW", "asked kWh", "relief kWh", "paid")
+        show_table(names, [_event_row(desk, each) for each in found.events])
 
 
 def _overview(desk: Desk, days: int) -> GridOverview:

@@ -6,11 +6,10 @@ clock; moving use into the hours of an event does not raise it.
 """
 
 from collections.abc import Container, Mapping, Sequence
-from datetime import date
+from datetime import date, tzinfo
 from hashlib import sha256
 from statistics import median_low
 from typing import Final
-from zoneinfo import ZoneInfo
 
 from chaincode.api import Record
 from chaincode.services.records import GridEvent
@@ -47,24 +46,24 @@ class Baseline(Record, frozen=True, kw_only=True):
         profiles = (self.workday, self.weekend)
         return reading_digest([wh for each in profiles for wh in (each.import_wh, *each.usual_wh)], self.salt)
 
-    def usual_wh(self, event: GridEvent, zone: ZoneInfo, slots: int) -> list[int]:
+    def usual_wh(self, event: GridEvent, zone: tzinfo, slots: int) -> list[int]:
         """Return what the home usually draws in each slot of an event's day, by the local clock."""
         profile, slot_s = self._profile(event, zone), event.slot_s
         times = (local_time(event.period_start_s + place * slot_s, zone) for place in range(slots))
         return [profile.usual_wh[(each.hour * 3_600 + each.minute * 60) // slot_s] for each in times]
 
-    def baseline_wh(self, event: GridEvent, zone: ZoneInfo, slots: int) -> list[int]:
+    def baseline_wh(self, event: GridEvent, zone: tzinfo, slots: int) -> list[int]:
         """Return the same, capped by the programme's share of the home's mean import."""
         import_wh = self._profile(event, zone).import_wh
         cap_wh = import_wh * event.terms.cap_percent * event.slot_s // (100 * DAY_S)
         return [min(each, cap_wh) for each in self.usual_wh(event, zone, slots)]
 
-    def _profile(self, event: GridEvent, zone: ZoneInfo) -> Profile:
+    def _profile(self, event: GridEvent, zone: tzinfo) -> Profile:
         return self.weekend if local_time(event.start_s, zone).weekday() >= SATURDAY else self.workday
 
 
 def make_baseline(
-    days: Mapping[date, Sequence[int]], *, called: Container[int], zone: ZoneInfo, slot_s: int, salt: str
+    days: Mapping[date, Sequence[int]], *, called: Container[int], zone: tzinfo, slot_s: int, salt: str
 ) -> Baseline | None:
     """Return a home's baseline; None if too few of its days are measured.
 

@@ -82,7 +82,7 @@ async def open_programme(
 
 async def close_programme(client: LedgerClient, programme_id: str) -> None:
     """Close a programme; its announced events go on."""
-    await client.submit("services:close_programme", ProgrammeId(programme_id=programme_id))
+    await client.submit("services:close_programme", ProgrammeId(programme_id=programme_id), dict)
 
 
 async def announce(client: LedgerClient, ref: EventRef, duration_s: int, *, wanted_w: int = 0) -> GridEvent:
@@ -101,7 +101,7 @@ async def announce(client: LedgerClient, ref: EventRef, duration_s: int, *, want
 
 async def cancel(client: LedgerClient, ref: EventRef) -> None:
     """Cancel an event whose gate is open."""
-    await client.submit("services:cancel", ref)
+    await client.submit("services:cancel", ref, dict)
 
 
 async def call(
@@ -150,7 +150,7 @@ async def list_promises(client: LedgerClient, ref: EventRef) -> list[Promise]:
 async def _once(client: LedgerClient, function: str, argument: Record) -> bool:
     """Submit what may have been done before; tell whether it was new."""
     try:
-        await client.submit(function, argument)
+        await client.submit(function, argument, dict)
     except Refused as refusal:
         if refusal.code != AlreadyExists.code:
             raise

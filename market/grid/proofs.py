@@ -1,7 +1,7 @@
 """The proof of an event: what each home has delivered, from its baseline and its measured reading."""
 
 from collections.abc import Mapping, Sequence
-from zoneinfo import ZoneInfo
+from datetime import tzinfo
 
 from chaincode.api.records import split_party
 from chaincode.services import delivery
@@ -15,7 +15,7 @@ def make_proof(
     promises: Sequence[Promise],
     baselines: Mapping[str, Baseline],
     metered_wh: Mapping[str, Sequence[int]],
-    zone: ZoneInfo,
+    zone: tzinfo,
 ) -> Prove:
     """Return an event's proof.
 
@@ -46,6 +46,6 @@ def make_proof(
     return Prove(event=event.ref, deliveries=deliveries, relief_wh=min(max(relief_wh, 0), all_wh))
 
 
-def _below_usual_wh(event: GridEvent, baseline: Baseline, metered_wh: Sequence[int], zone: ZoneInfo) -> int:
+def _below_usual_wh(event: GridEvent, baseline: Baseline, metered_wh: Sequence[int], zone: tzinfo) -> int:
     usual_wh = baseline.usual_wh(event, zone, len(metered_wh))
     return sum(sum(usual_wh[slots]) - sum(metered_wh[slots]) for slots in delivery.slots_of(event))
