@@ -6,7 +6,7 @@ import typer
 
 from chaincode.services.messages import Announce, OpenProgramme, OptIn, ProgrammeId
 from chaincode.services.records import GridEvent, Netting, Service, Terms
-from market.commands import grid_openadr, grid_reports, grid_setup
+from market.commands import grid_limits, grid_openadr, grid_reports, grid_setup
 from market.commands.grid_desk import Desk, ProgrammeName, Start, print_record
 from market.grid import asking, operator
 from market.grid.overview import reserve_at
@@ -228,6 +228,9 @@ app.command("close", rich_help_panel=SERVICES)(with_ledger(close_programme))
 app.command(rich_help_panel=SERVICES)(with_ledger(grid_reports.status))
 app.command(rich_help_panel=SERVICES)(with_ledger(grid_reports.event))
 app.command(rich_help_panel="OpenADR")(with_ledger(grid_openadr.openadr))
+app.command(rich_help_panel="Limits")(with_ledger(grid_limits.group))
+app.command(rich_help_panel="Limits")(with_ledger(grid_limits.limit))
+app.command("limits", rich_help_panel="Limits")(with_ledger(grid_limits.show_limits))
 app.command(rich_help_panel=UTILITY)(grid_setup.enrol)
 app.command(rich_help_panel=UTILITY)(with_ledger(grid_setup.fund))
 app.command(rich_help_panel=UTILITY)(with_ledger(grid_setup.refund))

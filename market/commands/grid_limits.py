@@ -27,7 +27,8 @@ def group(
     name: GroupName,
     ledger: LedgerOptions,
     homes: Annotated[
-        list[str] | None, typer.Argument(help="Names of all its homes on the ledger, such as home0001.")
+        list[str] | None,
+        typer.Argument(help="Names of its homes, such as home0001. Default: none, for --remove."),
     ] = None,
     remove: Annotated[bool, typer.Option("--remove", help="Remove the group and its limits.")] = False,
     as_json: AsJson = False,
@@ -98,7 +99,7 @@ def show_limits(
     ] = None,
     slot_minutes: Annotated[
         int | None,
-        typer.Option(help="Slot length of the market: 15, 30 or 60 minutes. Default: that of market.toml."),
+        typer.Option(help="Slot length of the market, in minutes, such as 15. Default: that of market.toml."),
     ] = None,
     as_json: AsJson = False,
 ) -> None:
