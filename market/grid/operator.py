@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator
 from typing import Final
 
 from chaincode.accounts.errors import InsufficientFunds
-from chaincode.accounts.records import Amount, Party
+from chaincode.accounts.records import Account, Amount, Party
 from chaincode.api import AlreadyExists, NotFound, Record
 from chaincode.api.errors import UnknownFunction
 from chaincode.services.messages import (
@@ -56,24 +56,26 @@ def explain(refusal: Refused) -> str:
 
 async def open_account(client: LedgerClient, party_id: str) -> None:
     """Open a grid operator's account unless it has one; as itself, or as its organisation's registrar."""
-    await _once(client, "accounts:open", Party(party_id=party_id))
+    await _once(client, "accounts:open", Party(party_id=party_id), Account)
 
 
 async def pay_in(bank: LedgerClient, payment: Amount) -> bool:
     """Credit what a grid operator has paid, as the settlement agent; tell whether the reference was new."""
-    return await _once(bank, "accounts:mint", payment)
+    return await _once(bank, "accounts:mint", payment, Account)
 
 
 async def pay_out(bank: LedgerClient, payment: Amount) -> bool:
     """Debit what is paid back to it, as the settlement agent; tell whether the reference was new."""
-    return await _once(bank, "accounts:burn", payment)
+    return await _once(bank, "accounts:burn", payment, Account)
 
 
 async def open_programme(
     client: LedgerClient, organisation: str, programme_id: str, terms: Terms
 ) -> Programme:
     """Open a programme; raise `GridError` if its name is taken by one with other terms."""
-    await _once(client, "services:open_programme", OpenProgramme(programme_id=programme_id, terms=terms))
+    await _once(
+        client, "services:open_programme", OpenProgramme(programme_id=programme_id, terms=terms), Programme
+    )
     for each in (await read_board(client, organisation)).programmes:
         if (each.programme_id, each.terms) == (programme_id, terms):
             return each
@@ -82,7 +84,7 @@ async def open_programme(
 
 async def close_programme(client: LedgerClient, programme_id: str) -> None:
     """Close a programme; its announced events go on."""
-    await client.submit("services:close_programme", ProgrammeId(programme_id=programme_id), dict)
+    await client.submit("services:close_programme", ProgrammeId(programme_id=programme_id), Record)
 
 
 async def announce(client: LedgerClient, ref: EventRef, duration_s: int, *, wanted_w: int = 0) -> GridEvent:
@@ -90,7 +92,7 @@ async def announce(client: LedgerClient, ref: EventRef, duration_s: int, *, want
     request = Announce(
         programme_id=ref.programme_id, start_s=ref.start_s, duration_s=duration_s, wanted_w=wanted_w
     )
-    await _once(client, "services:announce", request)
+    await _once(client, "services:announce", request, GridEvent)
     event = await read_event(client, ref)
     if event.end_s - event.start_s != duration_s:
         raise GridError(
@@ -101,7 +103,7 @@ async def announce(client: LedgerClient, ref: EventRef, duration_s: int, *, want
 
 async def cancel(client: LedgerClient, ref: EventRef) -> None:
     """Cancel an event whose gate is open."""
-    await client.submit("services:cancel", ref, dict)
+    await client.submit("services:cancel", ref, Record)
 
 
 async def call(
@@ -109,7 +111,7 @@ async def call(
 ) -> GridEvent:
     """Call an event's reserve: from the next slot and for as long as it allows, unless both are given."""
     request = CallReserve(event=ref, start_s=start_s, duration_s=duration_s, is_test=is_test)
-    await _once(client, "services:call", request)
+    await _once(client, "services:call", request, GridEvent)
     return await read_event(client, ref)
 
 
@@ -147,10 +149,10 @@ async def list_promises(client: LedgerClient, ref: EventRef) -> list[Promise]:
     return [each async for each in listed]
 
 
-async def _once(client: LedgerClient, function: str, argument: Record) -> bool:
+async def _once(client: LedgerClient, function: str, argument: Record, result: type[Record]) -> bool:
     """Submit what may have been done before; tell whether it was new."""
     try:
-        await client.submit(function, argument, dict)
+        await client.submit(function, argument, result)
     except Refused as refusal:
         if refusal.code != AlreadyExists.code:
             raise
