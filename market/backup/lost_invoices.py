@@ -15,7 +15,7 @@ from market.billing.documents import read_issued
 from market.billing.invoices import IssuedInvoice
 from market.billing.numbering import BANK, ISSUED, Gap
 from market.local_time import local_time
-from market.service.agenda import Duty, agenda
+from market.service.agenda import INCOMPLETE, WAITS, Duty, agenda
 from market.service.invoices import MONTHS
 from market.service.town import Town
 
@@ -87,7 +87,10 @@ def resume(town: Town, last_invoice: int, *, copy: Path | None = None) -> Resume
 def _runs(town: Town, made_at_s: int, now_s: int) -> Iterator[int]:
     """Yield when invoices were due that the backup has not seen to their end."""
     with closing(town.records()) as records:
-        last, waiting = records.last_entry(), records.entries("waits")
+        last, waiting = records.last_entry(), records.entries(WAITS)
+        newest = records.last_of(Duty.INVOICES)
+    if newest is not None and newest.outcome == INCOMPLETE:  # each morning's bills may have completed them
+        yield newest.at_s
     yield from (each.at_s for each in waiting if each.duty is Duty.INVOICES)
     for event in agenda(town.settings, after=(made_at_s, Duty.SLOT) if last is None else last[:2]):
         if event.at_s > now_s:

@@ -8,17 +8,18 @@ from datetime import date
 import pytest
 
 from market.backup.archive import BackupError
-from market.backup.lost_invoices import resume
+from market.backup.lost_invoices import hold, resume
 from market.backup.taking import back_up
 from market.billing.documents import read_issued
 from market.billing.numbering import InvoicesHeld
 from market.portal.people.accounts import Accounts
+from market.service.agenda import INCOMPLETE, Duty, events_of
 from market.service.last_backup import check_backup, note_backup
 from market.service.settings import SettingsError
 from market.service.town import Town
 from tests.market.backup.towns import balance_nano, bank_files, deliver, restored
 from tests.market.service.test_invoices import DAYS, invoices_of
-from tests.market.service.town import FIRST, bill_of, morning_after, opened
+from tests.market.service.town import FIRST, bill_of, morning_after, opened, start_s
 from tests.releases.shell import RELEASES, ask, attempt, run, unpack
 from wattloom import DAY_S
 
@@ -54,6 +55,18 @@ async def test_invoices_are_held_until_it_is_known_that_none_were_sent(lost, tmp
         assert (await invoices_of(market, JULY))[1] == lost.issued
     with pytest.raises(BackupError, match="are not held"):
         resume(town, 0)
+
+
+@pytest.mark.parametrize(
+    ("outcome", "months"), [("done", ()), (INCOMPLETE, ("2024-04", "2024-05", "2024-06"))]
+)
+def test_invoices_that_were_held_back_may_have_been_written_on_any_morning(lost, tmp_path, outcome, months):
+    town, _ = restored(lost.after, tmp_path / "town", last_invoice=2)
+    [invoices] = (each for each in events_of(town.settings, JULY) if each.duty is Duty.INVOICES)
+    with closing(town.records()) as records:
+        records.note(invoices, outcome)
+    gap = hold(town, made_at_s=invoices.at_s + 1, now_s=start_s(date(2024, 8, 2)))
+    assert gap.months_in_doubt == months
 
 
 async def test_invoices_that_were_sent_and_lost_are_neither_numbered_nor_collected_again(lost, tmp_path):
