@@ -104,9 +104,8 @@ def restore(
         if wishes.last_invoice is not None:
             invoices = lost_invoices.resume(town, wishes.last_invoice)
         notes += _erase(town, wishes.erased, local_time(market_s, town.settings.zone).date())
-        (town.keys / "portal.key").unlink(
-            missing_ok=True
-        )  # sessions that were ended since would be good again
+        # Else sessions that were ended since would be good again.
+        (town.keys / "portal.key").unlink(missing_ok=True)
         note_backup(town, made_at_s=facts.made_at_s, last_invoice=facts.last_invoice)
         places.set_databases(scratch / SETTINGS, urls)
         tell("the databases are filled")
@@ -126,9 +125,9 @@ def _filling(folder: Path) -> Iterator[Path]:
     files.make_folder(folder)
     shutil.rmtree(scratch, ignore_errors=True)  # of a restore that was killed
     try:
+        folder.chmod(0o700)  # first: it fails in another user's folder, and databases cannot be unfilled
         scratch.mkdir(mode=0o700)
         yield scratch
-        folder.chmod(0o700)
         _make_durable(scratch)
         for each in sorted(scratch.iterdir(), key=lambda each: each.name == SETTINGS):
             each.rename(folder / each.name)
