@@ -32,7 +32,8 @@ class DatabaseUnusable(WattloomError):
 
 def _shown(url: str) -> str:
     try:
-        return make_url(url).render_as_string(hide_password=True)
+        plain = make_url(url).difference_update_query(["password", "sslpassword"])  # libpq takes these too
+        return plain.render_as_string(hide_password=True)
     except ArgumentError:
         return repr(url.partition("://")[0])
 

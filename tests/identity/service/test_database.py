@@ -89,6 +89,7 @@ def test_what_was_committed_is_there_for_the_next_process(url, database):
         ("nothing", "write sqlite:///PATH"),
         ("sqlite:////nowhere/at/all/identity.db", "unable to open"),
         ("postgresql://u:secret@127.0.0.1:1/x", "127.0.0.1"),
+        ("postgresql://u@127.0.0.1:1/x?password=secret&sslpassword=secret", "127.0.0.1"),
     ],
 )
 def test_a_database_that_cannot_be_used_is_named_without_its_password(url, match):
