@@ -14,12 +14,13 @@ from urllib.parse import urlsplit
 
 from chaincode.governance.messages import Validators
 from chaincode.governance.records import SeatStatus
+from identity.credentials import ClientIdentity
 from identity.parsing import load_certificate, to_seconds
 from market.service.health.moment import Moment, some_of
 from market.service.ledger import endpoint_of
 from network.chain.validators import Flag, address
-from network.client import Client, ClientError, Description
-from wattloom.health import Check, Concern, Part, check_certificates
+from network.client import Client, ClientError, Description, NodeDescription
+from wattloom.health import GB, Check, Concern, Part, State, check_certificates, state_of_disk
 
 PATIENCE_S: Final = 3.0
 NEXT_BLOCK_S, LOOK_AGAIN_S = 4.0, 0.25
@@ -55,6 +56,12 @@ VALIDATORS: Final = Concern(
     "Nobody yet. The ledger stops when a third of its validators or more are down.",
     "Ask the validator's organisation to run `wattloom network status`, and to start its node.",
 )
+DISKS: Final = Concern(
+    Part.LEDGER,
+    "disk",
+    "Nobody yet. A node stops once its disk is full.",
+    "Ask the node's organisation to free space or enlarge the disk.",
+)
 TLS: Final = Concern(
     Part.LEDGER,
     "certificates",
@@ -71,6 +78,7 @@ class Gateway:
     certificate_ends_s: int | None = None
     found: Description | None = None
     lag_s: float = 0.0
+    node: NodeDescription | None = None
 
 
 def check_ledger(moment: Moment) -> Iterator[Check]:
@@ -79,10 +87,14 @@ def check_ledger(moment: Moment) -> Iterator[Check]:
     beat = moment.service if moment.is_served and moment.service and not moment.service.has_ended else None
     if (is_own or town.is_simulated) and (beat is None or not beat.gateways):
         return
-    endpoint = endpoint_of(town)
+    endpoint, auditor = endpoint_of(town), town.member("auditor")
     addresses = beat.gateways if is_own and beat is not None else endpoint.addresses
     with ThreadPoolExecutor(len(addresses)) as pool:
-        gateways = list(pool.map(partial(ask_gateway, endpoint.ca_certificate), addresses))
+        gateways = list(
+            pool.map(
+                partial(ask_gateway, endpoint.ca_certificate, member=None if is_own else auditor), addresses
+            )
+        )
     yield _reach(gateways, is_own=is_own)
     ends_s = {
         f"the TLS certificate of {each.address}": each.certificate_ends_s
@@ -91,13 +103,15 @@ def check_ledger(moment: Moment) -> Iterator[Check]:
     }
     if ends_s:
         yield check_certificates(TLS, ends_s, now_s=moment.now_s)
+    if nodes := [each.node for each in gateways if each.node is not None]:
+        yield _disks(nodes)
     newest = max(gateways, key=lambda each: -1 if each.found is None else each.found.height)
     if newest.found is None or (is_own and town.is_simulated):
         return
     with Client(
         [newest.address],
         ca_certificate=endpoint.ca_certificate,
-        identity=town.member("auditor"),
+        identity=auditor,
         patience_s=PATIENCE_S,
     ) as client:
         timely = list(_time(client, newest.found, newest.lag_s, town.settings.monitoring.block_age_s))
@@ -107,8 +121,8 @@ def check_ledger(moment: Moment) -> Iterator[Check]:
                 yield _validators(client, newest.found.height)
 
 
-def ask_gateway(roots: bytes, gateway: str) -> Gateway:
-    """Ask one gateway, whose TLS roots are `roots` (PEM), for some seconds at most."""
+def ask_gateway(roots: bytes, gateway: str, *, member: ClientIdentity | None = None) -> Gateway:
+    """Ask one gateway, whose TLS roots are `roots` (PEM); a member also hears of its node."""
     try:
         ends_s = _certificate_ends_s(gateway)
     except ConnectionRefusedError:  # a client would go on trying
@@ -116,11 +130,14 @@ def ask_gateway(roots: bytes, gateway: str) -> Gateway:
     except (OSError, ValueError):  # gRPC knows more kinds of addresses
         ends_s = None
     try:
-        with Client([gateway], ca_certificate=roots, patience_s=PATIENCE_S) as client:
-            found = client.describe()
+        with Client([gateway], ca_certificate=roots, identity=member, patience_s=PATIENCE_S) as client:
+            found, node = client.describe(), None
+            lag_s = _lag_s(found)
+            with suppress(ClientError):  # such as for a wrong clock
+                node = None if member is None else client.describe_node()
     except ClientError:
         return Gateway(gateway, ends_s)
-    return Gateway(gateway, ends_s, found, _lag_s(found))
+    return Gateway(gateway, ends_s, found, lag_s, node)
 
 
 def _certificate_ends_s(gateway: str) -> int | None:
@@ -150,6 +167,18 @@ def _reach(gateways: list[Gateway], *, is_own: bool) -> Check:
         return GATEWAYS.warning(f"no answer from {some_of(silent)}; the market uses the others")
     remedy = "The ledger runs inside the service: restart `wattloom market serve`." if is_own else ""
     return GATEWAYS.failing(f"no gateway answers: {some_of(silent)}", remedy=remedy)
+
+
+def _disks(nodes: list[NodeDescription]) -> Check:
+    """Only warn: a node is its own organisation's to mend, and the ledger goes on without it."""
+    full = [
+        f"{each.name} ({each.disk_free_bytes / GB:.1f} GB free)"
+        for each in nodes
+        if state_of_disk(each.disk_free_bytes, each.disk_total_bytes) is not State.OK
+    ]
+    return (
+        DISKS.warning(f"nearly full: {some_of(full)}") if full else DISKS.ok("the gateways' nodes have room")
+    )
 
 
 def _time(client: Client, found: Description, lag_s: float, block_age_s: int) -> Iterator[Check]:

@@ -1,0 +1,179 @@
+import asyncio
+import time
+from contextlib import contextmanager
+from dataclasses import replace
+from datetime import timedelta
+
+import pytest
+
+from identity.certificates import Authority
+from identity.service.folder import ServiceFolder, Settings
+from identity.service.server import IdentityThread
+from market.agents.household import Household
+from market.billing.documents import read_issued
+from market.holds.server import HoldThread
+from market.service.agenda import Duty, events_of
+from market.service.health import ledger
+from market.service.health.checks import town_checks
+from market.service.health.heartbeat import Heartbeat, beating, file_of, write_note
+from market.service.run import run
+from market.service.town import SIMULATED, Town
+from market.service.views import keeping_views
+from network.client import Description
+from tests.market.holds.town import running_town
+from tests.market.service.health.watched import RULES, promtool
+from tests.market.service.test_invoices import CUSTOMERS
+from tests.market.service.town import FIRST, make_town, morning_after, opened, start_s, write_readings
+from tests.network.waiting import wait_for
+from tests.releases.shell import attempt
+from wattloom import DAY_S
+from wattloom.ports import free_ports
+from wattloom.supervision import Supervisor
+
+DAY = timedelta(days=1)
+
+
+def checks_of(town):
+    return {each.key: each for each in town_checks(town)}
+
+
+def with_settings(town, text):
+    with (town.path / "market.toml").open("a") as file:
+        file.write(text)
+    return Town(town.path)
+
+
+@pytest.fixture
+def town(tmp_path):
+    return make_town(tmp_path / "town")
+
+
+def test_the_alert_rules_pass_their_own_tests():
+    promtool("check", "config", RULES / "prometheus.yml")
+    promtool("test", "rules", RULES / "alerts.test.yml")
+
+
+def test_status_fails_after_days_down_and_only_warns_during_a_restart(town):
+    now_s = int(time.time())
+    for beat, exit_code, told in (
+        (Heartbeat(at_s=now_s, has_ended=True), 0, "WARNING market.service: is stopped"),
+        (Heartbeat(at_s=now_s - 10 * DAY_S), 1, "FAILING market.service: has crashed"),
+    ):
+        write_note(file_of(town, "service"), beat)
+        shown = attempt("market status", town.path)
+        assert (shown.exit_code, told in shown.stdout) == (exit_code, True)
+    assert checks_of(town)["market.service"].since_s == now_s - 10 * DAY_S
+    with town.take_duties(print):
+        assert "no sign of life" in checks_of(town)["market.service"].sentence
+        with beating(town, "service", Supervisor()):
+            assert checks_of(town)["market.service"].state == "ok"
+
+
+def test_a_fault_keeps_its_date_and_status_goes_on_without_databases(town, monkeypatch):
+    for name in ("records.db", "views.db", "accounts.db", "run/checks.json"):
+        (town.path / name).parent.mkdir(exist_ok=True)
+        (town.path / name).write_text("damaged" * 1_000)
+    first = checks_of(town)
+    failing = {key for key, each in first.items() if each.state == "failing"}
+    assert failing == {"market.records", "market.views", "portal.accounts"}
+    assert attempt("market status", town.path).exit_code == 1
+    later_s = time.time() + 600
+    monkeypatch.setattr(time, "time", lambda: later_s)
+    assert checks_of(town)["market.records"].since_s == first["market.records"].since_s
+
+
+@pytest.mark.long
+async def test_unbilled_days_and_held_back_invoices_fail_until_their_readings_come(tmp_path):
+    last = FIRST.replace(day=30)
+    homes = [
+        Household(home=home, meter=meter, since=last, until=last)
+        for home, meter in (("ann", "AT1"), ("bob", "AT2"))
+    ]
+    town = make_town(tmp_path / "town", homes, chain_id=SIMULATED)
+    (town.path / "customers.yaml").write_text(CUSTOMERS)
+    async with opened(town) as market, keeping_views(market) as keeper:
+
+        async def morning_of(day):
+            """Do a morning's duties and none before; return the checks."""
+            bills = next(each for each in events_of(market.settings, day) if each.duty is Duty.BILL)
+            market.records.note(replace(bills, duty=Duty.SLOT), "done")
+            await market.clock.wait_until(bills.at_s)
+            await run(market, until_s=bills.at_s)
+            await keeper.caught_up()
+            return await asyncio.to_thread(checks_of, town)
+
+        await morning_after(market, last - 3 * DAY)  # after a stop of three weeks
+        found = await morning_of(last + DAY)
+        assert (found["market.bills"].state, found["market.bills"].sentence) == (
+            "failing",
+            "not billed: 2024-06-30 (2 of 2 homes)",
+        )
+        assert found["market.days"].sentence.startswith("the market was closed on 2024-06-09, ")
+        assert market.records.last_of(Duty.BILL).outcome == "incomplete"
+
+        write_readings(town.inbox / "ann.csv", last, meters=["AT1"])
+        found = await morning_of(last + 5 * DAY)
+        assert found["market.invoices"].state == "failing"
+        assert "bob" in found["market.invoices"].sentence
+        assert found["market.invoices"].since_s == start_s(last + 5 * DAY) + 8 * 3_600
+
+        write_readings(town.inbox / "bob.csv", last, meters=["AT2"])
+        found = await morning_of(last + 6 * DAY)
+        assert {found[f"market.{name}"].state for name in ("bills", "readings", "invoices")} == {"ok"}
+    issued = [(each.number, each.home, each.issued_on) for each in read_issued(town.path / "invoices")]
+    assert issued == [(1, "ann", last + 5 * DAY), (2, "bob", last + 6 * DAY)]
+
+
+@pytest.mark.parametrize(
+    ("blocks", "states"),
+    [
+        ([(7, 60), (7, 60)], {"blocks": "failing"}),
+        ([(7, 60), (8, 60)], {"blocks": "ok", "clock": "failing"}),
+        ([(7, 9_000), (500, 8_000)], {"blocks": "warning"}),
+        ([(7, 60), (8, 0)], {"blocks": "ok", "clock": "ok"}),
+    ],
+    ids=["stands still", "clock ahead", "catches up", "goes on"],
+)
+def test_an_old_block_is_told_from_a_clock_that_is_ahead(monkeypatch, blocks, states):
+    now_s = time.time()
+    monkeypatch.setattr(time, "time", lambda: now_s)
+    monkeypatch.setattr(ledger, "NEXT_BLOCK_S", 0.01 if states == {"blocks": "failing"} else 60)
+    monkeypatch.setattr(ledger, "LOOK_AGAIN_S", 0.001)
+    before, after = (
+        Description("town", b"", "", "", height, int(now_s) - age_s, [], 2, (2,), {})
+        for height, age_s in blocks
+    )
+
+    class Gateway:
+        def describe(self):
+            return after
+
+    assert {each.name: each.state for each in ledger._time(Gateway(), before, blocks[0][1], 30)} == states
+
+
+@contextmanager
+def identity_service(folder, port):
+    since_s = int(time.time()) - 3_600
+    north = Authority.create("north CA", organisation="north", not_before_s=since_s, days=20, path_length=1)
+    with IdentityThread(ServiceFolder.create(folder, north, [], settings=Settings()), metrics_port=port):
+        yield
+
+
+def test_identity_service_and_hold_node_join_the_list(town, tmp_path):
+    identity_port, hold_port = free_ports(2)
+    town = with_settings(town, f"[monitoring]\nidentity_port = {identity_port}\nhold_node_port = {hold_port}")
+
+    def states():
+        return {
+            key: each.state for key, each in checks_of(town).items() if key.startswith(("identity", "holds"))
+        }
+
+    assert states() == {"identity.service": "failing", "holds.service": "failing"}
+    with running_town(tmp_path) as holds, identity_service(tmp_path / "identity", identity_port):
+        node = holds.nodes["north"]
+        with HoldThread(node, metrics_port=hold_port):
+            found = wait_for(lambda: "holds.duties" in (found := states()) and found, "its duties have begun")
+    assert found["identity.certificates"] == "warning"
+    assert {
+        found[f"{part}.{name}"] for part in ("identity", "holds") for name in ("service", "database")
+    } == {"ok"}
