@@ -116,12 +116,13 @@ class Server:
         """Tell listeners of news one by one, the longest waiting first."""
         tasks = cast("Portal", self._app.extensions[EXTENSION]).tasks
         while True:
-            newest = None
-            with tasks.attempt(NEWS):
+            try:
                 newest = await asyncio.to_thread(self._news)
-            if newest is None:
+            except Exception as error:  # noqa: BLE001 - whatever it is, the task goes on
+                tasks.fails(NEWS, error)
                 await asyncio.sleep(LOOK_S)
                 continue
+            tasks.works(NEWS)
             if self._newest not in (None, newest):
                 self._untold.update(dict.fromkeys(self._listeners))
                 self._cached_until_s = time.monotonic() + KEPT_S

@@ -386,7 +386,7 @@ class Records:
     def last_of(self, duty: Duty) -> Entry | None:
         """Return the newest entry of one duty."""
         row = next(iter(self._database.rows(_LAST_ENTRY.where(journal.c.duty == int(duty)))), None)
-        return None if row is None else Entry(row.at_s, duty, *row[2:])
+        return None if row is None else Entry(row.at_s, duty, row.subject_s, row.outcome, row.note)
 
     def entries(self, outcome: str, *, from_s: int = 0) -> list[Entry]:
         """Return the journal's entries of one outcome, the oldest first."""
