@@ -14,7 +14,7 @@ from market.portal.people.accounts import OFFICE
 bp = Blueprint("consent", __name__)
 
 NEED_NO_CONSENT: Final = frozenset(
-    {None, "money", "bill_pdf", "proof", "homes", "console", "account", "sign_in", "description"}
+    {None, "money", "bill_pdf", "proof", "homes", "console", "account", "sign_in", "description", "health"}
 )
 """Blueprints that show bills, or nothing of a home. A new one is closed until it stands here."""
 
@@ -43,7 +43,7 @@ def consents_of(household: Household) -> list[Consent]:
 def lacks_consent() -> bool:
     """Tell whether somebody of the utility looks at a home that shows them its bills alone."""
     account = g.get("account")
-    if account is None or account.role not in OFFICE:
+    if account is None or account.role not in OFFICE or not account.home:
         return False
     household = the_portal().records.household(account.home)
     return household is not None and not household.allows(Purpose.SUPPORT)
