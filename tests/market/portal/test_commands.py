@@ -1,3 +1,4 @@
+import json
 import os
 import re
 import signal
@@ -8,6 +9,7 @@ from urllib.request import urlopen
 import pytest
 
 from market.service.town import Town
+from tests.releases.shell import attempt
 from wattloom.ports import free_ports
 
 
@@ -69,11 +71,16 @@ def test_the_demo_prints_where_to_sign_in_and_leaves_nothing_when_stopped(tmp_pa
     environment = os.environ | {"TMPDIR": str(tmp_path)}
     with subprocess.Popen(program, stderr=subprocess.PIPE, text=True, env=environment) as demo:
         try:
-            assert any("sign in as anna" in line for line in demo.stderr)
+            said = []
+            assert any(said.append(line) or "sign in as anna" in line for line in demo.stderr)
+            assert not [line for line in said if line.startswith("{")]
             assert any("sign in as staff" in line for line in demo.stderr)
             with urlopen(f"http://localhost:{port}/sign-in") as page:
                 assert "Sign in" in page.read().decode()
-            assert list(tmp_path.glob("wattloom-*/town"))
+            [folder] = tmp_path.glob("wattloom-*/town")
+            told = json.loads(attempt("market status --json", folder).stdout)
+            assert told["service"] == "runs"
+            assert [each for each in told["checks"] if each["state"] == "failing"] == []
             demo.send_signal(number)
             assert "Traceback" not in demo.stderr.read()
             assert (demo.wait(), list(tmp_path.iterdir())) == (0, [])
