@@ -68,7 +68,7 @@ def field_text(name: str, value: object) -> str:
     """Return a field's value in the unit that people use, exactly; its name tells the ledger's unit."""
     if isinstance(value, str):
         return plain(value)
-    if type(value) is not int:
+    if type(value) is not int or value.bit_length() > 64:  # a refused transaction may hold any number
         return msgspec.json.encode(value).decode()
     if name == "rho_nano":  # a penalty, and no money
         return str(value)

@@ -21,7 +21,7 @@ from market.portal.console import explorer
 from market.portal.console.blocks import verdict_on
 from market.portal.console.ledger import index_blocks, read_ledger
 from market.portal.console.proposals import effect_of
-from market.portal.console.words import decoded
+from market.portal.console.words import decoded, field_text
 from market.portal.context import Portal
 from market.portal.people.accounts import Accounts, Role
 from market.portal.people.visits import KEPT_S, Visit
@@ -207,6 +207,10 @@ def test_arrays_are_unpacked_and_other_bytes_stay_text():
     }
     assert decoded(b"\xff<b>") == "\ufffd<b>"
     assert decoded(b"[" * 5_000 + b"]" * 5_000).startswith("[[")
+
+
+def test_a_number_that_no_record_can_hold_is_shown_as_it_is():
+    assert field_text("amount_nano", decoded(b"-1" + b"0" * 40)) == "-1" + "0" * 40
 
 
 def test_members_and_their_debts_are_listed(console):
