@@ -11,6 +11,7 @@ from market.portal.app import create_app
 from market.portal.console.ledger import index_blocks
 from market.portal.context import Portal
 from market.portal.people.accounts import Accounts, Role
+from market.service.health.checks import town_checks
 from market.service.ledger import endpoint_of
 from market.service.town import Town
 from market.service.views import open_views
@@ -24,6 +25,7 @@ from tests.market.portal.conftest import patient_portal, with_ledger
 from tests.market.portal.test_console import signed_in
 from tests.network.waiting import wait_for
 from tests.releases.shell import RELEASES, run, unpack
+from wattloom.health import State
 
 pytestmark = pytest.mark.long
 
@@ -54,7 +56,9 @@ def town_on_network(folder):
         processes.stop(network.nodes())
 
 
-def test_the_console_names_a_validator_that_is_down_and_its_command_votes(engine_program, tmp_path):
+def test_the_console_names_a_validator_that_is_down_and_its_command_votes(
+    engine_program, tmp_path, monkeypatch
+):
     with town_on_network(tmp_path) as (network, portal):
         staff = signed_in(create_app(portal), portal, Role.STAFF)
         gateways = staff.get("/console/network.json").json["gateways"]
@@ -63,6 +67,14 @@ def test_the_console_names_a_validator_that_is_down_and_its_command_votes(engine
         endpoint = portal.ledger()
         with Client(endpoint.addresses, ca_certificate=endpoint.ca_certificate) as stranger:
             assert stranger.describe_node() is None
+
+        def warns_of_disks():
+            found = [each for each in town_checks(portal.town) if each.key == "ledger.disk"]
+            return any(each.state is State.WARNING and "east-1" in each.sentence for each in found)
+
+        with monkeypatch.context() as patch:  # the nodes share this machine's disk, which no test may fill
+            patch.setattr("market.service.health.ledger.state_of_disk", lambda *_: State.FAILING)
+            wait_for(warns_of_disks, "another organisation's full disk is a warning")
 
         [proposal] = wait_for(lambda: staff.get("/console.json").json["proposals"], "the proposal waits")
         run(shlex.join(shlex.split(proposal["commands"][0])[1:]).replace("NETWORK", str(network.path)))
