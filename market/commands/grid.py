@@ -13,7 +13,7 @@ from market.grid.overview import reserve_at
 from market.units import NANO, WH_PER_KWH
 from network.client import AsyncClient
 from network.ledger_options import LedgerOptions, with_ledger
-from wattloom.terminal import AsJson, fail, warn
+from wattloom.terminal import AsJson, Commands, fail, warn
 
 USUAL: Final = Terms(service=Service.RESERVE, price_nano_per_wh=0, penalty_nano_per_wh=0)
 MOST_MINUTES: Final = 25 * 60
@@ -215,26 +215,32 @@ def skip(name: ProgrammeName, start: Start, ledger: LedgerOptions) -> None:
     typer.echo(f"the home skips {name} from {desk.time(ref.start_s)}")
 
 
-app = typer.Typer(
-    no_args_is_help=True,
+app = Commands(
+    "grid",
     help="Buy demand response and reserve from homes, and state limits, as a grid operator.",
+    panels={
+        "Limits": ("group", "limit", "limits"),
+        "Demand response and reserve": ("open", "announce", "call", "cancel", "close", "status", "event"),
+        "OpenADR": ("openadr",),
+        "For the utility": ("enrol", "fund", "refund", "audit"),
+        "For a home": ("opt-in", "opt-out", "skip"),
+    },
 )
-SERVICES, UTILITY, HOME = "Demand response and reserve", "For the utility", "For a home"
-app.command("open", rich_help_panel=SERVICES)(with_ledger(open_programme))
-app.command(rich_help_panel=SERVICES)(with_ledger(announce))
-app.command(rich_help_panel=SERVICES)(with_ledger(call))
-app.command(rich_help_panel=SERVICES)(with_ledger(cancel))
-app.command("close", rich_help_panel=SERVICES)(with_ledger(close_programme))
-app.command(rich_help_panel=SERVICES)(with_ledger(grid_reports.status))
-app.command(rich_help_panel=SERVICES)(with_ledger(grid_reports.event))
-app.command(rich_help_panel="OpenADR")(with_ledger(grid_openadr.openadr))
-app.command(rich_help_panel="Limits")(with_ledger(grid_limits.group))
-app.command(rich_help_panel="Limits")(with_ledger(grid_limits.limit))
-app.command("limits", rich_help_panel="Limits")(with_ledger(grid_limits.show_limits))
-app.command(rich_help_panel=UTILITY)(grid_setup.enrol)
-app.command(rich_help_panel=UTILITY)(with_ledger(grid_setup.fund))
-app.command(rich_help_panel=UTILITY)(with_ledger(grid_setup.refund))
-app.command(rich_help_panel=UTILITY)(with_ledger(grid_reports.audit))
-app.command(rich_help_panel=HOME)(with_ledger(opt_in))
-app.command(rich_help_panel=HOME)(with_ledger(opt_out))
-app.command(rich_help_panel=HOME)(with_ledger(skip))
+app.command("open")(with_ledger(open_programme))
+app.command()(with_ledger(announce))
+app.command()(with_ledger(call))
+app.command()(with_ledger(cancel))
+app.command("close")(with_ledger(close_programme))
+app.command()(with_ledger(grid_reports.status))
+app.command()(with_ledger(grid_reports.event))
+app.command()(with_ledger(grid_openadr.openadr))
+app.command()(with_ledger(grid_limits.group))
+app.command()(with_ledger(grid_limits.limit))
+app.command("limits")(with_ledger(grid_limits.show_limits))
+app.command()(grid_setup.enrol)
+app.command()(with_ledger(grid_setup.fund))
+app.command()(with_ledger(grid_setup.refund))
+app.command()(with_ledger(grid_reports.audit))
+app.command()(with_ledger(opt_in))
+app.command()(with_ledger(opt_out))
+app.command()(with_ledger(skip))
