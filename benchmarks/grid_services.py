@@ -177,7 +177,7 @@ def of_homes(lived: Lived, without: Lived) -> list[dict[str, object]]:
         ]
         paid = sum(each.paid_nano for each in own) / NANO
         with_it, without_it = (
-            float(each.result.paid[row] + each.result.wear[row]) for each in (lived, without)
+            float((each.result.paid + each.result.wear)[row]) for each in (lived, without)
         )
         found.append(
             {

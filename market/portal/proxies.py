@@ -26,7 +26,9 @@ class ProxySettingError(WattloomError):
 
 def origin_of(url: str) -> str:
     """Return a URL as browsers write its origin (RFC 6454, 6.2); raise `ProxySettingError`."""
-    wrong = f"--url {url}: write the scheme, a host name and perhaps a port, such as https://energy.example.org"
+    wrong = (
+        f"--url {url}: write the scheme, a host name and perhaps a port, such as https://energy.example.org"
+    )
     try:
         parts = urlsplit(url)
         host, port = (parts.hostname or "").encode("idna").decode(), parts.port

@@ -34,7 +34,9 @@ async def kept_limits(market: Market, first: date, days: int) -> KeptLimits:
     found = KeptLimits()
     for slots in (market.slots_of(first + timedelta(days=more)) for more in range(days)):
         stated = await read_limits(market.utility, market.settings.organisation, slots)
-        meters = market.records.readings(slots.start, slots.start + 1, source=Source.METER).get(slots.start, {})
+        meters = market.records.readings(slots.start, slots.start + 1, source=Source.METER).get(
+            slots.start, {}
+        )
         for group in (each.limits for each in stated.groups):
             inside = [
                 whole_day(reading, len(slots)).net_wh
@@ -42,7 +44,9 @@ async def kept_limits(market: Market, first: date, days: int) -> KeptLimits:
                 if group.group == ALL or market.town.party(home) in group.homes
             ]
             flow_wh = np.sum([[0] * len(slots), *inside], axis=0)
-            imports, exports = np.array([group.import_wh, group.export_wh], dtype=np.float64)  # None: no number
+            imports, exports = np.array(
+                [group.import_wh, group.export_wh], dtype=np.float64
+            )  # None: no number
             beyond_wh = np.fmax(flow_wh - imports, -flow_wh - exports)
             beyond_wh = beyond_wh[~np.isnan(beyond_wh)]
             found = KeptLimits(

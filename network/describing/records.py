@@ -46,11 +46,9 @@ def struct_of(record: Any) -> inspect.StructType:  # noqa: ANN401 - whatever a f
 
 def reached_from(kinds: Iterable[Any]) -> list[type]:
     """Return every record that the given types lead to, by name."""
-    found: dict[str, type] = {}
-    for kind in kinds:
-        for record in _walk(inspect.type_info(kind)):
-            found.setdefault(record.__name__, record)
-    return [found[name] for name in sorted(found) if name != "Page"]
+    found = {record for kind in kinds for record in _walk(inspect.type_info(kind))}
+    named = (each for each in found if each.__name__ != "Page")
+    return sorted(named, key=lambda each: (each.__name__, each.__module__))
 
 
 @dataclass(frozen=True, slots=True)

@@ -2,17 +2,16 @@
 
 from collections.abc import Iterator
 from functools import cache
-from typing import Any, Final
+from typing import Final
 
 from chaincode.api.contract import Contract, Function
 from chaincode.installed import CONTRACTS
 from network.describing import docstrings
 from network.describing.docstrings import Docstring
-from network.describing.records import reached_from
 from reference.events import events_of
 from reference.markdown import anchor, code, header, page, table
 from reference.reasons import reason_table
-from reference.records import WRITER, section
+from reference.records import WRITER, all_records, section
 from reference.refusals import refusal_table, refusals_of
 
 INTRODUCTION: Final = """\
@@ -119,15 +118,8 @@ def _refusals() -> Iterator[str]:
 
 def _records() -> Iterator[str]:
     yield from ("## Records", "")
-    for record in reached_from(_kinds()):
+    for record in all_records():
         yield from section(record)
-
-
-def _kinds() -> Iterator[Any]:
-    for contract in CONTRACTS.values():
-        for function in contract.functions.values():
-            yield from filter(None, (function.argument, function.result))
-        yield from (payload for _, payload in events_of(contract.name))
 
 
 @cache

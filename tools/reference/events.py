@@ -4,6 +4,7 @@ import ast
 from collections.abc import Iterator
 from importlib import import_module
 from pathlib import Path
+from typing import get_type_hints
 
 
 def events_of(contract: str) -> list[tuple[str, type]]:
@@ -14,12 +15,13 @@ def events_of(contract: str) -> list[tuple[str, type]]:
     for file in (file for files in modules for file in sorted(files)):
         module = import_module(f"{package.__name__}.{file.stem}")
         for name, payload in _emitted(ast.parse(file.read_text("utf-8"))):
-            found[name] = vars(module)[payload]
+            made = vars(module)[payload]
+            found[name] = made if isinstance(made, type) else get_type_hints(made)["return"]
     return sorted(found.items(), key=lambda event: event[0])
 
 
 def _emitted(tree: ast.Module) -> Iterator[tuple[str, str]]:
-    """Yield names and payload types; the payload is built in the call, in a variable, or the argument."""
+    """Yield names, and the type of each payload or the function that returns it."""
     for function in (node for node in ast.walk(tree) if isinstance(node, ast.FunctionDef)):
         for node in ast.walk(function):
             match node:
@@ -42,7 +44,17 @@ def _types_in(function: ast.FunctionDef) -> dict[str, str]:
     }
     for node in ast.walk(function):
         match node:
-            case ast.Assign(targets=[ast.Name(id=variable)], value=ast.Call(func=ast.Name(id=record))):
+            case ast.Assign(
+                targets=[ast.Name(id=variable)],
+                value=ast.Call(func=ast.Name(id="replace"), args=[ast.Name(id=other)]),
+            ):
+                if other in types:
+                    types[variable] = types[other]
+            case ast.Assign(
+                targets=[ast.Name(id=variable)],
+                value=ast.Call(func=ast.Name(id=record))
+                | ast.Call(func=ast.Attribute(attr="get" | "find"), args=[_, ast.Name(id=record)]),
+            ):
                 types[variable] = record
             case ast.AnnAssign(target=ast.Name(id=variable), annotation=ast.Name(id=record)):
                 types[variable] = record
