@@ -191,7 +191,7 @@ def plan_slot(
     nothing = np.zeros(ahead.load_kwh.shape, dtype=np.int64)
     exchange = exchange or Exchange(nothing, nothing)
     aims_wh, tariffs = exchange.aims_wh, ledger.tariffs(ahead.homes, starts)
-    envelopes = exchange.envelopes or Envelopes.wide(*nothing.shape)
+    envelopes = exchange.envelopes or Envelopes.wide(len(agents), len(starts))
     pledges = pledges or [[] for _ in agents]
     duties = _duties(agents, pledges, ahead, starts)
     found = plan_on(

@@ -76,7 +76,7 @@ def plan_on(
     ]
     homes: dict[int, Home] = {}
     aims_wh, duties = trades_wh.copy(), duties or [None] * len(households)
-    envelopes = envelopes or Envelopes.wide(*aims_wh.shape)
+    envelopes = envelopes or Envelopes.wide(len(households), slots)
     for row in (row for row, each in enumerate(households) if each.is_flexible):
         envelope, duty = envelopes.of(row), duties[row]
         if duty is not None:

@@ -60,7 +60,7 @@ def weigh(
     sun_kwh = ahead.sun_kwh * np.select([during, is_before], [LESS_SUN, LESS_SUN_BEFORE], 1.0)
     usual_wh, careful_wh = WH_PER_KWH * (ahead.load_kwh - ahead.sun_kwh), WH_PER_KWH * (load_kwh - sun_kwh)
     tariffs, aims_wh = ledger.tariffs(ahead.homes, starts), exchange.aims_wh
-    envelopes = exchange.envelopes or Envelopes.wide(*aims_wh.shape)
+    envelopes = exchange.envelopes or Envelopes.wide(len(cases), len(starts))
 
     def trial(row: int, pledge: Pledge) -> _Trial:
         pledges = [*cases[row].others, pledge]

@@ -83,7 +83,9 @@ def portal(
     Run it beside `wattloom market serve`.
     """
     from market.portal.proxies import THIS_MACHINE, origin_of, proxy_network
+    from wattloom import logs
 
+    logs.configure()
     origin, proxies = url and origin_of(url), [proxy_network(each) for each in trusted_proxy or ()]
     host, _, port = address.rpartition(":")
     if origin.startswith("https:") and not proxies and host.strip("[]") not in (*THIS_MACHINE, "localhost"):
