@@ -14,12 +14,13 @@ from urllib.parse import urlsplit
 
 from chaincode.governance.messages import Validators
 from chaincode.governance.records import SeatStatus
+from chaincode.registry.errors import ClientRevoked, PartyBound
 from identity.credentials import ClientIdentity
 from identity.parsing import load_certificate, to_seconds
 from market.service.health.moment import Moment, some_of
 from market.service.ledger import endpoint_of
 from network.chain.validators import Flag, address
-from network.client import Client, ClientError, Description, NodeDescription
+from network.client import Client, ClientError, Description, NodeDescription, Refused
 from wattloom.health import GB, Check, Concern, Part, State, check_certificates, state_of_disk
 
 PATIENCE_S: Final = 3.0
@@ -49,6 +50,13 @@ CLOCK: Final = Concern(
     "clock",
     "All homes: the ledger refuses transactions that are signed for another time, and gates close unnoticed.",
     "Synchronise this machine's clock (`timedatectl set-ntp true`). If it is right, the validators' are not.",
+)
+LOCKED_OUT: Final = Concern(
+    Part.MARKET,
+    "locked_out",
+    "All homes that this folder serves: it can write no bill and no invoice.",
+    "If a backup of this market was restored elsewhere, stop this copy and run that one. To keep this one "
+    "instead, stop both, and run `wattloom market renew-keys` here.",
 )
 VALIDATORS: Final = Concern(
     Part.LEDGER,
@@ -108,15 +116,13 @@ def check_ledger(moment: Moment) -> Iterator[Check]:
     newest = max(gateways, key=lambda each: -1 if each.found is None else each.found.height)
     if newest.found is None or (is_own and town.is_simulated):
         return
-    with Client(
-        [newest.address],
-        ca_certificate=endpoint.ca_certificate,
-        identity=auditor,
-        patience_s=PATIENCE_S,
-    ) as client:
+    connect = partial(Client, [newest.address], ca_certificate=endpoint.ca_certificate, patience_s=PATIENCE_S)
+    with connect(identity=auditor) as client:
         timely = list(_time(client, newest.found, newest.lag_s, town.settings.monitoring.block_age_s))
         yield from timely
         if not is_own:
+            with connect(identity=town.member("utility")) as utility:
+                yield from _locked_out(utility)
             with suppress(ClientError):  # a wrong clock or a lost gateway, of which the others tell
                 yield _validators(client, newest.found.height)
 
@@ -210,6 +216,19 @@ def _next_block(client: Client, before: Description) -> Description | None:
             if (found := client.describe()).height > before.height:
                 return found
     return None
+
+
+def _locked_out(utility: Client) -> Iterator[Check]:
+    """Tell if the ledger no longer takes this folder's certificates, as after a restore elsewhere."""
+    try:
+        utility.evaluate("governance:read_validators", None, Validators)
+    except Refused as refused:
+        if refused.code in (PartyBound.code, ClientRevoked.code):
+            yield LOCKED_OUT.failing(
+                "the ledger refuses this folder's certificates: others have replaced them"
+            )
+    except ClientError:  # a lost gateway, of which another check tells
+        return
 
 
 def _validators(client: Client, height: int) -> Check:

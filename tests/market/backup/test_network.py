@@ -1,7 +1,9 @@
 """A market on a network is restored from a backup that the ledger has long left behind."""
 
 import asyncio
+import time
 from datetime import date, timedelta
+from types import SimpleNamespace
 
 import pytest
 
@@ -10,7 +12,8 @@ from market.backup.archive import BackupError
 from market.backup.lost_invoices import resume
 from market.backup.restoring import Wishes, restore
 from market.backup.taking import back_up
-from market.service.clock import ReplayClock
+from market.service.clock import LiveClock, ReplayClock
+from market.service.health.checks import town_checks
 from market.service.opening import open_days
 from market.service.renewal import Outcome, renew_keys
 from market.service.spot_prices import set_prices
@@ -31,6 +34,7 @@ from tests.market.replay.days import TARIFF
 from tests.market.service import test_spot_prices as spot
 from tests.market.service.test_invoices import DAYS, invoices_of
 from tests.market.service.town import OPENS, bill_of, morning_after, start_s
+from tests.releases.shell import run
 
 pytestmark = pytest.mark.long
 
@@ -80,6 +84,27 @@ async def test_it_locks_the_old_machine_out_catches_up_and_pays_nothing_twice(tm
             assert (await invoices_of(market, date(2024, 8, 5)))[0] == "no invoices: nothing is new"
             assert [await balance_nano(market, home) for home in ("ann", "bob")] == balances
         assert bank_files(new) == bank_files(old)
+
+
+def test_the_checks_of_a_copy_that_is_locked_out_say_so_and_its_remedy_works(tmp_path):
+    def locked_out(*towns):
+        found = [{each.key: each.state for each in town_checks(town)} for town in towns]
+        return [each.get("market.locked_out") == "failing" for each in found]
+
+    async def start_once(town):  # an officer is bound to its certificate by its first transaction
+        async with connected(town, LiveClock()):
+            pass
+
+    with town_on_a_network(tmp_path, SimpleNamespace(ns=time.time_ns), []) as (old, _):
+        asyncio.run(start_once(old))
+        file = back_up(old, tmp_path).file
+        assert locked_out(old) == [False]
+        for name in ("first", "second"):
+            restore(file, tmp_path / name, Wishes())
+        first, second = Town(tmp_path / "first"), Town(tmp_path / "second")
+        assert locked_out(old, first, second) == [True, True, False]
+        run("market renew-keys", first.path)
+        assert locked_out(first, second) == [False, True]
 
 
 async def test_it_learns_of_homes_keys_and_a_tariff_that_came_after_the_backup(tmp_path):
