@@ -4,6 +4,7 @@ import io
 import re
 import shlex
 import sqlite3
+import time
 from contextlib import ExitStack, closing
 from dataclasses import replace
 from datetime import timedelta
@@ -253,6 +254,14 @@ def test_a_members_text_stays_text_in_pages_and_exports(console):
     assert console.auditor.get("/console/proposals.json").json["open"][0]["text"] == HOSTILE
     text = rows_of(console.auditor.get("/console/proposals.csv"))[0]["text"]
     assert text.startswith("'=HYPERLINK(\"x\");'@SUM(1) <script>")
+
+
+@pytest.mark.parametrize(("role", "home"), [(Role.STAFF, ""), (Role.HOME, "ann")])
+def test_an_invitation_speaks_of_a_home_to_homes_alone(app, portal, role, home):
+    token = portal.accounts.invite(role, home, now_s=int(time.time()))
+    page = app.test_client().get(f"/welcome/{token}").text
+    assert 'name="password"' in page
+    assert ("Choose how you sign in" in page) == bool(home)
 
 
 def test_the_console_is_closed_to_homes_and_strangers(console):
