@@ -152,6 +152,9 @@ def require_room(folder: Path, needed_bytes: int) -> None:
 
 @contextmanager
 def _opened(file: Path) -> Iterator[tuple[gzip.GzipFile, tarfile.TarFile]]:
+    if file.is_dir():
+        newest = max(file.glob("*.tar.gz"), default=None)
+        raise BackupError(f"{file}: is a folder; name one backup{f', such as {newest}' if newest else ''}")
     try:
         with gzip.open(file) as stream, tarfile.open(fileobj=stream, mode="r|") as archive:
             yield stream, archive

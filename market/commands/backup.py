@@ -97,6 +97,8 @@ def verify_backup(
     with show_progress() as shown:
         facts = verify(file, replay=replay, tell=shown.show)
     show_facts({"whole": True, **_shown(facts)}, as_json=as_json)
+    if replay and not facts.is_solo:
+        warn("--replay: no block was executed, for they are on the network; see `wattloom ledger verify`")
 
 
 def _database(name: str) -> str:

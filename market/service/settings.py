@@ -279,9 +279,13 @@ def read_settings(file: Path) -> MarketSettings:
     try:
         return parse_settings(file.read_bytes(), file)
     except OSError as error:
-        raise SettingsError(
-            f"{file}: cannot be read ({error.strerror}); make a market with `wattloom market init`"
-        ) from error
+        remedy = (
+            "run this as the user who owns the market's folder"
+            if isinstance(error, PermissionError)
+            else "name the market's folder. Bring a lost one back with `wattloom market restore`, or make a "
+            "market with `wattloom market init`"
+        )
+        raise SettingsError(f"{file}: cannot be read ({error.strerror}); {remedy}") from error
 
 
 def parse_settings(text: bytes, file: Path) -> MarketSettings:

@@ -67,6 +67,8 @@ def status(folder: Folder, as_json: AsJson = False) -> None:
     else:
         journal = facts.pop("journal")
         del facts["meter_files"], facts["meter_files_with_notes"], facts["failing"]
+        if (height := facts.pop("ledger_height")) is not None:  # the read model passes over empty blocks
+            facts["last_change"] = f"in block {height}, as far as the service has read"
         show_facts({name: value for name, value in facts.items() if value is not None}, as_json=False)
         if journal:
             show_table(("due", "duty", "outcome", "note"), [tuple(entry.values()) for entry in journal])

@@ -221,7 +221,9 @@ def _answered() -> Iterator[None]:
     try:
         yield
     except Refused as refused:
-        fail(f"refused: {refused}", exit_code=1)
+        unknown_number = refused.code == "NOT_FOUND" and "governance:proposal/" in str(refused)
+        remedy = "; `wattloom network proposals` lists their numbers" if unknown_number else ""
+        fail(f"refused: {refused}{remedy}", exit_code=1)
     except CommitUnknown as unknown:
         fail(f"{unknown}; look for it with `wattloom network proposals`", exit_code=1)
     except ClientError as error:

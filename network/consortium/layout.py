@@ -212,7 +212,10 @@ class NetworkFolder:
             )
         if (path / "validator_key.json").is_file():
             raise FolderError(f"{path} holds a solo ledger: its commands are those of `wattloom ledger`")
-        raise FolderError(f"{path} holds no network: make one with `wattloom network init`")
+        raise FolderError(
+            f"{path} holds no network: name the folder that has genesis.json and `nodes` in it. A new one "
+            "begins with `wattloom network prepare`, or for a trial with `wattloom network init`"
+        )
 
     def genesis(self) -> Genesis:
         """Read the genesis document."""

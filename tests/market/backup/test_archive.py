@@ -88,6 +88,20 @@ def test_a_backup_of_a_later_release_is_refused(lost, tmp_path):
         verify(file)
 
 
+def test_the_folder_of_backups_in_place_of_one_leads_to_the_newest(tmp_path):
+    for day in (24, 25):
+        (tmp_path / f"town-202612{day}T030000Z.tar.gz").touch()
+    for done in (attempt("market verify-backup", tmp_path), attempt("market restore", tmp_path, "new")):
+        assert done.exit_code == 2
+        assert f"name one backup, such as {tmp_path}/town-20261225T030000Z.tar.gz" in done.output
+
+
+def test_who_has_lost_a_markets_folder_is_led_to_its_backup(tmp_path):
+    done = attempt("market status", tmp_path / "town")
+    assert done.exit_code == 2
+    assert "`wattloom market restore`" in done.output
+
+
 def test_a_backup_goes_to_a_new_file_outside_the_market(tmp_path):
     town = june_town(tmp_path / "town")
     (tmp_path / "old.tar.gz").write_text("precious")

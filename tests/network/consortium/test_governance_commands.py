@@ -184,7 +184,7 @@ def test_the_ledger_s_refusal_is_told_with_its_code_and_a_sentence(five, propose
     vote(five, number, "a")
     for command, words in (
         (["vote", five.path, number, "--as", "a"], ["ALREADY_VOTED", "final"]),
-        (["vote", five.path, 999, "--as", "a"], ["NOT_FOUND", "999"]),
+        (["vote", five.path, 999, "--as", "a"], ["NOT_FOUND", "999", "network proposals"]),
     ):
         assert_mistake(run(*command), "refused", *words, status=1)
     soon = json.dumps({"type": "upgrade", "version": NEWEST_RULES + 1, "from_height": 1})
@@ -228,7 +228,7 @@ def test_other_wrong_input_is_told(made, tmp_path):
         (["vote", made.path, "one", "--as", "a"], ["number", "int"]),
         (["vote", made.path, 1], ["--as"]),
         (["vote", made.path, 1, "--as", "nobody"], ["nobody"]),
-        (["proposals", tmp_path], ["wattloom network init"]),
+        (["proposals", tmp_path], ["name the folder", "wattloom network init"]),
         (["readiness", made.path, "--rules", 0], ["--rules"]),
     ):
         assert_mistake(run(*command, stdin=action), *words)
