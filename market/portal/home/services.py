@@ -107,7 +107,7 @@ def choose() -> ResponseReturnValue:
     return _send(Call("services:opt_in", opt_in), title) or _done("joined")
 
 
-@bp.post("/home/services/skip")
+@bp.post("/home/skip-event")
 def skip() -> ResponseReturnValue:
     """Skip an event for good."""
     portal, home, event = the_portal(), own_household().home, named_pledge(_known().pledges).event

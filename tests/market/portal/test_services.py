@@ -70,8 +70,8 @@ def test_a_family_opts_in_sees_why_skips_an_event_and_leaves(portal, sign_in, an
         assert "Your home promises 1.5" in text
         assert "Your battery holds back 3.2" in text
     named = {"event": f"evening/{pledge.event.start_s}"}
-    assert sign_in("home0002").post(f"{PAGE}/skip", data=named).status_code == 404
-    assert "You skip this event" in family.post(f"{PAGE}/skip", data=named, follow_redirects=True).text
+    assert sign_in("home0002").post("/home/skip-event", data=named).status_code == 404
+    assert "You skip this event" in family.post("/home/skip-event", data=named, follow_redirects=True).text
     assert "You skip this event" in family.get("/today").text
     family.post(PAGE, data=JOIN | {"choice": "leave"})
     found = family.get(f"{PAGE}.json").json
