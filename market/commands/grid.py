@@ -18,6 +18,11 @@ from wattloom.terminal import AsJson, Commands, fail, warn
 USUAL: Final = Terms(service=Service.RESERVE, price_nano_per_wh=0, penalty_nano_per_wh=0)
 MOST_MINUTES: Final = 25 * 60
 WEEK_MINUTES: Final = 7 * 24 * 60
+HIGH_PER_KWH, HIGH_PER_KW_H = 5, 1
+"""Prices from here on were more likely meant as cents."""
+
+MOST_HOME_KW: Final = 499
+"""The smallest usual promise is 500 W, so more was meant as watts."""
 
 
 def open_programme(
@@ -107,6 +112,15 @@ def open_programme(
     desk = Desk.of(ledger)
     opened = desk.run(lambda client: operator.open_programme(client, desk.organisation, name, terms))
     print_record(opened, f"{name} is open: homes of {desk.organisation} can opt in", as_json=as_json)
+    for option, nano_per_wh, high in (
+        ("--price", terms.price_nano_per_wh, HIGH_PER_KWH),
+        ("--ready-price", terms.ready_nano_per_wh, HIGH_PER_KW_H),
+    ):
+        if (price := nano_per_wh * WH_PER_KWH / NANO) >= high:
+            warn(
+                f"{option} {price:g} is in whole units of the currency, not in cents; if you meant "
+                f"{price / 100:.2f}, run wattloom grid close {name} and open a programme with a new name"
+            )
 
 
 def close_programme(name: ProgrammeName, ledger: LedgerOptions) -> None:
@@ -145,6 +159,8 @@ def announce(
     print_record(event, told, as_json=as_json)
     if not event.homes:
         warn("no home takes part: only opt-ins from before the announcement count; cancel it to start again")
+    elif event.promised_w < wanted_w:
+        warn(f"homes offer only {event.promised_w / WH_PER_KWH:g} of the {kw} kW that are wanted")
 
 
 def cancel(name: ProgrammeName, start: Start, ledger: LedgerOptions) -> None:
@@ -174,8 +190,13 @@ def call(
 
     async def act(client: AsyncClient) -> GridEvent:
         board = await operator.read_board(client, desk.organisation)
-        ref = reserve_at(board, name, (await client.describe()).block_time_s).ref
-        return await operator.call(client, ref, duration_s=60 * (minutes or 0), is_test=test)
+        at_s = (await client.describe()).block_time_s
+        found = reserve_at(board, name, at_s)
+        if found.terms.service is Service.RESERVE and at_s < found.gate_s:
+            raise operator.GridError(
+                f"{name}: its promises are not firm; call from {desk.time(found.gate_s)} on"
+            )
+        return await operator.call(client, found.ref, duration_s=60 * (minutes or 0), is_test=test)
 
     event = desk.run(act)
     made = event.calls[-1]
@@ -195,7 +216,10 @@ def opt_in(
     ledger: LedgerOptions,
 ) -> None:
     """Opt a home in to a programme, for events that are announced from now on (home)."""
-    request = asking.checked(OptIn(programme_id=name, power_w=asking.power_w("--kw", kw)))
+    power_w = asking.power_w("--kw", kw)
+    if power_w > MOST_HOME_KW * WH_PER_KWH:
+        fail(f"--kw {kw}: is too much for a home; if that is watts, write {power_w / WH_PER_KWH**2:g}")
+    request = asking.checked(OptIn(programme_id=name, power_w=power_w))
     Desk(ledger).run(lambda client: client.submit("services:opt_in", request))
     typer.echo(f"the home promises {request.power_w / WH_PER_KWH:g} kW for each new event of {name}")
 

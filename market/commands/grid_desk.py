@@ -1,10 +1,12 @@
 """What all commands of `wattloom grid` share: who signs, the market's clock, and refusals in their words."""
 
-from collections.abc import Awaitable, Callable
+import asyncio
+import time
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, replace
 from datetime import tzinfo
 from functools import cached_property
-from typing import Annotated, TypeVar
+from typing import Annotated, Final, TypeVar
 
 import msgspec
 import typer
@@ -14,12 +16,18 @@ from chaincode.services.records import EventRef
 from market.grid import asking
 from market.grid.operator import GridError, explain
 from market.local_time import time_zone
-from market.service.town import GRID_OPERATOR, SETTINGS
-from network.client import AsyncClient, Refused
+from market.service.health.heartbeat import read_heartbeat
+from market.service.town import GRID_OPERATOR, SETTINGS, SIMULATED, Town
+from network.client import AsyncClient, NotAnswered, Refused
 from network.ledger_options import LedgerOptions
+from wattloom.terminal import fail
 from wattloom.toml_form import parse_form
 
 T = TypeVar("T")
+
+LOOK_S: Final = 0.2
+AHEAD_S: Final = 240
+"""A simulation's clock jumps, so commands look at it often, and sign for as far ahead as a ledger takes."""
 
 ProgrammeName = Annotated[
     str, typer.Argument(metavar="PROGRAMME", help="Name of the programme, such as evening.")
@@ -34,6 +42,7 @@ Start = Annotated[
 
 class _Clock(msgspec.Struct, frozen=True):
     time_zone: str = ""
+    chain_id: str = ""
 
 
 @dataclass(frozen=True)
@@ -45,6 +54,11 @@ class Desk:
     @classmethod
     def of(cls, ledger: LedgerOptions, usual: str = GRID_OPERATOR) -> "Desk":
         """Return a desk at which the usual member signs, if the folder has its key and none is named."""
+        if not ledger.town.is_dir() and ledger.ledger_ca is None:
+            raise GridError(
+                f"--town {ledger.town}: there is no such folder; name the market's, or the one that "
+                "wattloom grid enrol --to has made"
+            )
         is_there = (ledger.town / "keys" / usual).is_dir()
         return cls(replace(ledger, member=usual) if ledger.member is None and is_there else ledger)
 
@@ -56,9 +70,12 @@ class Desk:
     @cached_property
     def zone(self) -> tzinfo | None:
         """The market's time zone, if the folder has its settings."""
+        return time_zone(self._clock.time_zone) if self._clock.time_zone else None
+
+    @cached_property
+    def _clock(self) -> _Clock:
         file = self.ledger.town / SETTINGS
-        name = parse_form(file.read_bytes(), _Clock).time_zone if file.is_file() else ""
-        return time_zone(name) if name else None
+        return parse_form(file.read_bytes(), _Clock) if file.is_file() else _Clock()
 
     def time(self, at_s: int) -> str:
         """Write a time by the market's clock."""
@@ -72,9 +89,47 @@ class Desk:
     def run(self, act: Callable[[AsyncClient], Awaitable[T]]) -> T:
         """Return what a coroutine returns; raise `GridError` for the ledger's refusal."""
         try:
+            if gateways := self._simulation():
+                return asyncio.run(self._run_simulated(gateways, act))
             return self.ledger.run(act)
         except Refused as refusal:
             raise GridError(explain(refusal)) from refusal
+        except NotAnswered as error:
+            fail(
+                f"the ledger does not answer; check that the market runs, or name its address with --ledger "
+                f"({error})",
+                exit_code=1,
+            )
+
+    def _simulation(self) -> Sequence[str]:
+        """Return where a demo or replay that runs in the folder has its own ledger, on any free port."""
+        if self._clock.chain_id != SIMULATED or (town := Town(self.ledger.town)).settings.ledger.gateways:
+            return ()
+        beat = read_heartbeat(town, "service")
+        if beat is None or not beat.is_fresh(time.time()):
+            return ()
+        return self.ledger.ledger or beat.gateways
+
+    async def _run_simulated(self, gateways: Sequence[str], act: Callable[[AsyncClient], Awaitable[T]]) -> T:
+        """Sign by the ledger's time, which is not the machine's."""
+        roots, member, now_s = self.ledger.ca_certificate(), self.ledger.identity(), 0
+
+        async def follow() -> None:
+            nonlocal now_s
+            while True:
+                await asyncio.sleep(LOOK_S)
+                now_s = (await client.describe()).block_time_s
+
+        async with AsyncClient(
+            gateways, ca_certificate=roots, identity=member, clock=lambda: now_s + AHEAD_S
+        ) as client:
+            now_s = (await client.describe()).block_time_s
+            following = asyncio.create_task(follow())
+            try:
+                return await act(client)
+            finally:
+                following.cancel()
+                await asyncio.gather(following, return_exceptions=True)
 
 
 def print_record(record: msgspec.Struct, sentence: str, *, as_json: bool) -> None:

@@ -1,16 +1,18 @@
 """`wattloom grid group`, `limit` and `limits`: a grid operator states limits, and sees whether they hold."""
 
 from datetime import date, datetime, timedelta
-from typing import Annotated
+from typing import Annotated, Final
 
 import msgspec
 import typer
 
+from chaincode.services.records import HOUR_S
 from market.commands.grid_desk import Desk, print_record
 from market.grid import asking, limits
 from market.grid.figures import GroupFigures, figures_of
 from market.local_time import SlotCalendar, time_zone
 from market.service.town import SETTINGS
+from market.units import WH_PER_KWH
 from network.client import AsyncClient
 from network.ledger_options import LedgerOptions
 from wattloom.terminal import AsJson, fail, show_table, warn
@@ -21,6 +23,9 @@ GroupName = Annotated[
     typer.Argument(metavar="GROUP", help="Name of the group, such as feeder-3; all is the whole community."),
 ]
 Power = str | None
+
+HIGH_HOME_W: Final = 100_000
+"""A limit above this for each home was more likely meant as watts."""
 
 
 def group(
@@ -82,6 +87,16 @@ def limit(
     drawn, fed = ("no limit" if kw is None else f"{kw} kW" for kw in (import_kw, export_kw))
     told = f"{name} from {desk.time(start_s)} to {desk.time(end_s)}: import {drawn}, export {fed}"
     print_record(found, told, as_json=as_json)
+    highest_w = max(window.import_w or 0, window.export_w or 0)
+    if highest_w > HIGH_HOME_W:
+        hour = range(start_s - start_s % HOUR_S, start_s - start_s % HOUR_S + HOUR_S, HOUR_S)
+        stated = desk.run(lambda client: limits.read_limits(client, desk.organisation, hour))
+        homes = sum(each.limits.size for each in stated.groups if each.limits.group == name)
+        if homes and highest_w > homes * HIGH_HOME_W:
+            warn(
+                f"{highest_w / WH_PER_KWH:g} kW is more than {name} can reach; if that is watts, "
+                f"state the limit again as {highest_w / WH_PER_KWH**2:g}"
+            )
 
 
 def show_limits(

@@ -18,7 +18,7 @@ from market.service.town import GRID_OPERATOR, SETTINGS, Town
 from market.units import NANO
 from network.client import AsyncClient
 from network.ledger_options import LedgerOptions
-from wattloom.terminal import fail, require_folder
+from wattloom.terminal import fail, require_folder, warn
 
 MOST_MONEY: Final = 10**9
 
@@ -53,7 +53,10 @@ def enrol(
         typer.echo(f"{town.party(name)} has its key in {town.keys / name}")
     else:
         if (town.keys / name).exists():
-            fail(f"--name {name}: the market keeps a key of this name, and a party has one; choose another")
+            fail(
+                f"the market keeps the key of {name} already: use it with --town {folder}, or give a second "
+                "grid operator its own --name"
+            )
         require_folder("--to", to, new=True)
         _hand_over(town, name, to)
         typer.echo(f"{town.party(name)} has its key in {to}; it runs: wattloom grid status --town {to}")
@@ -82,7 +85,9 @@ def fund(
     payment = _payment(bank, name, amount, reference)
     if (ledger.town / "keys" / "registrar").is_dir():
         registrar = Desk(replace(ledger, member="registrar"))
-        registrar.run(lambda client: operator.open_account(client, payment.party_id))
+        is_new = registrar.run(lambda client: operator.open_account(client, payment.party_id))
+        if is_new and name != GRID_OPERATOR:
+            warn(f"{name} had no account; if --name is misspelt, take the money back: wattloom grid refund")
     _move(bank, operator.pay_in, payment)
 
 
@@ -96,6 +101,8 @@ def refund(
 
 def _payment(bank: Desk, name: str, amount: str, reference: str) -> Amount:
     amount_nano = asking.scaled("AMOUNT", amount, NANO, most=MOST_MONEY)
+    if not amount_nano:
+        fail("AMOUNT: is 0; give what was paid, such as 500")
     if not reference:
         fail("--reference: is empty; name the bank's payment, so that it counts once")
     return asking.checked(

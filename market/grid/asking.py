@@ -73,6 +73,6 @@ def checked(record: R) -> R:
         return msgspec.convert(msgspec.to_builtins(record), type(record))
     except msgspec.ValidationError as error:
         problem, _, field = str(error).partition(" - at `$.")
-        is_name = field.startswith(("programme_id", "group", "homes["))
+        is_name = field.startswith(("programme_id", "group", "homes[", "reference", "party_id"))
         wanted = "write lower-case letters, digits and hyphens" if is_name else problem.lower()
         raise GridError(f"{field.rstrip('`')}: {wanted}") from error

@@ -9,8 +9,9 @@ from typing import Final
 
 from chaincode.accounts.errors import InsufficientFunds
 from chaincode.accounts.records import Account, Amount, Party
-from chaincode.api import AlreadyExists, NotFound, Record
+from chaincode.api import AlreadyExists, Forbidden, NotFound, Record
 from chaincode.api.errors import UnknownFunction
+from chaincode.services.errors import EventTooLate
 from chaincode.services.messages import (
     Announce,
     CallReserve,
@@ -36,6 +37,15 @@ MISSING: Final = {
 }
 """What it means if the ledger lacks a key that begins so."""
 
+REMEDIES: Final = {
+    "minutes of notice": "choose a later start",
+    "has another event at that time": "choose another time, or cancel that event",
+    "all windows are over": "choose an end that lies ahead",
+}
+"""What to do about a refusal whose reason ends so."""
+
+UNKNOWN_HOME: Final = "registry:home/"
+
 
 class GridError(WattloomError):
     """A grid operator's request cannot be carried out; the text says what to do."""
@@ -49,14 +59,20 @@ def explain(refusal: Refused) -> str:
     if refusal.code == InsufficientFunds.code:
         needed, free = (int(details[name]) / NANO for name in ("needed_nano", "free_nano"))
         return f"this needs {needed:.2f}, and {free:.2f} is free; the utility adds money: wattloom grid fund"
+    if refusal.code == Forbidden.code:
+        return f"this needs {details['needed']}; sign with that key, which --as names"
+    if refusal.code == NotFound.code and key.startswith(UNKNOWN_HOME):
+        return f"{key.rpartition('/')[2]}: is no home of this market; ask the utility for its homes' names"
     if refusal.code == NotFound.code:
         return next((words for start, words in MISSING.items() if key.startswith(start)), str(refusal))
-    return str(details.get("reason", refusal))
+    reason = str(details.get("reason", refusal))
+    remedy = next((f"; {words}" for end, words in REMEDIES.items() if reason.endswith(end)), "")
+    return f"{'too late: ' if refusal.code == EventTooLate.code else ''}{reason}{remedy}"
 
 
-async def open_account(client: LedgerClient, party_id: str) -> None:
-    """Open a grid operator's account unless it has one; as itself, or as its organisation's registrar."""
-    await _once(client, "accounts:open", Party(party_id=party_id), Account)
+async def open_account(client: LedgerClient, party_id: str) -> bool:
+    """Open a grid operator's account, as itself or as the registrar; tell whether it had none."""
+    return await _once(client, "accounts:open", Party(party_id=party_id), Account)
 
 
 async def pay_in(bank: LedgerClient, payment: Amount) -> bool:

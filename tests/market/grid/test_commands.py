@@ -9,13 +9,14 @@ import pytest
 from typer.testing import CliRunner
 
 from market.agents.household import Household
-from market.service.clock import LiveClock
+from market.service.clock import LiveClock, ReplayClock
 from market.service.grid_services import keep_baselines
+from market.service.health.heartbeat import Heartbeat, file_of, write_note
 from market.service.ledger import running_ledger
 from market.service.market import Market, SilentHouses
 from market.service.opening import prepare
 from market.service.settings import TEMPLATE
-from market.service.town import Town
+from market.service.town import SIMULATED, Town
 from tests.market.replay.days import TARIFF
 from tests.market.service.test_grid_services import serve, small_town
 from tests.market.service.town import opened
@@ -64,10 +65,23 @@ async def test_a_grid_operator_gets_its_key_and_funds_and_announces_from_its_own
         )
         assert "other terms" in (await grid(f"{opening} --penalty 0", *own))[1]
         assert "between 500 and 14000 W" in (await grid("opt-in evening --kw 15 --as ann", *utility))[1]
+        assert "watts, write 2.5" in (await grid("opt-in evening --kw 2500 --as ann", *utility))[1]
+        assert "if you meant 0.50" in (await grid("open dear --service reserve --price 50", *own))[1]
+        assert "bob: is no home of this market" in (await grid("group street ann bob", *own))[1]
+        limit = f"limit all {day}T17:00 {day}T21:00 --import-kw"
+        assert "state the limit again as 9" in (await grid(limit, 9000, *own))[1]
+        assert "watts" not in (await grid(limit, 9, *own))[1]
+        assert "needs the role grid-operator; sign" in (await grid(limit, 9, "--as", "ann", *utility))[1]
+        assert "lower-case letters" in (await grid("fund 1 --reference INV/1", *utility))[1]
+        assert "no such folder" in (await grid("status --town", tmp_path / "absent"))[1]
+        assert (await grid("close dear", *own))[0] == 0
         assert (await grid("opt-in evening --kw 2.5 --as ann", *utility))[0] == 0
         assert "no recent baselines" in (await grid(announcing, "--minutes", 120, *own))[1]
         await keep_baselines(market)
         assert "needs 2.50, and 1.00 is free" in (await grid(announcing, "--minutes", 120, *own))[1]
+        assert (await grid("announce evening 2020-01-15T18:00 --minutes 60", *own))[1].endswith(
+            "too late: the programme gives homes 240 minutes of notice; choose a later start"
+        )
         assert "whole slots of 60 minutes" in (await grid(announcing, "--minutes", 20, *own))[1]
         await grid("fund 99 --reference second", *utility)
         for _ in range(2):
@@ -88,6 +102,25 @@ async def test_a_grid_operator_gets_its_key_and_funds_and_announces_from_its_own
         assert "lower-case letters" in (await grid("close Evening", *own))[1]
         await market.close()
         market.records.close()
+
+
+async def test_commands_find_the_port_and_the_clock_of_a_running_demo(tmp_path):
+    named = {
+        "organisation": "town",
+        "chain_id": SIMULATED,
+        "tariff": "tariff.yaml",
+        "address": free_address(),
+    }
+    then_s = int(time.time()) - 200 * 86_400
+    town = Town.create(
+        tmp_path / "town", TEMPLATE.substitute(**named, time_zone="+01:00", slot_minutes=60), now_s=then_s
+    )
+    async with running_ledger(town, ReplayClock(then_s + 60)) as endpoint:
+        write_note(file_of(town, "service"), Heartbeat(at_s=int(time.time()), gateways=endpoint.addresses))
+        assert await grid("fund 5 --reference first --town", town.path) == (
+            0,
+            "town.grid-operator has 5.00 free and 0.00 locked",
+        )
 
 
 @pytest.mark.long
