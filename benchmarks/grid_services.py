@@ -176,9 +176,7 @@ def of_homes(lived: Lived, without: Lived) -> list[dict[str, object]]:
             each for _, promises in lived.served for each in promises if each.party_id.endswith(f".{home}")
         ]
         paid = sum(each.paid_nano for each in own) / NANO
-        with_it, without_it = (
-            float((each.result.paid + each.result.wear)[row]) for each in (lived, without)
-        )
+        with_it, without_it = (float((each.result.paid + each.result.wear)[row]) for each in (lived, without))
         found.append(
             {
                 "home": home,

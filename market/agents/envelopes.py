@@ -44,8 +44,8 @@ class Envelopes(NamedTuple):
         )
         return cls(lower_wh, upper_wh, groups)
 
-    def of(self, row: int) -> "Envelopes":
-        """Return one home's."""
+    def of(self, row: int | list[int]) -> "Envelopes":
+        """Return those of one home, or of some."""
         return Envelopes(self.lower_wh[row], self.upper_wh[row], self.groups[row])
 
 

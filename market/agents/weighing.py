@@ -82,7 +82,7 @@ def weigh(
             trades_wh=aims_wh[rows],
             states=[ahead.states[row] for row in rows],
             resale=ledger.resale,
-            envelopes=Envelopes(*(each[rows] for each in envelopes)),
+            envelopes=envelopes.of(rows),
             duties=[each.duty for each in trials],
         )
 
