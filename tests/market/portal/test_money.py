@@ -161,3 +161,13 @@ def test_only_what_a_bank_has_paid_is_called_paid_out(app, kind, reference, name
     )
     with app.test_request_context():
         assert payment_name(moved) == name
+
+
+def test_earnings_by_services_are_shown_without_opening_the_account(sign_in, portal, monkeypatch):
+    browser = sign_in("home0001")
+    assert 'id="services"' not in browser.get("/money").text
+    fact = Fact(height=1, at_s=0, tx_id="")
+    earned = Movement(at_s=0, kind=Kind.SERVICES, subject="evening/0", amount_nano=11 * 10**8, moved=fact)
+    monkeypatch.setattr(portal.views, "movements", lambda *_: [earned])
+    card = browser.get("/money").text.partition('id="services"')[2].partition("</section>")[0]
+    assert ("you get" in card, "1.10" in card) == (True, True)
