@@ -185,7 +185,8 @@ def _show(figures: GroupFigures, calendar: SlotCalendar) -> None:
         ]
         if any(value is not None for value in values)
     ]
-    if rows:
-        show_table(
-            ("slot", "import kW", "export kW", "planned kW", "shortfall kW", "congestion per kWh"), rows
-        )
+    if not rows:
+        return
+    if not figures.planned_homes:
+        typer.echo("only the plan of the session on the day before tells whether these limits can be kept")
+    show_table(("slot", "import kW", "export kW", "planned kW", "shortfall kW", "congestion per kWh"), rows)

@@ -60,6 +60,10 @@ def enrol(
         require_folder("--to", to, new=True)
         _hand_over(town, name, to)
         typer.echo(f"{town.party(name)} has its key in {to}; it runs: wattloom grid status --town {to}")
+        if town.is_simulated:
+            warn(
+                f"{to} cannot follow a simulation's port and clock; use --town {folder} --as {to}/keys/{name}"
+            )
     named = "" if name == GRID_OPERATOR else f" --name {name}"
     typer.echo(f"when it has paid: wattloom grid fund AMOUNT --reference REFERENCE --town {folder}{named}")
 
