@@ -41,6 +41,7 @@ REMEDIES: Final = {
     "minutes of notice": "choose a later start",
     "has another event at that time": "choose another time, or cancel that event",
     "all windows are over": "choose an end that lies ahead",
+    "between test and call": "call again when the test is over",
 }
 """What to do about a refusal whose reason ends so."""
 
