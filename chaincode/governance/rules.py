@@ -91,6 +91,9 @@ OWN_NAMES = frozenset(
 )
 """Parts of the state that are Wattloom's: no package can bring a contract of such a name."""
 
+LATER_NAMES = (("services", 2),)
+"""Wattloom's contracts that came with later rules. A ledger that had a plug-in of the name keeps it."""
+
 
 def rules_in_force(state: State, height: int) -> Rules:
     """Return the rules in force for the block of a height, as far as is known now."""
@@ -131,7 +134,8 @@ def plan_upgrade(ctx: Context, action: Upgrade) -> None:
     if action.version is not None and action.version <= before.version:
         raise InvalidArgument(reason=f"rules {before.version} are in force, version must be a later one")
     for name, version in sorted(action.plugins.items()):
-        if name in OWN_NAMES:
+        is_taken = any(name == own and before.version >= since for own, since in LATER_NAMES)
+        if name in OWN_NAMES or (is_taken and name not in before.plugins):
             raise InvalidArgument(reason=f"{name} is Wattloom's own, it changes with version, not by plugins")
         if version <= before.plugins.get(name, 0):
             raise InvalidArgument(

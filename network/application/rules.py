@@ -21,6 +21,7 @@ from chaincode.api.execution import LEDGER
 from chaincode.api.state import Reader
 from chaincode.governance.consensus import rules_at
 from chaincode.governance.records import Plugins, Rules
+from chaincode.governance.rules import OWN_NAMES
 from chaincode.installed import RULES
 from network.state.history import StateReader, read_version
 from network.state.store import Store
@@ -65,7 +66,8 @@ class RuleBook:
     @property
     def newest_plugins(self) -> dict[str, int]:
         """The latest version of each plug-in by name: what a new ledger begins with."""
-        return dict(sorted(self._plugins))
+        own = self._versions[max(self._versions)]  # an older ledger alone may have a plug-in of such a name
+        return {name: version for name, version in sorted(self._plugins) if name not in own}
 
     @property
     def stores(self) -> list[str]:
@@ -146,7 +148,6 @@ def load_plugins(entries: Iterable[EntryPoint]) -> list[Contract]:
     """Load the contracts of these entry points; raise `PluginRejected`."""
     found: dict[tuple[str, int], EntryPoint] = {}
     contracts = []
-    reserved = set(RuleBook().stores)
     for entry in entries:
         contract = _load(entry)
         name, version = contract.name, contract.version
@@ -154,7 +155,7 @@ def load_plugins(entries: Iterable[EntryPoint]) -> list[Contract]:
             msgspec.convert({name: version}, Plugins)
         except (TypeError, msgspec.ValidationError) as error:
             raise PluginRejected(entry, f"has a name or version that no ledger takes: {error}") from error
-        if name in reserved:
+        if name in OWN_NAMES:
             raise PluginRejected(entry, f"takes the name {name}, which is Wattloom's own")
         other = found.setdefault((name, version), entry)
         if other is not entry:

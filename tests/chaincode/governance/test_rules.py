@@ -21,7 +21,7 @@ from chaincode.governance.records import (
     Rules,
     Software,
 )
-from chaincode.governance.rules import OWN_NAMES
+from chaincode.governance.rules import LATER_NAMES, OWN_NAMES
 from chaincode.governance.seats import MOST_SEATS
 from chaincode.installed import RULES
 from chaincode.testing import caller
@@ -168,9 +168,23 @@ def test_an_upgrade_names_something_new(four):
 
 
 def test_no_vote_takes_in_a_contract_that_no_package_can_bring(four):
-    assert {LEDGER, *(name for contracts in RULES.values() for name in contracts)} == OWN_NAMES
+    first = {name: version for version in sorted(RULES, reverse=True) for name in RULES[version]}
+    assert first | {LEDGER: 1} == dict.fromkeys(OWN_NAMES, 1) | dict(LATER_NAMES)
     for name in sorted(OWN_NAMES):
         four.proposal_refused(Upgrade(plugins={name: 2}, from_height=40), InvalidArgument)
+
+
+@pytest.mark.parametrize("had_it", [False, True])
+def test_under_rules_2_only_a_ledger_that_had_a_plug_in_named_services_upgrades_it(four, had_it):
+    install(four, software(1, 2, services_1=OURS, services_2=OTHER))
+    four.agree(Upgrade(version=2, plugins={"services": 1} if had_it else {}, from_height=40))
+    four.make_blocks(40)
+    later = Upgrade(plugins={"services": 2}, from_height=80)
+    if had_it:
+        four.agree(later)
+        assert rules_at(four.committed, 80).plugins == {"services": 2}
+    else:
+        four.proposal_refused(later, InvalidArgument)
 
 
 def test_no_vote_takes_in_more_contracts_than_the_ledger_can_read_again(four):

@@ -73,6 +73,13 @@ def test_a_ledger_has_the_contracts_that_its_genesis_names(site, make):
     assert say(bench) == '{"word":"hello"}'
 
 
+def test_a_plug_in_that_was_named_services_keeps_its_ledger_and_enters_no_new_one(site, make):
+    install(site, "town-services", services1=contract("services"))
+    bench = make(installed(), plugins={"services": 1})
+    said = bench.block(bench.sign("ann", "services:say", Word(word="hello"))).outcomes[0]
+    assert (said.data, installed().newest_plugins) == (b'{"word":"hello"}', {})
+
+
 def test_a_package_changes_nothing_on_a_ledger_that_has_not_taken_it_in(site, make):
     without = make(RuleBook())
     install(site, "town-board", board1=contract())
