@@ -40,6 +40,9 @@ def test_every_function_is_described():
         "read_bill": "query",
         "list_bills": "query",
         "read_trades": "query",
+        "set_group": "transaction",
+        "state_limits": "transaction",
+        "read_limits": "query",
     }
 
 

@@ -53,6 +53,6 @@ def test_a_cached_page_is_for_one_home_and_language_and_needs_a_session(portal, 
 def test_a_corrected_bill_changes_the_saving(portal, sign_in):
     home = sign_in("home0001")
     before = home.get("/today.json").json["saving"]["paid_nano"]
-    with portal.views._database.writing() as connection:
+    with portal.views.database.writing() as connection:
         connection.execute(update(bills).values(amount_nano=bills.c.amount_nano + 7))
     assert home.get("/today.json").json["saving"]["paid_nano"] == before + 7
