@@ -13,13 +13,37 @@ end_children_with_this_process()  # a test run that is killed leaves no node run
 
 LONG = (
     "tests/loadtest/test_locust.py",
+    "tests/market/auction/",
+    "tests/market/backup/",
+    "tests/market/coordination/test_homes.py",
     "tests/market/day/",
+    "tests/market/holds/",
+    "tests/market/homes/test_exchange.py",
+    "tests/market/homes/test_solver.py",
+    "tests/market/meter/",
+    "tests/market/portal/test_account.py",
+    "tests/market/portal/test_commands.py",
     "tests/market/portal/test_consent.py",
+    "tests/market/portal/test_home_data.py",
     "tests/market/portal/test_keys.py",
     "tests/market/portal/test_living.py",
+    "tests/market/portal/test_notices.py",
+    "tests/market/portal/test_orders.py",
+    "tests/market/portal/test_pairing.py",
+    "tests/market/portal/test_passwords.py",
+    "tests/market/portal/test_proxies.py",
+    "tests/market/portal/test_services.py",
+    "tests/market/portal/test_trading.py",
+    "tests/market/portal/test_unsent.py",
+    "tests/market/replay/test_replay.py",
+    "tests/market/service/test_masked_session.py",
     "tests/market/studies/",
+    "tests/market/transactive/test_agent.py",
+    "tests/market/transactive/test_privacy.py",
+    "tests/replay/",
+    "tests/test_wheel.py",
 )
-"""Studies, and tests that each run a market of their own."""
+"""Studies, solvers on many homes, and tests that each run a ledger or a market of their own."""
 
 
 @pytest.hookimpl(wrapper=True)

@@ -1,6 +1,7 @@
 import re
 import subprocess
 from collections import Counter
+from functools import cache
 
 import pytest
 import typer
@@ -24,6 +25,16 @@ def each(items):
     return pytest.mark.parametrize("page", items, ids=lambda page: page.name)
 
 
+@cache
+def anchors_of(path):
+    return set(Page(path).anchors())
+
+
+@cache
+def linked_anchors():
+    return {target.partition("#")[2] for page in PAGES for target in page.links()}
+
+
 @each(PAGES)
 def test_every_link_leads_somewhere(page):
     broken = []
@@ -32,7 +43,7 @@ def test_every_link_leads_somewhere(page):
         if "://" in path:
             continue
         linked = (page.path.parent / path).resolve() if path else page.path
-        if not linked.exists() or (anchor and anchor not in Page(linked).anchors()):
+        if not linked.exists() or (anchor and anchor not in anchors_of(linked)):
             broken.append(target)
     assert broken == []
 
@@ -40,8 +51,7 @@ def test_every_link_leads_somewhere(page):
 @each(PAGES)
 def test_no_two_headings_share_an_anchor(page):
     shared = [anchor for anchor, times in Counter(page.anchors()).items() if times > 1]
-    linked = {target.partition("#")[2] for other in PAGES for target in other.links()}
-    assert not linked.intersection(shared)
+    assert not linked_anchors().intersection(shared)
 
 
 def commands():
