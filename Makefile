@@ -37,7 +37,7 @@ services:  ## install the servers and programs that tests run against, such as P
 test: $(STAMP)  ## the usual tests, some minutes
 	$(BIN)/python tools/run_tests.py $(PYTEST_ARGS)
 
-test-long: $(STAMP)  ## the other tests: running networks, tutorials, many repetitions; up to 45 minutes
+test-long: $(STAMP)  ## the other tests: running networks, tutorials, many repetitions; up to an hour
 	$(BIN)/python tools/run_tests.py --long $(PYTEST_ARGS)
 
 soak: engine services  ## crash and random tests that run for hours

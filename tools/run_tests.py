@@ -30,11 +30,13 @@ LANES: dict[bool, Lanes] = {
         "networks": (
             "tests/network/faults",
             "tests/network/consortium",
+            "tests/deploy",
+            "tests/market/backup",
             "tests/releases",
             "tests/test_wheel.py",
         ),
         "ledgers": ("tests/conformance", "tests/network", "tests/market/portal"),
-        "pages": ("tests/docs", "tests/loadtest"),
+        "pages": ("tests/docs", "tests/loadtest", "tests/market/replay"),
         "others": ("tests",),
     },
 }

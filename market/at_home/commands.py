@@ -139,10 +139,10 @@ def run(
     from market.at_home.folder import HomeFolder
     from market.at_home.status import MOVED_BACK, status_of
 
-    logs.configure("info")
     home = HomeFolder(folder)
     if status_of(home).has_left:
         fail(MOVED_BACK)
+    logs.configure("info")
     with home.lock():
         from market.at_home.run import run_home
 
