@@ -212,7 +212,9 @@ def check_bills(town, homes, *, days):
     first = LAST - (days - 1) * DAY
     since = datetime.combine(first - HISTORY_DAYS * DAY, time(), ZONE)
     with closing(town.records()) as records:
-        assert {each.outcome for each in records.journal(10 * days, without=Duty.SLOT)} == {"done"}
+        journal = records.journal(10 * days, without=Duty.SLOT)
+    unread = (Duty.BILL, town.settings.slots_of(LAST + DAY).start)  # nobody hands in the day after the month
+    assert [(each.duty, each.subject_s) for each in journal if each.outcome != "done"] == [unread]
     month = []
     with closing(open_views(town)) as database:
         for day in (first + ahead * DAY for ahead in range(days)):
