@@ -2,7 +2,7 @@ from datetime import timedelta
 
 import pytest
 
-from market.agents.store import Source
+from market.agents.store import Reading, Source
 from market.portal.people.accounts import Role
 from tests.market.portal.test_living import SUNDAY, go_on, living, portal  # noqa: F401 - fixtures
 
@@ -19,6 +19,8 @@ def test_without_consent_devices_are_neither_read_nor_steered_until_it_is_given_
         return portal.records.readings(midnight, midnight + 1, source=Source.LIVE)[midnight]
 
     before = told()
+    for start_s in portal.records.readings(0, midnight, source=Source.METER):  # these may make a forecast
+        portal.records.put_readings(start_s, {"home0001": Reading(net_wh=[0] * 24)}, source=Source.METER)
     assert withdraw(browser, "devices").text.count("Withdrawn on 8 June 2024") == 1
     go_on(2)
     assert told()["home0001"] == before["home0001"]
