@@ -15,6 +15,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.needs import missing
 from tests.network.waiting import PATIENCE_S
 
 MISTAKE = 2
@@ -60,7 +61,7 @@ class Host:
 def hosts(names: Sequence[str], path: Path) -> Iterator[list[Host]]:
     """Give hosts that are all plugged into `left`; skip the test where namespaces cannot be made."""
     if shutil.which("ip") is None:
-        pytest.skip("iproute2 is not installed: run tools/install_services.sh")
+        missing("iproute2 is missing: `make services` installs it")
     switch = f"wattloom-test-{secrets.token_hex(6)}"
     try:
         ip("netns", "add", switch)
