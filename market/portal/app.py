@@ -29,6 +29,7 @@ from market.portal.home import page as home
 from market.portal.money import bill_pdf, history, proof
 from market.portal.money import page as money
 from market.portal.notices import page as notices
+from market.portal.office import pages as office
 from market.portal.people import access, account, homes, sign_in, unsent
 from market.portal.people.passwords import WrongPassword
 from market.portal.tariff_changes import follow_tariff
@@ -59,6 +60,7 @@ PAGES: Final = (
     agent_api.bp,
     homes.bp,
     console.bp,
+    office.bp,
     account.bp,
     notices.bp,
     sign_in.bp,

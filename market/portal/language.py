@@ -39,7 +39,7 @@ def gettext(sentence: str, **values: object) -> str:
 def catalogue(of: str) -> dict[str, str]:
     """Return a language's sentences by the English ones."""
     found: dict[str, str] = {}
-    for file in sorted(Path(__file__).parent.rglob(f"sentences.{of}.po")):
+    for file in sorted(Path(__file__).parent.rglob(f"*sentences.{of}.po")):
         with file.open("rb") as lines:
             found |= {str(each.id): str(each.string) for each in read_po(lines) if each.id and each.string}
     return found

@@ -1,7 +1,6 @@
 """`wattloom market homes`, `change-home` and `readings`: homes leave, and files of their meters come."""
 
 import json
-import time
 from datetime import date, datetime, timedelta
 from pathlib import Path
 from typing import Annotated, Any, Final
@@ -13,7 +12,7 @@ from market.data.layouts import described_in
 from market.data.plausibility import LARGEST_CONNECTION_KW
 from market.data.quality import Quality
 from market.data.table import DataError
-from market.local_time import local_time
+from market.service.office.today import market_today
 from market.service.readings import keep_layout, readings_of, take_file
 from market.service.records import Records
 from market.service.town import Town
@@ -73,7 +72,7 @@ def change_home(
     town = Town(folder)
     records = town.records()
     last = None if until is None else until.date()
-    home = town.change_home(records, name, until=last, meter=meter, today=_today(town, records))
+    home = town.change_home(records, name, until=last, meter=meter, today=market_today(town, records))
     if connection_kw is not None:
         records.change_household(name, connection_kw=connection_kw)
     if agent_orders is not None:
@@ -126,7 +125,7 @@ def readings(
     if refusals:
         records.close()
         fail("\nerror: ".join(refusals))
-    today = _today(town, records)
+    today = market_today(town, records)
     found = [_facts(town, records, today - timedelta(days=number)) for number in range(days, 0, -1)]
     records.close()
     if as_json:
@@ -153,12 +152,6 @@ def _import(town: Town, records: Records, file: Path, layout: Path | None) -> No
         warn(f"--layout {layout}: does not fit the header of {file}, and is not kept for it")
     elif layout is not None:
         typer.echo(f"{keep_layout(town, layout)}: is kept for later files of this layout", err=True)
-
-
-def _today(town: Town, records: Records) -> date:
-    """Return the day that the service works on; before its first one, today's date."""
-    last = records.last_entry()
-    return local_time(int(time.time()) if last is None else last.at_s, town.settings.zone).date()
 
 
 def _facts(town: Town, records: Records, day: date) -> dict[str, Any]:
