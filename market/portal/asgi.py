@@ -16,13 +16,19 @@ Send = Callable[[Message], Awaitable[None]]
 
 FORM_S: Final = 10.0
 """So long a browser may take to send a form."""
+UPLOAD_S: Final = 300.0
 
 
-async def show_page(app: Flask, threads: Executor, scope: Message, receive: Receive, send: Send) -> None:
-    """Answer with a page, once the whole request is here: slow senders would keep all threads."""
+async def show_page(
+    app: Flask, threads: Executor, scope: Message, receive: Receive, send: Send, *, upload_bytes: int = 0
+) -> None:
+    """Answer with a page, once the whole request is here: slow senders would keep all threads.
+
+    With `upload_bytes` the request may be so long, and take longer than a form.
+    """
     try:
-        async with asyncio.timeout(FORM_S):
-            form = await _whole(receive, app.config["MAX_CONTENT_LENGTH"])
+        async with asyncio.timeout(UPLOAD_S if upload_bytes else FORM_S):
+            form = await _whole(receive, upload_bytes or app.config["MAX_CONTENT_LENGTH"])
     except TimeoutError:
         await refuse(send, 408)
         return
@@ -41,11 +47,12 @@ def _answer(app: Flask, scope: Message, form: bytes) -> tuple[Message, Message]:
 
 async def _whole(receive: Receive, longest: int) -> bytes:
     """Return a request's body; of one that is too long, enough for it to be refused."""
-    body, is_more = b"", True
+    body, is_more = bytearray(), True
     while is_more and len(body) <= longest:
         message = await receive()
-        body, is_more = body + message.get("body", b""), message.get("more_body", False)
-    return body
+        body += message.get("body", b"")
+        is_more = message.get("more_body", False)
+    return bytes(body)
 
 
 async def refuse(send: Send, status: int) -> None:

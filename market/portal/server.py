@@ -13,7 +13,9 @@ from flask import Flask
 from market.portal.asgi import Message, Receive, Send, refuse, show_page
 from market.portal.context import Portal
 from market.portal.formats import EXTENSION
+from market.portal.office.uploads import LONGEST_UPLOAD
 from market.portal.people.access import current_account
+from market.portal.people.accounts import Account, Role
 from market.portal.proxies import THIS_MACHINE
 from market.portal.today.page_cache import KEPT_S
 from wattloom.health import Part, State
@@ -23,6 +25,7 @@ from wattloom.supervision import Task
 THREADS: Final = 8
 TODAY: Final = frozenset({"/today", "/today.json"})
 LIVE: Final = "/live"
+OFFICE_PAGES: Final = "/office/"
 MOST_LISTENERS: Final = 5_000
 LOOK_S: Final = 1.0
 TOLD_PER_S: Final = 20
@@ -68,7 +71,15 @@ class Server:
             await self._stream(scope["headers"], receive, send)
         elif scope["type"] == "http":
             threads = self._today_thread if scope["path"] in TODAY else self._threads
-            await show_page(self._app, threads, scope, receive, send)
+            upload_bytes = LONGEST_UPLOAD if await self._may_upload(scope) else 0
+            await show_page(self._app, threads, scope, receive, send, upload_bytes=upload_bytes)
+
+    async def _may_upload(self, scope: Message) -> bool:
+        """Tell whether staff send a form to the office; nobody else may fill the memory with a long one."""
+        if scope["method"] != "POST" or not scope["path"].startswith(OFFICE_PAGES):
+            return False
+        account = await asyncio.to_thread(self._account, scope["headers"])
+        return account is not None and account.role is Role.STAFF
 
     def end_streams(self) -> None:
         """Let all open pages go: they never end their streams by themselves."""
@@ -77,11 +88,10 @@ class Server:
             gone.cancel()
 
     async def _stream(self, headers: Iterable[tuple[bytes, bytes]], receive: Receive, send: Send) -> None:
-        cookies = [value.decode("latin-1") for name, value in headers if name == b"cookie"]
         status = 200
         if len(self._listeners) >= MOST_LISTENERS:
             status = 503
-        elif not await asyncio.to_thread(self._is_signed_in, "; ".join(cookies)):
+        elif await asyncio.to_thread(self._account, headers) is None:
             status = 401
         if status != 200:
             await refuse(send, status)
@@ -108,9 +118,10 @@ class Server:
             del self._listeners[queue]
             self._untold.pop(queue, None)
 
-    def _is_signed_in(self, cookies: str) -> bool:
+    def _account(self, headers: Iterable[tuple[bytes, bytes]]) -> Account | None:
+        cookies = "; ".join(value.decode("latin-1") for name, value in headers if name == b"cookie")
         with self._app.test_request_context(LIVE, headers={"Cookie": cookies}):
-            return current_account() is not None
+            return current_account()
 
     async def _look(self) -> None:
         """Tell listeners of news one by one, the longest waiting first."""

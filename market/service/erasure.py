@@ -14,7 +14,8 @@ import yaml
 from identity import files
 from market.agents.household import Household
 from market.billing.customers import MAX_CUSTOMERS_BYTES, read_customers
-from market.service.invoices import CUSTOMERS, MONTHS
+from market.service.invoices import MONTHS
+from market.service.office.customers import CUSTOMERS
 from market.service.private_trades import declared_trades
 from market.service.readings import HOMES
 from market.service.records import Records

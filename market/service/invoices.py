@@ -5,19 +5,14 @@ import dataclasses
 from datetime import date, timedelta
 from typing import Final
 
-from msgspec.structs import replace
-
 from market.billing.billed import read_billed
 from market.billing.collection import read_accounts
-from market.billing.customers import Customers, read_customers
 from market.billing.invoices import make_month
 from market.billing.numbering import LOST, read_gap, require_resumed
 from market.service.agenda import INCOMPLETE, Duty, Event, Incomplete, outcome_of
 from market.service.market import Market
+from market.service.office.customers import CUSTOMERS, customers_of
 from wattloom.errors import WattloomError
-
-CUSTOMERS: Final = "customers.yaml"
-"""Names, addresses and banks of the homes; without it nobody gets an invoice."""
 
 MONTHS: Final = 3
 """So many months that are over may still have new invoices: the ledger takes corrections for 60 days."""
@@ -81,7 +76,7 @@ async def _write_month(market: Market, first: date, *, today: date) -> str:
     made = make_month(
         first,
         tariff=tariff,
-        customers=_customers(market),
+        customers=customers_of(market.town, market.records),
         billed=await read_billed(market.utility, statements),
         accounts=await read_accounts(bank, sorted({each.party_id for each in statements})),
         issued=read_issued(folder),
@@ -107,14 +102,3 @@ async def _closed_days(market: Market, first: date) -> list[date]:
     unknown = [day for day in days if day.month == first.month and await market.period(day) is None]
     spans = ((day, market.slots_of(day)) for day in unknown)
     return [day for day, slots in spans if not market.records.statements(slots.start, slots.stop)]
-
-
-def _customers(market: Market) -> Customers:
-    """Return who gets invoices; homes are there as long as they take part, unless the file says more."""
-    customers = read_customers(market.town.path / CUSTOMERS)
-    homes = dict(customers.homes)
-    for each in market.records.households():
-        if each.home in homes:
-            told = homes[each.home]
-            homes[each.home] = replace(told, since=told.since or each.since, until=told.until or each.until)
-    return replace(customers, homes=homes)

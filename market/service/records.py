@@ -1,4 +1,4 @@
-"""The utility's own records: households, readings, plans, and the journal of what was done.
+"""The utility's own records: households, customers, readings, plans, and the journal of what was done.
 
 They exist nowhere else: back them up. Changes of tables need a migration in `migrations/versions`.
 """
@@ -31,6 +31,7 @@ from chaincode.api.records import decode, encode
 from market.agents.balance import Report, Signal
 from market.agents.household import Household
 from market.agents.store import Plan, Reading, Source
+from market.billing.customers import Customer
 from market.billing.statement import Statement
 from market.grid.baselines import Baseline
 from market.service.agenda import Duty, Event
@@ -48,6 +49,12 @@ households = Table(
     metadata,
     Column("home", String(64), primary_key=True),
     Column("household", LargeBinary, nullable=False),
+)
+customers = Table(
+    "customers",
+    metadata,
+    Column("home", String(64), primary_key=True),
+    Column("customer", LargeBinary, nullable=False),
 )
 readings = Table(
     "readings",
@@ -149,6 +156,7 @@ def _within(start: Column[int]) -> ColumnElement[bool]:
 
 
 _HOUSEHOLD: Final = select(households.c.household).where(households.c.home == bindparam("home"))
+_CUSTOMER: Final = select(customers).where(customers.c.home == bindparam("home"))
 _READINGS: Final = select(readings).where(
     _within(readings.c.day_start_s), readings.c.source == bindparam("source")
 )
@@ -184,9 +192,21 @@ class Records:
         rows = self._database.rows(_HOUSEHOLD, home=home)
         return msgspec.json.decode(rows[0].household, type=Household) if rows else None
 
-    def put_households(self, homes: Iterable[Household]) -> None:
-        """Add homes, or change them."""
-        self._put(households, [{"home": each.home, "household": _encode(each)} for each in homes], "home")
+    def put_households(
+        self, homes: Iterable[Household], *, customers: Mapping[str, Customer] | None = None
+    ) -> None:
+        """Add homes, or change them; and customers in the same transaction."""
+        with self._database.writing() as connection:
+            _put_homes(connection, homes, customers or {})
+
+    def customers(self, home: str | None = None) -> dict[str, Customer]:
+        """Return the customers that were imported or edited, or that of one home; see `office.customers`."""
+        rows = self._database.rows(select(customers) if home is None else _CUSTOMER, home=home)
+        return {row.home: msgspec.json.decode(row.customer, type=Customer) for row in rows}
+
+    def put_customers(self, by_home: Mapping[str, Customer]) -> None:
+        """Add customers, or change them."""
+        self.put_households((), customers=by_home)
 
     def change_household(self, home: str, **fields: object) -> Household:
         """Change some fields of a home, and none that somebody else changes at the same time."""
@@ -413,12 +433,21 @@ class Records:
                 _replace(connection, table, rows, *key)
 
 
-def _replace(connection: Connection, table: Table, rows: Sequence[dict[str, object]], *key: str) -> None:
+def _replace(connection: Connection, table: Table, rows: Sequence[Mapping[str, object]], *key: str) -> None:
     same = [table.c[name] == bindparam(f"of_{name}") for name in key]
     connection.execute(
         delete(table).where(*same), [{f"of_{name}": row[name] for name in key} for row in rows]
     )
     connection.execute(insert(table), list(rows))
+
+
+def _put_homes(connection: Connection, homes: Iterable[Household], people: Mapping[str, Customer]) -> None:
+    for table, rows in (
+        (households, [{"home": each.home, "household": _encode(each)} for each in homes]),
+        (customers, [{"home": home, "customer": _encode(each)} for home, each in people.items()]),
+    ):
+        if rows:
+            _replace(connection, table, rows, "home")
 
 
 def _rows_of(day_start_s: int, found: Mapping[str, Reading], source: Source) -> list[dict[str, object]]:

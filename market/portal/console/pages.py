@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from flask import Blueprint, jsonify, render_template, request
+from flask import Blueprint, current_app, jsonify, render_template, request
 from flask.typing import ResponseReturnValue
 
 from market.portal.console import explorer, grid, members, network, overview, proposals, words
@@ -25,7 +25,7 @@ for word in words.WORDS:
 @bp.app_template_global()
 def console_navigation() -> list[tuple[str, str]]:
     """Return endpoint and name of the pages that each page of the console leads to."""
-    return [
+    pages = [
         ("console.overview.show", gettext("Overview")),
         ("console.network.show", gettext("Network")),
         ("console.explorer.show", gettext("Explorer")),
@@ -33,21 +33,25 @@ def console_navigation() -> list[tuple[str, str]]:
         ("console.proposals.show", gettext("Proposals")),
         ("console.grid.show", gettext("Grid")),
         ("homes.show", gettext("Homes")),
+        ("office.readings.show", gettext("Readings")),
+        ("office.invoices.show", gettext("Invoices")),
+        ("office.bank.show", gettext("Bank")),
         ("account.show", gettext("Account")),
     ]
+    return [each for each in pages if each[0] in current_app.view_functions]
 
 
 @bp.errorhandler(ClientError)
 def _ledger_away(error: ClientError) -> ResponseReturnValue:
-    return _refusal(unanswered(error), 503)
+    return refusal(unanswered(error), 503)
 
 
 @bp.errorhandler(Problem)
 def _explain(error: Problem) -> ResponseReturnValue:
-    return _refusal(str(error), error.status)
+    return refusal(str(error), error.status)
 
 
-def _refusal(problem: str, status: int) -> ResponseReturnValue:
+def refusal(problem: str, status: int) -> ResponseReturnValue:
     """Tell operators what is wrong, in the form that was asked for."""
     if request.path.endswith(".json"):
         return jsonify(error=problem), status

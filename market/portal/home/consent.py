@@ -14,7 +14,19 @@ from market.portal.people.accounts import OFFICE
 bp = Blueprint("consent", __name__)
 
 NEED_NO_CONSENT: Final = frozenset(
-    {None, "money", "bill_pdf", "proof", "homes", "console", "account", "sign_in", "description", "health"}
+    {
+        None,
+        "money",
+        "bill_pdf",
+        "proof",
+        "homes",
+        "console",
+        "office",
+        "account",
+        "sign_in",
+        "description",
+        "health",
+    }
 )
 """Blueprints that show bills, or nothing of a home. A new one is closed until it stands here."""
 

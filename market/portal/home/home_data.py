@@ -11,7 +11,6 @@ from flask.typing import ResponseReturnValue
 
 from market.agents.household import Household
 from market.agents.store import Source
-from market.billing.customers import read_customers
 from market.portal.answers import Answer, download, show
 from market.portal.context import Portal, own_household, the_account, the_portal
 from market.portal.language import gettext
@@ -20,7 +19,7 @@ from market.portal.people.accounts import Role
 from market.portal.people.passwords import DEVICE_COOKIE, require_password
 from market.portal.trading.private_trades import declared_by
 from market.service.erasure import ask_for_erasure, erasure_day, last_day
-from market.service.invoices import CUSTOMERS
+from market.service.office.customers import customer_of
 from market.service.records import DAY_PLANS_KEPT_S
 from market.store.records import HomeTrades
 from wattloom import DAY_S
@@ -146,9 +145,8 @@ def _trades(portal: Portal, party: str, since_s: int) -> dict[date, HomeTrades]:
 
 
 def _of_people(portal: Portal, home: str) -> dict[str, object]:
-    file = portal.town.path / CUSTOMERS
     return {
-        "customer": read_customers(file).homes.get(home) if file.exists() else None,
+        "customer": customer_of(portal.town, portal.records, home),
         "accounts": portal.accounts.export(home),
     }
 

@@ -13,10 +13,11 @@ from market.portal.people.visits import Visit
 
 bp = Blueprint("visits", __name__)
 
-SHOW_NO_HOME: Final = frozenset({"homes", "console", "account", "sign_in"})
+SHOW_NO_HOME: Final = frozenset({"homes", "console", "office", "account", "sign_in"})
 """Blueprints that show nothing of the chosen home. A new one counts as a visit until it stands here."""
 
 LEDGER: Final = "ledger"
+CUSTOMER: Final = "customer"
 SHOWN: Final = 500
 
 
@@ -58,6 +59,7 @@ def part_name(part: str) -> str:
         "home": gettext("Home"),
         "data": gettext("Download of all data"),
         LEDGER: gettext("Search of the ledger"),
+        CUSTOMER: gettext("Name, address and bank account"),
     }
     return names.get(part, part)
 

@@ -51,6 +51,12 @@ def require_office() -> None:
         abort(404)
 
 
+def require_staff() -> None:
+    """Keep auditors from a page with customers' names, addresses or bank accounts."""
+    if the_account().role is not Role.STAFF:
+        abort(403)
+
+
 def first_page(account: Account) -> str:
     """Return the address of the page on which somebody begins."""
     return url_for("console.overview.show" if account.role in OFFICE else "today.show")
@@ -88,15 +94,16 @@ def _require_account() -> ResponseReturnValue | None:
         if request.method not in READING or request.path.endswith(".json"):
             abort(401)
         return redirect(url_for("sign_in.form", next=request.full_path.rstrip("?")), code=303)
-    if (
-        request.method not in READING
-        and g.account.role is not Role.HOME
-        and not hasattr(view, "is_for_guests")
-    ):
+    if request.method not in READING and not _may_change(g.account) and not hasattr(view, "is_for_guests"):
         abort(403)
     if request.endpoint in {"today.show", "trading.show", "money.show", "home.show"} and not g.account.home:
         return redirect(url_for("homes.show"), code=303)
     return None
+
+
+def _may_change(account: Account) -> bool:
+    """Tell whether the page is the account's to change: a home's own, or the office for staff."""
+    return account.role is Role.HOME or (account.role is Role.STAFF and "office" in request.blueprints)
 
 
 def _ask_to_sign_in() -> ResponseReturnValue:

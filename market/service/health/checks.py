@@ -130,7 +130,7 @@ def _work(moment: Moment, records: Records, views: Views | None) -> Iterator[Che
     yield from work.check_journal(moment, records)
     if views is not None:
         yield from work.check_days(moment, records, views, homes)
-    if customers := files.check_customers(moment.town, homes):
+    if customers := files.check_customers(moment.town, records, homes):
         yield customers
 
 

@@ -9,12 +9,12 @@ from typing import Final
 from identity.credentials import load_pem
 from identity.parsing import load_certificate, to_seconds
 from market.agents.household import Household
-from market.billing.customers import read_customers
 from market.billing.key import BillingError
 from market.service.health.moment import Moment, some_of
-from market.service.invoices import CUSTOMERS
 from market.service.last_backup import check_backup
+from market.service.office.customers import CUSTOMERS, customers_in_file
 from market.service.readings import file_notes
+from market.service.records import Records
 from market.service.town import OFFICERS, Town
 from market.tariffs.tariff import TariffError
 from wattloom.health import Check, Concern, Part, State, check_certificates, check_disks, state_by_days_left
@@ -43,7 +43,7 @@ CUSTOMER_FILE: Final = Concern(
     Part.MARKET,
     "customers",
     "The homes concerned: they get no invoice.",
-    f"Correct {CUSTOMERS} before invoices are due.",
+    f"Import the missing customers, or correct {CUSTOMERS}, before invoices are due.",
 )
 METER_FILES: Final = Concern(
     Part.MARKET,
@@ -110,14 +110,22 @@ def _tariff(moment: Moment) -> Check:
     return TARIFF.found(state_by_days_left(left.days), told)
 
 
-def check_customers(town: Town, homes: Sequence[Household]) -> Check | None:
-    """Judge the file of customers long before invoices are due; None if there is none."""
-    if not (town.path / CUSTOMERS).is_file():
-        return None
+def check_customers(town: Town, records: Records, homes: Sequence[Household]) -> Check | None:
+    """Judge the customers long before invoices are due; None if the town keeps none."""
     try:
-        known = read_customers(town.path / CUSTOMERS).homes
+        written = customers_in_file(town)
     except BillingError as error:
         return CUSTOMER_FILE.warning(f"cannot be used: {error}")
-    lacking = [each.home for each in homes if each.home not in known]
-    advice = f"; add {some_of(lacking)}, or they get no invoice" if lacking else ""
-    return CUSTOMER_FILE.found(State.WARNING if lacking else State.OK, f"{len(known)} in {CUSTOMERS}{advice}")
+    kept = records.customers()
+    if written is None:
+        sentence = f"{len(kept)} in the records; name the utility in {CUSTOMERS}, or they get no invoice"
+        return CUSTOMER_FILE.warning(sentence) if kept else None
+    counts = [f"{len(kept)} in the records"] if kept else []
+    if (by_hand := len(written.homes.keys() - kept.keys())) or not kept:
+        counts.append(f"{by_hand} in {CUSTOMERS}")
+    advice = []
+    if lacking := [each.home for each in homes if each.home not in kept and each.home not in written.homes]:
+        advice.append(f"add {some_of(lacking)}, or they get no invoice")
+    if stale := [home for home, each in written.homes.items() if kept.get(home, each) != each]:
+        advice.append(f"delete {some_of(stale)} from {CUSTOMERS}: the records have other data, which counts")
+    return CUSTOMER_FILE.found(State.WARNING if advice else State.OK, "; ".join([", ".join(counts), *advice]))

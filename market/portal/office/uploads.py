@@ -1,0 +1,63 @@
+"""Files that staff upload. A preview sends its file back in the confirming form, so none is kept."""
+
+import base64
+import re
+import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Final
+
+from flask import request
+from markupsafe import Markup
+
+from market.portal.console.words import Problem
+from market.portal.language import gettext
+
+LARGEST_MB: Final = 16
+LONGEST_UPLOAD: Final = (LARGEST_MB + LARGEST_MB // 2) << 20
+"""Bytes of a request to the office: the largest file in base64, and the rest of its form."""
+
+
+@dataclass(frozen=True, slots=True)
+class Upload:
+    """A file from the browser; `name` is safe to use as a file's name."""
+
+    name: str
+    data: bytes
+
+    @contextmanager
+    def as_file(self) -> Iterator[Path]:
+        """Give the file under its name in a private folder, for readers that take a path."""
+        with tempfile.TemporaryDirectory(prefix="wattloom-") as folder:
+            (file := Path(folder) / self.name).write_bytes(self.data)
+            yield file
+
+    def kept(self) -> Markup:
+        """Return hidden fields with which a multipart form sends the same file again."""
+        fields = Markup(
+            '<input type="hidden" name="kept_name" value="{}"><input type="hidden" name="kept" value="{}">'
+        )
+        return fields.format(self.name, base64.urlsafe_b64encode(self.data).decode())
+
+
+def uploaded() -> Upload:
+    """Return the file in the form's field `file`, or the one that a preview has kept; raise `Problem`."""
+    if (chosen := request.files.get("file")) is not None and chosen.filename:
+        name, data = chosen.filename, chosen.read()
+    else:
+        try:
+            name, data = request.form["kept_name"], base64.urlsafe_b64decode(request.form["kept"])
+        except (KeyError, ValueError):
+            raise Problem(gettext("Choose a file first.")) from None
+    if len(data) > LARGEST_MB << 20:
+        raise too_large()
+    plain = re.sub(r"[^\w .()+-]", "_", re.split(r"[/\\]", name)[-1])[-60:].lstrip(". ")
+    return Upload(plain or "upload", data)
+
+
+def too_large() -> Problem:
+    """Return the refusal of a file beyond the limit."""
+    sentence = gettext("The file is larger than %(size)s MB. Split it, or use the command.", size=LARGEST_MB)
+    return Problem(sentence, 413)
