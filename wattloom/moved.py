@@ -6,6 +6,10 @@ functions. See docs/reference/python.md.
 
 MOVED: dict[str, str] = {
     # Offered by 861bf0a
+    "market.billing.documents:BankFiles": "market.billing.bank.files",
+    "market.billing.documents:book_payouts": "market.billing.bank.files",
+    "market.billing.documents:collection_of": "market.billing.bank.files",
+    "market.billing.documents:write_bank_files": "market.billing.bank.files",
     "market.data.meter_file": "market.data.plausibility",
     "market.data.meter_file:HOME_KW": "market.data.plausibility:HOUSE_KW",
     "market.portal.commands": "market.commands.portal",

@@ -21,6 +21,17 @@ MAX_CUSTOMERS_BYTES: Final = 8 << 20
 Text = Annotated[str, Meta(min_length=1, max_length=70)]
 """A name or a line of an address; banks take no longer ones."""
 Address = Annotated[tuple[Text, ...], Meta(max_length=5)]
+Bic = Annotated[
+    str,
+    Meta(
+        pattern=r"\A([A-Z]{6}[A-Z0-9]{2}([A-Z0-9]{3})?)?\Z",
+        description="a BIC of 8 or 11 capital letters and digits, such as BKAUATWW",
+    ),
+]
+Country = Annotated[
+    str, Meta(pattern=r"\A([A-Z]{2})?\Z", description="a country's two capital letters, such as AT")
+]
+Town = Annotated[str, Meta(max_length=35)]
 
 
 class Language(StrEnum):
@@ -31,7 +42,13 @@ class Language(StrEnum):
 
 
 class Mandate(Record, frozen=True, kw_only=True):
-    """A home's permission to collect by SEPA direct debit; `reference` is the one that it has signed."""
+    """A home's permission to collect by SEPA direct debit.
+
+    Fields
+    ------
+    reference : the one that it has signed
+    last_used_on : the last collection by an earlier billing system; a mandate lapses after 36 idle months
+    """
 
     reference: Annotated[
         str,
@@ -41,6 +58,7 @@ class Mandate(Record, frozen=True, kw_only=True):
         ),
     ]
     signed_on: date
+    last_used_on: date | None = None
 
 
 class Utility(Record, frozen=True, kw_only=True):
@@ -53,22 +71,26 @@ class Utility(Record, frozen=True, kw_only=True):
     vat_id : empty if it has none
     contact : where homes can ask, such as an e-mail address
     pay_within_days : how long after its date an invoice is due
+    notice_days : how long before a direct debit the home must be told; 14 unless its terms agree on less.
+        None: as `pay_within_days`, at most 14
+    town, country : of its address, for banks outside the EEA; empty: as in the last line, and in the IBAN
+    complaints : where homes can complain, such as the regulator's arbitration board
+    carry_below_cents : a correction of less waits for the home's next invoice
     """
 
     name: Text
     address: Address
     iban: str
-    bic: Annotated[
-        str,
-        Meta(
-            pattern=r"\A([A-Z]{6}[A-Z0-9]{2}([A-Z0-9]{3})?)?\Z",
-            description="a BIC of 8 or 11 capital letters and digits, such as BKAUATWW",
-        ),
-    ] = ""
+    bic: Bic = ""
     creditor_id: str = ""
     vat_id: str = ""
     contact: str = ""
     pay_within_days: Annotated[int, Meta(ge=1, le=90)] = 14
+    notice_days: Annotated[int, Meta(ge=1, le=90)] | None = None
+    town: Town = ""
+    country: Country = ""
+    complaints: Annotated[str, Meta(max_length=500)] = ""
+    carry_below_cents: Annotated[int, Meta(ge=0, le=100_000)] = 100
 
     def __post_init__(self) -> None:
         _require_iban(self.iban)
@@ -87,6 +109,10 @@ class Customer(Record, frozen=True, kw_only=True):
     ------
     iban : empty if the home has named no bank; then it transfers what it owes, and keeps what it earns
     since, until : first and last day with this utility, where it moves in or out; None: still there
+    bic : of its bank; needed outside the EEA
+    account_holder : the name that its bank knows; empty: `name`
+    town, country : of its address, for banks outside the EEA; empty: as in the last line, and the utility's
+    owes_vat : whether it owes VAT on the energy that it sells; then the utility bills that in its name
     """
 
     name: Text
@@ -96,6 +122,13 @@ class Customer(Record, frozen=True, kw_only=True):
     mandate: Mandate | None = None
     since: date | None = None
     until: date | None = None
+    email: Annotated[str, Meta(max_length=254)] = ""
+    bic: Bic = ""
+    account_holder: Annotated[str, Meta(max_length=70)] = ""
+    town: Town = ""
+    country: Country = ""
+    vat_id: Annotated[str, Meta(max_length=35)] = ""
+    owes_vat: bool = False
 
     def __post_init__(self) -> None:
         if self.iban:

@@ -53,7 +53,8 @@ def invoices(
     exit code is 1 if a home gets no invoice.
     """
     # Drawing takes a second to load, which no other command of this group should wait for.
-    from market.billing.documents import read_issued, write_bank_files, write_invoice
+    from market.billing.bank.files import write_bank_files
+    from market.billing.documents import read_issued, write_invoice
 
     gap = require_resumed(to)
     if f"{month:%Y-%m}" in gap.lost_months:

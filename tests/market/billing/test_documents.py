@@ -13,9 +13,10 @@ from chaincode.api import Record
 from chaincode.api.records import decode
 from chaincode.testing import caller
 from identity.errors import KeyFileError
+from market.billing.bank.files import write_bank_files
 from market.billing.collection import Collection, record_received
 from market.billing.customers import Language
-from market.billing.documents import read_issued, write_bank_files, write_invoice
+from market.billing.documents import read_issued, write_invoice
 from market.billing.invoice_pdf import draw_invoice, rebate_sentences
 from market.billing.wording import CATALOGUE, Wording
 from tests.market.billing.hamlet import CUSTOMERS, DAYS, HOMES, Hamlet
