@@ -23,7 +23,7 @@ async def write_invoices(market: Market, event: Event) -> str:
 
     Returns in words what came of it; raises `InvoicesHeld` after a restore.
     """
-    from market.billing.documents import book_payouts  # draws: loads slowly
+    from market.billing.bank.files import book_payouts  # draws: loads slowly
 
     if not (market.town.path / CUSTOMERS).is_file():
         return f"no invoices: there is no {CUSTOMERS}"
@@ -63,7 +63,8 @@ async def write_held_back(market: Market, bills: Event) -> None:
 
 async def _write_month(market: Market, first: date, *, today: date) -> str:
     """Write what is new for a month; return in words what came of it, empty if nothing did."""
-    from market.billing.documents import read_issued, write_bank_files, write_invoice  # draws: loads slowly
+    from market.billing.bank.files import write_bank_files
+    from market.billing.documents import read_issued, write_invoice  # draws: loads slowly
 
     end = (first + timedelta(days=31)).replace(day=1)
     statements = market.records.statements(*(market.slots_of(day).start for day in (first, end)))
