@@ -2,7 +2,7 @@
 
 from datetime import date
 from enum import StrEnum
-from typing import Annotated
+from typing import Annotated, NamedTuple
 
 import msgspec
 import numpy as np
@@ -52,18 +52,37 @@ class Boldness(StrEnum):
         return load_kwh - np.maximum(doubted_kwh, 0.0), sun_kwh + np.minimum(doubted_kwh, 0.0)
 
 
+class FormerMeter(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """A meter that was taken out at `until_s`; an empty ID: the home had no feed-in meter until then."""
+
+    meter: str
+    until_s: int
+    feed_in: bool = False
+
+
+class MeterPeriod(NamedTuple):
+    """A meter ID, and the half-open time in which it counts for a home, Unix seconds."""
+
+    meter: str
+    feed_in: bool
+    start_s: int
+    end_s: int
+
+
 class Household(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """One home of a utility.
 
     Fields
     ------
     home : its name on the ledger, a pseudonym
-    meter : meter ID in the meter files
+    meter : ID of its newest meter in the meter files
     feed_in_meter : the same of a meter that counts what it sends to the grid, if that is another one
+    former_meters : the meters before these, the oldest first
     connection_kw : grid connection limit, in either direction
     car_wish : "charge now" or "ready by"; it goes before the car's usual times
     wants_erasure : its records are erased once its last day is billed for good
-    since, until : first and last day on which it takes part; None: no end is known
+    since, until : first and last day on which it takes part; None: no end is known. A home whose
+        move-in was taken back has its last day before its first
     trades_from : its agent makes no trades for days before; what is left over is shared all the same
     agent_orders : its agent may order in the books; with orders a home can pay more than its tariff
     own_agent : public key of its agent, hexadecimal, if that runs at home; the utility then knows no devices
@@ -72,6 +91,7 @@ class Household(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
     home: str
     meter: str
     feed_in_meter: str = ""
+    former_meters: tuple[FormerMeter, ...] = ()
     connection_kw: Annotated[float, Meta(gt=0, le=1_000)] = 14.0
     battery: HomeBattery | None = None
     car: HomeCar | None = None
@@ -105,8 +125,20 @@ class Household(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
 
     @property
     def meters(self) -> tuple[str, ...]:
-        """The names of all its meters."""
+        """The IDs of its newest meters."""
         return tuple(filter(None, (self.meter, self.feed_in_meter)))
+
+    def meters_between(self, start_s: int, end_s: int) -> list[MeterPeriod]:
+        """Return its meters within a time, whether it takes part then or not; feed-in meters come last."""
+        found = []
+        for feed_in, newest in ((False, self.meter), (True, self.feed_in_meter)):
+            former = [(each.meter, each.until_s) for each in self.former_meters if each.feed_in == feed_in]
+            at_s = start_s
+            for meter, until_s in (*former, (newest, end_s)):
+                if meter and at_s < min(until_s, end_s):
+                    found.append(MeterPeriod(meter, feed_in, at_s, min(until_s, end_s)))
+                at_s = max(at_s, until_s)
+        return found
 
     @property
     def is_flexible(self) -> bool:

@@ -60,6 +60,11 @@ class Reading(msgspec.Struct, frozen=True, kw_only=True):
         """The slots of which nothing is known; their numbers only keep the place."""
         return [place for place, mark in enumerate(self.quality) if mark == Quality.MISSING]
 
+    @property
+    def is_estimated(self) -> bool:
+        """Whether any slot is an estimate: by the market's rule, the grid operator or the home itself."""
+        return Quality.ESTIMATED in self.quality
+
     def improved_by(self, other: "Reading") -> "Reading":
         """Return a meter's reading with those slots of another that are as good or better."""
         if len(other.net_wh) != len(self.net_wh):

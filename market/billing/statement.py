@@ -42,6 +42,7 @@ class Statement(Record, frozen=True, kw_only=True):
     private_wh : net energy bought from neighbours in private; empty for none
     private_nano : what purses have paid for that; left out for none, and where it is unknown
     official_nano_kwh : what the grid operator says that the home got from neighbours, if that settles
+    estimated : set if some of `metered_wh` is an estimate
     """
 
     party_id: PartyId
@@ -51,6 +52,7 @@ class Statement(Record, frozen=True, kw_only=True):
     private_wh: Int64Array = Int64Array(())
     private_nano: Int64Array | UnsetType = UNSET
     official_nano_kwh: Int64Array | None = None
+    estimated: bool | UnsetType = UNSET
 
     @property
     def period(self) -> PeriodRef:
