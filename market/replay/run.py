@@ -1,18 +1,71 @@
 """Replay: the market's own service lives through measured days, as fast as it can or at a speed."""
 
-from collections.abc import Callable
+from collections.abc import AsyncIterator, Callable
+from contextlib import AsyncExitStack, asynccontextmanager, closing
+from dataclasses import dataclass
 
 from market.endpoint import Endpoint
 from market.replay.grid import GridScript
 from market.replay.own_agents import own_agents
 from market.replay.result import TownResult, result_of
 from market.replay.town import Replayed
+from market.service.agenda import Event
 from market.service.clock import Clock, ReplayClock
-from market.service.health.heartbeat import beating
+from market.service.health.heartbeat import Heartbeat, beating
+from market.service.hosting import Houses
 from market.service.ledger import clock_of, running_ledger
 from market.service.market import Market
 from market.service.run import Told, run
+from market.service.town import Town
 from market.service.views import keeping_views
+from market.store.keeper import Keeper
+
+
+@dataclass(frozen=True, slots=True)
+class Simulation:
+    """The service of a simulated town, which does its duties when it is told to."""
+
+    market: Market
+    endpoint: Endpoint
+    _start_s: int
+    _beat: Heartbeat
+    _keeper: Keeper
+
+    async def run_until(self, until_s: int, told: Told) -> None:
+        """Do all duties up to a time, and wait until the read model has their results."""
+        clock = self.market.clock
+        is_ours = isinstance(clock, ReplayClock)
+
+        def tell(event: Event, note: str) -> None:
+            self._beat.simulated_s = int(clock.seconds()) if is_ours else None
+            told(event, note)
+
+        from_s = self._start_s if is_ours else None  # it may have jumped already
+        await run(self.market, from_s=from_s, until_s=until_s, told=tell)
+        await self._keeper.caught_up()
+
+
+@asynccontextmanager
+async def simulating(
+    town: Town, houses: Houses, *, start_s: int, speed: float = 0.0, slow_from_s: int = 0
+) -> AsyncIterator[Simulation]:
+    """Start ledger and service where the town was stopped, or at `start_s`; see `ReplayClock`."""
+    async with AsyncExitStack() as stack:
+        records = stack.enter_context(closing(town.records()))
+        last = records.last_entry()
+        clock: Clock = ReplayClock(
+            start_s if last is None else last.at_s, speed=speed, slow_from_s=slow_from_s
+        )
+        endpoint = await stack.enter_async_context(running_ledger(town, clock))
+        if town.settings.ledger.gateways:
+            clock = await clock_of(town, endpoint)
+        market = Market(town, records, endpoint, clock, houses)
+        stack.push_async_callback(market.close)
+        beat = stack.enter_context(beating(town, "service", market.tasks))
+        beat.gateways = endpoint.addresses
+        beat.simulated_s = int(clock.seconds()) if isinstance(clock, ReplayClock) else None
+        keeper = await stack.enter_async_context(keeping_views(market))
+        yield Simulation(market, endpoint, start_s, beat, keeper)
 
 
 async def replay(
@@ -28,26 +81,14 @@ async def replay(
 
     `reached` is told where the ledger is; `grid` is what a grid operator does meanwhile.
     """
-    records = replayed.town.records()
-    last = records.last_entry()
-    clock: Clock = ReplayClock(
-        replayed.start_s if last is None else last.at_s, speed=speed, slow_from_s=slow_from_s
-    )
-    async with running_ledger(replayed.town, clock) as endpoint:
-        reached(endpoint)
-        if replayed.town.settings.ledger.gateways:
-            clock = await clock_of(replayed.town, endpoint)
-        from_s = replayed.start_s if isinstance(clock, ReplayClock) else None  # it may have jumped already
-        market = Market(replayed.town, records, endpoint, clock, replayed.houses)
+    async with simulating(
+        replayed.town, replayed.houses, start_s=replayed.start_s, speed=speed, slow_from_s=slow_from_s
+    ) as simulation:
+        reached(simulation.endpoint)
+        market = simulation.market
         if grid is not None:
+            last = market.records.last_entry()
             grid.attach(market, done_s=0 if last is None else last.at_s - market.settings.slot_s)
-        try:
-            with beating(replayed.town, "service", market.tasks) as beat:
-                beat.gateways = endpoint.addresses
-                async with keeping_views(market) as keeper, own_agents(market, replayed.houses):
-                    await run(market, from_s=from_s, until_s=replayed.end_s, told=told)
-                    await keeper.caught_up()
-            return await result_of(market, replayed.first, replayed.days)
-        finally:
-            await market.close()
-            records.close()
+        async with own_agents(market, replayed.houses):
+            await simulation.run_until(replayed.end_s, told)
+        return await result_of(market, replayed.first, replayed.days)

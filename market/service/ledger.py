@@ -10,6 +10,7 @@ from identity.errors import IdentityError
 from identity.tls import TlsFolder, extend_tls
 from market.endpoint import Endpoint
 from market.service.clock import Clock, LedgerClock, LiveClock, ReplayClock
+from market.service.health.heartbeat import read_heartbeat
 from market.service.town import Town
 from network.gateway.server import GatewayThread
 from network.solo.sequencer import SoloEngine, present_ns
@@ -53,9 +54,12 @@ def extend_certificate(town: Town) -> None:
 
 
 def endpoint_of(town: Town) -> Endpoint:
-    """Return how to reach the ledger of a market that runs in another process."""
+    """Return how to reach the ledger of a market that runs in another process, also of a simulation."""
     settings, own = town.settings.ledger, town.ledger().tls_path / "tls-ca.pem"
     roots = load_roots(town.path / settings.gateway_ca if settings.gateways else own)
+    beat = read_heartbeat(town, "service") if town.is_simulated else None
+    if beat is not None and (now_s := beat.simulated_s) is not None and beat.is_fresh(time.time()):
+        return Endpoint(beat.gateways, roots, clock=lambda: now_s)
     return Endpoint(settings.gateways or [settings.address], roots)
 
 

@@ -35,6 +35,7 @@ class Heartbeat(msgspec.Struct, kw_only=True):
     has_ended : whether it has stopped in good order
     gateways : where the service reaches its ledger; a simulation's takes any free port
     clock : of a test ledger
+    simulated_s : the time of a simulation's own ledger, Unix seconds
     """
 
     format: Literal[1] = 1
@@ -43,6 +44,7 @@ class Heartbeat(msgspec.Struct, kw_only=True):
     checks: list[Check] = []
     gateways: Sequence[str] = ()
     clock: MarketClock | None = None
+    simulated_s: int | None = None
 
     def is_fresh(self, now_s: float) -> bool:
         """Tell whether its process can be taken to run."""

@@ -12,3 +12,9 @@ def market_today(town: Town, records: Records) -> date:
     """Return the day that the service works on; before its first one, today's date."""
     last = records.last_entry()
     return local_time(int(time.time()) if last is None else last.at_s, town.settings.zone).date()
+
+
+def market_now_s(town: Town, records: Records) -> int:
+    """Return a time that the ledger has reached, from which new certificates hold; Unix seconds."""
+    last, now_s = records.last_entry(), int(time.time())
+    return now_s if last is None or not town.is_simulated else min(last.at_s, now_s)
