@@ -42,6 +42,7 @@ from market.service.agenda import events_of
 from market.service.membership import Membership
 from market.units import to_wh
 from network.solo.start import create_ledger
+from tests.market.at_home import simulated_link
 from tests.market.devices.rig import eventually
 from tests.market.replay.days import write_days
 from wattloom.ports import LOOPBACK, free_ports
@@ -90,8 +91,8 @@ def simulated_devices(folder, measured, meter):
 class Program:
     """A `wattloom` command that can be killed and started again."""
 
-    def __init__(self, log, *words, path=()):
-        self.log, self.process, self._words, self._path = log, None, words, path
+    def __init__(self, log, *words, path=(), module="wattloom"):
+        self.log, self.process, self._words, self._path, self._module = log, None, words, path, module
 
     @property
     def is_running(self):
@@ -102,7 +103,7 @@ class Program:
         return self.log.read_text()
 
     def start(self, *more):
-        command = tied_to_this_thread(sys.executable, "-m", "wattloom", *map(str, (*self._words, *more)))
+        command = tied_to_this_thread(sys.executable, "-m", self._module, *map(str, (*self._words, *more)))
         environment = os.environ | {"PYTHONPATH": os.pathsep.join(map(str, (ROOT, *self._path)))}
         with self.log.open("ab") as log:
             self.process = subprocess.Popen(command, stdout=log, stderr=log, env=environment)
@@ -152,7 +153,9 @@ class FastTown:
         (port,), self._stack, path = free_ports(1), stack, replayed.town.path
         self.url = f"http://{LOOPBACK}:{port}"
         replay = ("--to", path, "--data", replayed.measured.file, "--days", replayed.days, "--homes", 1_000)
-        self.service = Program(folder / "service.log", "market", "replay", *replay)
+        self.service = Program(
+            folder / "service.log", "market", "replay", *replay, module=simulated_link.__name__
+        )
         portal = (path, "--replayed", "--address", f"{LOOPBACK}:{port}", "--url", self.url)
         self.portal = Program(folder / "portal.log", "market", "portal", *portal)
 

@@ -1,0 +1,70 @@
+"""`wattloom home run` lives through events that a grid operator makes by its commands."""
+
+import json
+from contextlib import closing
+from datetime import timedelta
+from urllib.request import ProxyHandler, build_opener
+
+import pytest
+from typer.testing import CliRunner
+
+from market.agents.household import HomeBattery
+from market.service.agenda import Duty
+from tests.market.at_home.harness import fast_town
+from tests.market.at_home.simulated_link import COUNTED
+from tests.market.at_home.test_on_network import entry_of
+from wattloom.cli import app
+
+HOUR_S, HOME = 3_600, "home0001"
+PRICE, READY = 800_000, 100_000
+"""Nano per Wh."""
+
+
+@pytest.mark.soak
+@pytest.mark.timeout(3_600)
+def test_an_agent_in_its_own_process_promises_delivers_and_is_paid(tmp_path):
+    with fast_town(tmp_path, homes=3, days=6, speed=360) as town, closing(town.town.records()) as records:
+        agent = town.pair(HOME, battery=HomeBattery(capacity_kwh=13, power_kw=5))
+        (agent.folder.path / COUNTED).mkdir()
+        agent.start()
+        day = town.replayed.first + timedelta(days=4)
+        midnight_s = town.town.settings.slots_of(day).start
+
+        def grid(words):
+            done = CliRunner().invoke(app, ["grid", *words.split(), "--town", str(town.town.path)])
+            assert done.exit_code == 0, (done.output, done.exception)
+            return done.stdout
+
+        def until_hour(hour):
+            return agent.until_step(lambda step: step.at_s >= midnight_s + hour * HOUR_S)
+
+        assert CliRunner().invoke(app, ["grid", "enrol", str(town.town.path)]).exit_code == 0
+        grid("fund 100 --reference first")
+        grid("open evening --service demand-response --price 0.80")
+        grid("open standby --service reserve --price 0.80 --ready-price 0.10")
+        for hour in range(-108, -23, 12):  # baselines need three measured days
+            until_hour(hour)
+        entry_of(town, records, Duty.BILL, day - timedelta(days=2))
+        for programme in ("evening", "standby"):
+            grid(f"opt-in {programme} --kw 1.5 --as {HOME}")
+        until_hour(-10)
+        grid(f"announce standby {day}T21:00 --minutes 180")
+        grid(f"announce evening {day}T18:00 --minutes 120")
+
+        with build_opener(ProxyHandler({})).open(until_hour(12).page_url) as page:
+            assert "Draw less when asked" in page.read().decode()
+        until_hour(21)
+        grid("call standby --minutes 60")
+        entry_of(town, records, Duty.BILL, day)
+
+        for programme, start, ready_h in (("evening", "18:00", 0), ("standby", "21:00", 3)):
+            report = json.loads(grid(f"event {programme} {day}T{start} --json"))
+            (promise,) = report["promises"]
+            asked_wh = promise["power_w"] * (1 if ready_h else 2)
+            assert (report["event"]["phase"], promise["penalty_nano"]) == ("settled", 0)
+            assert promise["power_w"] >= 500
+            assert report["event"]["delivered_wh"] == asked_wh
+            assert 0 < promise["earned_nano"] <= PRICE * asked_wh + READY * promise["power_w"] * ready_h
+        assert "2 of 2 settled events agree" in grid("audit")
+        agent.stop()
+        assert "Traceback" not in agent.said
