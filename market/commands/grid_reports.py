@@ -8,6 +8,7 @@ import typer
 
 from chaincode.services.delivery import asked_wh, calls_of
 from chaincode.services.records import GridEvent, Phase, Promise, Service
+from identity.parsing import parse
 from market.commands.grid_desk import Desk, ProgrammeName, Start, print_record
 from market.grid import operator
 from market.grid.overview import SHOWN_DAYS, GridOverview, Offer, read_overview
@@ -40,6 +41,9 @@ def status(ledger: LedgerOptions, days: Days = SHOWN_DAYS, as_json: AsJson = Fal
         return
     columns = ("programme", "service", "per kWh", "per kW and h", "homes", "offered kW", "delivered")
     show_table(columns, map(_offer_row, found.offers))
+    own = f"{desk.organisation}.{parse(desk.ledger.identity().certificate).common_name}"
+    if (funds := desk.run(lambda client: operator.read_funds(client, own))) is not None:
+        typer.echo(f"{own} has {funds.free_nano / NANO:.2f} free and {funds.locked_nano / NANO:.2f} locked")
     if found.baselines_s is None:
         typer.echo("no baselines yet: the market's service fixes them at the end of this slot")
     if found.events:

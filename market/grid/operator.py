@@ -82,8 +82,29 @@ async def pay_in(bank: LedgerClient, payment: Amount) -> bool:
 
 
 async def pay_out(bank: LedgerClient, payment: Amount) -> bool:
-    """Debit what is paid back to it, as the settlement agent; tell whether the reference was new."""
-    return await _once(bank, "accounts:burn", payment, Account)
+    """Debit what is paid back to it, as the settlement agent; tell whether the reference was new.
+
+    Raises `GridError` if less is free.
+    """
+    try:
+        return await _once(bank, "accounts:burn", payment, Account)
+    except Refused as refusal:
+        if refusal.code != InsufficientFunds.code:
+            raise
+        free = int(refusal.details["free_nano"]) / NANO
+        raise GridError(
+            f"only {free:.2f} is free; refund less, or wait until events are settled"
+        ) from refusal
+
+
+async def read_funds(client: LedgerClient, party_id: str) -> Account | None:
+    """Return a grid operator's account, as itself or as an auditor; None if it has none."""
+    try:
+        return await client.evaluate("accounts:statement", Party(party_id=party_id), Account)
+    except Refused as refusal:
+        if refusal.code != NotFound.code:
+            raise
+        return None
 
 
 async def open_programme(

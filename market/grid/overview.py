@@ -68,10 +68,10 @@ def _offer(programme: Programme, events: list[GridEvent]) -> Offer:
 
 
 def can_be_called(event: GridEvent, at_s: int) -> bool:
-    """Tell whether an event is reserve that is firm, has a slot left, and has had no call but a test."""
+    """Tell whether an event is firm reserve with a promise, a slot left, and no call but a test."""
     is_ready = event.terms.service is Service.RESERVE and event.phase in (Phase.ANNOUNCED, Phase.FIRM)
     is_time = event.gate_s <= at_s < event.end_s - event.slot_s
-    return is_ready and is_time and all(each.is_test for each in event.calls)
+    return is_ready and is_time and event.promised_w > 0 and all(each.is_test for each in event.calls)
 
 
 def reserve_at(board: Board, programme_id: str, at_s: int) -> GridEvent:

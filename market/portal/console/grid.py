@@ -13,8 +13,7 @@ import msgspec
 from flask import Blueprint, abort, redirect, render_template, request, url_for
 from flask.typing import ResponseReturnValue
 
-from chaincode.accounts.records import Account, Party
-from chaincode.api import NotFound
+from chaincode.accounts.records import Account
 from chaincode.services.delivery import calls_of
 from chaincode.services.messages import Announce
 from chaincode.services.records import EventRef
@@ -71,13 +70,7 @@ def _figures() -> Grid:
 
     async def read(client: AsyncClient) -> Grid:
         overview = await read_overview(client, town.settings.organisation, at_s=at_s)
-        try:
-            party = Party(party_id=town.party(GRID_OPERATOR))
-            account = await client.evaluate("accounts:statement", party, Account)
-        except Refused as refusal:
-            if refusal.code != NotFound.code:
-                raise
-            account = None
+        account = await operator.read_funds(client, town.party(GRID_OPERATOR))
         calendar, groups = town.settings.calendar, []
         for slots in (calendar.slots_of(calendar.day(at_s) + timedelta(days=more)) for more in (0, 1)):
             stated = await limits.read_limits(client, town.settings.organisation, slots)

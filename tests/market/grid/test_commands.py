@@ -92,7 +92,8 @@ async def test_a_grid_operator_gets_its_key_and_funds_and_announces_from_its_own
             )
         assert "another length" in (await grid(announcing, "--minutes", 60, *own))[1]
         assert "only reserve is called" in (await grid("call evening", *own))[1]
-        assert "and 97.50 is free" in (await grid("refund 100 --reference back", *utility))[1]
+        assert "only 97.50 is free; refund less" in (await grid("refund 100 --reference back", *utility))[1]
+        assert "has 97.50 free and 2.50 locked" in (await grid("status", *own))[1]
         assert (await grid(f"skip evening {day}T18:00 --as ann", *utility))[0] == 0
         shown = json.loads((await grid("status --json", *own))[1])
         assert (shown["offers"][0]["programme"]["power_w"], shown["events"][0]["promised_w"]) == (2_500, 0)
