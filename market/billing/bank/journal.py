@@ -1,0 +1,194 @@
+"""The bank journal: each movement on the utility's account once, and the invoices that it belongs to.
+
+Each step appends one file `bank/booked-K.json`, whole or not at all. No file ever changes: a later decision
+about a movement replaces the earlier one.
+"""
+
+from collections.abc import Iterator, Sequence
+from datetime import date
+from enum import StrEnum
+from pathlib import Path
+from typing import NamedTuple
+
+from chaincode.api import Record
+from chaincode.api.records import MalformedRecord, decode, encode
+from identity import files
+from market.billing.key import BillingError
+from market.billing.numbering import BANK
+from wattloom.formats import read_stated
+
+
+class Source(StrEnum):
+    """Where a movement is known from; the clerk enters cash and amounts that are written off."""
+
+    STATEMENT = "camt.053"
+    NOTIFICATION = "camt.054"
+    CLERK = "clerk"
+
+
+class Movement(Record, frozen=True, kw_only=True, omit_defaults=True):
+    """One payment on the utility's account; positive cents came in.
+
+    Fields
+    ------
+    fee_cents : charges that the bank states, and has taken off `cents`
+    name, iban : of the other party
+    reason : the ISO 20022 code of a return, such as AM04
+    is_transfer : the bank says that it is an incoming credit transfer, so it is none of our direct debits
+    batch_id : payment information ID or message ID of the file that ordered it
+    entry_ref, entry_cents : the bank's reference and the amount of the entry, which may be a whole batch
+    is_lump : it is a whole entry whose single payments are unknown
+    """
+
+    movement_id: str = ""
+    source: Source
+    day: date
+    cents: int
+    fee_cents: int = 0
+    end_to_end_id: str = ""
+    name: str = ""
+    iban: str = ""
+    text: str = ""
+    reason: str = ""
+    is_reversal: bool = False
+    is_transfer: bool = False
+    batch_id: str = ""
+    entry_ref: str = ""
+    entry_cents: int = 0
+    is_lump: bool = False
+
+
+class Doubt(StrEnum):
+    """Why a movement waits for the clerk."""
+
+    NO_INVOICE = "no-invoice"
+    OTHER_PAYER = "other-payer"
+    OTHER_AMOUNT = "other-amount"
+    NO_DETAILS = "no-details"
+    MAYBE_TWICE = "maybe-twice"
+
+
+class Decision(Record, frozen=True, kw_only=True, omit_defaults=True):
+    """What a movement pays; without shares and without a doubt it is set aside.
+
+    Fields
+    ------
+    shares : cents by invoice number; their sum less `fee_cents` is the movement's amount
+    order : end-to-end ID of our direct debit or payout that it carries out, or with `is_return` undoes
+    suggested : invoices that a movement in doubt may belong to
+    """
+
+    movement_id: str
+    shares: dict[int, int] = {}
+    fee_cents: int = 0
+    order: str = ""
+    is_return: bool = False
+    doubt: Doubt | None = None
+    suggested: tuple[int, ...] = ()
+
+
+class Received(Record, frozen=True, kw_only=True):
+    """The ledger has counted cents of an invoice without a statement, as by `wattloom bill received`."""
+
+    number: int
+    cents: int
+
+
+class Summary(Record, frozen=True, kw_only=True):
+    """A statement that was handed in; a notification has no balances."""
+
+    source: Source
+    statement_id: str
+    iban: str
+    last_day: date | None = None
+    opening_cents: int | None = None
+    closing_cents: int | None = None
+
+
+class Step(Record, frozen=True, kw_only=True):
+    """One file of the journal.
+
+    Fields
+    ------
+    by : the account of the clerk; empty for a command and for the service
+    repeats : the id of a known movement, by the id that it has in the other kind of document
+    """
+
+    format: int = 1
+    booked_on: date
+    by: str = ""
+    statements: tuple[Summary, ...] = ()
+    movements: tuple[Movement, ...] = ()
+    repeats: dict[str, str] = {}
+    decisions: tuple[Decision, ...] = ()
+    received: tuple[Received, ...] = ()
+
+    @property
+    def is_empty(self) -> bool:
+        """Whether it adds nothing to the journal."""
+        return not (self.statements or self.movements or self.repeats or self.decisions or self.received)
+
+
+class Booking(NamedTuple):
+    """A movement, the cents that it pays of each invoice, and the bank's fee."""
+
+    movement: Movement
+    shares: dict[int, int]
+    fee_cents: int
+
+
+class Journal:
+    """All steps so far; `decisions` has the latest one of each movement."""
+
+    def __init__(self, steps: Sequence[Step] = ()) -> None:
+        self.steps = steps
+        self.statements = [each for step in steps for each in step.statements]
+        self.movements = {each.movement_id: each for step in steps for each in step.movements}
+        self.repeats = {other: known for step in steps for other, known in step.repeats.items()}
+        self.decisions = {each.movement_id: each for step in steps for each in step.decisions}
+
+    def events(self) -> Iterator[Decision | Received]:
+        """Yield what holds, in the order in which it became known."""
+        for step in self.steps:
+            yield from step.received
+            yield from (each for each in step.decisions if self.decisions[each.movement_id] is each)
+
+    def bookings(self) -> Iterator[Booking]:
+        """Yield the movements that belong to invoices, by day."""
+        for movement in sorted(self.movements.values(), key=lambda each: each.day):
+            if (decision := self.decisions[movement.movement_id]).shares:
+                yield Booking(movement, decision.shares, decision.fee_cents)
+
+    @property
+    def last_day(self) -> date | None:
+        """The last day that any statement covers."""
+        return max((each.last_day for each in self.statements if each.last_day), default=None)
+
+
+def read_journal(folder: Path) -> Journal:
+    """Return the journal of a folder of invoices; raise `BillingError` if a file is damaged or missing."""
+    steps = []
+    for number in range(1, len(_files(folder)) + 1):
+        file = _file(folder, number)
+        try:
+            data = file.read_bytes()
+            read_stated(data, file, known=1)
+            steps.append(decode(data, Step))
+        except (OSError, MalformedRecord) as error:
+            raise BillingError(f"{file}: is damaged or missing: {error}; restore it from a backup") from error
+    return Journal(steps)
+
+
+def append(folder: Path, step: Step) -> None:
+    """Add a step durably, unless it is empty; the caller holds the folder's lock."""
+    if not step.is_empty:
+        files.replace(_file(folder, len(_files(folder)) + 1), encode(step), mode=files.PRIVATE)
+        files.sync_folder(folder / BANK)
+
+
+def _files(folder: Path) -> list[Path]:
+    return [file for file in (folder / BANK).glob("booked-*.json") if file.stem[7:].isdecimal()]
+
+
+def _file(folder: Path, number: int) -> Path:
+    return folder / BANK / f"booked-{number}.json"

@@ -1,0 +1,76 @@
+"""What the utility has ordered from its bank, read back from the files that the bank got."""
+
+import re
+from collections.abc import Iterator
+from datetime import date
+from decimal import Decimal
+from functools import lru_cache
+from pathlib import Path
+from typing import Final, NamedTuple
+from xml.etree.ElementTree import ParseError, parse
+
+from market.billing.key import BillingError
+from market.billing.numbering import BANK
+
+FILE: Final = re.compile(r"(?:debits|payouts)-\d+-\d+|(?:again|refund)-\d+")
+END_TO_END: Final = re.compile(r"invoice-(\d+)(?:-(\d+))?")
+"""The invoice's number, and from the second order for it on, which one this is."""
+
+
+class Order(NamedTuple):
+    """A direct debit, or with negative cents a payout, on a day; `file` is its file's name in `bank`."""
+
+    number: int
+    attempt: int
+    end_to_end_id: str
+    cents: int
+    day: date
+    iban: str
+    mandate: str
+    batch_id: str
+    message_id: str
+    file: str
+
+
+def read_orders(folder: Path) -> list[Order]:
+    """Return all orders of a folder of invoices, by invoice and attempt; raise `BillingError`."""
+    found = (file for file in (folder / BANK).glob("*.xml") if FILE.fullmatch(file.stem))
+    return sorted(order for file in found for order in _read(file, file.stat().st_mtime_ns))
+
+
+def end_to_end_id(number: int, attempt: int) -> str:
+    """Return what names an order at the bank, and comes back in its statement."""
+    return f"invoice-{number}" if attempt == 1 else f"invoice-{number}-{attempt}"
+
+
+@lru_cache(maxsize=1_024)
+def _read(file: Path, _changed_ns: int) -> tuple[Order, ...]:
+    try:
+        return tuple(_orders(file))
+    except (OSError, ParseError, ValueError, ArithmeticError) as error:
+        raise BillingError(f"{file}: is damaged: {error}; restore it from a backup") from error
+
+
+def _orders(file: Path) -> Iterator[Order]:
+    root = parse(file).getroot()  # noqa: S314 - our own file
+    for element in root.iter():
+        element.tag = element.tag.rpartition("}")[2]
+    message_id = root.findtext("*/GrpHdr/MsgId", "")
+    for batch in root.iterfind("*/PmtInf"):
+        is_debit = batch.findtext("PmtMtd") == "DD"
+        day = batch.findtext("ReqdColltnDt" if is_debit else "ReqdExctnDt/Dt", "")
+        for each in batch.iterfind("DrctDbtTxInf" if is_debit else "CdtTrfTxInf"):
+            if named := END_TO_END.fullmatch(each.findtext("PmtId/EndToEndId", "")):
+                cents = int(Decimal(each.findtext("InstdAmt" if is_debit else "Amt/InstdAmt", "")) * 100)
+                yield Order(
+                    number=int(named[1]),
+                    attempt=int(named[2] or 1),
+                    end_to_end_id=named[0],
+                    cents=cents if is_debit else -cents,
+                    day=date.fromisoformat(day),
+                    iban=each.findtext("DbtrAcct/Id/IBAN" if is_debit else "CdtrAcct/Id/IBAN", ""),
+                    mandate=each.findtext("DrctDbtTx/MndtRltdInf/MndtId", ""),
+                    batch_id=batch.findtext("PmtInfId", ""),
+                    message_id=message_id,
+                    file=file.name,
+                )
