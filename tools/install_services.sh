@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs the programs that tests run against, from Debian's packages. Does nothing where all are there.
+# Installs the programs and fonts that tests run against, from Debian's packages. Does nothing where all are there.
 # Starts nothing: each test run starts its own servers, on loopback, in a folder of its own.
 set -euo pipefail
 PATH=$PATH:/usr/sbin:/sbin:$(printf '%s:' /usr/lib/postgresql/*/bin)/usr/bin
@@ -13,11 +13,19 @@ declare -A package_of=(
   [promtool]=prometheus
   [systemd-analyze]=systemd
   [ip]=iproute2
+  [pdftotext]=poppler-utils
+)
+declare -A package_of_font=(
+  [NotoSansThai-Regular.ttf]=fonts-noto-core
+  [NotoSansCJK-Regular.ttc]=fonts-noto-cjk
 )
 
 missing=()
 for program in "${!package_of[@]}"; do
   command -v "$program" >/dev/null || missing+=("${package_of[$program]}")
+done
+for font in "${!package_of_font[@]}"; do
+  [ -n "$(find /usr/share/fonts -name "$font" 2>/dev/null)" ] || missing+=("${package_of_font[$font]}")
 done
 [ ${#missing[@]} -eq 0 ] && exit 0
 

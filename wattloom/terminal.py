@@ -28,11 +28,13 @@ AsJson = Annotated[bool, typer.Option("--json", help="Print JSON instead of text
 EXTRAS = {
     **dict.fromkeys(("alembic", "pkcs11", "psycopg", "pymerkle", "sqlalchemy"), "identity"),
     **dict.fromkeys(("gevent", "hdrh", "locust", "psutil", "requests"), "loadtest"),
-    **dict.fromkeys(("a2wsgi", "babel", "flask", "segno", "uvicorn", "webauthn", "werkzeug"), "portal"),
+    **dict.fromkeys(("a2wsgi", "flask", "segno", "uvicorn", "webauthn", "werkzeug"), "portal"),
     **dict.fromkeys(
         (
+            "babel",
             "clarabel",
             "cvxpy",
+            "fontTools",
             "fpdf",
             "matplotlib",
             "numba",
@@ -42,6 +44,7 @@ EXTRAS = {
             "scipy",
             "sepaxml",
             "stdnum",
+            "uharfbuzz",
         ),
         "market",
     ),

@@ -1,18 +1,14 @@
-"""Languages: pages are written in English, and a catalogue holds the same sentences in another language.
+"""The language of a request, and the portal's sentences in it; `market.translation` reads the catalogues."""
 
-`sentences.de.po` is the catalogue of German, in gettext's form, and the console has one for its own
-sentences. A test tells which sentences they lack.
-"""
-
-from functools import cache
 from pathlib import Path
 from typing import Final
 
-from babel.messages.pofile import read_po
 from flask import g, request
 
-LOCALES: Final = {"en": "en_GB", "de": "de"}
-"""Language to the locale of its numbers and times; the first is that of browsers that ask for no other."""
+from market.translation import LOCALES as LOCALES
+from market.translation import read_catalogue, translate
+
+PORTAL: Final = Path(__file__).parent
 
 
 def language() -> str:
@@ -31,15 +27,9 @@ def locale() -> str:
 
 def gettext(sentence: str, **values: object) -> str:
     """Return a sentence in the language of the request, with values such as %(name)s filled in."""
-    found = catalogue(language()).get(sentence, sentence)
-    return found % values if values else found
+    return translate(PORTAL, language(), sentence, **values)
 
 
-@cache
 def catalogue(of: str) -> dict[str, str]:
     """Return a language's sentences by the English ones."""
-    found: dict[str, str] = {}
-    for file in sorted(Path(__file__).parent.rglob(f"*sentences.{of}.po")):
-        with file.open("rb") as lines:
-            found |= {str(each.id): str(each.string) for each in read_po(lines) if each.id and each.string}
-    return found
+    return read_catalogue(PORTAL, of)

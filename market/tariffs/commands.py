@@ -259,12 +259,16 @@ def totals_of(invoice: Invoice) -> tuple[int, int, int, int]:
 def lines_of(invoice: Invoice) -> list[tuple[str, ...]]:
     """Return an invoice's lines and totals as rows."""
     lines = [
-        (line.name, f"{line.quantity:.3f}", line.unit, _price(line), money(line.cents))
+        (_name(line), f"{line.quantity:.3f}", line.unit, _price(line), money(line.cents))
         for line in (*invoice.charges, *invoice.income)
     ]
     names = ("Charges", f"VAT {invoice.vat_percent} %", "Income", "To pay")
     totals = zip(names, map(money, totals_of(invoice)), strict=True)
     return [*lines, *((name, "", "", "", amount) for name, amount in totals)]
+
+
+def _name(line: Line) -> str:
+    return line.name if line.first is None else f"{line.name}, {line.first} to {line.last}"
 
 
 def _price(line: Line) -> str:
@@ -284,6 +288,7 @@ def as_facts(invoice: Invoice) -> dict[str, Any]:
             "unit": line.unit,
             "price": None if line.price is None else str(line.price),
             "cents": line.cents,
+            **({} if line.first is None else {"first": str(line.first), "last": str(line.last)}),
         }
         for line in (*invoice.charges, *invoice.income)
     ]

@@ -2,11 +2,12 @@
 
 Rounding. Energy times price is exact, to 1e-9 of the currency. The sum of all charges is rounded to the cent
 once, half a cent upwards, and so is the VAT on the sum before rounding. Lines are whole cents that add up to
-their total: each is rounded down, and the missing cents go to the lines that lost most.
+their total: each is rounded down, and the missing cents go to the lines that lost most. The VAT
+that a producer owes is that on its lines as they are billed.
 """
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import date
 from decimal import Decimal
 from fractions import Fraction
@@ -16,7 +17,7 @@ import numpy as np
 from market.local_time import Ints
 from market.tariffs.charges import Part, Rate, Source, by_name, times_of
 from market.tariffs.tariff import Tariff
-from market.tariffs.times import Calendar
+from market.tariffs.times import Calendar, Span
 
 NANO_PER_CENT = 10_000_000
 """One cent of money in nano."""
@@ -85,6 +86,7 @@ class Line:
     quantity, unit : how much of what, such as 200 kWh; a line of money alone has no unit
     price : of one unit, in the currency; None where it changes from slot to slot
     amount_nano, cents : the exact amount, and the one that is billed
+    first, last : the days of its price, where that holds for a part of the invoice's days only
     """
 
     part: str
@@ -94,6 +96,13 @@ class Line:
     price: Decimal | None
     amount_nano: int
     cents: int = 0
+    first: date | None = None
+    last: date | None = None
+
+    @property
+    def is_supplied(self) -> bool:
+        """Whether the home is paid for a supply: energy, or a service; a penalty or a reversal is none."""
+        return self.part == "income" or (self.part == SERVICES and bool(self.unit))
 
     @property
     def mean_price(self) -> Decimal | None:
@@ -116,6 +125,8 @@ class Invoice:
     charges : lines with VAT; they add up to `net_cents`
     income : lines without VAT, which add up to `income_cents`: what the home is paid for its energy
         (negative), and for services to the grid, and money for trades that did not flow
+    self_billed : whether the home owes VAT on what it has supplied, and this invoice bills that in its name
+    income_vat_cents : that VAT, which the home is paid (negative)
     total_cents : what the home pays; negative: is paid
     """
 
@@ -126,11 +137,18 @@ class Invoice:
     vat_percent: Decimal
     vat_cents: int
     income_cents: int
+    self_billed: bool = False
+    income_vat_cents: int = 0
+
+    @property
+    def supplied_cents(self) -> int:
+        """The part of `income_cents` that pays for the home's energy and services (negative)."""
+        return sum(line.cents for line in self.income if line.is_supplied)
 
     @property
     def total_cents(self) -> int:
-        """Charges, VAT and income together."""
-        return self.net_cents + self.vat_cents + self.income_cents
+        """Charges and income together, each with its VAT."""
+        return self.net_cents + self.vat_cents + self.income_cents + self.income_vat_cents
 
 
 def make_invoice(tariff: Tariff, delivered: Delivered, services: Sequence[Line] = ()) -> Invoice:
@@ -165,6 +183,17 @@ def make_invoice(tariff: Tariff, delivered: Delivered, services: Sequence[Line] 
     )
 
 
+def with_producer_vat(invoice: Invoice) -> Invoice:
+    """Return the invoice of a home that owes VAT on what it supplies; one without supplies stays as it is.
+
+    Source: Council Directive 2006/112/EC, articles 224 and 226.
+    """
+    if not any(line.is_supplied for line in invoice.income):
+        return invoice
+    vat_nano = Fraction(invoice.vat_percent) * -invoice.supplied_cents * NANO_PER_CENT / 100
+    return replace(invoice, self_billed=True, income_vat_cents=-to_cents(vat_nano))
+
+
 def to_cents(amount_nano: Fraction | int) -> int:
     """Return whole cents, half a cent rounded upwards."""
     return int((Fraction(amount_nano) / NANO_PER_CENT + Fraction(1, 2)).__floor__())
@@ -194,9 +223,16 @@ def _of_rate(part: str, name: str, rate: Rate, energy_wh: Ints, calendar: Calend
     name = ", ".join(filter(None, (name, "spot price" * follows_spot, rate.part_of_week)))
     price = None if follows_spot else rate.cents_per_kwh / 100
     amount_nano = sum((energy_wh * rate.prices(calendar)).tolist())
-    return _of_energy(
-        part, name, int(energy_wh.sum()), price, -amount_nano if part == "income" else amount_nano
-    )
+    amount_nano = -amount_nano if part == "income" else amount_nano
+    return _dated(_of_energy(part, name, int(energy_wh.sum()), price, amount_nano), rate, calendar.day)
+
+
+def _dated(line: Line, span: Span, days: Ints) -> Line:
+    """Return a line with the first and last of these days on which its price holds, unless that is all."""
+    covered = days[(span.first <= days) & (days < span.end)]
+    if covered.size in (0, days.size):
+        return line
+    return replace(line, first=date.fromordinal(int(covered[0])), last=date.fromordinal(int(covered[-1])))
 
 
 def _of_energy(part: str, name: str, energy_wh: int, price: Decimal | None, amount_nano: int) -> Line:
@@ -224,13 +260,14 @@ def _fixed_lines(tariff: Tariff, calendar: Calendar) -> Iterator[Line]:
             due = int(((fixed.first <= days) & (days < fixed.end)).sum())
             name = f"{fixed.name}, {first:%Y-%m}"
             if fixed.per_day:
-                yield Line(
-                    "fixed", name, Decimal(due), "days", fixed.per_day, due * int(fixed.per_day * 10**9)
-                )
+                amount_nano = due * int(fixed.per_day * 10**9)
+                line = Line("fixed", name, Decimal(due), "days", fixed.per_day, amount_nano)
+                yield _dated(line, fixed, days)
             if fixed.per_month:
                 share = Decimal(due) / days_of_month
                 amount_nano = int(fixed.per_month * 10**9) * due // days_of_month
-                yield Line("fixed", name, round(share, 3), "months", fixed.per_month, amount_nano)
+                line = Line("fixed", name, round(share, 3), "months", fixed.per_month, amount_nano)
+                yield _dated(line, fixed, days)
 
 
 def _income_lines(tariff: Tariff, delivered: Delivered, calendar: Calendar) -> Iterator[Line]:
@@ -265,7 +302,4 @@ def _in_cents(lines: Sequence[Line], total_cents: int) -> tuple[Line, ...]:
     by_loss = sorted(range(len(lines)), key=lambda at: (-(lines[at].amount_nano % NANO_PER_CENT), at))
     for at in by_loss[: total_cents - sum(cents)]:
         cents[at] += 1
-    return tuple(
-        Line(line.part, line.name, line.quantity, line.unit, line.price, line.amount_nano, cents=billed)
-        for line, billed in zip(lines, cents, strict=True)
-    )
+    return tuple(replace(line, cents=billed) for line, billed in zip(lines, cents, strict=True))

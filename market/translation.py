@@ -1,0 +1,30 @@
+"""Languages: pages and invoices are written in English, and gettext catalogues hold the other languages.
+
+Each part keeps its catalogues beside its code, in files that end in `sentences.de.po`. Numbers and dates
+follow Babel's locales. A test tells which sentences a catalogue lacks.
+"""
+
+from functools import cache
+from pathlib import Path
+from typing import Final
+
+LOCALES: Final = {"en": "en_GB", "de": "de"}
+"""Language to the locale of its numbers and times; the first is for readers who ask for no other."""
+
+
+def translate(folder: Path, language: str, sentence: str, /, **values: object) -> str:
+    """Return a sentence of the part in a folder in a language, with values such as %(name)s filled in."""
+    found = read_catalogue(folder, language).get(sentence, sentence)
+    return found % values if values else found
+
+
+@cache
+def read_catalogue(folder: Path, language: str) -> dict[str, str]:
+    """Return a language's sentences by the English ones, from all catalogues below a folder."""
+    from babel.messages.pofile import read_po  # loads slowly
+
+    found: dict[str, str] = {}
+    for file in sorted(folder.rglob(f"*sentences.{language}.po")):
+        with file.open("rb") as lines:
+            found |= {str(each.id): str(each.string) for each in read_po(lines) if each.id and each.string}
+    return found
