@@ -13,18 +13,19 @@ import numpy as np
 
 from chaincode.api.records import MalformedRecord, decode, encode
 from identity import files
+from identity.errors import KeyFileError
 from market.billing.invoice_pdf import draw_invoice
 from market.billing.invoices import IssuedInvoice, NewInvoice
 from market.billing.key import BillingError
 from market.billing.numbering import BANK as BANK
 from market.billing.numbering import INVOICES_FOLDER as INVOICES_FOLDER
 from market.billing.numbering import ISSUED as ISSUED
+from market.billing.numbering import last_number, state_format
 from market.billing.services import by_slot
 from market.local_time import Ints, local_time
 from market.tariffs.charges import by_name, sum_of_rates
 from market.tariffs.tariff import Tariff
 from market.units import NANO, WH_PER_KWH
-from wattloom.formats import FORMAT_FILE
 
 COLUMNS = (
     "slot_start",
@@ -69,19 +70,32 @@ def invoices_of(folder: Path, home: str) -> list[IssuedInvoice]:
 def write_invoice(folder: Path, new: NewInvoice, tariff: Tariff) -> Path:
     """Write an invoice's PDF, its table of slots and last its JSON; return the PDF's path.
 
+    The caller holds `writing(folder)`.
+
     Raises
     ------
     KeyFileError : another invoice has taken the number meanwhile; make the month again
     """
     issued = new.issued
     path = folder / issued.month / f"{issued.home}-{issued.number}.pdf"
-    table = path.with_suffix(".csv")
+    table, sent = path.with_suffix(".csv"), folder / ISSUED / f"{issued.number}.json"
+    if sent.exists():
+        raise KeyFileError(f"{sent}: exists already; make the month's invoices again")
+    state_format(folder)
     files.replace(table, slots_table(new, tariff), mode=files.PRIVATE)
-    if not (folder / FORMAT_FILE).exists():
-        INVOICES_FOLDER.write(folder)
     files.replace(path, draw_invoice(issued, table.name), mode=files.PRIVATE)
-    files.write_new(folder / ISSUED / f"{issued.number}.json", encode(issued), mode=files.PRIVATE)
+    files.replace(sent, encode(issued), mode=files.PRIVATE)  # at once: readers hold no lock
+    files.sync_folder(sent.parent)
     return path
+
+
+def remove_unsent(folder: Path) -> None:
+    """Remove the PDF and table that a crash has left without their JSON: another home may get the number."""
+    last = last_number(folder)
+    for file in folder.glob("????-??/*-*.*"):
+        number = file.stem.rpartition("-")[2]
+        if file.suffix in (".pdf", ".csv") and number.isdecimal() and int(number) > last:
+            file.unlink()
 
 
 def slots_table(new: NewInvoice, tariff: Tariff) -> bytes:

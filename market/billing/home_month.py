@@ -33,6 +33,8 @@ class Reconciliation(Record, frozen=True, kw_only=True, omit_defaults=True):
     trades_nano, bills_nano : what the ledger has billed: firm trades, and energy beyond them
     services_nano : what it has moved for services to the grid; negative: the home has earned
     on_trades_nano : charges on traded energy from neighbours, such as for the grid, that the bills lack
+    by_tariff_nano : the energy of days that the ledger cannot bill, at the tariff
+    returned_nano : takes back what the ledger has moved for such days, and for days that are not the home's
     fixed_nano : fixed and peak charges
     vat_nano : on all charges
     rounding_nano : the rest, to whole cents
@@ -42,6 +44,8 @@ class Reconciliation(Record, frozen=True, kw_only=True, omit_defaults=True):
     bills_nano: int
     services_nano: int = 0
     on_trades_nano: int
+    by_tariff_nano: int = 0
+    returned_nano: int = 0
     fixed_nano: int
     vat_nano: int
     rounding_nano: int
@@ -53,7 +57,13 @@ class Reconciliation(Record, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class DayFigures(Record, frozen=True, kw_only=True):
-    """A home's energy on one local day, and what it paid for that on the ledger, after its rebate."""
+    """A home's energy on one local day, and what it paid for that on the ledger, after its rebate.
+
+    Fields
+    ------
+    by_tariff_nano : what the day costs if it is billed by the tariff, off the ledger and without sharing
+    estimated : whether its readings are the utility's estimate
+    """
 
     day: date
     metered_wh: int
@@ -63,6 +73,8 @@ class DayFigures(Record, frozen=True, kw_only=True):
     to_utility_wh: int
     ledger_nano: int
     rebate_nano: int = 0
+    by_tariff_nano: int | None = None
+    estimated: bool = False
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -254,4 +266,4 @@ def _days_of(tariff: Tariff, delivered: Delivered, slots: SlotBills) -> Iterator
     sums = np.add.reduceat(np.array(rows), firsts, axis=1).T.tolist()
     for first, row in zip(firsts, sums, strict=True):
         day = date.fromordinal(int(days[first]))
-        yield DayFigures(day=day, **dict(zip(DayFigures.__struct_fields__[1:], row, strict=True)))
+        yield DayFigures(day=day, **dict(zip(DayFigures.__struct_fields__[1:8], row, strict=True)))

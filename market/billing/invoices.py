@@ -7,6 +7,7 @@ asks for the difference to the version before.
 from collections.abc import Container, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import date, timedelta
+from decimal import Decimal
 
 import msgspec
 
@@ -23,18 +24,48 @@ from market.tariffs.invoice import Delivered, Invoice, make_invoice
 from market.tariffs.tariff import Tariff
 
 
+class Difference(Record, frozen=True, kw_only=True):
+    """What a correction of an earlier month adds, where that is too little for an invoice of its own.
+
+    Fields
+    ------
+    month, corrects : the first day of that month, and the number of its latest invoice
+    net_cents, vat_cents, income_cents, income_vat_cents : what it adds to these totals of that invoice
+    ledger_nano : what it adds to the ledger's amounts
+    days : that month's days as they stand with it
+    """
+
+    month: date
+    corrects: int
+    net_cents: int
+    vat_percent: Decimal
+    vat_cents: int
+    income_cents: int
+    income_vat_cents: int = 0
+    ledger_nano: int
+    days: tuple[DayFigures, ...]
+
+    @property
+    def total_cents(self) -> int:
+        """What the home pays for it; negative: is paid."""
+        return self.net_cents + self.vat_cents + self.income_cents + self.income_vat_cents
+
+
 class IssuedInvoice(Record, frozen=True, kw_only=True):
     """A home's invoice of a month as it was sent.
 
     Fields
     ------
     number : from 1, without gaps over all homes
-    first, last : the days that it is for
+    first, last : the days that it is for; if a move has left no `days`, those of the invoice before
     version : from 1; a later one corrects the invoice with the number `corrects`, whose figures are `before`
     alone_cents : the total for the same metered energy at the tariff alone
     rebate_nano : what shared energy took off the tariff, without VAT; None in invoices of earlier releases
+    differences : small corrections of earlier months; they are not in `invoice`, which is the month's own
+    format : of the folder when it was written; up to 2, days that were never opened were billed by hand
     """
 
+    format: int = 2
     number: int
     party_id: PartyId
     first: date
@@ -54,6 +85,19 @@ class IssuedInvoice(Record, frozen=True, kw_only=True):
     reconciliation: Reconciliation
     days: tuple[DayFigures, ...]
     payment: Payment
+    differences: tuple[Difference, ...] = ()
+
+    @property
+    def asked_cents(self) -> int:
+        """What this document adds to all earlier ones; negative: it is a credit note."""
+        return (
+            self.invoice.total_cents - self.before_cents + sum(each.total_cents for each in self.differences)
+        )
+
+    @property
+    def tariff_days(self) -> list[date]:
+        """The days that it bills by the tariff, off the ledger and without sharing."""
+        return [each.day for each in self.days if each.by_tariff_nano is not None]
 
     @property
     def month(self) -> str:
@@ -72,9 +116,9 @@ class IssuedInvoice(Record, frozen=True, kw_only=True):
 
     @property
     def left_out(self) -> list[date]:
-        """The days between its first and last on which the market was closed."""
+        """The days between its first and last that it does not bill."""
         days = (self.first + timedelta(days=more) for more in range((self.last - self.first).days))
-        return sorted(set(days) - {each.day for each in self.days})
+        return sorted(set(days) - {each.day for each in self.days}) if self.days else []
 
     def differs_from(self, month: HomeMonth) -> bool:
         """Tell whether the total, or what the home's meter has counted on a day, is another now.
@@ -234,6 +278,7 @@ def _payment_of(
         accounts.get(month.party_id),
         open_nano=month.open_nano,
         left_nano=left_nano,
+        set_off_cents=sent[-1].payment.set_off_cents if sent else 0,
         has_bank=has_bank,
     )
 

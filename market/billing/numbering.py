@@ -4,6 +4,9 @@ The lost machine may have used numbers, and written bank files, of which the bac
 has them all. So a restored folder of invoices is held until its operator names the last number that was sent.
 """
 
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
 
@@ -15,8 +18,11 @@ from wattloom.formats import FolderFormat
 
 ISSUED, BANK, GAP = "issued", "bank", "restored.json"
 
-INVOICES_FOLDER: Final = FolderFormat("invoices", version=2)
-"""From format 2 on it may have a `Gap`, which an earlier release would not respect."""
+INVOICES_FOLDER: Final = FolderFormat("invoices", version=3)
+"""An earlier release would not respect the `Gap` of format 2, nor read the invoices of format 3."""
+
+LOCK: Final = "writing.lock"
+LOOK_AGAIN_S: Final = 0.05
 
 LOST: Final = "invoices that were sent are lost, so the market writes no more for it; correct it by hand"
 
@@ -29,6 +35,13 @@ class InvoicesHeld(BillingError):
             "invoices are held since the restore; name the last one that was sent: "
             f"wattloom market resume-invoices {folder.parent} --last-invoice NUMBER"
         )
+
+
+class InvoicesBusy(BillingError):
+    """Another process or thread writes in the folder of invoices."""
+
+    def __init__(self) -> None:
+        super().__init__("invoices or bank files are being written; try again when that has ended")
 
 
 class Gap(Record, frozen=True, kw_only=True):
@@ -52,6 +65,39 @@ class Gap(Record, frozen=True, kw_only=True):
     unbooked: tuple[int, ...] = ()
 
 
+@contextmanager
+def writing(folder: Path, *, patience_s: float = 0) -> Iterator[None]:
+    """Be the only writer of a folder of invoices. The lock ends with its process, and does not nest.
+
+    Raises
+    ------
+    InvoicesBusy : another writer has not ended within `patience_s`, for which this thread sleeps
+    FormatRefused : a later release has written the folder
+    """
+    INVOICES_FOLDER.require(folder)
+    files.make_folder(folder)
+    until_s = time.monotonic() + patience_s
+    while True:
+        try:
+            lock = files.lock(folder / LOCK)
+            break
+        except BlockingIOError:
+            if time.monotonic() >= until_s:
+                raise InvoicesBusy from None
+            time.sleep(LOOK_AGAIN_S)
+        except OSError as error:
+            raise BillingError(f"{folder}: cannot be written ({error.strerror})") from error
+    with lock:
+        yield
+
+
+def state_format(folder: Path) -> None:
+    """State this release's format in a folder of invoices, before anything of that format is written."""
+    files.make_folder(folder)
+    if INVOICES_FOLDER.require(folder).get("format") != INVOICES_FOLDER.version:
+        INVOICES_FOLDER.write(folder)
+
+
 def read_gap(folder: Path) -> Gap:
     """Return what restores have left open; raise `BillingError` if the file is damaged."""
     try:
@@ -64,9 +110,7 @@ def read_gap(folder: Path) -> Gap:
 
 def write_gap(folder: Path, gap: Gap) -> None:
     """Keep what restores have left open, durably."""
-    files.make_folder(folder)
-    if INVOICES_FOLDER.require(folder).get("format") != INVOICES_FOLDER.version:
-        INVOICES_FOLDER.write(folder)
+    state_format(folder)
     files.replace(folder / GAP, encode(gap), mode=files.PRIVATE)
     files.sync_folder(folder)
 

@@ -124,7 +124,7 @@ def account(balance_nano, *, limit_nano=100 * EURO, locked_nano=0):
         (-20, 20, 0, -20),  # the home earned 20, and gets them
         (-20, 50, 0, -20),  # its deposit stays
         (-20, 5, -15, -5),  # it has spent 15 since
-        (-20, -10, -20, 0),  # an older debt is still open
+        (-20, -10, -16, 0),  # an older debt is still open; a credit note collects nothing
     ],
 )
 def test_the_ledger_counts_its_part_and_no_money_that_was_spent(billed, balance, carried, ledger):
@@ -163,6 +163,6 @@ def test_in_the_end_each_home_has_paid_its_invoices_and_has_its_deposit(months, 
 
 def test_a_home_without_a_bank_spends_its_earnings_on_later_invoices():
     before = split_payment(-1_700, -20 * EURO, account(20 * EURO), has_bank=False)
-    assert (before.due_cents, before.ledger_nano, before.left_nano) == (300, 0, 20 * EURO)
-    later = split_payment(3_400, 30 * EURO, account(-10 * EURO), left_nano=before.left_nano, has_bank=False)
-    assert (later.due_cents, later.ledger_nano, later.left_nano) == (1_400, 10 * EURO, 0)
+    assert (before.due_cents, before.ledger_nano, before.left_nano) == (0, -3 * EURO, 17 * EURO)
+    later = split_payment(3_400, 30 * EURO, account(-13 * EURO), left_nano=before.left_nano, has_bank=False)
+    assert (later.due_cents, later.ledger_nano, later.left_nano) == (1_700, 13 * EURO, 0)
