@@ -1,22 +1,16 @@
-"""Files for the utility's bank: direct debits (pain.008) and payouts (pain.001) of invoices, by SEPA.
+"""Which invoices go to the utility's bank, as direct debits or as payouts.
 
-Each payment bears its invoice's number as its end-to-end reference. `sepaxml` checks every file against the
-official schema.
+Each payment bears its invoice's reference as its end-to-end ID.
 """
 
 from collections.abc import Sequence
 
-import stdnum.iban
-from sepaxml import SepaDD, SepaTransfer
-
-from market.billing.customers import Customer, Utility
+from market.billing.bank.pain import DEBIT_SCHEMA as DEBIT_SCHEMA
+from market.billing.bank.pain import TRANSFER_SCHEMA as TRANSFER_SCHEMA
+from market.billing.bank.pain import Instruction, checked_file
+from market.billing.bank.rules import CURRENCY as CURRENCY
+from market.billing.bank.rules import banking_day, earliest_day
 from market.billing.invoices import IssuedInvoice
-
-DEBIT_SCHEMA, TRANSFER_SCHEMA = "pain.008.001.08", "pain.001.001.09"
-"""Source: European Payments Council, SEPA rulebooks 2023."""
-
-CURRENCY = "EUR"
-"""SEPA moves no other."""
 
 
 def can_collect(issued: IssuedInvoice) -> bool:
@@ -32,46 +26,19 @@ def can_pay_out(issued: IssuedInvoice) -> bool:
 
 
 def direct_debits(invoices: Sequence[IssuedInvoice]) -> bytes:
-    """Return the file that collects invoices of one utility, each on the day when it is due."""
-    utility = invoices[0].utility
-    file = SepaDD(_own(utility) | {"creditor_id": utility.creditor_id}, schema=DEBIT_SCHEMA)
-    for each in invoices:
-        assert each.customer.mandate is not None, "see `can_collect`"  # noqa: S101 - for the type checker
-        file.add_payment(
-            _other(each.customer, each)
-            | {
-                "type": "RCUR",
-                "collection_date": each.due_on,
-                "mandate_id": each.customer.mandate.reference,
-                "mandate_date": each.customer.mandate.signed_on,
-            }
-        )
-    return bytes(file.export())
+    """Return the file that collects invoices of one utility when they are due; raise `BillingError`."""
+    return _as_issued(invoices)
 
 
 def payouts(invoices: Sequence[IssuedInvoice]) -> bytes:
-    """Return the file that pays homes what their invoices owe them."""
-    file = SepaTransfer(_own(invoices[0].utility), schema=TRANSFER_SCHEMA)
+    """Return the file that pays homes what their invoices owe them; raise `BillingError`."""
+    return _as_issued(invoices)
+
+
+def _as_issued(invoices: Sequence[IssuedInvoice]) -> bytes:
+    today, instructions = max(each.issued_on for each in invoices), []
     for each in invoices:
-        file.add_payment(_other(each.customer, each) | {"execution_date": each.due_on})
-    return bytes(file.export())
-
-
-def _own(utility: Utility) -> dict[str, object]:
-    own = {
-        "name": utility.name,
-        "IBAN": stdnum.iban.compact(utility.iban),
-        "batch": True,
-        "currency": CURRENCY,
-    }
-    return own | ({"BIC": utility.bic} if utility.bic else {})
-
-
-def _other(customer: Customer, issued: IssuedInvoice) -> dict[str, object]:
-    return {
-        "name": customer.name,
-        "IBAN": stdnum.iban.compact(customer.iban),
-        "amount": abs(issued.payment.due_cents),
-        "description": f"{issued.utility.name}, invoice {issued.number}, {issued.month}",
-        "endtoend_id": issued.reference,
-    }
+        cents = each.payment.due_cents
+        day = max(banking_day(each.due_on), earliest_day(today, is_debit=cents > 0))
+        instructions.append(Instruction(each, each.customer, cents, each.reference, day))
+    return checked_file(invoices[0].utility, instructions, today=today)

@@ -1,0 +1,158 @@
+"""What a bank would refuse in a utility's or a customer's data, by field and with the remedy."""
+
+import re
+from collections.abc import Iterator, Mapping
+from datetime import date
+from typing import NamedTuple
+
+import stdnum.eu.at_02
+import stdnum.iban
+
+from market.billing.bank.rules import EEA, MANDATE_YEARS, SEPA, sepa_text
+from market.billing.customers import Customer, Mandate, Utility
+
+
+class Fault(NamedTuple):
+    """A field as customers.yaml names it, and what is wrong with it, followed by the remedy."""
+
+    field: str
+    what: str
+
+    def __str__(self) -> str:
+        return f"{self.field}: {self.what}"
+
+
+class PostalAddress(NamedTuple):
+    """A hybrid address: the town in a field of its own, and at most two free lines."""
+
+    postcode: str
+    town: str
+    lines: tuple[str, ...]
+
+
+def country_of(iban: str) -> str:
+    """Return the country of an account, such as AT."""
+    return stdnum.iban.compact(iban)[:2]
+
+
+def holder_of(customer: Customer) -> str:
+    """Return the name that a customer's bank gets; empty if none can be spelled."""
+    return sepa_text(customer.account_holder or customer.name, 70)
+
+
+def creditor_id_of(utility: Utility) -> str:
+    """Return the creditor identifier without the spaces that make it readable."""
+    return stdnum.eu.at_02.compact(utility.creditor_id.upper())
+
+
+def postal_address(party: Utility | Customer) -> PostalAddress | None:
+    """Return an address as banks take it; None if it lacks the street or the town.
+
+    The town is the party's `town`, or else stands behind the postcode in the last line.
+    """
+    lines = [line for line in (sepa_text(each, 70) for each in party.address) if line]
+    postcode, town = "", sepa_text(party.town, 35)
+    last = re.fullmatch(r"(?:[A-Z]{1,2}-)?(\d{4,5}) (\D.*)", lines[-1]) if lines else None
+    if last and town in ("", last[2]):
+        postcode, town, lines = last[1], sepa_text(last[2], 35), lines[:-1]
+    if not (town and lines):
+        return None
+    first = [sepa_text(", ".join(lines[:-1]), 70)] if lines[:-1] else []
+    return PostalAddress(postcode, town, (*first, lines[-1]))
+
+
+def needs_address(utility: Utility | None, customer: Customer) -> bool:
+    """Tell whether one of the two banks is outside the EEA; then a payment names addresses."""
+    return any(country_of(each.iban) not in EEA for each in (customer, utility or customer))
+
+
+def check_utility(utility: Utility, *, is_debit: bool = True) -> list[Fault]:
+    """Return what keeps all of a utility's debits, or all of its payouts, out of bank files."""
+    faults = list(_account_faults(utility))
+    if not sepa_text(utility.name, 70):
+        faults.append(Fault("name", "has no letter that banks can spell; write it in Latin letters"))
+    if is_debit and utility.creditor_id:
+        compact = creditor_id_of(utility)
+        if compact[:2] not in SEPA or not re.fullmatch(r"[A-Z]{2}\d\d[A-Z0-9]{4,31}", compact, re.ASCII):
+            what = "is no SEPA creditor identifier; compare it with the letter that assigned it"
+            faults.append(Fault("creditor_id", what))
+    return [Fault(f"utility.{each.field}", each.what) for each in faults]
+
+
+def check_customer(
+    customer: Customer, *, today: date, utility: Utility | None = None, last_used_on: date | None = None
+) -> list[Fault]:
+    """Return what would keep a customer's payments out of bank files; nothing if it has no account.
+
+    Parameters
+    ----------
+    last_used_on : when this market has last collected under the mandate; None: never
+    """
+    faults = check_account(customer, utility)
+    if customer.mandate is not None:
+        faults += check_mandate(customer.mandate, today=today, day=today, last_used_on=last_used_on)
+    return faults
+
+
+def check_account(customer: Customer, utility: Utility | None) -> list[Fault]:
+    """Return what is wrong with a customer's account, its holder, and the addresses that it needs."""
+    if not customer.iban:
+        return []
+    faults = list(_account_faults(customer))
+    if not holder_of(customer):
+        what = "the name has no letter that banks can spell; enter it as the customer's bank writes it"
+        faults.append(Fault("account_holder", what))
+    if country_of(customer.iban) in SEPA and needs_address(utility, customer):
+        what = (
+            "a bank outside the EEA needs street and town; end the address with a line such as "
+            "'8001 Zurich', or enter the town"
+        )
+        parties = (("address", customer), ("utility.address", utility))
+        faults += [Fault(field, what) for field, each in parties if each and postal_address(each) is None]
+    return faults
+
+
+def check_mandate(mandate: Mandate, *, today: date, day: date, last_used_on: date | None) -> list[Fault]:
+    """Return why a file of today cannot collect on a day under a mandate."""
+    faults = []
+    if "//" in f"/{mandate.reference}/":
+        what = "banks refuse a '/' at its start or end, and two in a row; agree on another reference"
+        faults.append(Fault("mandate.reference", what))
+    for field, told in (("signed_on", mandate.signed_on), ("last_used_on", mandate.last_used_on)):
+        if told is not None and told > today:
+            faults.append(Fault(f"mandate.{field}", f"{told} is in the future; enter the true date"))
+    last = max(filter(None, (mandate.signed_on, mandate.last_used_on, last_used_on)))
+    if (last.year + MANDATE_YEARS, last.month, last.day) < (day.year, day.month, day.day):
+        what = (
+            f"lapses after 36 months without a collection since {last}; get a new mandate, or enter the "
+            "last collection of your earlier system as mandate.last_used_on"
+        )
+        faults.append(Fault("mandate.signed_on", what))
+    return faults
+
+
+def shared_mandates(homes: Mapping[str, Customer]) -> dict[str, Fault]:
+    """Return the homes whose mandate has the reference of another one; banks ignore its case.
+
+    One mandate may serve several homes: then account and date of signature are the same.
+    """
+    users: dict[str, dict[str, tuple[str, date]]] = {}
+    for home, each in homes.items():
+        if each.mandate is not None:
+            signed = stdnum.iban.compact(each.iban), each.mandate.signed_on
+            users.setdefault(each.mandate.reference.upper(), {})[home] = signed
+    faults = {}
+    for reference, signers in users.items():
+        for home, signed in signers.items():
+            if other := next((name for name, theirs in signers.items() if theirs != signed), None):
+                what = f"{reference} is also the mandate of {other}; give each mandate its own reference"
+                faults[home] = Fault("mandate.reference", what)
+    return faults
+
+
+def _account_faults(party: Utility | Customer) -> Iterator[Fault]:
+    country = country_of(party.iban)
+    if country not in SEPA:
+        yield Fault("iban", f"{country} is outside SEPA; name an account in SEPA, or none")
+    elif country not in EEA and not party.bic:
+        yield Fault("bic", f"is needed for a bank in {country}, outside the EEA; enter it")
