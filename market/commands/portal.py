@@ -189,11 +189,7 @@ def demo(
         reached: Future[Endpoint] = Future()
         ending.enter_context(town.take_duties(tell))
         example.let_in(replayed)
-        server = ending.enter_context(_server(town, address, is_replayed=True, ledger=reached.result))
-        pages = threading.Thread(target=server.run, daemon=True)
-        pages.start()
-        ending.callback(pages.join)  # before the folder goes, in which a late page would make new files
-        ending.callback(setattr, server, "should_exit", True)
+        server = ending.enter_context(portal_beside(town, address, ledger=reached.result))
         with show_progress() as shown:
             shown.begin("the home solver is loaded")
             compile_solvers()
@@ -223,6 +219,21 @@ def demo(
                     grid=example.grid_script(replayed),
                 )
             )
+
+
+@contextmanager
+def portal_beside(
+    town: Town, address: str, *, ledger: "Callable[[], Endpoint] | None" = None
+) -> Iterator["Server"]:
+    """Serve a simulation's pages from a thread, by its clock, while the context lasts."""
+    with _server(town, address, is_replayed=True, ledger=ledger) as server:
+        pages = threading.Thread(target=server.run, daemon=True)
+        pages.start()
+        try:
+            yield server
+        finally:
+            server.should_exit = True
+            pages.join()  # before the folder goes, in which a late page would make new files
 
 
 def _last_url(town: Town) -> str:

@@ -13,10 +13,12 @@ import typer
 from market.agents.household import HomeBattery, Household
 from market.commands import backup as backup_commands
 from market.commands import portal as portal_commands
+from market.commands import practice as practice_commands
 from market.commands.proof import proof
 from market.local_time import local_time
 from market.local_time import time_zone as zone_named
 from market.replay.commands import replay
+from market.replay.practice import PRACTICE
 from market.replay.town import EXAMPLE_TARIFF, assume_tariff
 from market.service.home_commands import change_home, homes, readings, require_connection
 from market.service.membership import membership, remote_membership
@@ -35,7 +37,7 @@ app = Commands(
     "market",
     help="Run a community's energy market and its web portal, or simulate one.",
     panels={
-        "Try it (simulations only)": ("demo", "replay"),
+        "Try it (simulations only)": ("demo", "replay", "practice", "advance"),
         "Run a real market": ("init", "serve", "portal", "status", "readings", "bills", "proof"),
         "Homes and people": ("add-home", "change-home", "homes", "invite"),
         "Backups and keys": ("backup", "verify-backup", "restore", "resume-invoices", "renew-keys"),
@@ -43,6 +45,7 @@ app = Commands(
 )
 
 portal_commands.add_to(app)
+practice_commands.add_to(app)
 backup_commands.add_to(app)
 
 Folder = Annotated[Path, typer.Argument(help="Folder of the market, such as town.")]
@@ -219,6 +222,8 @@ def serve(
 
     logs.configure("info")
     town = Town(folder)
+    if (folder / PRACTICE).exists():  # its ledger would jump to today, for good
+        fail(f"{folder}: is a practice market; run it with `wattloom market practice {folder}`")
     run = partial(serve_market, town, metrics_port=metrics_port, tell=tell)
     try:
         with town.take_duties(tell):

@@ -31,7 +31,7 @@ class Simulation:
     _beat: Heartbeat
     _keeper: Keeper
 
-    async def run_until(self, until_s: int, told: Told) -> None:
+    async def run_until(self, until_s: int, told: Told = lambda *_: None) -> None:
         """Do all duties up to a time, and wait until the read model has their results."""
         clock = self.market.clock
         is_ours = isinstance(clock, ReplayClock)

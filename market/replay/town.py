@@ -122,7 +122,7 @@ def open_town(
     households = [_household(number, home, whole.slot_s) for number, home in enumerate(homes, start=1)]
     if live_balance:
         households = [replace(each, consents=WITH_BALANCE) for each in households]
-    with _whole_folder(path) as folder:
+    with whole_folder(path) as folder:
         made = Replayed(_make(folder, whole, tariff, first, place), houses, whole, first, days)
         made.town.add_homes(households, now_s=made.start_s if place is None else int(time.time()))
         _remember(made, households)
@@ -157,7 +157,7 @@ def _household(number: int, home: MeasuredHome, slot_s: int) -> Household:
 
 
 @contextmanager
-def _whole_folder(path: Path) -> Iterator[Path]:
+def whole_folder(path: Path) -> Iterator[Path]:
     """Give the folder to fill. A new one gets its name last, so that a kill leaves no half of a town."""
     if path.exists():
         yield path

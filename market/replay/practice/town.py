@@ -1,0 +1,213 @@
+"""A practice town, whose clock stands until its reader moves it on.
+
+One process runs the service. Another asks it for a day by the file `run/advance.json`, and meanwhile plays
+the bank. No other service looks for that file, so no real market's clock can be moved.
+"""
+
+import asyncio
+import shutil
+import time
+from collections.abc import Callable, Iterator
+from contextlib import closing
+from dataclasses import dataclass
+from datetime import date, timedelta
+from pathlib import Path
+from typing import Final, NoReturn
+
+import msgspec
+
+from identity import files
+from market.billing.documents import read_issued
+from market.local_time import day_start_s, time_zone
+from market.replay.practice import PRACTICE, bank, meters
+from market.replay.practice.customers import FIRST_DAY, UTILITY, spreadsheet
+from market.replay.run import Simulation, simulating
+from market.replay.town import START_HOUR, whole_folder
+from market.service.agenda import moment_s
+from market.service.health.heartbeat import file_of, read_heartbeat, read_note
+from market.service.hosting import SilentHouses
+from market.service.office.customers import CUSTOMERS
+from market.service.office.today import market_today
+from market.service.settings import TEMPLATE, SettingsError
+from market.service.town import SIMULATED, Town
+from wattloom.rpc.server import ANY_PORT
+
+DAY: Final = timedelta(days=1)
+OPENS, LAST_DAY = FIRST_DAY - DAY, date(2026, 12, 31)
+TIME_ZONE: Final = "Europe/Vienna"
+LOOK_S: Final = 0.1
+
+
+class _Size(msgspec.Struct, frozen=True):
+    """The content of `practice.json`."""
+
+    customers: int
+
+
+class _Wish(msgspec.Struct, frozen=True):
+    """The content of `run/advance.json`, which is there until its day has come."""
+
+    day: date
+    is_stopped: bool
+
+
+@dataclass(frozen=True, slots=True)
+class Practice:
+    """A practice town, with the number of meters that its grid operator reads."""
+
+    town: Town
+    customers: int
+
+    @classmethod
+    def create(cls, path: Path, *, customers: int) -> "Practice":
+        """Make a town without homes, and the clerk's desk beside it; raise `SettingsError`."""
+        if _desk_of(path).exists():  # its bank would answer another market's invoices
+            raise SettingsError(f"{_desk_of(path)}: is there already; delete it, or name another folder")
+        settings = TEMPLATE.substitute(
+            organisation="smalltown",
+            chain_id=SIMULATED,
+            time_zone=TIME_ZONE,
+            tariff="tariff.yaml",
+            slot_minutes=60,
+            address=ANY_PORT,
+        ).replace('coordination = "second-order"', 'coordination = "none"        ')
+        with whole_folder(path) as folder:
+            Town.create(folder, settings, now_s=day_start_s(OPENS, time_zone(TIME_ZONE)))
+            shutil.copyfile(Path(__file__).with_name("tariff.yaml"), folder / "tariff.yaml")
+            (folder / CUSTOMERS).write_text(UTILITY, encoding="utf-8")
+            (folder / PRACTICE).write_bytes(msgspec.json.encode(_Size(customers)))
+        return cls.open(path)
+
+    @classmethod
+    def open(cls, path: Path) -> "Practice":
+        """Return the practice town in a folder; raise `SettingsError` for any other market."""
+        town, size = Town(path), read_note(path / PRACTICE, _Size)
+        if size is None or town.settings.ledger.gateways or town.ledger().genesis().chain_id != SIMULATED:
+            raise SettingsError(
+                f"{path}: is no practice market, so its clock cannot be moved; make one in a new folder "
+                "with `wattloom market practice`"
+            )
+        found = cls(town, size.customers)
+        found.counter.mkdir(parents=True, exist_ok=True)
+        if not found.spreadsheet.exists():
+            found.spreadsheet.write_text(spreadsheet(size.customers), encoding="utf-8")
+        return found
+
+    @property
+    def desk(self) -> Path:
+        """The folder of the files that the clerk gets."""
+        return _desk_of(self.town.path)
+
+    @property
+    def spreadsheet(self) -> Path:
+        """The file of the customers."""
+        return self.desk / "customers.csv"
+
+    @property
+    def counter(self) -> Path:
+        """The folder in which the clerk hands files to the bank."""
+        return self.desk / "to-bank"
+
+    def today(self) -> date:
+        """Return the day on which the clock stands."""
+        with closing(self.town.records()) as records:
+            return OPENS if records.last_entry() is None else market_today(self.town, records)
+
+    async def serve(self, opened: Callable[[], None]) -> NoReturn:
+        """Run the service, and move its clock as `advance` asks, until cancelled."""
+        start_s, is_open = self._morning_s(OPENS) - self.town.settings.slot_s, False
+        while True:
+            async with simulating(self.town, SilentHouses(), start_s=start_s) as simulation:
+                wish = self._wish() or _Wish(self.today(), is_stopped=False)
+                while True:
+                    await self._live(simulation, wish)
+                    if not is_open:
+                        is_open = True
+                        opened()
+                    if (wish := await self._next_wish(wish)).is_stopped:
+                        break  # ledger and service end, and start again on that day
+
+    async def _live(self, simulation: Simulation, wish: _Wish) -> None:
+        """Go on to the morning of a day; each night the grid operator sends its file."""
+        calendar, until_s = self.town.settings.calendar, self._morning_s(wish.day)
+        if wish.is_stopped:
+            await simulation.market.clock.wait_until(until_s)
+        for day in _days(self.today(), wish.day):
+            if day >= FIRST_DAY:
+                readings = meters.daily_file(calendar, day, self.customers).encode()
+                files.replace(self.town.inbox / f"grid-{day}.csv", readings, mode=files.PUBLIC)
+            if not wish.is_stopped and day + DAY < wish.day:
+                await simulation.run_until(self._morning_s(day + DAY))
+        await simulation.run_until(until_s)
+
+    async def _next_wish(self, done: _Wish) -> _Wish:
+        if self._wish() == done:
+            file_of(self.town, "advance").unlink()
+        while (wish := self._wish()) is None:
+            await asyncio.sleep(LOOK_S)
+        return wish
+
+    def _wish(self) -> _Wish | None:
+        return read_note(file_of(self.town, "advance"), _Wish)
+
+    def _morning_s(self, day: date) -> int:
+        """Return when the clerk comes, after the morning's bills."""
+        return moment_s(day, f"{START_HOUR:02d}:00", self.town.settings)
+
+    def advance(self, day: date, *, is_stopped: bool, show: Callable[[date], None]) -> Iterator[str]:
+        """Have the running service go on to the morning of a day; yield what bank and grid operator do.
+
+        Parameters
+        ----------
+        is_stopped : whether the service is away until then
+        show : told the day that has been reached
+
+        Raises
+        ------
+        SettingsError : the service does not run, or the day cannot be reached
+        FileRefused : a file for the bank is none
+        """
+        self._await_service(show)  # of an earlier call that was interrupted
+        if not (today := self.today()) <= day <= LAST_DAY:
+            raise SettingsError(f"{day}: the clock only goes forward; name a day from {today} to {LAST_DAY}")
+        yield from bank.take_files(self.counter, today)
+        wish = msgspec.json.encode(_Wish(day, is_stopped))
+        files.replace(file_of(self.town, "advance"), wish, mode=files.PUBLIC)
+        self._await_service(show)
+        yield from self._post(day)
+
+    def _await_service(self, show: Callable[[date], None]) -> None:
+        """Return once the service rests, and other commands can learn its time."""
+        calendar = self.town.settings.calendar
+        while self.town.is_served():
+            wish, beat = self._wish(), read_heartbeat(self.town, "service")
+            if beat is not None and beat.simulated_s is not None and not beat.has_ended:
+                show(calendar.day(beat.simulated_s))
+                if wish is None and beat.simulated_s >= self._morning_s(self.today()):
+                    return
+            time.sleep(LOOK_S)
+        path = self.town.path
+        raise SettingsError(f"{path}: does not run; start it with `wattloom market practice {path}`")
+
+    def _post(self, today: date) -> Iterator[str]:
+        """Put on the desk what has come by a day."""
+        late = self.desk / "late-readings.csv"
+        if today >= meters.FOUND_ON and not late.exists():
+            late.write_text(meters.late_file(self.town.settings.calendar), encoding="utf-8")
+            yield f"the grid operator sends {late}"
+        sent = (each.stem.removeprefix("statement-") for each in self.desk.glob("statement-????-??-??.xml"))
+        first = max(map(date.fromisoformat, sent), default=FIRST_DAY)
+        booked = bank.bookings(self.counter, read_issued(self.town.path / "invoices"))
+        if any(first <= each.day < today for each in booked):
+            file = self.desk / f"statement-{today}.xml"
+            files.replace(file, bank.statement(booked, first, today - DAY), mode=files.PUBLIC)
+            yield f"the bank sends {file}"
+
+
+def _desk_of(town: Path) -> Path:
+    named = town.resolve() if town.name in ("", "..") else town
+    return named.with_name(f"{named.name}-desk")
+
+
+def _days(first: date, end: date) -> list[date]:
+    return [first + more * DAY for more in range((end - first).days)]
