@@ -113,6 +113,7 @@ class Customer(Record, frozen=True, kw_only=True):
     account_holder : the name that its bank knows; empty: `name`
     town, country : of its address, for banks outside the EEA; empty: as in the last line, and the utility's
     owes_vat : whether it owes VAT on the energy that it sells; then the utility bills that in its name
+    vat_since : a day of the first month for which `owes_vat` holds; None: all months without an invoice
     """
 
     name: Text
@@ -129,6 +130,7 @@ class Customer(Record, frozen=True, kw_only=True):
     country: Country = ""
     vat_id: Annotated[str, Meta(max_length=35)] = ""
     owes_vat: bool = False
+    vat_since: date | None = None
 
     def __post_init__(self) -> None:
         if self.iban:
