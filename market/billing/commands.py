@@ -10,6 +10,7 @@ import numpy as np
 import typer
 
 from market.billing.community import share
+from market.billing.draw_command import draw
 from market.billing.inputs import read_billable
 from market.billing.invoice_commands import invoices
 from market.billing.key import BillingError, SharingKey, make_period, read_key
@@ -33,7 +34,7 @@ app = Commands(
     help="Bill an energy community that shares its surplus, and check bills.",
     panels={
         "From meter files, without a ledger": ("make",),
-        "On a ledger, step by step": ("open", "vouch", "settle", "invoices", "collect", "received"),
+        "On a ledger, step by step": ("open", "vouch", "settle", "invoices", "draw", "collect", "received"),
         "Check bills": ("prove", "check", "audit"),
     },
 )
@@ -158,3 +159,4 @@ def _key(file: Path | None, homes: Sequence[str]) -> SharingKey:
 for name, command in LEDGER_COMMANDS.items():
     app.command(name)(with_ledger(command))
 app.command()(with_ledger(invoices))
+app.command()(draw)

@@ -4,7 +4,7 @@ A market that an earlier release has set up may lack them, and must go on billin
 2006/112/EC, article 226.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from typing import Final
 
 import msgspec
@@ -30,7 +30,7 @@ def missing_particulars(invoices: Sequence[IssuedInvoice]) -> list[str]:
         warnings.append(
             "invoices do not say where to complain; add `complaints` under `utility` in customers.yaml"
         )
-    return [*warnings, *_missing_fonts(invoices)]
+    return list(filter(None, (*warnings, missing_fonts(invoices))))
 
 
 def text_of(issued: IssuedInvoice) -> str:
@@ -40,18 +40,20 @@ def text_of(issued: IssuedInvoice) -> str:
     return msgspec.json.encode(written).decode()
 
 
-def _missing_fonts(invoices: Sequence[IssuedInvoice]) -> Iterator[str]:
+def missing_fonts(invoices: Sequence[IssuedInvoice]) -> str:
+    """Return which letters of these invoices no font has, with the remedy; empty if all can be printed."""
     texts = [(each.home, text) for each in invoices if not (text := text_of(each)).isascii()]
     if not texts:
-        return
+        return ""
     from market.billing.fonts import REMEDY, choose_fonts, printable  # loads slowly
 
-    if missing := choose_fonts("".join(text for _, text in texts)).missing:
-        homes = [home for home, text in texts if not missing.isdisjoint(printable(text))]
-        yield (
-            f"no font has the letters {_some(sorted(missing))}, so the invoices of {_some(homes)} show codes "
-            f"such as [U+{ord(min(missing)):04X}]; {REMEDY}; `wattloom bill draw` draws an invoice again"
-        )
+    if not (missing := choose_fonts("".join(text for _, text in texts)).missing):
+        return ""
+    homes = [home for home, text in texts if not missing.isdisjoint(printable(text))]
+    return (
+        f"no font has the letters {_some(sorted(missing))}, so the invoices of {_some(homes)} show codes "
+        f"such as [U+{ord(min(missing)):04X}]; {REMEDY}, then run `wattloom bill draw` for those written"
+    )
 
 
 def _some(names: Sequence[str]) -> str:

@@ -28,6 +28,7 @@ from market.billing.statement import Statement, compare
 from market.local_time import Ints, local_time
 from market.tariffs.errors import TariffError
 from market.tariffs.history import followed_by
+from market.tariffs.invoice import with_producer_vat
 from market.tariffs.sealed import FixedPrices, digest_of, unseal
 from market.tariffs.tariff import Tariff
 from market.units import NANO
@@ -66,13 +67,14 @@ class ProvenPeriod(Record, frozen=True, kw_only=True):
     tariff: str
 
 
-class Invoiced(Record, frozen=True, kw_only=True):
-    """An invoice's number, its days, and its total with VAT."""
+class Invoiced(Record, frozen=True, kw_only=True, omit_defaults=True):
+    """An invoice's number, its days, its total with VAT, and whether that has VAT which the home owes."""
 
     number: int
     first: date
     last: date
     total_cents: int
+    self_billed: bool = False
 
 
 class BillProof(Record, frozen=True, kw_only=True):
@@ -206,6 +208,8 @@ def check_proof(proof: BillProof, genesis_hash: bytes) -> Verdict:
         raise ProofInvalid(str(error)) from error
     total_nano = None if month is None else month.reconciliation.trades_nano + month.reconciliation.bills_nano
     invoice_cents = None if invoiced is None else invoiced.invoice.total_cents
+    if invoiced is not None and invoice is not None and invoice.self_billed:
+        invoice_cents = with_producer_vat(invoiced.invoice).total_cents
     wrong = found.wrong + ([] if month is None else list(month.wrong))
     wrong += _false_claims(proof, total_nano, invoice_cents)  # (5) and come to what the home was shown
     return Verdict(

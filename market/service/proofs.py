@@ -83,7 +83,11 @@ def latest_invoice(town: Town, home: str, month: date) -> Invoiced | None:
         return None
     last = found[-1]
     return Invoiced(
-        number=last.number, first=last.first, last=last.last, total_cents=last.invoice.total_cents
+        number=last.number,
+        first=last.first,
+        last=last.last,
+        total_cents=last.invoice.total_cents,
+        self_billed=last.invoice.self_billed,
     )
 
 
