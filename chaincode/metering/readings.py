@@ -8,7 +8,7 @@ from chaincode.api import Context, Forbidden
 from chaincode.api.records import organisation_of
 from chaincode.metering import keys
 from chaincode.metering.errors import MeterSignatureRefused, NotYetDelivered, WindowClosed
-from chaincode.metering.records import Commitment, CommitReadings, Period, Quality, Vouched
+from chaincode.metering.records import Commitment, CommitReadings, Period, Quality, Vouched, WithdrawReadings
 from chaincode.registry import homes
 from chaincode.registry.clients import require_own
 from chaincode.registry.membership import rejections_as
@@ -39,6 +39,30 @@ def commit_readings(ctx: Context, request: CommitReadings) -> None:
     for each, quality in checked:
         key = keys.commitment(each.party_id, period.slot_start_s, quality)
         ctx.state.put(key, Commitment(digest=each.digest))
+
+
+def withdraw_readings(ctx: Context, request: WithdrawReadings) -> None:
+    """Take back a metering agent's hashes, as of readings that were another home's or another meter's.
+
+    A stated reading may then replace the measured one in a bill. What a meter has signed stays.
+
+    Raises
+    ------
+    Forbidden : a home is another organisation's
+    NotFound : no such period
+    NotYetDelivered, WindowClosed : it is too early or too late for readings
+    """
+    # READ
+    period = ctx.state.get(keys.period(ctx.caller.organisation, request.slot_start_s), Period)
+    # CHECK
+    check_time(ctx, period)
+    for party_id in request.homes:
+        require_own(ctx, organisation_of(party_id))
+    # WRITE
+    for party_id in request.homes:
+        if ctx.state.exists(key := keys.commitment(party_id, period.slot_start_s, Quality.MEASURED)):
+            ctx.state.delete(key)
+    ctx.emit("readings_withdrawn", request)
 
 
 def check_time(ctx: Context, period: Period) -> None:

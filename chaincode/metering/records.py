@@ -407,6 +407,13 @@ class CommitReadings(Record, frozen=True, kw_only=True):
     readings: Annotated[list[Vouched], Meta(min_length=1, max_length=200)]
 
 
+class WithdrawReadings(Record, frozen=True, kw_only=True):
+    """Homes whose readings of one period a metering agent vouches for no longer."""
+
+    slot_start_s: TimeS
+    homes: Annotated[list[PartyId], Meta(min_length=1, max_length=200)]
+
+
 class StateSums(Record, frozen=True, kw_only=True):
     """The sums of a period of the caller's organisation."""
 

@@ -193,9 +193,9 @@ def _bill(ctx: Context, period: Period, sums: int, stated: HomeAmount, *, highes
     # READ
     home = homes.load_home(ctx, stated.party_id, since_s=period.slot_start_s)
     before = ctx.state.find(keys.bill(stated.party_id, period.slot_start_s), HomeBill)
-    quality = _quality(ctx, period, stated)
+    quality, held = _quality(ctx, period, stated), _still_vouched(ctx, before)
     if before is not None and before.digest == stated.digest:
-        quality = max(quality, before.quality, key=lambda each: each.rank)
+        quality = max(quality, held, key=lambda each: each.rank)
     # CHECK
     if organisation_of(stated.party_id) != period.organisation:
         raise Forbidden(needed=f"the utility of {organisation_of(stated.party_id)}")
@@ -203,7 +203,7 @@ def _bill(ctx: Context, period: Period, sums: int, stated: HomeAmount, *, highes
     most_nano = 2 * home.limit_wh * hours * highest
     if abs(stated.amount_nano) > most_nano:
         raise AmountTooLarge(party_id=stated.party_id, most_nano=most_nano)
-    if before is not None and quality.rank < before.quality.rank:
+    if quality.rank < held.rank:
         raise AlreadyMeasured(party_id=stated.party_id)
     transfers.free_nano(ctx, stated.party_id)
     bill = HomeBill(
@@ -234,6 +234,16 @@ def _quality(ctx: Context, period: Period, stated: HomeAmount) -> Quality:
         if vouched is not None and vouched.digest == stated.digest:
             return quality
     return Quality.STATED
+
+
+def _still_vouched(ctx: Context, bill: HomeBill | None) -> Quality:
+    """Return the quality of a bill's reading; only stated once the metering agent has withdrawn its hash."""
+    if bill is None:
+        return Quality.STATED
+    if ctx.rules_version < 2 or bill.quality is not Quality.MEASURED:
+        return bill.quality
+    is_vouched = ctx.state.exists(keys.commitment(bill.party_id, bill.slot_start_s, Quality.MEASURED))
+    return Quality.MEASURED if is_vouched else Quality.STATED
 
 
 def _payer(owed: HomeBill) -> str:

@@ -3,12 +3,15 @@
 A home is its party: certificates and meters come and go, money and history stay.
 """
 
+from msgspec import UNSET, UnsetType
+
 from chaincode.api import AlreadyExists, Context, InvalidArgument, NotFound, Page
 from chaincode.api.records import organisation_of
 from chaincode.registry import keys
-from chaincode.registry.clients import acting_client, require_overseer, require_own, unbind
+from chaincode.registry.clients import acting_client, bind, require_overseer, require_own, unbind
 from chaincode.registry.records import (
     Binding,
+    Client,
     FormerHome,
     Home,
     HomeId,
@@ -84,12 +87,13 @@ def change_home(ctx: Context, request: Home) -> Home:
     return request
 
 
-def _remember(ctx: Context, *homes: Home) -> None:
+def _remember(ctx: Context, *homes: Home, client_id: str | UnsetType = UNSET) -> None:
     """Keep what a household was until now, with the highest limit that it has had."""
     key = keys.former_home(homes[0].party_id)
     former = ctx.state.find(key, FormerHome)
     known = homes if former is None else (former.home, *homes)
-    ctx.state.put(key, FormerHome(home=max(known, key=lambda each: each.limit_wh), until_s=ctx.block_time_s))
+    largest = max(known, key=lambda each: each.limit_wh)
+    ctx.state.put(key, FormerHome(home=largest, until_s=ctx.block_time_s, client_id=client_id))
 
 
 def read_home(ctx: Context, request: HomeId) -> Home:
@@ -176,17 +180,59 @@ def move_out(ctx: Context, request: HomeId) -> None:
     # READ
     home = ctx.state.get(keys.home(request.party_id), Home)
     installation = ctx.state.find(keys.home_meter(request.party_id), Installation)
+    bound = ctx.state.find(keys.party(request.party_id), Binding)
     # CHECK
     require_own(ctx, organisation_of(request.party_id))
     # WRITE
     ctx.state.delete(keys.home(request.party_id))
-    _remember(ctx, home)
+    client_id = NO_CERTIFICATE if bound is None else bound.client_id
+    _remember(ctx, home, client_id=client_id if ctx.rules_version >= 2 else UNSET)
     if installation is not None:
         ctx.state.delete(keys.home_meter(request.party_id))
         ctx.state.delete(keys.installed(installation.lfdi))
     unbind(ctx, request.party_id)
     ctx.state.put(keys.party(request.party_id), Binding(party_id=request.party_id, client_id=NO_CERTIFICATE))
     ctx.emit("home_closed", request)
+
+
+def move_back(ctx: Context, request: Home) -> Home:
+    """Take back a move-out: the home is registered again, and acts through the certificate that it had.
+
+    A certificate that was revoked meanwhile stays refused. Its meter has to be installed again.
+
+    Raises
+    ------
+    AlreadyExists : it is registered
+    NotFound : it never was
+    InvalidArgument : it has moved out under rules 1, or was bound to a certificate since
+    """
+    # READ
+    key, party_key = keys.home(request.party_id), keys.party(request.party_id)
+    bound = ctx.state.find(party_key, Binding)
+    # CHECK
+    require_own(ctx, organisation_of(request.party_id))
+    if ctx.state.exists(key):
+        raise AlreadyExists(key=f"registry:{key}")
+    former = ctx.state.get(keys.former_home(request.party_id), FormerHome)
+    if not former.client_id or bound is None or bound.client_id != NO_CERTIFICATE:
+        raise InvalidArgument(
+            reason="the home has moved out under rules 1, or was bound to a certificate since"
+        )
+    # WRITE
+    ctx.state.put(key, request)
+    if former.client_id == NO_CERTIFICATE:
+        ctx.state.delete(party_key)
+    elif not ctx.state.exists(keys.revocation(ctx.caller.organisation, former.client_id)):
+        _bind_again(ctx, Binding(party_id=request.party_id, client_id=former.client_id))
+    ctx.emit("home_returned", request)
+    return request
+
+
+def _bind_again(ctx: Context, binding: Binding) -> None:
+    """Bind a party to its former certificate, unless that has turned out to be another's."""
+    client = ctx.state.find(keys.client(binding.client_id), Client)
+    if client is None or client.party_id == binding.party_id:
+        bind(ctx, binding)
 
 
 def read_home_meter(ctx: Context, request: HomeId) -> Installation:

@@ -3,11 +3,12 @@
 from enum import StrEnum
 from typing import Annotated
 
-from msgspec import Meta
+from msgspec import UNSET, Meta, UnsetType
 
 from chaincode.api import Caller, Mandate, Record
 from chaincode.api.keys import MAX_KEY_BYTES
 from chaincode.api.records import HexDigest, Name, PartyId, TimeS
+from chaincode.api.versions import since
 
 Lfdi = Annotated[
     str, Meta(pattern=r"\A[0-9a-f]{40}\Z", description="long-form device identifier, IEEE 2030.5, 6.3.4")
@@ -121,10 +122,15 @@ class FormerHome(Record, frozen=True, kw_only=True):
     """A household as it was until a time: then it moved out, or its connection was changed.
 
     Its limit is the highest that it ever had, so that what its connection has carried can be billed.
+
+    Fields
+    ------
+    client_id : the certificate that it acted through until it moved out; zeros if it had never acted
     """
 
     home: Home
     until_s: TimeS
+    client_id: Annotated[HexDigest | UnsetType, since(2)] = UNSET
 
 
 class HomeId(Record, frozen=True, kw_only=True):

@@ -143,7 +143,7 @@ def counted_days(
     )
     found: dict[int, dict[str, Reading]] = {}
     for start_s in sorted(drawn):
-        slots = len(calendar.slots_of(calendar.day(start_s)))
+        slots = calendar.slots_of(calendar.day(start_s))
         for each in homes:
             reading = metered(each, drawn[start_s], fed_in.get(start_s, {}), slots)
             limit_wh = int(each.connection_kw * WH_PER_KWH) * calendar.slot_s // 3_600

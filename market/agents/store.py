@@ -23,6 +23,9 @@ class Source(StrEnum):
     FEED_IN_METER = "feed-in-meter"
     ALONE = "alone"
     """The same home without a community, simulated."""
+    ESTIMATE = "estimate"
+    """The market's own, for a silent meter."""
+    FEED_IN_ESTIMATE = "feed-in-estimate"
 
 
 class Reading(msgspec.Struct, frozen=True, kw_only=True):
@@ -184,11 +187,17 @@ class MemoryStore:
 
 
 def metered(
-    household: Household, drawn: Mapping[str, Reading], fed_in: Mapping[str, Reading], slots: int
+    household: Household, drawn: Mapping[str, Reading], fed_in: Mapping[str, Reading], slots: range
 ) -> Reading:
     """Return what a home's one or two meters have counted, out of a day's readings by home."""
-    first, second = (whole_day(each.get(household.home), slots) for each in (drawn, fed_in))
-    return _sum(first, second) if household.feed_in_meter else first
+    first = whole_day(drawn.get(household.home), len(slots))
+    periods = [each for each in household.meters_between(slots.start, slots.stop) if each.feed_in]
+    if not periods:
+        return first
+    second = whole_day(fed_in.get(household.home), len(slots))
+    is_there = [any(each.start_s <= at_s < each.end_s for each in periods) for at_s in slots]
+    quality = [mark if has else Quality.MEASURED for mark, has in zip(second.quality, is_there, strict=True)]
+    return _sum(first, Reading(net_wh=second.net_wh, quality=quality))
 
 
 def whole_day(reading: Reading | None, slots: int) -> Reading:

@@ -5,7 +5,7 @@ from pathlib import Path
 
 from chaincode.api import Record
 from chaincode.api.records import HexDigest, MalformedRecord, decode
-from chaincode.metering.records import CommitReadings, Vouched
+from chaincode.metering.records import CommitReadings, Vouched, WithdrawReadings
 from identity import files
 from market.billing.key import BillingError
 from market.endpoint import LedgerClient
@@ -70,6 +70,18 @@ async def commit(client: LedgerClient, slot_start_s: int, vouched: Sequence[Vouc
     for first in range(0, len(vouched), BATCH):
         request = CommitReadings(slot_start_s=slot_start_s, readings=list(vouched[first : first + BATCH]))
         await client.submit("metering:commit_readings", request, Record)
+
+
+async def withdraw(client: LedgerClient, slot_start_s: int, homes: Sequence[str]) -> None:
+    """Take back the hashes of homes (by party id) in one period; as a metering agent, under rules 2.
+
+    Raises
+    ------
+    Refused : see `metering:withdraw_readings`
+    """
+    for first in range(0, len(homes), BATCH):
+        request = WithdrawReadings(slot_start_s=slot_start_s, homes=list(homes[first : first + BATCH]))
+        await client.submit("metering:withdraw_readings", request, Record)
 
 
 def salts_of(readings: Mapping[str, SignedReading], homes: Sequence[str], metered_wh: Ints) -> dict[str, str]:

@@ -1,34 +1,47 @@
 """The day after: neighbours share what is left, and each home is billed; again when better readings come."""
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from datetime import date, timedelta
 from typing import Final
 
 import numpy as np
+from msgspec import UNSET
+from msgspec.structs import replace
 
-from chaincode.metering.records import Missed, PeriodRef, Vouched
+from chaincode.metering.records import HomeBill, HomePeriod, Missed, PageOfPeriod, PeriodRef, Trades, Vouched
+from chaincode.metering.records import Quality as Vouching
 from market.agents.alone import relive_alone
 from market.agents.consent import Purpose
+from market.agents.household import Household
 from market.agents.ledger import Alone
+from market.agents.store import Reading
 from market.billing.inputs import paid_per_slot, per_slot
 from market.billing.settlement import make_statements, settle
-from market.billing.signed_readings import commit
+from market.billing.signed_readings import commit, withdraw
+from market.billing.statement import Statement
 from market.data.quality import Quality
 from market.holds.declarations import PrivateTrade
 from market.service.agenda import Event, Incomplete
 from market.service.erasure import erase_due
+from market.service.estimates import estimate_day, estimated_on
 from market.service.grid_services import serve_grid
 from market.service.market import Market
-from market.service.private_trades import LATE_DAYS, billed_otherwise, declared_trades, trades_of_day
+from market.service.opening import AHEAD, admit_late
+from market.service.periods import LATE_DAYS
+from market.service.private_trades import billed_otherwise, declared_trades, trades_of_day
 from market.service.readings import readings_of, take_inbox
 from market.units import NANO
-from network.client import Refused
+from network.client import Refused, list_all_async
+from wattloom import DAY_S
 from wattloom.errors import WattloomError
 from wattloom.logs import log
 
 MARGIN_S: Final = 3_600
 """Bills are corrected until so long before the ledger stops taking corrections."""
+
+RECENT_DAYS: Final = 3
+"""On so many mornings from its wait on, a day is searched for silent meters even if all homes have bills."""
 
 
 async def bill_days(market: Market, event: Event) -> str:
@@ -41,6 +54,8 @@ async def bill_days(market: Market, event: Event) -> str:
     for day_start_s in billed_otherwise(market, private, at_s=event.at_s):
         market.records.make_due(day_start_s)
     await _find_let_down(market, market.day(event.subject_s))
+    await _estimate_silent(market, market.day(event.at_s))
+    market.records.forget_set_aside(before_s=event.at_s - (LATE_DAYS + 2) * DAY_S)
     due, is_complete = market.records.due_days(), True
     for day_start_s in sorted({*due, event.subject_s}):
         if market.slots_of(market.day(day_start_s)).stop > market.clock.seconds():
@@ -75,6 +90,35 @@ async def _find_let_down(market: Market, yesterday: date) -> None:
             market.records.make_due(period.slot_start_s)
 
 
+async def _estimate_silent(market: Market, today: date) -> None:
+    """Estimate the meters that have been awaited long enough, also on days that were never opened."""
+    settings, records = market.settings, market.records
+    opened, homes, due = (
+        min(market.town.tariffs.first_days(), default=today),
+        records.households(),
+        records.due_days(),
+    )
+    for day in (today - timedelta(days=back) for back in range(LATE_DAYS, 0, -1)):
+        waited = (today - estimated_on(settings, day)).days
+        if not settings.readings.estimate or day < opened or waited < 0:
+            continue
+        start_s = market.slots_of(day).start
+        unbilled = {each.home for each in homes if each.takes_part(day)} - records.billed_homes(start_s)
+        # A home with a statement may have lost its readings to a change of meters.
+        if unbilled or start_s in due or waited < RECENT_DAYS:
+            on_ledger = await _bills_of(market, day) if unbilled else {}
+            lost = {home for home in unbilled if market.town.party(home) in on_ledger}  # by a restore
+            await asyncio.to_thread(estimate_day, market.town, records, day, but=lost)
+
+
+async def _bills_of(market: Market, day: date) -> dict[str, HomeBill]:
+    """Return the bills that the ledger has of a day, by party id."""
+    start_s = market.slots_of(day).start
+    asked = PageOfPeriod(organisation=market.settings.organisation, slot_start_s=start_s, limit=1_000)
+    listed = list_all_async(market.utility, "metering:list_bills", asked, HomeBill)
+    return {each.party_id: each async for each in listed}
+
+
 async def _estimate_alone(market: Market, day: date) -> None:
     """Before a day is billed, let homes whose devices neighbours could sway live it again alone."""
     plans_together = market.settings.trading.coordination != "none"
@@ -102,8 +146,16 @@ async def bill_day(market: Market, day_start_s: int, private: Sequence[PrivateTr
         return Incomplete("readings came too late to correct the bills")
     known, missing = readings_of(market.town, market.records, day)
     lacking = f"; no readings of {', '.join('/'.join(each.meters) for each in missing)}" if missing else ""
+    households, before = market.records.households(), await _bills_of(market, day)
+    absent = await _absent_but_billed(market, households, day, before)
+    nothing = Reading(net_wh=[0] * len(slots), quality=[Quality.PROVISIONAL] * len(slots))
+    known |= dict.fromkeys(absent, nothing)
+    new = [each for each in households if each.home in known and market.town.party(each.home) not in before]
+    if refused := await admit_late(market, new, day):
+        known = {home: reading for home, reading in known.items() if home not in refused}
+        lacking += f"; the ledger has closed {', '.join(refused)} for good: add each under a new name"
     if not known:
-        return (Incomplete if missing else str)(f"no bills: no home's readings are complete{lacking}")
+        return (Incomplete if lacking else str)(f"no bills: no home's readings are complete{lacking}")
     parties = [market.town.party(home) for home in known]
     private = trades_of_day(market, private, day)
     statements = make_statements(
@@ -114,15 +166,65 @@ async def bill_day(market: Market, day_start_s: int, private: Sequence[PrivateTr
         private_wh=per_slot(private, parties, slots) if private else None,
         private_nano=paid_per_slot(private, slots) if period.by_meter else None,
     )
+    both = list(zip(statements, known.values(), strict=True))
+    statements = [replace(told, estimated=reading.is_estimated or UNSET) for told, reading in both]
+    measured = {told.party_id for told, reading in both if min(reading.quality) == Quality.MEASURED}
+    await _withdraw(market, [each for each in statements if each.party_id not in measured], before)
     market.records.put_statements(statements)
-    measured = [
-        Vouched(party_id=told.party_id, digest=told.digest)
-        for told, reading in zip(statements, known.values(), strict=True)
-        if min(reading.quality) == Quality.MEASURED
-    ]
-    await commit(market.member("meters"), slots.start, measured)
+    await _vouch(market, [each for each in statements if each.party_id in measured])
     amounts = await settle(market.utility, statements)
-    total = sum(amounts.values()) / NANO
-    by_meter = f", {len(measured)} by their meters" if measured else ""
-    told = f"{len(known)} homes billed{by_meter}, {total:.2f} in all{lacking}"
-    return Incomplete(told) if missing else told
+    counts = {
+        "by their meters": len(measured),
+        "by estimates": sum(bool(each.estimated) for each in statements),
+        "for nothing after a move": len(known.keys() & absent),
+    }
+    ways = "".join(f", {count} {way}" for way, count in counts.items() if count)
+    told = f"{len(known)} homes billed{ways}, {sum(amounts.values()) / NANO:.2f} in all{lacking}"
+    return Incomplete(told) if lacking else told
+
+
+async def _absent_but_billed(
+    market: Market, households: Sequence[Household], day: date, bills: Mapping[str, HomeBill]
+) -> list[str]:
+    """Return the homes that do not take part on a day, but have a bill of it, or firm trades for it.
+
+    They are billed for no energy. That takes a bill back, and reverses trades as not kept: else a home that
+    reports its move late would keep what its agent has sold.
+    """
+    found, start_s = [], market.slots_of(day).start
+    for each in (each for each in households if not each.takes_part(day)):
+        ref = HomePeriod(party_id=market.town.party(each.home), slot_start_s=start_s)
+        if ref.party_id in bills:
+            found.append(each.home)
+        elif (day - (each.until or day)).days <= LATE_DAYS + AHEAD:
+            trades = await market.utility.evaluate("metering:read_trades", ref, Trades)
+            if any(trades.energy_wh) or any(trades.paid_nano):
+                found.append(each.home)
+    return found
+
+
+async def _withdraw(market: Market, unmeasured: Sequence[Statement], bills: Mapping[str, HomeBill]) -> None:
+    """Take back the measured readings that statements replace: a move or another meter has made them void.
+
+    Only those that the records know: after a restore, the ledger's may be the better ones.
+    """
+    measured = {
+        party_id: each.digest for party_id, each in bills.items() if each.quality is Vouching.MEASURED
+    }
+    void = [
+        each
+        for each in unmeasured
+        if each.party_id in measured
+        for old in market.records.statements(each.slot_start_s, each.slot_start_s + 1, home=each.home)
+        if old.digest == measured[each.party_id] or not any(each.metered_wh)
+    ]
+    if void and (await market.utility.describe()).rules_version >= 2:
+        await withdraw(market.member("meters"), void[0].slot_start_s, [each.party_id for each in void])
+    else:  # rules 1 have no other way, and pay for no services by such a reading
+        await _vouch(market, void)
+
+
+async def _vouch(market: Market, statements: Sequence[Statement]) -> None:
+    if statements:
+        vouched = [Vouched(party_id=each.party_id, digest=each.digest) for each in statements]
+        await commit(market.member("meters"), statements[0].slot_start_s, vouched)

@@ -11,14 +11,16 @@ from msgspec.structs import replace
 from chaincode.accounts.records import CreditLimit, Party
 from chaincode.api import Int64Array
 from chaincode.api.context import Mandate
+from chaincode.api.records import decode
 from chaincode.auction.matching import Pricing
 from chaincode.auction.messages import OpenMarket, SetTariff
+from chaincode.registry import keys as registry_keys
 from chaincode.registry.errors import PartyBound
-from chaincode.registry.records import AgentKey, Home, HomeId, PageOfHomes
+from chaincode.registry.records import AgentKey, FormerHome, Home, HomeId, PageOfHomes
 from market.agents.household import Household
 from market.billing.key import BillingError, make_period
 from market.service.market import Market, submit_once
-from market.service.proofs import sealed_tariff
+from market.service.proofs import read_lineage, sealed_tariff
 from market.service.settlement_mode import change_over, with_community_price
 from market.service.town import KEY_DAYS
 from market.tariffs.kept import DayPrices, Origin, Stage
@@ -57,7 +59,27 @@ async def gather(market: Market, day: date) -> None:
     households = market.records.households()
     if market.connections_kw != _present(market, households):
         await _match_homes(market)
-    market.homes = [each for each in households if each.takes_part(day)]
+    shut_out = market.connections_kw.keys() - market.on_ledger
+    market.homes = [each for each in households if each.takes_part(day) and each.home not in shut_out]
+
+
+async def admit_late(market: Market, homes: Sequence[Household], day: date) -> list[str]:
+    """Let the ledger take bills of homes that it has closed before a day, or has never known.
+
+    Such a home is registered, and closed again if it has left. Returns those that the ledger refuses.
+    """
+    registrar, start_s = market.member("registrar"), market.slots_of(day).start
+    refused, is_changed = [], False
+    for each in (each for each in homes if each.home not in market.on_ledger):
+        key = registry_keys.former_home(market.town.party(each.home))
+        proof = await registrar.prove_state([("registry", key)], read_lineage(market.town))
+        if not any(decode(found.value.encode(), FormerHome).until_s > start_s for found in proof.values):
+            is_changed, market.connections_kw = True, {}  # after a failure, too, homes are matched again
+            if not await _add_home(market, each):
+                refused.append(each.home)
+    if is_changed:
+        await _match_homes(market)
+    return refused
 
 
 async def open_days(market: Market) -> list[str]:
@@ -182,17 +204,23 @@ async def _match_homes(market: Market) -> None:
     households = market.records.households()
     present = _present(market, households)
     changes: list[Awaitable[object]] = []
+    shut_out: set[str] = set()
+
+    async def add(household: Household) -> None:
+        if not await _add_home(market, household):
+            shut_out.add(household.home)
+
     for household in households:
         party_id = market.town.party(household.home)
         if household.home in present and party_id not in known:
-            changes.append(_add_home(market, household))
+            changes.append(add(household))
         elif household.home not in present and party_id in known:
             changes.append(registrar.submit("registry:move_out", HomeId(party_id=party_id)))
         elif party_id in known and known[party_id] != _limit_wh(household):
             changed = Home(party_id=party_id, limit_wh=_limit_wh(household))
             changes.append(registrar.submit("registry:change_home", changed))
     await asyncio.gather(*changes)  # a network makes few blocks in a second, with many homes in each
-    market.on_ledger, market.connections_kw = set(present), present
+    market.on_ledger, market.connections_kw = present.keys() - shut_out, present
 
 
 def _limit_wh(household: Household) -> int:
@@ -216,8 +244,11 @@ def usual_mandate(household: Household, tariff: Tariff, *, now_s: int) -> Mandat
     )
 
 
-async def _add_home(market: Market, household: Household) -> None:
-    """Give a home an account, credit and an agent with limits; its registration comes last."""
+async def _add_home(market: Market, household: Household) -> bool:
+    """Give a home an account, credit and an agent with limits; its registration comes last.
+
+    Returns False for a home that has moved out, and that the ledger cannot take back.
+    """
     party_id, limit_wh = market.town.party(household.home), _limit_wh(household)
     registrar = market.member("registrar")
     await submit_once(registrar, "accounts:open", Party(party_id=party_id))
@@ -233,7 +264,15 @@ async def _add_home(market: Market, household: Household) -> None:
     except Refused as refusal:
         if refusal.code != PartyBound.code:  # else it has taken its key over, and authorises agents itself
             raise
-    await submit_once(registrar, "registry:register_home", Home(party_id=party_id, limit_wh=limit_wh))
+    home = Home(party_id=party_id, limit_wh=limit_wh)
+    if await submit_once(registrar, "registry:register_home", home):
+        return True
+    try:
+        await submit_once(registrar, "registry:move_back", home)
+    except Refused as refusal:
+        log.warning("a home has moved out for good", home=household.home, reason=str(refusal))
+        return False
+    return True
 
 
 async def _allow_credit(market: Market, name: str, limit_nano: int) -> None:

@@ -3,7 +3,6 @@
 from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager
 from datetime import date, timedelta
-from typing import Final
 
 from sqlalchemy.exc import SQLAlchemyError
 
@@ -13,10 +12,8 @@ from market.holds.declarations import PrivateTrade
 from market.holds.errors import HoldNodeUnusable
 from market.holds.folder import HoldFolder
 from market.service.market import Market
+from market.service.periods import LATE_DAYS
 from market.service.town import Town
-
-LATE_DAYS: Final = 58
-"""So far back a late declaration corrects a bill: the ledger takes corrections for 60 days."""
 
 
 @contextmanager

@@ -4,10 +4,13 @@ A file is moved only when its readings are in the records, and taking it again c
 any instant loses none and counts none twice.
 """
 
+import fcntl
 import os
+import re
 import shlex
-from collections.abc import Mapping, Sequence
-from contextlib import suppress
+import sys
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from datetime import date
 from pathlib import Path
@@ -26,7 +29,7 @@ from market.data.quality import Quality
 from market.data.recording import Answers
 from market.data.series import MOST_BRIDGED_S
 from market.data.table import DataError, Unclear
-from market.local_time import local_time
+from market.service.periods import FOR_EVER_S, METERS, keep_readings, own_meters
 from market.service.records import Records
 from market.service.town import SETTINGS, Town
 from wattloom.errors import WattloomError
@@ -52,6 +55,10 @@ LONGEST_NAME: Final = 200
 MOST_NAMED: Final = 50
 """Meters that a note names; a whole city's file may have many that are not ours."""
 
+UNKNOWN: Final = "no home has the meter"
+_AGAIN: Final = re.compile(r"When this is mended, put the file into (.*) again\.")
+"""By these words notes tell, also those of earlier releases, what a file lacks and where it came from."""
+
 
 @dataclass(slots=True)
 class Taken:
@@ -75,8 +82,22 @@ class Taken:
     layout: str = ""
 
 
+class FileNote(NamedTuple):
+    """What the service has said of a file that it took out of the inbox; `path` is the note's own."""
+
+    path: Path
+    is_refused: bool
+    sentences: list[str]
+
+
 def take_file(
-    town: Town, records: Records, file: Path, *, told_by: str = "", layouts: Sequence[Path] = ()
+    town: Town,
+    records: Records,
+    file: Path,
+    *,
+    told_by: str = "",
+    layouts: Sequence[Path] = (),
+    replaces: bool = True,
 ) -> Taken:
     """Keep what a file says of the town's homes, as far as it is no worse than what is known.
 
@@ -84,36 +105,37 @@ def take_file(
     ----------
     told_by : a home that hands in the file itself: it counts for its meters alone, and as an estimate
     layouts : layout files that go before the town's own
+    replaces : False for an old file, which must not undo later corrections
 
     Raises
     ------
     DataError : the file cannot be read, or has no meter of the town
     """
-    by_meter: dict[str, list[Household]] = {}
-    for household in records.households():
-        for meter in household.meters if told_by in ("", household.home) else ():
-            by_meter.setdefault(meter, []).append(household)
+    by_meter = _by_meter(each for each in records.households() if told_by in ("", each.home))
     connections_kw = {meter: max(each.connection_kw for each in homes) for meter, homes in by_meter.items()}
     try:
         found = _read(town, file, layouts, connections_kw)
     except DataError as fault:
         raise _advised(town, fault, by_meter) from None
-    taken, told = Taken(found.understood), dict[tuple[int, Source], dict[str, Reading]]()
+    taken, told = Taken(found.understood), dict[int, dict[str, Reading]]()
     taken.layout = found.account.layout
     taken.warnings = [
         f"{file}: {each.text}"
         for each in found.account.warnings
         if not each.home or (each.home in by_meter and each.home not in found.faults)
     ]
-    if gaps := [each.home_id for each in found.homes if each.home_id in by_meter and missing_intervals(each)]:
+    ours = [each for each in found.homes if each.home_id in by_meter]
+    if gaps := [each.home_id for each in ours if _has_gaps(town, each, by_meter[each.home_id])]:
         filled = (
             f"gaps of up to {MOST_BRIDGED_S // 3600} hours are estimated, longer ones wait for a later file"
         )
         taken.warnings.append(f"{file}: values are missing of {_named(gaps)}; {filled}")
     best = Quality.ESTIMATED if told_by else Quality.MEASURED
-    for home in found.homes:
+    for home in ours:
         try:
-            _take_home(town, file, home, by_meter.get(home.home_id, ()), told, best=best)
+            for day in days_of(file, home, town.settings.zone, slot_s=town.settings.slot_s):
+                reading = Reading(net_wh=day.net_wh.tolist(), quality=np.minimum(day.quality, best).tolist())
+                told.setdefault(day.day_start_s, {})[home.home_id] = reading
         except DataError as fault:
             taken.left_out.append(str(fault))
     taken.left_out += [
@@ -122,19 +144,61 @@ def take_file(
     meters = [*(home.home_id for home in found.homes), *found.faults]
     if unknown := [meter for meter in meters if meter not in by_meter]:
         named = _named(unknown)
-        problem = f"{told_by} has no meter {named}" if told_by else f"no home has the meter {named}"
-        remedy = "add its home: wattloom market add-home TOWN NAME --meter METER"
+        problem = f"{told_by} has no meter {named}" if told_by else f"{UNKNOWN} {named}"
+        remedy = (
+            "add its home (wattloom market add-home TOWN NAME --meter METER), or enter the change of meters "
+            "(wattloom market change-meter TOWN NAME METER --at TIME)"
+        )
         if unknown == [file.name.split(".")[0]]:
             remedy = "the file names none: call it as the meter of its home, such as AT0010001.csv"
         if len(unknown) == len(meters):
             raise DataError(file=file, problem=problem, remedy=remedy)
         taken.left_out.append(f"{problem}; {remedy}")
-    taken.homes = {home for homes in told.values() for home in homes}
-    if not told and not taken.left_out:
+    taken.homes, taken.days = _keep(town, records, told, told_by=told_by, replaces=replaces)
+    if not taken.homes and not taken.left_out:
         remedy = f"see their first and last days: wattloom market homes {town.path}"
         taken.left_out.append(f"{file}: none of its homes takes part on its days; {remedy}")
-    taken.days = records.improve_readings(told)
     return taken
+
+
+def _by_meter(homes: Iterable[Household]) -> dict[str, list[Household]]:
+    """Return the homes that have or have had each meter."""
+    found: dict[str, list[Household]] = {}
+    for each in homes:
+        for meter in {period.meter for period in each.meters_between(0, FOR_EVER_S)}:
+            found.setdefault(meter, []).append(each)
+    return found
+
+
+def _has_gaps(town: Town, meter: MeteredHome, homes: Sequence[Household]) -> bool:
+    """Tell whether values are missing while a meter is installed; a changed one leaves blank cells."""
+    if not any(each.former_meters for each in homes):
+        return bool(missing_intervals(meter))
+    return any(
+        np.isnan(series.between(period.start_s, period.end_s).values).any()
+        for series in meter.series
+        for each in homes
+        for period in own_meters(each, town.settings.calendar, series.start_s, series.end_s)
+        if period.meter == meter.home_id
+    )
+
+
+def _keep(
+    town: Town, records: Records, told: Mapping[int, Mapping[str, Reading]], *, told_by: str, replaces: bool
+) -> tuple[set[str], set[int]]:
+    """Keep readings, which stand by day and meter ID; return their homes, and the days that have changed."""
+    found, calendar = set[str](), town.settings.calendar
+    with records.transaction() as transaction:  # a move may have been entered while the file was read
+        by_meter = _by_meter(each for each in transaction.households().values() if told_by in ("", each.home))
+        for start_s, meters in told.items():
+            homes = {each.home: each for meter in meters for each in by_meter.get(meter, ())}
+            day = calendar.day(start_s)
+            with transaction.day(start_s, list(homes), METERS) as rows:
+                slots = calendar.slots_of(day)
+                found |= keep_readings(
+                    rows, meters, homes.values(), day, slots, sets_aside=not told_by, replaces=replaces
+                )
+    return found, transaction.changed_days
 
 
 def _named(meters: Sequence[str]) -> str:
@@ -188,51 +252,78 @@ def _advised(town: Town, fault: DataError, by_meter: Mapping[str, Sequence[House
     return advised
 
 
-def _take_home(
-    town: Town,
-    file: Path,
-    home: MeteredHome,
-    households: Sequence[Household],
-    told: dict[tuple[int, Source], dict[str, Reading]],
-    *,
-    best: Quality,
-) -> None:
-    """Add a meter's days to what is told of the household that takes part on each; raise `DataError`."""
-    if not households:
-        return
-    zone = town.settings.zone
-    for day in days_of(file, home, zone, slot_s=town.settings.slot_s):
-        for household in households:
-            if household.takes_part(local_time(day.day_start_s, zone).date()):
-                is_feed_in = home.home_id == household.feed_in_meter
-                net_wh = -abs(day.net_wh) if is_feed_in else day.net_wh  # files may call it use
-                source = Source.FEED_IN_METER if is_feed_in else Source.METER
-                reading = Reading(net_wh=net_wh.tolist(), quality=np.minimum(day.quality, best).tolist())
-                told.setdefault((day.day_start_s, source), {})[household.home] = reading
-
-
 def take_inbox(town: Town, records: Records) -> list[str]:
     """Take all files of the inbox, the oldest first; return in sentences what people should look at."""
-    inbox, notes = town.inbox, []
-    for folder in (inbox, inbox / DONE, inbox / REFUSED):
-        folder.mkdir(exist_ok=True)
+    inbox, notes = town.inbox, take_again(town, records)
     by_home = [inbox / HOMES / each.home for each in records.households()]
-    waiting = [
-        file
-        for folder in (inbox, *filter(Path.is_dir, by_home))
-        for file in folder.iterdir()
-        if file.is_file() and not file.name.startswith((".", "~$")) and not file.name.endswith(UNFINISHED)
-    ]
-    for file in sorted(waiting, key=lambda each: (each.stat().st_mtime_ns, each.name)):
-        name = _plain(file.name)
-        try:
-            plain = file if name == file.name else file.rename(_free_place(file.parent, name))
-            problem = _take_waiting(town, records, plain)
-        except OSError as fault:  # such as a folder that others own
-            problem = f"stays in the inbox ({fault.strerror})"
-        if problem:
-            notes.append(f"{name} {problem}")
+    with _sorting(town):
+        waiting = [
+            file
+            for folder in (inbox, *filter(Path.is_dir, by_home))
+            for file in folder.iterdir()
+            if file.is_file() and not file.name.startswith((".", "~$")) and not file.name.endswith(UNFINISHED)
+        ]
+        for file in sorted(waiting, key=lambda each: (each.stat().st_mtime_ns, each.name)):
+            name = _plain(file.name)
+            try:
+                plain = file if name == file.name else file.rename(_free_place(file.parent, name))
+                problem = _verdict(_take_waiting(town, records, plain))
+            except OSError as fault:  # such as a folder that others own
+                problem = f"stays in the inbox ({fault.strerror})"
+            if problem:
+                notes.append(f"{name} {problem}")
     return notes
+
+
+def hand_in(town: Town, records: Records, name: str, content: bytes) -> Taken:
+    """Put a file into the inbox, and take it at once."""
+    with _sorting(town):
+        file = _free_place(town.inbox, _plain(name))
+        files.replace(file, content, mode=files.PRIVATE)
+        return _take_waiting(town, records, file)
+
+
+def take_again(town: Town, records: Records, *, has_new_meters: bool = False) -> list[str]:
+    """Take the files again that were left out for a meter which is known by now; say which.
+
+    A note names only some of many meters: such a file is taken again if the town `has_new_meters`.
+    """
+    known, notes = _by_meter(records.households()).keys(), []
+    with _sorting(town):
+        found = [
+            each for each in file_notes(town, sys.maxsize)[0] if _awaits(town, each, known, has_new_meters)
+        ]
+        waiting = [each.path.with_suffix("") for each in found]
+        for file in sorted(waiting, key=lambda each: (each.stat().st_mtime_ns, each.name), reverse=True):
+            try:
+                taken = _take_waiting(town, records, file, is_old=True)
+                notes.append(f"{file.name} is taken again: new readings on {len(taken.days)} days")
+            except OSError as fault:
+                notes.append(f"{file.name} cannot be taken again ({fault.strerror})")
+    return notes
+
+
+def _awaits(town: Town, note: FileNote, known: Collection[str], has_new_meters: bool) -> bool:
+    """Tell whether a note is of a file from the inbox itself, and misses a meter that is known."""
+    came_from = _AGAIN.fullmatch(note.sentences[-1] if note.sentences else "")
+    if came_from is None or Path(came_from[1]).parts[-3:-1] == (town.inbox.name, HOMES):
+        return False  # what a home has handed in must not come back as the grid operator's
+    found = (re.search(f"{UNKNOWN} (.*?); ", each) for each in note.sentences)
+    named = {meter for each in found if each for meter in each[1].split(", ")}
+    return any(meter in known for meter in named) or (has_new_meters and "..." in named)
+
+
+@contextmanager
+def _sorting(town: Town) -> Iterator[None]:
+    """Keep other processes from moving the inbox's files meanwhile."""
+    for folder in (town.inbox, town.inbox / DONE, town.inbox / REFUSED):
+        folder.mkdir(exist_ok=True)
+    handle = os.open(town.inbox, os.O_RDONLY)
+    try:
+        fcntl.flock(handle, fcntl.LOCK_EX)
+        yield
+    finally:
+        os.close(handle)
 
 
 def _plain(name: str) -> str:
@@ -240,28 +331,29 @@ def _plain(name: str) -> str:
     return os.fsencode(name).decode(errors="replace").encode()[:LONGEST_NAME].decode(errors="ignore")
 
 
-def _take_waiting(town: Town, records: Records, file: Path) -> str:
-    """Take a file out of the inbox; return what is wrong with it, if anything is."""
-    again = f"When this is mended, put the file into {file.parent} again."
+def _take_waiting(town: Town, records: Records, file: Path, *, is_old: bool = False) -> Taken:
+    """Take a file, and move it to those that are done or refused, with its note."""
+    origin = town.inbox if is_old else file.parent
     try:
-        told_by = "" if file.parent == town.inbox else file.parent.name
-        taken = take_file(town, records, file, told_by=told_by)
+        told_by = "" if origin == town.inbox else origin.name
+        taken = take_file(town, records, file, told_by=told_by, replaces=not is_old)
     except DataError as fault:
         taken = Taken("", left_out=[str(fault)])
+    again = [f"When this is mended, put the file into {origin} again."] if taken.left_out else []
+    if taken.homes:
+        _move(file, town.inbox / DONE, [*taken.left_out, *taken.warnings, *again])
+        log.info("readings taken", file=file.name, homes=len(taken.homes), days=len(taken.days))
+    else:
+        _move(file, town.inbox / REFUSED, [*taken.left_out, *again])
+    if is_old and not file.exists():
+        file.with_name(f"{file.name}{NOTE}").unlink(missing_ok=True)
+    return taken
+
+
+def _verdict(taken: Taken) -> str:
     if not taken.homes:
-        _move(file, town.inbox / REFUSED, [*taken.left_out, again])
         return "is refused"
-    _move(file, town.inbox / DONE, [*taken.left_out, *taken.warnings, *([again] if taken.left_out else [])])
-    log.info("readings taken", file=file.name, homes=len(taken.homes), days=len(taken.days))
     return "is used in part" if taken.left_out else "has warnings" if taken.warnings else ""
-
-
-class FileNote(NamedTuple):
-    """What the service has said of a file that it took out of the inbox; `path` is the note's own."""
-
-    path: Path
-    is_refused: bool
-    sentences: list[str]
 
 
 def file_notes(town: Town, most: int) -> tuple[list[FileNote], int]:
@@ -310,18 +402,25 @@ class DayReadings(NamedTuple):
 
 
 def readings_of(town: Town, records: Records, day: date) -> DayReadings:
-    """Return what is known of the homes that take part on a day: by their meters, else by their devices."""
+    """Return what is known of a day's homes: by their meters, else by their devices, else by estimates."""
     slots = town.settings.slots_of(day)
     told = {
         source: records.readings(slots.start, slots.start + 1, source=source).get(slots.start, {})
         for source in Source
+        if source is not Source.ALONE
     }
     found = DayReadings({}, [])
     for household in records.households():
         if household.takes_part(day):
             home = household.home
-            counted = metered(household, told[Source.METER], told[Source.FEED_IN_METER], len(slots))
+            counted = metered(household, told[Source.METER], told[Source.FEED_IN_METER], slots)
             best = whole_day(told[Source.LIVE].get(home), len(slots)).improved_by(counted)
+            if Quality.MISSING in best.quality and home in told[Source.ESTIMATE]:
+                drawn, fed_in = (
+                    {home: _filled(told[real].get(home), told[guessed].get(home), len(slots))}
+                    for real, guessed in zip(METERS, (Source.ESTIMATE, Source.FEED_IN_ESTIMATE), strict=True)
+                )
+                best = metered(household, drawn, fed_in, slots).improved_by(best)
             if Quality.MISSING in best.quality:
                 found.missing.append(household)
             else:
@@ -329,12 +428,18 @@ def readings_of(town: Town, records: Records, day: date) -> DayReadings:
     return found
 
 
+def _filled(counted: Reading | None, estimate: Reading | None, slots: int) -> Reading:
+    return whole_day(estimate, slots).improved_by(whole_day(counted, slots))
+
+
 def _move(file: Path, folder: Path, sentences: Sequence[str]) -> None:
     """Move a file, with what is to be said of it beside it."""
-    to = _free_place(folder, file.name)
-    if sentences:
-        text = "\n".join(sentences).replace(str(file), str(to))
-        to.with_name(f"{to.name}{NOTE}").write_text(f"{text}\n", encoding="utf-8")
+    to = file if file.parent == folder else _free_place(folder, file.name)
+    note, text = to.with_name(f"{to.name}{NOTE}"), "\n".join(sentences).replace(str(file), str(to))
+    if text:
+        note.write_text(f"{text}\n", encoding="utf-8")
+    else:
+        note.unlink(missing_ok=True)
     file.rename(to)
 
 

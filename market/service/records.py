@@ -3,7 +3,8 @@
 They exist nowhere else: back them up. Changes of tables need a migration in `migrations/versions`.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -20,6 +21,7 @@ from sqlalchemy import (
     MetaData,
     String,
     Table,
+    Text,
     bindparam,
     delete,
     func,
@@ -64,6 +66,15 @@ readings = Table(
     Column("source", String(16), primary_key=True),
     Column("reading", LargeBinary, nullable=False),
     Index(None, "day_start_s"),
+)
+set_aside = Table(
+    "set_aside",
+    metadata,
+    Column("day_start_s", BigInteger, primary_key=True, autoincrement=False),
+    Column("source", String(16), primary_key=True),
+    Column("home", String(64), primary_key=True),
+    Column("meter", Text, primary_key=True),
+    Column("reading", LargeBinary, nullable=False),
 )
 due_days = Table(
     "due_days",
@@ -147,6 +158,20 @@ class Entry(NamedTuple):
     note: str
 
 
+class Owner(NamedTuple):
+    """Whose reading it is: a home's; or, if it is set aside, a meter's or that of a home's devices."""
+
+    source: Source
+    home: str = ""
+    meter: str = ""
+    is_aside: bool = False
+
+
+DayRows = dict[Owner, Reading]
+
+FEW_HOMES: Final = 100
+"""Rows of so many homes are asked for by name; for more it is as fast to read the whole day."""
+
 _encode = msgspec.json.encode
 _DAY_PLAN: Final = msgspec.json.Decoder(list[int] | _DayPlan)
 
@@ -170,6 +195,67 @@ _DAY_PLANS: Final = select(day_plans).where(day_plans.c.day_start_s == bindparam
 _LAST_ENTRY: Final = select(journal).order_by(journal.c.at_s.desc(), journal.c.duty.desc()).limit(1)
 
 
+class Transaction:
+    """Homes and their readings, changed together while no other process writes."""
+
+    def __init__(self, connection: Connection) -> None:
+        self._connection = connection
+        self.changed_days: set[int] = set()
+
+    def households(self) -> dict[str, Household]:
+        """Return all homes, by name."""
+        return {each.home: each for each in _households(self._connection)}
+
+    def put_households(
+        self, homes: Iterable[Household], people: Mapping[str, Customer] | None = None
+    ) -> None:
+        """Add homes and customers, or change them."""
+        _put_homes(self._connection, homes, people or {})
+
+    def is_billed(self, day_start_s: int) -> bool:
+        """Tell whether a day has any statement."""
+        asked = select(statements.c.home).where(statements.c.slot_start_s == day_start_s).limit(1)
+        return self._connection.execute(asked).first() is not None
+
+    def make_due(self, day_start_s: int) -> None:
+        """Let a day be billed again."""
+        _make_due(self._connection, day_start_s)
+
+    @contextmanager
+    def day(self, day_start_s: int, homes: Sequence[str], sources: Sequence[Source]) -> Iterator[DayRows]:
+        """Give a day's readings of some homes, and all that are set aside, and keep what is changed in them.
+
+        The day is due to be billed if a home's readings change; `changed_days` then has it.
+        """
+        own = readings.c.day_start_s == day_start_s, readings.c.source.in_([each.value for each in sources])
+        named = (readings.c.home.in_(homes),) if len(homes) <= FEW_HOMES else ()
+        kept = self._connection.execute(select(readings).where(*own, *named)).all()
+        aside = self._connection.execute(select(set_aside).where(set_aside.c.day_start_s == day_start_s))
+        stored = {Owner(Source(row.source), row.home): row.reading for row in kept}
+        stored |= {Owner(Source(row.source), row.home, row.meter, True): row.reading for row in aside}
+        before = {owner: msgspec.json.decode(row, type=Reading) for owner, row in stored.items()}
+        after = dict(before)
+        yield after
+        changed = [owner for owner in before | after if before.get(owner) != after.get(owner)]
+        self._write(set_aside, day_start_s, [each for each in changed if each.is_aside], after)
+        if owners := [each for each in changed if not each.is_aside]:
+            self._write(readings, day_start_s, owners, after)
+            self.make_due(day_start_s)
+            self.changed_days.add(day_start_s)
+
+    def _write(self, table: Table, day_start_s: int, owners: Sequence[Owner], after: DayRows) -> None:
+        key = [column.name for column in table.primary_key]
+        values = {
+            each: each._asdict() | {"day_start_s": day_start_s, "source": each.source.value}
+            for each in owners
+        }
+        rows = {each: {name: row[name] for name in key} for each, row in values.items()}
+        if rows:
+            _remove(self._connection, table, list(rows.values()), *key)
+        if new := [row | {"reading": _encode(after[each])} for each, row in rows.items() if each in after]:
+            self._connection.execute(insert(table), new)
+
+
 class Records:
     """The database; `url` is as in `wattloom.databases`."""
 
@@ -184,8 +270,13 @@ class Records:
     def households(self) -> list[Household]:
         """Return all homes, by name."""
         with self._database.reading() as connection:
-            rows = connection.execute(select(households.c.household).order_by(households.c.home)).scalars()
-            return [msgspec.json.decode(row, type=Household) for row in rows]
+            return _households(connection)
+
+    @contextmanager
+    def transaction(self) -> Iterator[Transaction]:
+        """Change homes and readings together; an exception undoes all of it."""
+        with self._database.writing() as connection:
+            yield Transaction(connection)
 
     def household(self, home: str) -> Household | None:
         """Return a home; None if there is none of this name."""
@@ -237,28 +328,10 @@ class Records:
         """Keep what homes have used on a day, in the place of what was known before."""
         self._put(readings, _rows_of(day_start_s, found, source), "home", "day_start_s", "source")
 
-    def improve_readings(self, told: Mapping[tuple[int, Source], Mapping[str, Reading]]) -> set[int]:
-        """Keep what meters say, by day, meter and home, unless it is worse than what is known.
-
-        Returns the days that have changed, which are due to be billed from now on.
-        """
-        changed = set[int]()
+    def forget_set_aside(self, *, before_s: int) -> None:
+        """Delete the readings that count for no home, of days that begin before a time."""
         with self._database.writing() as connection:
-            for (day_start_s, source), homes in told.items():
-                of_day = readings.c.day_start_s == day_start_s, readings.c.source == source.value
-                found = connection.execute(select(readings.c.home, readings.c.reading).where(*of_day))
-                known = {row.home: msgspec.json.decode(row.reading, type=Reading) for row in found}
-                best = {
-                    home: known[home].improved_by(reading) if home in known else reading
-                    for home, reading in homes.items()
-                }
-                new = {home: reading for home, reading in best.items() if known.get(home) != reading}
-                if new:
-                    rows = _rows_of(day_start_s, new, source)
-                    _replace(connection, readings, rows, "home", "day_start_s", "source")
-                    _make_due(connection, day_start_s)
-                    changed.add(day_start_s)
-        return changed
+            connection.execute(delete(set_aside).where(set_aside.c.day_start_s < before_s))
 
     def due_days(self) -> dict[int, int]:
         """Return when days begin that are to be billed anew, and how often their readings have changed."""
@@ -281,6 +354,11 @@ class Records:
         asked = _STATEMENTS if home is None else _HOME_STATEMENTS
         rows = self._database.rows(asked, first_s=first_s, end_s=end_s, home=home)
         return [decode(row.statement, Statement) for row in rows]
+
+    def billed_homes(self, day_start_s: int) -> set[str]:
+        """Return the homes that have a statement of a day."""
+        asked = select(statements.c.home).where(statements.c.slot_start_s == day_start_s)
+        return {row.home for row in self._database.rows(asked)}
 
     def put_statements(self, told: Iterable[Statement]) -> None:
         """Keep what homes are billed by; before the ledger hears of it."""
@@ -433,12 +511,21 @@ class Records:
                 _replace(connection, table, rows, *key)
 
 
+def _households(connection: Connection) -> list[Household]:
+    rows = connection.execute(select(households.c.household).order_by(households.c.home)).scalars()
+    return [msgspec.json.decode(row, type=Household) for row in rows]
+
+
 def _replace(connection: Connection, table: Table, rows: Sequence[Mapping[str, object]], *key: str) -> None:
+    _remove(connection, table, rows, *key)
+    connection.execute(insert(table), list(rows))
+
+
+def _remove(connection: Connection, table: Table, rows: Sequence[Mapping[str, object]], *key: str) -> None:
     same = [table.c[name] == bindparam(f"of_{name}") for name in key]
     connection.execute(
         delete(table).where(*same), [{f"of_{name}": row[name] for name in key} for row in rows]
     )
-    connection.execute(insert(table), list(rows))
 
 
 def _put_homes(connection: Connection, homes: Iterable[Household], people: Mapping[str, Customer]) -> None:

@@ -146,12 +146,20 @@ class MonitoringSettings(_Section, frozen=True, kw_only=True):
 
 
 class ReadingsSettings(_Section, frozen=True, kw_only=True):
-    """What meter files leave open; the fields are those of `market.data.recording.Answers`."""
+    """What meter files leave open, as in `market.data.recording.Answers`, and how long they are awaited.
+
+    Fields
+    ------
+    estimate : whether silent meters are estimated; else their homes' bills and invoices wait
+    estimate_after_days : days between the morning on which a reading is due and its estimate
+    """
 
     time_zone: str | None = None
     label: Label | None = None
     unit: Unit | None = None
     dates: DateOrder | None = None
+    estimate: bool = True
+    estimate_after_days: Annotated[int, Meta(ge=1, le=40)] = 3
 
     @property
     def answers(self) -> Answers:
@@ -253,6 +261,8 @@ gate_closure_minutes = 5      # until so long before delivery
 # label = "end"               # the end of an interval that its time names
 # unit = "kWh"
 # dates = "day-first"
+estimate = true               # silent meters are estimated; false: their bills and invoices wait
+estimate_after_days = 3       # when their readings are so late, and in any case before the invoices
 
 # [mqtt]                      # steers hosted homes' devices; see docs/how-to/family/evcc-and-mqtt.md
 # host = "broker.example.org" # on port 8883, with TLS

@@ -4,9 +4,9 @@ import fcntl
 import hashlib
 import hmac
 import secrets
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import closing
-from datetime import date, timedelta
+from datetime import date
 from functools import cached_property
 from pathlib import Path
 from typing import IO, Final
@@ -18,8 +18,11 @@ from identity import files
 from identity.certificates import AUTHORITY_DAYS, BACKDATE_S, Authority
 from identity.credentials import AgentIdentity, ClientIdentity, SigningKey
 from market.agents.household import Household
+from market.billing.customers import Customer
 from market.billing.key import SharingKey, read_key
+from market.service import periods
 from market.service.membership import GATEWAY_CA, Membership
+from market.service.periods import NameTaken, PeriodChange, Plan
 from market.service.records import Records
 from market.service.settings import SettingsError, parse_settings, read_settings
 from market.tariffs.history import TariffHistory, require_clock
@@ -246,63 +249,105 @@ class Town:
         """Return the key that trades for a home."""
         return AgentIdentity(SigningKey.load(self.keys / home / "agent.key"), self.party(home))
 
-    def add_homes(self, homes: Sequence[Household], *, now_s: int) -> None:
-        """Add homes: a key for the household and one for its agent, then the record.
+    def add_homes(
+        self, homes: Sequence[Household], *, now_s: int, customers: Mapping[str, Customer] | None = None
+    ) -> None:
+        """Add homes: a key for the household and one for its agent, then all records at once.
 
         Raises
         ------
         SettingsError : a home's name is taken, or its meter belongs to another home
         """
-        authority = Authority.load(self.keys / "ca")
+
+        def plan(known: Mapping[str, Household]) -> Sequence[Household]:
+            taken = set(known)
+            for each in homes:
+                if each.home in taken:
+                    raise NameTaken(home=each.home)
+                taken.add(each.home)
+            return homes
+
         with closing(self.records()) as records:
-            _require_own_meters([*records.households(), *homes])
-            for each in homes:
-                if (self.keys / each.home).exists():
-                    raise SettingsError(f"{each.home}: this name is taken; choose another")
-            for each in homes:
-                since_s = now_s - BACKDATE_S
-                own = authority.issue_client(each.home, role="home", not_before_s=since_s, days=KEY_DAYS)
-                own.save(self.keys / each.home)
-                SigningKey.generate().save(self.keys / each.home / "agent.key")
-            records.put_households(homes)
+            today = self.settings.calendar.day(now_s)
+            self.change_periods(records, plan, today=today, now_s=now_s, customers=customers)
+
+    def change_periods(
+        self,
+        records: Records,
+        plan: Plan,
+        *,
+        today: date,
+        now_s: int = 0,
+        customers: Mapping[str, Customer] | None = None,
+        save: bool = True,
+    ) -> PeriodChange:
+        """Add homes, or change their days and meters; readings follow at once, and bills the next morning.
+
+        Parameters
+        ----------
+        plan : is given all homes by name, and returns those that are new or changed
+        now_s : from when the certificates of new homes hold
+        save : False only checks, and tells what would change
+
+        Raises
+        ------
+        SettingsError : a name or a meter is taken, or the change touches days that are billed for good
+        """
+        change = self._checked({each.home: each for each in records.households()}, plan, today)
+        if not save:
+            return change
+        # Keys take seconds for many homes, so they are made before others have to wait for the records.
+        if new := [each.home for each in change.homes if not (self.keys / each.home).exists()]:
+            self._make_keys([name for name in new if name not in change.before], now_s=now_s)
+        with records.transaction() as transaction:
+            change = self._checked(transaction.households(), plan, today)
+            transaction.put_households(change.homes, customers)
+            for day, homes in change.days.items():
+                periods.reassign(transaction, change.before, homes, day, self.settings.slots_of(day))
+        return change
+
+    def _checked(self, known: Mapping[str, Household], plan: Plan, today: date) -> PeriodChange:
+        homes, calendar = plan(known), self.settings.calendar
+        opened = min(self.tariffs.first_days(), default=today)
+        periods.require_own_meters({**known, **{each.home: each for each in homes}}.values(), calendar)
+        for each in homes:
+            if each.home in known:
+                periods.require_correctable(known[each.home], each, calendar, opened=opened, today=today)
+            elif not self.is_free_name(each.home):
+                raise NameTaken(home=each.home)
+        return PeriodChange(known, homes, periods.changed_days(known, homes, calendar, today=today))
+
+    def is_free_name(self, name: str) -> bool:
+        """Tell whether a name that no home's record has is neither an officer's nor an erased home's.
+
+        A stop between keys and record leaves a home's keys, which the next attempt uses.
+        """
+        return not (self.keys / name).exists() or (self.keys / name / "agent.key").exists()
+
+    def _make_keys(self, names: Sequence[str], *, now_s: int) -> None:
+        authority = Authority.load(self.keys / "ca")
+        for name in names:
+            own = authority.issue_client(name, role="home", not_before_s=now_s - BACKDATE_S, days=KEY_DAYS)
+            own.save(self.keys / name)
+            SigningKey.generate().save(self.keys / name / "agent.key")
 
     def change_home(
         self, records: Records, name: str, *, until: date | None, meter: str | None, today: date
     ) -> Household:
-        """Change a home's last day, or its meter; None leaves either as it is.
+        """Change a home's last day, or correct the ID of its newest meter; None leaves either as it is.
+
+        The readings that the home has stay its own under the new ID.
 
         Raises
         ------
         SettingsError : no such home, the day is too early, or the meter belongs to another home
         """
-        known = {each.home: each for each in records.households()}
-        if name not in known:
-            raise SettingsError(
-                f"{name}: is not a home of this market; see wattloom market homes {self.path}"
-            )
-        if until is not None and until <= today:
-            earliest = today + timedelta(days=1)
-            raise SettingsError(
-                f"--until {until}: is too early, because tomorrow is traded today; write {earliest} or later"
-            )
-        home = known[name]
-        if home.until is not None and home.until < today:
-            raise SettingsError(f"{name}: has left on {home.until}; add the home under a new name")
-        known[name] = replace(home, until=until or home.until, meter=meter or home.meter)
-        _require_own_meters(list(known.values()))
-        return records.change_household(name, until=known[name].until, meter=known[name].meter)
 
+        def plan(known: Mapping[str, Household]) -> list[Household]:
+            home = periods.with_days(periods.named(known, name), until=until or known[name].until)
+            renamed = replace(home, meter=meter or home.meter)
+            periods.require_own_meters({**known, name: renamed}.values(), self.settings.calendar)
+            return [home]
 
-def _require_own_meters(homes: Sequence[Household]) -> None:
-    """Raise `SettingsError` if two homes have the same meter at the same time."""
-    last: dict[str, Household] = {}
-    having = [(meter, each) for each in homes for meter in each.meters]
-    for meter, each in sorted(having, key=lambda both: (both[0], both[1].since or date.min)):
-        before = last.get(meter)
-        if before is not None and (before.until or date.max) >= (each.since or date.min):
-            until = before.until or "further notice"
-            raise SettingsError(
-                f"{each.home}: {before.home} has the meter {meter} until {until}; say when it leaves "
-                "(wattloom market change-home --until), and since when the next home takes part"
-            )
-        last[meter] = each
+        [home] = self.change_periods(records, plan, today=today).homes
+        return records.change_household(name, meter=meter) if meter else home

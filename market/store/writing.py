@@ -73,6 +73,13 @@ def _homes_closed(writer: Writer, told: Sequence[Told]) -> None:
     writer.rows.change(tables.homes, rows, by=["party_id"])
 
 
+def _homes_returned(writer: Writer, told: Sequence[Told]) -> None:
+    not_closed = {"closed_height": None, "closed_s": None, "closed_tx": None}
+    homes = [event.read(Home) for event, _ in told]
+    rows = [{"party_id": each.party_id, "limit_wh": each.limit_wh, **not_closed} for each in homes]
+    writer.rows.change(tables.homes, rows, by=["party_id"])
+
+
 def _credit_limits(writer: Writer, told: Sequence[Told]) -> None:
     limits = [event.read(CreditLimit) for event, _ in told]
     rows = [
@@ -336,6 +343,7 @@ _WRITE: Final[dict[tuple[str, str], Callable[[Writer, Sequence[Told]], None]]] =
     ("registry", "home_registered"): _homes,
     ("registry", "home_changed"): _homes,
     ("registry", "home_closed"): _homes_closed,
+    ("registry", "home_returned"): _homes_returned,
     ("registry", "agent_authorised"): _agents,
     ("registry", "agent_revoked"): _agents_revoked,
     ("accounts", "credit_limit_set"): _credit_limits,

@@ -190,4 +190,4 @@ def _readings(portal: Portal, day: date) -> Iterator[tuple[Reading, Reading]]:
     )
     for each in portal.records.households():
         if each.takes_part(day):
-            yield live.get(each.home, Reading(net_wh=[])), metered(each, drawn, fed_in, len(slots))
+            yield live.get(each.home, Reading(net_wh=[])), metered(each, drawn, fed_in, slots)

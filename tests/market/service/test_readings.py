@@ -143,8 +143,6 @@ def test_a_meter_counts_for_the_household_that_lives_there_on_the_day(town, reco
     new = Household(home="cleo", meter="AT1", since=NEXT)
     with pytest.raises(SettingsError, match="cleo: ann has the meter AT1 until further notice"):
         town.add_homes([new], now_s=start_s(FIRST))
-    with pytest.raises(SettingsError, match="is too early"):
-        town.change_home(records, "ann", until=today, meter=None, today=today)
     town.change_home(records, "ann", until=FIRST, meter=None, today=today)
     town.add_homes([new], now_s=start_s(FIRST))
     for day, home in ((FIRST, "ann"), (NEXT, "cleo")):
