@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from identity import files
 from market.backup.archive import BackupError
 from market.billing import numbering, sepa
+from market.billing.bank.waiting import WAITING, doubt_waiting
 from market.billing.documents import read_issued
 from market.billing.invoices import IssuedInvoice
 from market.billing.numbering import BANK, ISSUED, Gap
@@ -63,6 +64,7 @@ def resume(town: Town, last_invoice: int, *, copy: Path | None = None) -> Resume
     known = max([own, *(each.number for each in found)])
     require_at_least(last_invoice, known, "the backup has" if known == own else "the copy has")
     require_at_least(last_invoice, gap.seen_number, "the ledger has a payment of")
+    doubt_waiting(folder, copy)
     if copy is not None:
         is_solo = not town.settings.ledger.gateways
         paid_out = [each.number for each in _paid_out(copy, found)] if is_solo else []
@@ -148,6 +150,7 @@ def _paid_out(copy: Path, found: list[IssuedInvoice]) -> list[IssuedInvoice]:
 def _names_in(copy: Path) -> list[Path]:
     """Return the files of a copy, invoices last and by number: with those they count as sent."""
     found = [file for pattern in ("????-??/*", f"{BANK}/*") for file in copy.glob(pattern) if file.is_file()]
+    found = [file for file in found if file.name != WAITING]  # the two lists are joined
     found += [copy / ISSUED / f"{number}.json" for number in sorted(numbering.issued_numbers(copy))]
     return [file.relative_to(copy) for file in found]
 

@@ -1,6 +1,13 @@
-"""The bank's files of invoices: direct debits, payouts, and what the ledger counts of them."""
+"""Writes the bank's files of invoices: direct debits, payouts, and what the ledger counts of them.
 
+Callers hold the lock `numbering.writing`. Each step can be repeated after a crash: the ledger takes a payout
+once, and a payment that stands in a file goes into no other.
+"""
+
+import asyncio
 from collections.abc import Sequence
+from datetime import date
+from itertools import count
 from pathlib import Path
 from typing import NamedTuple
 
@@ -8,11 +15,21 @@ from msgspec.structs import replace
 
 from chaincode.api.records import encode
 from identity import files
-from market.billing import sepa
+from market.billing.bank.pain import Instruction, draw_file
+from market.billing.bank.planning import Checker, make_plan, read_invoices, unbanked
+from market.billing.bank.waiting import WaitingList, read_waiting, write_waiting
 from market.billing.collection import Collection, take_out
-from market.billing.documents import read_issued
+from market.billing.customers import Customers
 from market.billing.invoices import IssuedInvoice
-from market.billing.numbering import BANK, last_banked, read_gap, write_gap
+from market.billing.numbering import (
+    BANK,
+    INVOICES_FOLDER,
+    issued_numbers,
+    last_banked,
+    read_gap,
+    state_format,
+    write_gap,
+)
 from market.endpoint import LedgerClient
 
 
@@ -23,32 +40,71 @@ class BankFiles(NamedTuple):
     refused: list[IssuedInvoice]
 
 
-async def write_bank_files(folder: Path, client: LedgerClient) -> BankFiles:
-    """Write the bank's files for all invoices that have none yet; as the settlement agent.
+async def write_bank_files(
+    folder: Path, client: LedgerClient, *, today: date | None = None, customers: Customers | None = None
+) -> BankFiles:
+    """Write the bank's files for new invoices, and for payments that wait no longer; as the settlement agent.
 
-    `debits-A-B.xml` and `payouts-A-B.xml` are for the bank, where A to B are the invoices' numbers. When it
-    has collected, `wattloom bill received owed-A-B.json` counts that. Payouts leave the ledger now.
+    `debits-A-B.xml` and `payouts-A-B.xml` are for the bank, where A to B are the invoices' numbers; a file
+    with a payment that has waited has a third number. `owed-A-B.json` is for `wattloom bill received`. A
+    payment with a fault waits, and holds up no other: `planning.preview` says why.
+
+    Parameters
+    ----------
+    today, customers : None: as they stand on the invoices
     """
-    done = last_banked(folder)
-    for file in (folder / BANK).glob("*.xml"):
-        if int(file.stem.split("-")[2]) > done:
-            file.unlink()  # of an attempt that was not finished
-    invoices = [each for each in read_issued(folder) if each.number > done]
-    if not invoices:
+    INVOICES_FOLDER.require(folder)
+    if not (invoices := await asyncio.to_thread(unbanked, folder)):
         return BankFiles([], [])
-    numbers = f"{invoices[0].number}-{invoices[-1].number}"
-    ready = await take_out(client, invoices)
-    written = []
-    for name, chosen, make in (
-        ("debits", [each for each in ready if sepa.can_collect(each)], sepa.direct_debits),
-        ("payouts", [each for each in ready if sepa.can_pay_out(each)], sepa.payouts),
-    ):
-        if chosen:
-            written.append(folder / BANK / f"{name}-{numbers}.xml")
-            files.replace(written[-1], make(chosen), mode=files.PRIVATE)
-    written.append(folder / BANK / f"owed-{numbers}.json")
-    files.write_new(written[-1], encode(collection_of(invoices, numbers)), mode=files.PRIVATE)
-    return BankFiles(written, [each for each in invoices if each not in ready])
+    as_issued = Customers(utility=invoices[-1].utility, homes={each.home: each.customer for each in invoices})
+    checker = Checker(folder, customers or as_issued, today or max(each.issued_on for each in invoices))
+    # (1) Check all, and build the files, before money leaves the ledger.
+    plan = await asyncio.to_thread(make_plan, folder, invoices, checker)
+    drawn = await asyncio.to_thread(_draw, plan.ready, checker)
+    # (2) Take payouts out of the accounts, so that no home spends them meanwhile.
+    wanted = [*(each.invoice for each in plan.ready), *plan.unordered]
+    taken = {each.number for each in await take_out(client, wanted)}
+    if refused := [each for each in wanted if each.number not in taken]:
+        covered = [each for each in plan.ready if each.invoice.number in taken]
+        drawn = await asyncio.to_thread(_draw, covered, checker)
+    # (3) Put the files in place, note what waits, and last that the new invoices have had their turn.
+    done = last_banked(folder)
+    new = [each for each in invoices if each.number > done]
+    written = [_put(folder, kind, numbers, new, content) for kind, numbers, content in drawn]
+    uncovered = frozenset(each.number for each in refused)
+    waiting = uncovered | {each.invoice.number for each in plan.held}
+    in_doubt = read_waiting(folder).in_doubt & waiting
+    write_waiting(folder, WaitingList(numbers=waiting, uncovered=uncovered, in_doubt=in_doubt))
+    if new:
+        span = f"{new[0].number}-{new[-1].number}"
+        written.append(folder / BANK / f"owed-{span}.json")
+        files.replace(written[-1], encode(collection_of(new, span)), mode=files.PRIVATE)
+        files.sync_folder(folder / BANK)
+    return BankFiles(written, refused)
+
+
+def _draw(ready: Sequence[Instruction], checker: Checker) -> list[tuple[str, list[int], bytes]]:
+    """Return the file of debits and that of payouts, each with its kind and its invoices' numbers."""
+    drawn = []
+    for kind, sign in (("debits", 1), ("payouts", -1)):
+        if chosen := [each for each in ready if each.cents * sign > 0]:
+            content = draw_file(
+                checker.customers.utility, chosen, today=checker.today, earlier=checker.earlier
+            )
+            drawn.append((kind, [each.invoice.number for each in chosen], content))
+    return drawn
+
+
+def _put(folder: Path, kind: str, numbers: list[int], new: Sequence[IssuedInvoice], content: bytes) -> Path:
+    """Write a file durably, under a name that no other has."""
+    is_first = bool(new) and numbers[0] >= new[0].number
+    span = f"{new[0].number if is_first else numbers[0]}-{new[-1].number if new else numbers[-1]}"
+    names = (f"{kind}-{span}-{turn}" if turn > 1 else f"{kind}-{span}" for turn in count(2 - is_first))
+    file = next(each for each in (folder / BANK / f"{name}.xml" for name in names) if not each.exists())
+    state_format(folder)  # an earlier release would delete a file that lacks its `owed`
+    files.replace(file, content, mode=files.PRIVATE)
+    files.sync_folder(file.parent)
+    return file
 
 
 async def book_payouts(folder: Path, client: LedgerClient) -> tuple[int, ...]:
@@ -56,7 +112,7 @@ async def book_payouts(folder: Path, client: LedgerClient) -> tuple[int, ...]:
     gap = read_gap(folder)
     if not gap.unbooked:
         return ()
-    booked = await take_out(client, [each for each in read_issued(folder) if each.number in gap.unbooked])
+    booked = await take_out(client, read_invoices(folder, issued_numbers(folder) & set(gap.unbooked)))
     left = tuple(sorted(set(gap.unbooked) - {each.number for each in booked}))
     write_gap(folder, replace(gap, unbooked=left))
     return left

@@ -69,6 +69,14 @@ def earliest_day(today: date, *, is_debit: bool = False) -> date:
     return day
 
 
+def hand_in_by(day: date, *, is_debit: bool) -> date:
+    """Return the last day on which the bank can get a file that is to be paid on a day."""
+    last = day
+    while earliest_day(last, is_debit=is_debit) > banking_day(day):
+        last -= timedelta(days=1)
+    return last
+
+
 def after_notice(utility: Utility, today: date) -> date:
     """Return the first day on which a debit can be collected of which the home is told today."""
     return max(

@@ -1,0 +1,147 @@
+"""Which payments go into the next bank files, on which day, and why others wait. Nothing here writes."""
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+from datetime import date
+from pathlib import Path
+from typing import Final, NamedTuple
+
+import stdnum.iban
+
+from chaincode.api.records import MalformedRecord, decode
+from market.billing import sepa
+from market.billing.bank import rules
+from market.billing.bank.checks import Fault, shared_mandates
+from market.billing.bank.items import Books
+from market.billing.bank.orders import read_orders
+from market.billing.bank.pain import Instruction, faults_of, last_collections
+from market.billing.bank.waiting import read_waiting
+from market.billing.customers import Customer, Customers
+from market.billing.invoices import IssuedInvoice
+from market.billing.key import BillingError
+from market.billing.numbering import ISSUED, issued_numbers, last_banked
+
+UNCOVERED: Final = Fault(
+    "account", "the home has spent or locked what the invoice pays out; it is paid once the money is back"
+)
+IN_DOUBT: Final = Fault(
+    "restore", "it may be in a file written after the backup; if the bank never got it, release the payment"
+)
+
+
+class Waiting(NamedTuple):
+    """An invoice whose payment is in no bank file, and why."""
+
+    invoice: IssuedInvoice
+    faults: list[Fault]
+
+    def __str__(self) -> str:
+        why = "; ".join(map(str, self.faults))
+        return f"{self.invoice.home}: the payment of invoice {self.invoice.number} waits: {why}"
+
+
+@dataclass(slots=True)
+class Plan:
+    """What becomes of the invoices that are new to the bank, or have waited.
+
+    Attributes
+    ----------
+    ready : the payments of the next files
+    unordered : invoices that need no order: the home transfers or has paid, or a file has it already
+    held : those that a fault keeps out
+    uncovered : those of `ready` and `unordered` that the ledger has refused before; each run tries again
+    """
+
+    ready: list[Instruction] = field(default_factory=list)
+    unordered: list[IssuedInvoice] = field(default_factory=list)
+    held: list[Waiting] = field(default_factory=list)
+    uncovered: list[Waiting] = field(default_factory=list)
+
+    @property
+    def waiting(self) -> list[Waiting]:
+        """All that the clerk should know of, by number."""
+        return sorted([*self.held, *self.uncovered], key=lambda each: each.invoice.number)
+
+
+class Checker:
+    """Gives payments their day, and finds their faults, by today's customers and all earlier files."""
+
+    def __init__(self, folder: Path, customers: Customers, today: date) -> None:
+        self.customers, self.today, self.orders = customers, today, read_orders(folder)
+        self.earlier = last_collections(self.orders)
+        self._shared = shared_mandates(customers.homes)
+
+    def instruction(self, invoice: IssuedInvoice, cents: int, reference: str) -> Instruction:
+        """Return a payment on the day that its invoice announces, or if that cannot be, on the first one.
+
+        A debit on another day, or under another mandate, needs a new notice.
+        """
+        customer, day = self._customer(invoice), rules.banking_day(invoice.due_on)
+        first = rules.earliest_day(self.today, is_debit=cents > 0)
+        if cents > 0:
+            utility, mandates = self.customers.utility, (customer.mandate, invoice.customer.mandate)
+            is_announced = len({each and each.reference for each in mandates}) == 1
+            if not is_announced or day < max(first, rules.after_notice(utility, invoice.issued_on)):
+                first = rules.after_notice(utility, self.today)
+        return Instruction(invoice, customer, cents, reference, max(day, first))
+
+    def faults(self, it: Instruction) -> list[Fault]:
+        """Return why a payment cannot go into a file; a mandate belongs to the account that has used it."""
+        found = faults_of(self.customers.utility, it, today=self.today, earlier=self.earlier)
+        if it.cents > 0 and it.customer.mandate is not None and it.invoice.home in self._shared:
+            last = self.earlier.get(it.customer.mandate.reference.upper())
+            if last is None or last.iban != stdnum.iban.compact(it.customer.iban):
+                found.append(self._shared[it.invoice.home])
+        return found
+
+    def _customer(self, invoice: IssuedInvoice) -> Customer:
+        """Return the invoice's customer with today's bank data; never a later tenant of the same home."""
+        found = self.customers.homes.get(invoice.home, invoice.customer)
+        is_later = found.since is not None and found.since > invoice.last
+        return invoice.customer if is_later and found.name != invoice.customer.name else found
+
+
+def preview(folder: Path, *, today: date, customers: Customers, new: Sequence[IssuedInvoice] = ()) -> Plan:
+    """Return what the next bank files would hold, also of `new` invoices that are not written yet."""
+    invoices = [*unbanked(folder), *new]
+    return make_plan(folder, invoices, Checker(folder, customers, today)) if invoices else Plan()
+
+
+def unbanked(folder: Path) -> list[IssuedInvoice]:
+    """Return the invoices whose payments wait, and those that have had no bank files yet, by number."""
+    done, waiting = last_banked(folder), read_waiting(folder).numbers
+    return read_invoices(folder, (each for each in issued_numbers(folder) if each > done or each in waiting))
+
+
+def make_plan(folder: Path, invoices: Iterable[IssuedInvoice], checker: Checker) -> Plan:
+    """Sort invoices into those that go to the bank, those that need not, and those that wait."""
+    plan, waiting = Plan(), read_waiting(folder)
+    ordered = {each.number for each in checker.orders}
+    moved: Mapping[int, int] = {}
+    if waiting.numbers:  # a home may have paid meanwhile
+        moved = {number: each.moved_cents for number, each in Books(folder).claims.items()}
+    for each in invoices:
+        cents = each.payment.due_cents - moved.get(each.number, 0)
+        is_for_bank = sepa.can_collect(each) or sepa.can_pay_out(each)
+        if each.number in ordered or not is_for_bank or cents * each.payment.due_cents <= 0:
+            plan.unordered.append(each)
+        else:
+            it = checker.instruction(each, cents, each.reference)
+            if faults := checker.faults(it) + [IN_DOUBT] * (each.number in waiting.in_doubt):
+                plan.held.append(Waiting(each, faults))
+                continue
+            plan.ready.append(it)
+        if each.number in waiting.uncovered:
+            plan.uncovered.append(Waiting(each, [UNCOVERED]))
+    return plan
+
+
+def read_invoices(folder: Path, numbers: Iterable[int]) -> list[IssuedInvoice]:
+    """Return some invoices, by number; raise `BillingError`."""
+    found = []
+    for file in (folder / ISSUED / f"{number}.json" for number in sorted(numbers)):
+        try:
+            found.append(decode(file.read_bytes(), IssuedInvoice))
+        except (OSError, MalformedRecord) as error:
+            raise BillingError(f"{file}: is not an invoice: {error}; restore it from a backup") from error
+    return found

@@ -1,0 +1,162 @@
+"""The bank files as a clerk sees them, and new dates for one that the bank never got.
+
+The file keeps its name, its message ID and its end-to-end IDs. So the folder never holds a payment twice, and
+a bank that checks for duplicates refuses the file if it has the first version after all.
+"""
+
+from collections.abc import Sequence
+from datetime import date
+from itertools import groupby
+from pathlib import Path
+from typing import NamedTuple
+
+import msgspec
+from msgspec.structs import replace
+
+from chaincode.api.records import split_party
+from identity import files
+from market.billing.bank import rules
+from market.billing.bank.items import Books
+from market.billing.bank.orders import Order
+from market.billing.bank.pain import Instruction, draw_file, last_collections
+from market.billing.bank.planning import Checker, Waiting, read_invoices
+from market.billing.bank.waiting import read_waiting, write_waiting
+from market.billing.customers import Customers
+from market.billing.key import BillingError
+from market.billing.numbering import BANK
+
+
+class Notice(msgspec.Struct, frozen=True, kw_only=True):
+    """A coming debit on another day than its invoice announces; the clerk must tell the customer."""
+
+    home: str
+    number: int
+    cents: int
+    day: date
+    mandate: str
+
+
+class BankFile(msgspec.Struct, frozen=True, kw_only=True):
+    """A file in the folder `bank`.
+
+    Fields
+    ------
+    cents : the sum of its payments; negative for payouts
+    day : of its first payment
+    hand_in_by : the last day on which the bank can get it and keep that day
+    is_booked : a statement or `wattloom bill received` has shown that the bank got it
+    """
+
+    name: str
+    payments: int
+    cents: int
+    day: date
+    hand_in_by: date
+    is_booked: bool
+    notices: list[Notice]
+
+
+class Renewal(NamedTuple):
+    """A file with new dates: its payments, those that must wait, and invoices that were paid meanwhile."""
+
+    name: str
+    ready: list[Instruction]
+    waiting: list[Waiting]
+    paid: list[int]
+    content: bytes
+
+
+def list_files(folder: Path, *, today: date) -> list[BankFile]:
+    """Return the files for the bank, the latest first; raise `BillingError`."""
+    books, found = Books(folder), []
+    by_file = sorted(books.orders.values(), key=lambda each: each.file)
+    for name, group in groupby(by_file, key=lambda each: each.file):
+        orders = list(group)
+        day, cents = min(each.day for each in orders), sum(each.cents for each in orders)
+        is_booked = _is_booked(books, orders)
+        found.append(
+            BankFile(
+                name=name,
+                payments=len(orders),
+                cents=cents,
+                day=day,
+                hand_in_by=rules.hand_in_by(day, is_debit=cents > 0),
+                is_booked=is_booked,
+                notices=[] if is_booked else _notices(books, orders, today),
+            )
+        )
+    return sorted(found, key=lambda each: (each.day, each.name), reverse=True)
+
+
+def plan_renewal(folder: Path, name: str, *, today: date, customers: Customers) -> Renewal:
+    """Return a file as it would be with today's dates and bank data.
+
+    Raises
+    ------
+    BillingError : there is no such file, or the bank has booked it
+    """
+    books = Books(folder)
+    orders = {each.number: each for each in books.orders.values() if each.file == name}
+    if not orders:
+        raise BillingError(f"{name[:80]!r} is none of the files in {BANK}; name one such as debits-1-200.xml")
+    if _is_booked(books, list(orders.values())):
+        raise BillingError(f"{name}: the bank has booked it; handing it in again would pay twice")
+    checker, renewal = Checker(folder, customers, today), Renewal(name, [], [], [], b"")
+    checker.earlier = last_collections(each for each in checker.orders if each.file != name)
+    for invoice in read_invoices(folder, orders):
+        order, unpaid_cents = orders[invoice.number], books.claims[invoice.number].unpaid_cents
+        if unpaid_cents * order.cents <= 0:
+            renewal.paid.append(invoice.number)
+            continue
+        it = checker.instruction(invoice, min(order.cents, unpaid_cents, key=abs), order.end_to_end_id)
+        if not name.startswith(("debits", "payouts")) and it.cents > 0:  # its invoice announces nothing
+            it = it._replace(day=rules.after_notice(customers.utility, today))
+        if faults := checker.faults(it):
+            renewal.waiting.append(Waiting(invoice, faults))
+        else:
+            renewal.ready.append(it)
+    if renewal.waiting and not name.startswith(("debits", "payouts")):  # only first payments can wait
+        raise BillingError("\n".join(map(str, renewal.waiting)))
+    if not renewal.ready:
+        return renewal
+    message_id = next(iter(orders.values())).message_id
+    utility, earlier = customers.utility, checker.earlier
+    content = draw_file(utility, renewal.ready, today=today, earlier=earlier, message_id=message_id)
+    return renewal._replace(content=content)
+
+
+def renew(folder: Path, renewal: Renewal) -> None:
+    """Put a renewal in the place of its file, or remove that if no payment is left; under the lock."""
+    waiting, file = read_waiting(folder), folder / BANK / renewal.name
+    numbers = waiting.numbers | {each.invoice.number for each in renewal.waiting}
+    write_waiting(folder, replace(waiting, numbers=numbers))  # counts once the file lacks them
+    if renewal.ready:
+        files.replace(file, renewal.content, mode=files.PRIVATE)
+    else:
+        file.unlink()
+    files.sync_folder(file.parent)
+
+
+def _is_booked(books: Books, orders: Sequence[Order]) -> bool:
+    claims = ((books.claims[each.number], each) for each in orders)
+    if any(claim.vouched_cents or order.end_to_end_id in claim.answered for claim, order in claims):
+        return True
+    names = {name for each in orders for name in (each.batch_id, each.message_id)}
+    return any(each.batch_id in names for each in books.journal.movements.values())
+
+
+def _notices(books: Books, orders: Sequence[Order], today: date) -> list[Notice]:
+    heads = (
+        (books.claims[each.number].head, each) for each in orders if each.cents > 0 and each.day >= today
+    )
+    return [
+        Notice(
+            home=split_party(head.party_id)[1],
+            number=head.number,
+            cents=order.cents,
+            day=order.day,
+            mandate=order.mandate,
+        )
+        for head, order in heads
+        if order.day != rules.banking_day(head.due_on)
+    ]

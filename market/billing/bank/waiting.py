@@ -1,0 +1,76 @@
+"""Payments that are in no bank file yet, because a bank or the ledger would refuse them.
+
+A payment stops waiting once a bank file holds it, whatever this list says. So putting that file in place is
+the only step that counts, and no crash can order a payment twice.
+"""
+
+from pathlib import Path
+from typing import Final
+
+from msgspec.structs import replace
+
+from chaincode.api import Record
+from chaincode.api.records import MalformedRecord, decode, encode
+from identity import files
+from market.billing.bank.orders import read_orders
+from market.billing.key import BillingError
+from market.billing.numbering import BANK, state_format
+
+WAITING: Final = "waiting.json"
+
+
+class WaitingList(Record, frozen=True, kw_only=True):
+    """Invoices, by number, whose payments wait.
+
+    Fields
+    ------
+    uncovered : those of them whose home's account lacked the money at the last attempt
+    in_doubt : those of them that a lost machine may have put into a file after its backup
+    """
+
+    numbers: frozenset[int] = frozenset()
+    uncovered: frozenset[int] = frozenset()
+    in_doubt: frozenset[int] = frozenset()
+
+
+def read_waiting(folder: Path) -> WaitingList:
+    """Return the list of a folder of invoices; raise `BillingError` if it is damaged."""
+    file = folder / BANK / WAITING
+    try:
+        return decode(file.read_bytes(), WaitingList)
+    except FileNotFoundError:
+        return WaitingList()
+    except (OSError, MalformedRecord) as error:
+        raise BillingError(f"{file}: is damaged: {error}; restore it from a backup") from error
+
+
+def write_waiting(folder: Path, waiting: WaitingList) -> None:
+    """Keep the list durably; an empty one has no file."""
+    if waiting == read_waiting(folder):
+        return
+    if waiting.numbers:
+        state_format(folder)
+        files.replace(folder / BANK / WAITING, encode(waiting), mode=files.PRIVATE)
+    else:
+        (folder / BANK / WAITING).unlink()
+    files.sync_folder(folder / BANK)
+
+
+def waiting_numbers(folder: Path) -> set[int]:
+    """Return the invoices whose payments will go into a later file."""
+    numbers = set(read_waiting(folder).numbers)
+    return numbers and numbers - {each.number for each in read_orders(folder)}
+
+
+def doubt_waiting(folder: Path, copy: Path | None = None) -> None:
+    """After a restore, hold what waits in the folder or in a copy of it, until `release`."""
+    numbers = read_waiting(folder).numbers | (read_waiting(copy).numbers if copy else frozenset())
+    write_waiting(folder, replace(read_waiting(folder), numbers=numbers, in_doubt=numbers))
+
+
+def release(folder: Path, numbers: set[int]) -> None:
+    """Take the clerk's word that the bank has never got these payments; raise unless they are in doubt."""
+    waiting = read_waiting(folder)
+    if others := numbers - waiting.in_doubt:
+        raise BillingError(f"invoice {min(others)}: its payment is not held since a restore; leave it out")
+    write_waiting(folder, replace(waiting, in_doubt=waiting.in_doubt - numbers))
