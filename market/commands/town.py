@@ -14,6 +14,7 @@ from market.agents.household import HomeBattery, Household
 from market.commands import backup as backup_commands
 from market.commands import portal as portal_commands
 from market.commands import practice as practice_commands
+from market.commands.moves import change_meter, move
 from market.commands.proof import proof
 from market.local_time import local_time
 from market.local_time import time_zone as zone_named
@@ -39,7 +40,7 @@ app = Commands(
     panels={
         "Try it (simulations only)": ("demo", "replay", "practice", "advance"),
         "Run a real market": ("init", "serve", "portal", "status", "readings", "bills", "proof"),
-        "Homes and people": ("add-home", "change-home", "homes", "invite"),
+        "Homes and people": ("add-home", "change-home", "move", "change-meter", "homes", "invite"),
         "Backups and keys": ("backup", "verify-backup", "restore", "resume-invoices", "renew-keys"),
     },
 )
@@ -191,11 +192,15 @@ def add_home(
     town.add_homes([home], now_s=now_s)
     typer.echo(f"{name}: takes part from {home.since} on; its keys are in {folder / 'keys' / name}")
     if since is not None and since.date() < tomorrow:
-        warn("a market bills from the day after it first ran; readings of earlier days only make forecasts")
+        warn(
+            "a market bills up to 58 days back, and not before it first ran; earlier readings make forecasts"
+        )
 
 
 app.command("homes")(homes)
 app.command("change-home")(change_home)
+app.command("move")(move)
+app.command("change-meter")(change_meter)
 app.command("readings")(readings)
 
 
