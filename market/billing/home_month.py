@@ -4,7 +4,7 @@ The ledger's amounts lack VAT and fixed charges, and under rules 1 the charges o
 `Reconciliation` leads from them to the invoice's total.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Container, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import date
 from fractions import Fraction
@@ -37,6 +37,7 @@ class Reconciliation(Record, frozen=True, kw_only=True, omit_defaults=True):
     returned_nano : takes back what the ledger has moved for such days, and for days that are not the home's
     fixed_nano : fixed and peak charges
     vat_nano : on all charges
+    income_vat_nano : the VAT that the home owes on its supplies, and is paid (negative)
     rounding_nano : the rest, to whole cents
     """
 
@@ -48,6 +49,7 @@ class Reconciliation(Record, frozen=True, kw_only=True, omit_defaults=True):
     returned_nano: int = 0
     fixed_nano: int
     vat_nano: int
+    income_vat_nano: int = 0
     rounding_nano: int
 
     @property
@@ -86,6 +88,7 @@ class HomeMonth:
     ledger_nano, rebates_nano : (T,), what each slot cost on the ledger, and the rebate that this includes
     wrong : sentences on what does not fit
     served : its events that have paid or charged; `ledger_nano` and `days` are without them
+    by_tariff_nano : what each slot costs that is billed by the tariff, off the ledger; by its start
     """
 
     party_id: str
@@ -98,6 +101,7 @@ class HomeMonth:
     wrong: tuple[str, ...]
     rebates_nano: Ints = field(default_factory=lambda: np.zeros(0, dtype=np.int64))
     served: Sequence[Served] = ()
+    by_tariff_nano: Mapping[int, int] = field(default_factory=dict)
 
     @property
     def rebate_nano(self) -> int:
@@ -152,7 +156,7 @@ def bill_month(tariff: Tariff, billed: Sequence[BilledPeriod]) -> HomeMonth:
     delivered = _with_parts_of_wh(_with_losses(plain, missing * ~by_meter, unkept_wh), missing * by_meter)
     served = [each for period in billed for each in period.served]
     invoice = make_invoice(tariff, delivered, lines_of(served))
-    reconciliation = _reconcile(
+    reconciliation = reconcile(
         invoice,
         trades_nano=int(slots.paid_nano.sum()),
         bills_nano=sum(each.bill.amount_nano for each in billed),
@@ -168,13 +172,14 @@ def bill_month(tariff: Tariff, billed: Sequence[BilledPeriod]) -> HomeMonth:
     if not wrong and abs(reconciliation.rounding_nano) > MOST_ROUNDING_NANO:
         cents = reconciliation.rounding_nano / NANO_PER_CENT
         wrong.append(f"the invoice has {cents:.1f} cents that neither the ledger nor the tariff explains")
+    estimated = {each.period.slot_start_s for each in billed if each.statement.estimated}
     return HomeMonth(
         party_id=billed[0].bill.party_id,
         delivered=delivered,
         ledger_nano=slots.total_nano,
         invoice=invoice,
         reconciliation=reconciliation,
-        days=tuple(_days_of(tariff, delivered, slots)),
+        days=tuple(_days_of(tariff, delivered, slots, estimated)),
         open_nano=sum(each.bill.due_nano for each in billed),
         wrong=tuple(wrong),
         rebates_nano=slots.rebate_nano,
@@ -220,17 +225,29 @@ def _with_losses(plain: Delivered, missing_nano: Ints, unkept_wh: Ints) -> Deliv
     )
 
 
-def _reconcile(invoice: Invoice, *, trades_nano: int, bills_nano: int, on_trades_nano: int) -> Reconciliation:
+def reconcile(
+    invoice: Invoice,
+    *,
+    trades_nano: int,
+    bills_nano: int,
+    on_trades_nano: int,
+    by_tariff_nano: int = 0,
+    returned_nano: int = 0,
+) -> Reconciliation:
+    """Return the way from these amounts to an invoice's total; what stays unexplained is its rounding."""
     net_nano = sum(line.amount_nano for line in invoice.charges)
     fixed_nano = sum(line.amount_nano for line in invoice.charges if line.part in ("peak", "fixed"))
     vat_nano = round(Fraction(invoice.vat_percent) * net_nano / 100)
     services_nano = sum(line.amount_nano for line in invoice.income if line.part == SERVICES)
     known_nano = trades_nano + bills_nano + services_nano + on_trades_nano + fixed_nano + vat_nano
+    known_nano += by_tariff_nano + returned_nano
     return Reconciliation(
         trades_nano=trades_nano,
         bills_nano=bills_nano,
         services_nano=services_nano,
         on_trades_nano=on_trades_nano,
+        by_tariff_nano=by_tariff_nano,
+        returned_nano=returned_nano,
         fixed_nano=fixed_nano,
         vat_nano=vat_nano,
         rounding_nano=invoice.total_cents * NANO_PER_CENT - known_nano,
@@ -251,8 +268,9 @@ def _faults(tariff: Tariff, billed: BilledPeriod, slots: SlotBills, expected: In
         yield f"{day}: the ledger has other prices than the tariff {tariff.name}; name the tariff of that day"
 
 
-def _days_of(tariff: Tariff, delivered: Delivered, slots: SlotBills) -> Iterator[DayFigures]:
-    days = tariff.calendar(delivered.starts_s).day
+def _days_of(tariff: Tariff, delivered: Delivered, slots: SlotBills, estimated: Container[int]) -> Iterator[DayFigures]:
+    starts_s = delivered.starts_s
+    days = tariff.calendar(starts_s).day
     firsts = np.flatnonzero(np.diff(days, prepend=-1))
     rows = (
         delivered.metered_wh,
@@ -266,4 +284,5 @@ def _days_of(tariff: Tariff, delivered: Delivered, slots: SlotBills) -> Iterator
     sums = np.add.reduceat(np.array(rows), firsts, axis=1).T.tolist()
     for first, row in zip(firsts, sums, strict=True):
         day = date.fromordinal(int(days[first]))
-        yield DayFigures(day=day, **dict(zip(DayFigures.__struct_fields__[1:8], row, strict=True)))
+        figures = dict(zip(DayFigures.__struct_fields__[1:], row, strict=False))
+        yield DayFigures(day=day, estimated=int(starts_s[first]) in estimated, **figures)
