@@ -61,7 +61,9 @@ def standing_of(sent: Sequence[IssuedInvoice], month: date) -> Standing | None:
     latest = next((each for each in reversed(sent) if each.first.replace(day=1) == month), None)
     if latest is None:
         return None
-    return Standing(latest, [one for each in sent for one in each.differences if one.corrects == latest.number])
+    return Standing(
+        latest, [one for each in sent for one in each.differences if one.corrects == latest.number]
+    )
 
 
 def changes_of(issued: Iterable[IssuedInvoice]) -> dict[int, list[Difference]]:

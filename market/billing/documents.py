@@ -47,6 +47,9 @@ lines that follow it, all charges on the utility's energy, and the feed-in price
 SERVICES_COLUMN = "services"
 """Comes last in a month with services to the grid: what an event cost, in its first slot of delivery."""
 
+TARIFF_COLUMN = "billed_by_tariff"
+"""Follows all these in a month with days that the ledger cannot bill: what their slots cost by the tariff."""
+
 
 def read_issued(folder: Path) -> list[IssuedInvoice]:
     """Return all invoices that were sent, by number; raise `BillingError`."""
@@ -64,7 +67,8 @@ def invoices_of(folder: Path, home: str) -> list[IssuedInvoice]:
     """Return the invoices of one home, by number, without reading those of others."""
     names = (file.stem.removeprefix(f"{home}-") for file in folder.glob(f"????-??/{home}-*.pdf"))
     files = (folder / ISSUED / f"{number}.json" for number in sorted(map(int, filter(str.isdecimal, names))))
-    return [decode(file.read_bytes(), IssuedInvoice) for file in files if file.exists()]
+    found = [decode(file.read_bytes(), IssuedInvoice) for file in files if file.exists()]
+    return [each for each in found if each.home == home]  # a crash may have left a PDF under another's number
 
 
 def write_invoice(folder: Path, new: NewInvoice, tariff: Tariff) -> Path:
@@ -104,9 +108,9 @@ def slots_table(new: NewInvoice, tariff: Tariff) -> bytes:
     table = csv.writer(text, lineterminator="\n")
     spot_cells = _spot_cells(tariff, delivered.starts_s)
     services_nano = by_slot(new.figures.served)
-    table.writerow(
-        (*COLUMNS, *(SPOT_COLUMNS if spot_cells else ()), *([SERVICES_COLUMN] if services_nano else []))
-    )
+    more = {SERVICES_COLUMN: services_nano, TARIFF_COLUMN: new.figures.by_tariff_nano}
+    more = {name: by_start for name, by_start in more.items() if by_start}
+    table.writerow((*COLUMNS, *(SPOT_COLUMNS if spot_cells else ()), *more))
     rows = zip(
         delivered.starts_s.tolist(),
         delivered.metered_wh.tolist(),
@@ -132,7 +136,7 @@ def slots_table(new: NewInvoice, tariff: Tariff) -> bytes:
                 f"{ledger_nano / NANO:.6f}",
                 f"{rebate_nano / NANO:.9f}",
                 *spot_cells.get(start_s, ()),
-                *([f"{services_nano.get(start_s, 0) / NANO:.9f}"] if services_nano else []),
+                *(f"{by_start.get(start_s, 0) / NANO:.9f}" for by_start in more.values()),
             )
         )
     return text.getvalue().encode()

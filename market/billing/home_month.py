@@ -268,7 +268,9 @@ def _faults(tariff: Tariff, billed: BilledPeriod, slots: SlotBills, expected: In
         yield f"{day}: the ledger has other prices than the tariff {tariff.name}; name the tariff of that day"
 
 
-def _days_of(tariff: Tariff, delivered: Delivered, slots: SlotBills, estimated: Container[int]) -> Iterator[DayFigures]:
+def _days_of(
+    tariff: Tariff, delivered: Delivered, slots: SlotBills, estimated: Container[int]
+) -> Iterator[DayFigures]:
     starts_s = delivered.starts_s
     days = tariff.calendar(starts_s).day
     firsts = np.flatnonzero(np.diff(days, prepend=-1))

@@ -7,20 +7,23 @@ asks for the difference to the version before. A small difference waits for the 
 from collections import defaultdict
 from collections.abc import Container, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from datetime import date, timedelta
+from datetime import date
 from typing import NamedTuple
 
 from chaincode.accounts.records import Account
 from market.billing.balance import Balance, find_imbalances, sum_up
+from market.billing.bank.rules import due_date
 from market.billing.billed import BilledPeriod
 from market.billing.corrections import Standing, standing_of
-from market.billing.customers import Customers
+from market.billing.customers import Customer, Customers
 from market.billing.home_month import DayFigures, HomeMonth
 from market.billing.issued import Difference, IssuedInvoice
+from market.billing.meters import MetersOf, metered_of
 from market.billing.months import Month, bill_home, days_of, months_later
 from market.billing.numbering import INVOICES_FOLDER
 from market.billing.payment import Payment, split_payment
-from market.tariffs.invoice import Delivered, make_invoice
+from market.billing.self_billing import self_billed, vat_status
+from market.tariffs.invoice import Delivered, make_invoice, with_producer_vat
 from market.tariffs.tariff import Tariff
 
 __all__ = ["Difference", "IssuedInvoice", "Issuer", "MonthOfInvoices", "NewInvoice", "make_month"]
@@ -80,6 +83,7 @@ class Issuer:
         today: date,
         after_number: int = 0,
         carry_below_cents: int = 0,
+        meters_of: MetersOf | None = None,
     ) -> None:
         self.new: list[NewInvoice] = []
         self.sent: dict[str, list[IssuedInvoice]] = defaultdict(list)
@@ -87,7 +91,7 @@ class Issuer:
             self.sent[each.home].append(each)
         self._number = max([after_number, *(sent[-1].number for sent in self.sent.values())])
         self._customers, self._accounts, self._today = customers, dict(accounts), today
-        self._carry_below_cents = carry_below_cents
+        self._carry_below_cents, self._meters_of = carry_below_cents, meters_of
         self._small: dict[str, list[_Small]] = defaultdict(list)
 
     def add(self, month: Month, *, without: Container[str] = ()) -> MonthOfInvoices:
@@ -97,13 +101,17 @@ class Issuer:
         ------
         NoPrice : the tariff does not cover the month
         """
-        by_home: dict[str, list[BilledPeriod]] = {home: [] for home in (*self._customers.homes, *month.by_tariff)}
+        by_home: dict[str, list[BilledPeriod]] = {
+            home: [] for home in (*self._customers.homes, *month.by_tariff)
+        }
         for each in sorted(month.billed, key=lambda each: each.bill.slot_start_s):
             by_home.setdefault(each.statement.home, []).append(each)
         count, wrong, days = len(self.new), dict[str, list[str]](), list[Sequence[DayFigures]]()
         for home in sorted(home for home in by_home if home not in without):
             before = standing_of(self.sent[home], month.first)
             found = bill_home(month, home, self._customers.homes.get(home), by_home[home], before)
+            if isinstance(found, HomeMonth):
+                found = self_billed(found, self._customer(home, month.first), self._customers.utility)
             if isinstance(found, HomeMonth):
                 days.append(found.days)
                 self._take(home, month, found, before)
@@ -138,10 +146,17 @@ class Issuer:
         is_change = before.is_changed_by(difference)
         has_other_days = [each.day for each in before.days] != [each.day for each in figures.days]
         is_large = is_change and abs(difference.total_cents) >= self._carry_below_cents
-        if has_other_days or is_large or self._pays_rest(home, month.first, figures):
+        # A producer's VAT needs a self-billing document of its own.
+        needs_document = has_other_days or is_large or bool(difference.income_vat_cents)
+        if needs_document or self._pays_rest(home, month.first, figures):
             self._issue(home, month.first, month.tariff, figures)
         elif is_change or difference.ledger_nano:
             self._small[home].append(_Small(difference, is_change, month.tariff, figures))
+
+    def _customer(self, home: str, first: date) -> Customer:
+        """Return a home's customer with the VAT status of a month."""
+        before = standing_of(self.sent[home], first)
+        return vat_status(self._customers.homes[home], first, before.latest.customer if before else None)
 
     def _pays_rest(self, home: str, first: date, figures: HomeMonth) -> bool:
         """Tell whether a home has left by this month, and earnings that stayed in its account can be paid."""
@@ -166,7 +181,8 @@ class Issuer:
         )
         days = [each.day for each in figures.days]
         days = days or ([before.latest.first, before.latest.last] if before else days_of(first))
-        utility, customer = self._customers.utility, self._customers.homes[home]
+        utility, customer = self._customers.utility, self._customer(home, first)
+        alone = make_invoice(tariff, _alone(figures.delivered))
         self._number += 1
         document = IssuedInvoice(
             format=INVOICES_FOLDER.version,
@@ -179,16 +195,17 @@ class Issuer:
             before_cents=0 if before is None else before.total_cents,
             before_days=() if before is None else before.days,
             issued_on=self._today,
-            due_on=self._today + timedelta(days=utility.pay_within_days),
+            due_on=due_date(utility, customer, self._today, payment.due_cents),
             utility=utility,
             customer=customer,
             tariff=tariff.name,
             invoice=figures.invoice,
-            alone_cents=make_invoice(tariff, _alone(figures.delivered)).total_cents,
+            alone_cents=(with_producer_vat(alone) if customer.owes_vat else alone).total_cents,
             rebate_nano=figures.rebate_nano,
             reconciliation=figures.reconciliation,
             days=figures.days,
             payment=payment,
+            metered=metered_of(home, figures.delivered, tariff.zone, self._meters_of),
             differences=differences,
         )
         self.sent[home].append(document)
@@ -220,6 +237,7 @@ def make_month(
     today: date,
     closed: Container[date] = (),
     after_number: int = 0,
+    meters_of: MetersOf | None = None,
 ) -> MonthOfInvoices:
     """Return one month's new invoices and corrections, however small; none if nothing has changed.
 
@@ -231,7 +249,14 @@ def make_month(
     ------
     NoPrice : the tariff does not cover the month
     """
-    issuer = Issuer(customers, issued=issued, accounts=accounts, today=today, after_number=after_number)
+    issuer = Issuer(
+        customers,
+        issued=issued,
+        accounts=accounts,
+        today=today,
+        after_number=after_number,
+        meters_of=meters_of,
+    )
     return issuer.add(Month(first, tariff, billed, left_out=closed))
 
 

@@ -10,6 +10,7 @@ from chaincode.api import Record
 from chaincode.api.records import PartyId, split_party
 from market.billing.customers import Customer, Utility
 from market.billing.home_month import DayFigures, Reconciliation
+from market.billing.meters import Metered
 from market.billing.payment import Payment
 from market.tariffs.invoice import Invoice
 
@@ -51,6 +52,7 @@ class IssuedInvoice(Record, frozen=True, kw_only=True):
     version : from 1; a later one corrects the invoice with the number `corrects`, whose figures are `before`
     alone_cents : the total for the same metered energy at the tariff alone
     rebate_nano : what shared energy took off the tariff, without VAT; None in invoices of earlier releases
+    metered : its meters, and what they have counted; None in invoices of earlier releases
     differences : small corrections of earlier months; they are not in `invoice`, which is the month's own
     format : of the folder when it was written; up to 2, days that were never opened were billed by hand
     """
@@ -75,6 +77,7 @@ class IssuedInvoice(Record, frozen=True, kw_only=True):
     reconciliation: Reconciliation
     days: tuple[DayFigures, ...]
     payment: Payment
+    metered: Metered | None = None
     differences: tuple[Difference, ...] = ()
 
     @property

@@ -81,11 +81,11 @@ def bill_home(
     days = [day for day in days if customer.is_there(day)]
     own, outside = list[BilledPeriod](), list[BilledPeriod]()
     for each in periods:
-        if (first := month.day(each.period.slot_start_s)) in days and month.day(each.period.end_s - 1) in days:
+        if (first := month.day(each.period.slot_start_s)) in days:
             own.append(each)
-        elif first.replace(day=1) == month.first and first not in days and first not in month.left_out:
+        elif first.replace(day=1) == month.first and first not in month.left_out:
             outside.append(each)
-    on_ledger = {day for each in own for day in _days_in(month, each)}
+    on_ledger = _whole_days(month, own)
     readings = month.by_tariff.get(home, {})
     by_tariff = [readings[day] for day in days if day in readings and day not in on_ledger]
     lacking = [day for day in days if day not in on_ledger and day not in readings]
@@ -105,9 +105,16 @@ def bill_home(
     return list(found.wrong) or (found if days or before or found.invoice.total_cents else [])
 
 
-def _days_in(month: Month, billed: BilledPeriod) -> list[date]:
-    first, last = month.day(billed.period.slot_start_s), month.day(billed.period.end_s - 1)
-    return [first + more * DAY for more in range((last - first).days + 1)]
+def _whole_days(month: Month, periods: Sequence[BilledPeriod]) -> set[date]:
+    """Return the days that periods cover from their start to their end."""
+    days, from_s, end_s = set[date](), 0, 0
+    for each in periods:
+        if each.period.slot_start_s != end_s:
+            from_s = each.period.slot_start_s
+        end_s = each.period.end_s
+        first = max(month.day(from_s - 1) + DAY, month.day(each.period.slot_start_s))
+        days.update(first + more * DAY for more in range((month.day(end_s) - first).days))
+    return days
 
 
 def name_days(days: Sequence[date]) -> list[str]:

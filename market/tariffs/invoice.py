@@ -290,7 +290,7 @@ def _money_lines(delivered: Delivered) -> list[Line]:
 def _months(calendar: Calendar) -> Iterator[tuple[date, Ints, int]]:
     """Yield each calendar month's first billed day, its slots and how many days it has."""
     starts = np.flatnonzero(np.diff(calendar.month, prepend=-1))
-    for slots in np.split(np.arange(calendar.month.size), starts[1:]):
+    for slots in np.split(np.arange(calendar.month.size), starts)[1:]:
         first = date.fromordinal(int(calendar.day[slots[0]]))
         following = date(first.year + first.month // 12, first.month % 12 + 1, 1)
         yield first, slots, (following - first.replace(day=1)).days
