@@ -87,11 +87,23 @@ async def _plan_safely(agents: Sequence[Agent], start_s: int) -> None:
 
 
 async def begin_slot(agents: Sequence[Agent], start_s: int) -> None:
-    """Close the slots before one, and plan from it on; raise what ledger or tariff raise."""
-    if agents:
-        close_slots(agents, start_s)
-        exchange = await _exchange(agents, start_s)
-        plan_slot(agents, start_s, exchange, pledges=await pledges_of(agents, start_s))
+    """Close the slots before one, and plan from it on; raise what ledger or tariff raise.
+
+    A home with nothing to steer, order or promise gets an empty plan, which tells only that its agent runs.
+    """
+    if not agents:
+        return
+    close_slots(agents, start_s)
+    pledges = dict(zip(agents, await pledges_of(agents, start_s), strict=True))
+    is_idle = {each: not (pledges[each] or _has_work(each)) for each in agents}
+    if idle := [each for each in agents if is_idle[each]]:
+        _keep(idle, start_s, [Plan(from_s=start_s, net_wh=[], stored_wh=[])] * len(idle))
+    if busy := [each for each in agents if not is_idle[each]]:
+        plan_slot(busy, start_s, await _exchange(busy, start_s), pledges=[pledges[each] for each in busy])
+
+
+def _has_work(agent: Agent) -> bool:
+    return agent.devices is not None or agent.household.is_flexible or agent.household.agent_orders
 
 
 def observe(agents: Sequence[Agent], at_s: int) -> None:

@@ -4,8 +4,6 @@ from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
-from msgspec.structs import replace
-
 from chaincode.metering.billing import leave_out
 from chaincode.metering.records import (
     HomeBill,
@@ -61,6 +59,18 @@ async def read_billed(client: LedgerClient, statements: Iterable[Statement]) -> 
     return [billed for ref, told in by_period.items() for billed in await _read_period(client, ref, told)]
 
 
+async def read_trades(client: LedgerClient, period: Period, told: Sequence[Statement]) -> dict[str, Trades]:
+    """Return the firm trades of a period by party id, at least those of the statements' homes."""
+    limit = min(PAGE_SLOTS // period.slots, PAGE_HOMES)
+    page = PageOfPeriod(organisation=period.organisation, slot_start_s=period.slot_start_s, limit=limit)
+    traded = list_all_async(client, "metering:list_trades", page, HomeTrades)
+    trades = {each.party_id: each.trades async for each in traded}
+    for each in told:
+        if each.party_id not in trades:  # it has moved out
+            trades[each.party_id] = await client.evaluate("metering:read_trades", each.home_period, Trades)
+    return trades
+
+
 async def _read_period(client: LedgerClient, ref: PeriodRef, told: Sequence[Statement]) -> list[BilledPeriod]:
     try:
         period = await client.evaluate("metering:read_period", ref, Period)
@@ -72,12 +82,7 @@ async def _read_period(client: LedgerClient, ref: PeriodRef, told: Sequence[Stat
     bills = {
         each.party_id: each async for each in list_all_async(client, "metering:list_bills", page, HomeBill)
     }
-    page = replace(page, limit=min(PAGE_SLOTS // period.slots, PAGE_HOMES))
-    traded = list_all_async(client, "metering:list_trades", page, HomeTrades)
-    trades = {each.party_id: each.trades async for each in traded}
-    for each in told:
-        if each.party_id in bills and each.party_id not in trades:  # it has moved out
-            trades[each.party_id] = await client.evaluate("metering:read_trades", each.home_period, Trades)
+    trades = await read_trades(client, period, [each for each in told if each.party_id in bills])
     sums = {
         version: await client.evaluate(
             "metering:read_sums",

@@ -16,7 +16,8 @@ from chaincode.metering.records import (
     StateSums,
     Summed,
 )
-from market.billing.statement import Statement, compute_sums, read_energy
+from market.billing.billed import read_trades
+from market.billing.statement import Statement, compute_sums
 from market.endpoint import LedgerClient
 from market.local_time import Ints
 
@@ -75,7 +76,8 @@ async def settle(client: LedgerClient, statements: Sequence[Statement]) -> dict[
     """
     ref = statements[0].period
     period = await client.evaluate("metering:read_period", ref, Period)
-    energy = [await read_energy(client, each) for each in statements]
+    trades = await read_trades(client, period, statements)
+    energy = [each.energy(trades[each.party_id]) for each in statements]
     sums = await compute_sums(client, period, energy)
     request = StateSums(slot_start_s=ref.slot_start_s, sums=sums)
     stated = (await client.submit("metering:state_sums", request, Summed)).result

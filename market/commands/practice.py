@@ -42,6 +42,7 @@ def practice(
     """
     from market.commands.example import PASSWORD
     from market.portal.people.accounts import Accounts, Role
+    from market.replay.practice.service import serve
     from market.replay.practice.town import Practice
 
     is_new = not (folder / SETTINGS).exists()
@@ -60,7 +61,7 @@ def practice(
                 now_s = int(time.time())
                 accounts.accept(accounts.invite(Role.STAFF, "", now_s=now_s), CLERK, PASSWORD, now_s=now_s)
         with portal_beside(found.town, address):
-            run_until_stopped(found.serve(opened))
+            run_until_stopped(serve(found, opened))
 
 
 def advance(

@@ -8,7 +8,7 @@ from market.portal.context import Portal, the_portal
 from market.portal.language import gettext
 from market.store.blocks import Reader
 from market.store.indexer import Indexer
-from network.client import ClientError, NotAnswered
+from network.client import ClientError, NotAnswered, Refused
 from wattloom.health import Part, State
 from wattloom.supervision import Task
 
@@ -47,7 +47,11 @@ def keep_indexing(portal: Portal) -> None:
     """Begin to do so again and again, for as long as the process lives."""
 
     def step() -> None:
-        with suppress(NotAnswered):  # the ledger's own checks say so, and the explorer says how far it is
-            index_blocks(portal)
+        try:
+            with suppress(NotAnswered):  # the ledger's own checks say so, and the explorer says how far it is
+                index_blocks(portal)
+        except Refused as refusal:
+            if not (portal.town.is_simulated and refusal.code == "TRANSACTION_EXPIRED"):  # its clock jumps
+                raise
 
     portal.tasks.repeat_in_thread(INDEXING, step, every_s=INDEX_EVERY_S)

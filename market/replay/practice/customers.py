@@ -52,8 +52,8 @@ utility:
   vat_id: ATU99999999
   contact: bills@smalltown.example
   complaints: Smalltown Arbitration Board, complaints@smalltown.example
-  pay_within_days: 7
-  notice_days: 7
+  pay_within_days: 3
+  notice_days: 3
 homes: {{}}
 """
 """The town's `customers.yaml`; its homes are for the clerk to import."""

@@ -1,10 +1,9 @@
 """A practice town, whose clock stands until its reader moves it on.
 
-One process runs the service. Another asks it for a day by the file `run/advance.json`, and meanwhile plays
-the bank. No other service looks for that file, so no real market's clock can be moved.
+One process runs its `service`. Another asks that for a day by the file `run/advance.json`, and plays the
+bank. No other service looks for that file, so no real market's clock can be moved.
 """
 
-import asyncio
 import shutil
 import time
 from collections.abc import Callable, Iterator
@@ -12,7 +11,7 @@ from contextlib import closing
 from dataclasses import dataclass
 from datetime import date, timedelta
 from pathlib import Path
-from typing import Final, NoReturn
+from typing import Final
 
 import msgspec
 
@@ -21,11 +20,9 @@ from market.billing.documents import read_issued
 from market.local_time import day_start_s, time_zone
 from market.replay.practice import PRACTICE, bank, meters
 from market.replay.practice.customers import FIRST_DAY, UTILITY, spreadsheet
-from market.replay.run import Simulation, simulating
-from market.replay.town import START_HOUR, whole_folder
+from market.replay.town import whole_folder
 from market.service.agenda import moment_s
 from market.service.health.heartbeat import file_of, read_heartbeat, read_note
-from market.service.hosting import SilentHouses
 from market.service.office.customers import CUSTOMERS
 from market.service.office.today import market_today
 from market.service.settings import TEMPLATE, SettingsError
@@ -34,6 +31,7 @@ from wattloom.rpc.server import ANY_PORT
 
 DAY: Final = timedelta(days=1)
 OPENS, LAST_DAY = FIRST_DAY - DAY, date(2026, 12, 31)
+MORNING: Final = "09:00"
 TIME_ZONE: Final = "Europe/Vienna"
 LOOK_S: Final = 0.1
 
@@ -44,7 +42,7 @@ class _Size(msgspec.Struct, frozen=True):
     customers: int
 
 
-class _Wish(msgspec.Struct, frozen=True):
+class Wish(msgspec.Struct, frozen=True):
     """The content of `run/advance.json`, which is there until its day has come."""
 
     day: date
@@ -108,51 +106,23 @@ class Practice:
         """The folder in which the clerk hands files to the bank."""
         return self.desk / "to-bank"
 
+    @property
+    def wish_file(self) -> Path:
+        """The file by which the service is asked to go on."""
+        return file_of(self.town, "advance")
+
     def today(self) -> date:
         """Return the day on which the clock stands."""
         with closing(self.town.records()) as records:
             return OPENS if records.last_entry() is None else market_today(self.town, records)
 
-    async def serve(self, opened: Callable[[], None]) -> NoReturn:
-        """Run the service, and move its clock as `advance` asks, until cancelled."""
-        start_s, is_open = self._morning_s(OPENS) - self.town.settings.slot_s, False
-        while True:
-            async with simulating(self.town, SilentHouses(), start_s=start_s) as simulation:
-                wish = self._wish() or _Wish(self.today(), is_stopped=False)
-                while True:
-                    await self._live(simulation, wish)
-                    if not is_open:
-                        is_open = True
-                        opened()
-                    if (wish := await self._next_wish(wish)).is_stopped:
-                        break  # ledger and service end, and start again on that day
+    def wish(self) -> Wish | None:
+        """Return what the service is asked for; None once it has done that."""
+        return read_note(self.wish_file, Wish)
 
-    async def _live(self, simulation: Simulation, wish: _Wish) -> None:
-        """Go on to the morning of a day; each night the grid operator sends its file."""
-        calendar, until_s = self.town.settings.calendar, self._morning_s(wish.day)
-        if wish.is_stopped:
-            await simulation.market.clock.wait_until(until_s)
-        for day in _days(self.today(), wish.day):
-            if day >= FIRST_DAY:
-                readings = meters.daily_file(calendar, day, self.customers).encode()
-                files.replace(self.town.inbox / f"grid-{day}.csv", readings, mode=files.PUBLIC)
-            if not wish.is_stopped and day + DAY < wish.day:
-                await simulation.run_until(self._morning_s(day + DAY))
-        await simulation.run_until(until_s)
-
-    async def _next_wish(self, done: _Wish) -> _Wish:
-        if self._wish() == done:
-            file_of(self.town, "advance").unlink()
-        while (wish := self._wish()) is None:
-            await asyncio.sleep(LOOK_S)
-        return wish
-
-    def _wish(self) -> _Wish | None:
-        return read_note(file_of(self.town, "advance"), _Wish)
-
-    def _morning_s(self, day: date) -> int:
+    def morning_s(self, day: date) -> int:
         """Return when the clerk comes, after the morning's bills."""
-        return moment_s(day, f"{START_HOUR:02d}:00", self.town.settings)
+        return moment_s(day, MORNING, self.town.settings)
 
     def advance(self, day: date, *, is_stopped: bool, show: Callable[[date], None]) -> Iterator[str]:
         """Have the running service go on to the morning of a day; yield what bank and grid operator do.
@@ -171,8 +141,8 @@ class Practice:
         if not (today := self.today()) <= day <= LAST_DAY:
             raise SettingsError(f"{day}: the clock only goes forward; name a day from {today} to {LAST_DAY}")
         yield from bank.take_files(self.counter, today)
-        wish = msgspec.json.encode(_Wish(day, is_stopped))
-        files.replace(file_of(self.town, "advance"), wish, mode=files.PUBLIC)
+        wish = msgspec.json.encode(Wish(day, is_stopped))
+        files.replace(self.wish_file, wish, mode=files.PUBLIC)
         self._await_service(show)
         yield from self._post(day)
 
@@ -180,10 +150,10 @@ class Practice:
         """Return once the service rests, and other commands can learn its time."""
         calendar = self.town.settings.calendar
         while self.town.is_served():
-            wish, beat = self._wish(), read_heartbeat(self.town, "service")
+            wish, beat = self.wish(), read_heartbeat(self.town, "service")
             if beat is not None and beat.simulated_s is not None and not beat.has_ended:
                 show(calendar.day(beat.simulated_s))
-                if wish is None and beat.simulated_s >= self._morning_s(self.today()):
+                if wish is None and beat.simulated_s >= self.morning_s(self.today()):
                     return
             time.sleep(LOOK_S)
         path = self.town.path
@@ -207,7 +177,3 @@ class Practice:
 def _desk_of(town: Path) -> Path:
     named = town.resolve() if town.name in ("", "..") else town
     return named.with_name(f"{named.name}-desk")
-
-
-def _days(first: date, end: date) -> list[date]:
-    return [first + more * DAY for more in range((end - first).days)]

@@ -1,0 +1,63 @@
+"""The service of a practice town: it rests until it is asked for a day, and then works up to its morning."""
+
+import asyncio
+from collections.abc import Callable
+from datetime import date
+from typing import NoReturn
+
+from identity import files
+from market.replay.practice import meters
+from market.replay.practice.customers import FIRST_DAY
+from market.replay.practice.town import DAY, LOOK_S, OPENS, Practice, Wish
+from market.replay.run import Simulation, simulating
+from market.service.agenda import Event
+from market.service.hosting import SilentHouses
+
+
+async def serve(practice: Practice, opened: Callable[[], None]) -> NoReturn:
+    """Run ledger and service until cancelled; `opened` is called when they first rest."""
+    town, is_open = practice.town, False
+    start_s = practice.morning_s(OPENS) - town.settings.slot_s
+    while True:
+        async with simulating(town, SilentHouses(), start_s=start_s) as simulation:
+            wish = practice.wish() or Wish(practice.today(), is_stopped=False)
+            while True:
+                await _go_on(practice, simulation, wish)
+                if practice.wish() == wish:
+                    practice.wish_file.unlink()
+                if not is_open:
+                    is_open = True
+                    opened()
+                if (wish := await _next_wish(practice)).is_stopped:
+                    break  # ledger and service end, and start again on that day
+
+
+async def _go_on(practice: Practice, simulation: Simulation, wish: Wish) -> None:
+    """Work up to the morning of a day; each midnight the grid operator sends the day that is over."""
+    market, until_s = simulation.market, practice.morning_s(wish.day)
+    last = market.records.last_entry()
+    unsent = practice.today()
+    if last is not None and last.at_s < practice.morning_s(unsent):  # a kill may have come before the file
+        unsent -= DAY
+
+    def send(today: date) -> None:
+        nonlocal unsent
+        while unsent < today:
+            if unsent >= FIRST_DAY:
+                readings = meters.daily_file(market.settings.calendar, unsent, practice.customers).encode()
+                files.replace(market.town.inbox / f"grid-{unsent}.csv", readings, mode=files.PUBLIC)
+            unsent += DAY
+
+    def told(event: Event, _: str) -> None:
+        send(market.day(event.at_s))
+
+    if wish.is_stopped:
+        await market.clock.wait_until(until_s)
+    send(market.day(int(market.clock.seconds())))
+    await simulation.run_until(until_s, told)
+
+
+async def _next_wish(practice: Practice) -> Wish:
+    while (wish := practice.wish()) is None:
+        await asyncio.sleep(LOOK_S)
+    return wish
