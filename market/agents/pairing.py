@@ -183,6 +183,7 @@ class SettledDay(msgspec.Struct, frozen=True, kw_only=True):
     mark : changes with each correction
     tariff_nano : the utility's price of the day's metered energy
     total_nano : what the home pays, with the rebate taken off
+    services_nano : what the day's services to the grid cost, beside that; negative: they have earned
     """
 
     day: date
@@ -192,6 +193,7 @@ class SettledDay(msgspec.Struct, frozen=True, kw_only=True):
     metered_wh: list[int]
     total_nano: list[int]
     rebate_nano: list[int]
+    services_nano: int = 0
 
 
 class KnownBills(msgspec.Struct, frozen=True, kw_only=True):

@@ -28,6 +28,7 @@ class DayCost(msgspec.Struct, frozen=True, kw_only=True):
     saved_nano : estimate of what the community has saved it; negative: a loss. None on a day with trades,
         and on one that was lived with the utility's model of the devices
     devices_nano : the part of it that comes from devices that ran otherwise, battery wear included
+    services_nano : what the day's services to the grid cost, beside `paid_nano`; negative: they have earned
     """
 
     day: date
@@ -36,6 +37,7 @@ class DayCost(msgspec.Struct, frozen=True, kw_only=True):
     tariff_nano: int
     saved_nano: int | None
     devices_nano: int | None = None
+    services_nano: int = 0
 
 
 class Rebates(msgspec.Struct, frozen=True, kw_only=True):
@@ -105,22 +107,21 @@ def _moment(seen: Telemetry) -> Moment:
 
 
 def _cost(source: Source, household: Household, bill: SettledDay) -> DayCost:
-    paid_nano, rebate_nano, saved_nano = sum(bill.total_nano), sum(bill.rebate_nano), None
+    paid_nano, rebate_nano, devices_nano = sum(bill.total_nano), sum(bill.rebate_nano), None
     # A private trade lowers the bill by what the home pays elsewhere, and looks like any other trade here.
     if bill.tariff_nano == paid_nano + rebate_nano and bill.start_s > source.handed_over_s:
         with suppress(NoPrice):
             slots = source.calendar.slots_of(bill.day)
             prices = source.tariff().prices(slots)
-            saved_nano = rebate_nano + steering_nano(
-                household, source.store, slots, prices.utility, prices.feed_in
-            )
+            devices_nano = steering_nano(household, source.store, slots, prices.utility, prices.feed_in)
     return DayCost(
         day=bill.day,
         paid_nano=paid_nano,
         rebate_nano=rebate_nano,
         tariff_nano=bill.tariff_nano,
-        saved_nano=saved_nano,
-        devices_nano=None if saved_nano is None else saved_nano - rebate_nano,
+        saved_nano=None if devices_nano is None else rebate_nano + devices_nano - bill.services_nano,
+        devices_nano=devices_nano,
+        services_nano=bill.services_nano,
     )
 
 

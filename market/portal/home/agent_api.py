@@ -24,7 +24,7 @@ from market.agents.pairing import HomeModel, KnownBills, MarketFacts, Member, No
 from market.agents.store import Source
 from market.portal.context import Portal, the_portal
 from market.portal.home import custody, moving
-from market.portal.money.home_bills import slot_figures
+from market.portal.money.home_bills import earned_by_day, slot_figures
 from market.portal.people.access import public
 from market.portal.people.passwords import network_may_try
 from network.client import ClientError
@@ -114,10 +114,11 @@ def bills() -> Response:
     """Tell an agent the bills that are new to it, or corrected."""
     portal, (household, known) = the_portal(), signed(KnownBills)
     now_s, days = int(portal.now_s()), []
-    for bill in portal.views.bills(
-        portal.town.party(household.home), now_s - pairing.BILLED_DAYS * DAY_S, now_s
-    ):
+    first_s = now_s - pairing.BILLED_DAYS * DAY_S
+    earned_nano = earned_by_day(portal, household, first_s, now_s)
+    for bill in portal.views.bills(portal.town.party(household.home), first_s, now_s):
         day, mark = portal.local(bill.slot_start_s).date(), f"{bill.version}/{bill.amount_nano}"
+        mark += f"/{earned_nano[day]}" if earned_nano[day] else ""  # an event may be paid after its bill
         if known.marks.get(day) != mark and (slots := slot_figures(portal, household.home, bill)):
             days.append(
                 SettledDay(
@@ -128,6 +129,7 @@ def bills() -> Response:
                     metered_wh=slots.metered_wh.tolist(),
                     total_nano=slots.total_nano.tolist(),
                     rebate_nano=slots.rebate_nano.tolist(),
+                    services_nano=-earned_nano[day],
                 )
             )
     return answer(pairing.NewBills(days=days))

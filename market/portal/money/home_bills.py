@@ -4,7 +4,7 @@ Energy is in whole Wh, positive: bought; money in 1e-9 of the currency (nano), p
 VAT and fixed charges.
 """
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Sequence
 from datetime import date, timedelta
 from enum import StrEnum
@@ -13,11 +13,13 @@ from functools import lru_cache
 import msgspec
 import numpy as np
 
+from chaincode.services.records import PROOF_S
 from market.agents.household import Household
 from market.billing.slot_bills import SlotBills, slot_bills
 from market.local_time import Ints
 from market.portal.context import Portal
-from market.store.records import Bill, Fact
+from market.store.records import Bill, Fact, Kind
+from wattloom import DAY_S
 
 
 class Way(StrEnum):
@@ -67,6 +69,7 @@ class DayBill(msgspec.Struct, frozen=True, kw_only=True):
     lines : the sums of all slots; empty while the bill is being corrected
     tariff_nano, rebate_nano : the utility's price of the metered energy, and what sharing takes off that;
         None while the bill is being corrected
+    services_nano : what the day's services to the grid cost, beside the total; negative: they have earned
     """
 
     day: date
@@ -79,6 +82,7 @@ class DayBill(msgspec.Struct, frozen=True, kw_only=True):
     paid: Fact | None
     lines: list[Line]
     slots: list[Slot]
+    services_nano: int = 0
 
 
 class DayTotal(msgspec.Struct, frozen=True, kw_only=True):
@@ -101,9 +105,13 @@ class MonthBill(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Month(MonthBill, frozen=True, kw_only=True):
-    """A month with the rebate that its total includes; None while a bill is being corrected."""
+    """A month with the rebate that its total includes; None while a bill is being corrected.
+
+    `services_nano` is what its services to the grid cost, beside the total; negative: they have earned.
+    """
 
     rebate_nano: int | None
+    services_nano: int = 0
 
 
 class _NotKnown(Exception):
@@ -141,7 +149,18 @@ def day_bill(portal: Portal, household: Household, day: date) -> DayBill | None:
         paid=bill.paid,
         lines=sum_up(line for slot in slots for line in slot.lines),
         slots=slots,
+        services_nano=-earned_by_day(portal, household, starts.start, starts.stop)[day],
     )
+
+
+def earned_by_day(portal: Portal, household: Household, first_s: int, end_s: int) -> Counter[date]:
+    """Return what a home has earned by the events that begin within a time, less penalties, by their days."""
+    earned_nano = Counter[date]()
+    paid_by_s = end_s + DAY_S + PROOF_S
+    for each in portal.views.movements(portal.town.party(household.home), first_s, paid_by_s):
+        if each.kind is Kind.SERVICES and first_s <= (at_s := int(each.subject.rpartition("/")[2])) < end_s:
+            earned_nano[portal.local(at_s).date()] += each.amount_nano
+    return earned_nano
 
 
 def month_bills(portal: Portal, household: Household, first: date, end: date) -> list[MonthBill]:
@@ -162,14 +181,15 @@ def month_bills(portal: Portal, household: Household, first: date, end: date) ->
 
 
 def with_rebate(portal: Portal, household: Household, month: MonthBill) -> Month:
-    """Return a month with the sum of its bills' rebates."""
+    """Return a month with the sum of its bills' rebates, and its services to the grid."""
     from_s, until_s = (portal.slots_of(day).start for day in (month.month, month_end(month.month)))
     bills = portal.views.bills(portal.town.party(household.home), from_s, until_s)
     try:
         rebate_nano = sum(_rebate_nano(portal, household.home, bill) for bill in bills)
     except _NotKnown:
         rebate_nano = None
-    return Month(month=month.month, days=month.days, rebate_nano=rebate_nano)
+    services_nano = -earned_by_day(portal, household, from_s, until_s).total()
+    return Month(month=month.month, days=month.days, rebate_nano=rebate_nano, services_nano=services_nano)
 
 
 def slot_figures(portal: Portal, home: str, bill: Bill) -> SlotBills | None:

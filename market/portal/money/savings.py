@@ -9,11 +9,12 @@ from functools import lru_cache
 
 import msgspec
 import numpy as np
+from msgspec.structs import replace
 
 from market.agents.household import Household
 from market.agents.saving import steering_nano
 from market.portal.context import Portal
-from market.portal.money.home_bills import slot_figures
+from market.portal.money.home_bills import earned_by_day, slot_figures
 from market.store.records import Bill
 
 
@@ -22,16 +23,18 @@ class Saved(msgspec.Struct, frozen=True, kw_only=True):
 
     Fields
     ------
-    saved_nano : beside the home alone with the same devices and forecasts; the sum of the other three
+    saved_nano : beside the home alone with the same devices and forecasts; the sum of the other four
     rebate_nano : as on its bills
     trades_nano : what orders and firm trades have gained beside the tariff; private trades are left out
     devices_nano : estimate of what devices gained at the tariff by running otherwise, battery wear included
+    earned_nano : by services to the grid, less penalties; what devices cost for them is in `devices_nano`
     """
 
     saved_nano: int
     rebate_nano: int
     trades_nano: int
     devices_nano: int
+    earned_nano: int = 0
 
 
 class SavedDay(Saved, frozen=True, kw_only=True):
@@ -72,12 +75,16 @@ def savings_of(portal: Portal, household: Household, first_s: int, end_s: int) -
     if not bills or not household.is_hosted:
         return None
     by_month, corrected = defaultdict[date, list[SavedDay]](list), []
+    earned_nano = earned_by_day(portal, household, first_s, end_s)  # may be paid days after the bill
     for bill in bills:
         day = portal.local(bill.slot_start_s).date()
         try:
-            by_month[day.replace(day=1)].append(_saved_on(portal, household, day, bill))
+            saved = _saved_on(portal, household, day, bill)
         except _BeingCorrected:
             corrected.append(day)
+            continue
+        saved = replace(saved, saved_nano=saved.saved_nano + earned_nano[day], earned_nano=earned_nano[day])
+        by_month[day.replace(day=1)].append(saved)
     months = [SavedMonth(month=month, days=days, **_sums(days)) for month, days in by_month.items()]
     return Savings(months=months[::-1], corrected=corrected, **_sums(months))
 

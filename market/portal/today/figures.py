@@ -80,6 +80,7 @@ class Saving(msgspec.Struct, frozen=True, kw_only=True):
     co2_avoided_g : None unless the utility says what the grid's energy emits
     saved_nano : estimate of what the home is better off than without the community; negative: a loss
     devices_nano : the part of it that comes from devices that ran otherwise, battery wear included
+    services_nano : what the day's services to the grid cost, beside `paid_nano`; negative: they have earned
     """
 
     day: date
@@ -94,6 +95,7 @@ class Saving(msgspec.Struct, frozen=True, kw_only=True):
     co2_avoided_g: int | None
     saved_nano: int | None = None
     devices_nano: int | None = None
+    services_nano: int = 0
 
 
 class HomeDay(msgspec.Struct, frozen=True, kw_only=True):

@@ -64,6 +64,7 @@ def pledge_because(pledge: Pledge, at_s: int) -> str:
 
 def _why_nothing(pledge: Pledge) -> str:
     sentences = {
+        Verdict.NOT_WEIGHED: gettext("Your agent has not weighed it. It does so within a day of the event."),
         Verdict.NO_DEVICES: gettext("Your agent has no device that it can steer now."),
         Verdict.NO_BASELINE: gettext("Your agent has no baseline for it; that takes three measured days."),
         Verdict.DEVICES_LIMIT: gettext(

@@ -10,7 +10,7 @@ from chaincode.metering.firm_trades import Trade
 from market.agents.household import Household
 from market.agents.store import Source
 from market.portal.context import Portal
-from market.portal.money.home_bills import DayBill, day_bill
+from market.portal.money.home_bills import DayBill, day_bill, earned_by_day
 from market.portal.money.savings import saved_in
 from market.portal.today.co2 import avoided_g
 from market.portal.today.figures import Saving
@@ -27,7 +27,9 @@ def saving_of(portal: Portal, household: Household, today: date) -> Saving | Non
     bill = portal.views.last_bill(party, first, end)
     if bill is None:
         return None
-    known, basis = _SAVINGS.setdefault(portal, {}), (bill, household, portal.tariff, portal.town.settings)
+    earned_nano = earned_by_day(portal, household, bill.slot_start_s, bill.end_s).total()
+    known = _SAVINGS.setdefault(portal, {})
+    basis = bill, earned_nano, household, portal.tariff, portal.town.settings
     if party in known and known[party][0] == basis:
         return known[party][1]
     saving = _saving_by(portal, household, bill)
@@ -79,6 +81,7 @@ def _saving_by(portal: Portal, household: Household, bill: Bill) -> Saving | Non
         co2_avoided_g=_co2_avoided_g(portal, household, billed),
         saved_nano=None if saved is None else saved.saved_nano,
         devices_nano=None if saved is None else saved.devices_nano,
+        services_nano=billed.services_nano,
     )
 
 

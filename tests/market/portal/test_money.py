@@ -1,5 +1,6 @@
 import csv
 import re
+from datetime import date
 
 import pytest
 
@@ -161,6 +162,35 @@ def test_only_what_a_bank_has_paid_is_called_paid_out(app, kind, reference, name
     )
     with app.test_request_context():
         assert payment_name(moved) == name
+
+
+def test_earnings_by_services_count_on_their_events_day_in_the_saving_and_on_each_page(
+    sign_in, portal, monkeypatch
+):
+    browser = sign_in("home0001")
+    before = browser.get("/money/savings.json").json
+    day = before["months"][0]["days"][-1]["day"]
+    assert "You also" not in browser.get("/today").text
+    start_s, fact = portal.slots_of(date.fromisoformat(day)).start, Fact(height=1, at_s=0, tx_id="")
+    paid = [  # days later; the last one is a penalty for a day without a bill
+        Movement(
+            at_s=start_s + 5 * 86_400, kind=Kind.SERVICES, subject=f"a/{at_s}", amount_nano=nano, moved=fact
+        )
+        for at_s, nano in ((start_s, 15 * 10**8), (start_s + 3_600, -4 * 10**8), (86_400, -(10**9)))
+    ]
+    monkeypatch.setattr(
+        portal.views,
+        "movements",
+        lambda _home, first_s, end_s: [e for e in paid if first_s <= e.at_s < end_s],
+    )
+    after = browser.get("/money/savings.json").json
+    assert after["saved_nano"] - before["saved_nano"] == after["earned_nano"] == 11 * 10**8
+    assert after["months"][0]["days"][-1]["earned_nano"] == 11 * 10**8
+    assert "Services to the grid</dt>" in browser.get("/money/savings").text
+    for page in (f"/money/day/{day}", f"/money/month/{day[:7]}"):
+        assert browser.get(f"{page}.json").json["services_nano"] == -11 * 10**8
+    for page in ("/today", "/money", f"/money/day/{day}", f"/money/month/{day[:7]}"):
+        assert re.search(r"You also earned \S*1\.10", browser.get(page).text), page
 
 
 def test_earnings_by_services_are_shown_without_opening_the_account(sign_in, portal, monkeypatch):

@@ -100,6 +100,13 @@ def test_the_newest_bill_and_the_sum_of_rebates_are_shown(browser):
     assert "Your rebates since Monday, 8 June add up to €0.75." in page
 
 
+def test_the_saving_counts_earnings_by_services(family, browser):
+    before = browser.get("/today.json").json["bill"]["saved_nano"]
+    family.bills = [replace(each, services_nano=-(10**9)) for each in family.bills]
+    assert browser.get("/today.json").json["bill"]["saved_nano"] == before + 10**9
+    assert "You also earned €1.00 by services" in browser.get("/today").text
+
+
 def test_the_saving_counts_what_steering_has_cost_and_is_left_out_on_a_day_with_trades(family, browser):
     alone = reading(24)
     alone.net_wh[20] -= 800  # alone, the battery would have given 0.8 kWh, and worn by 0.8 ct
