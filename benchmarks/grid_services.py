@@ -37,6 +37,7 @@ from market.service.ledger import running_ledger
 from market.service.market import Market
 from market.service.town import SETTINGS, Town
 from market.units import NANO, WH_PER_KWH
+from wattloom import DAY_S
 
 HOUR_S: Final = 3_600
 PRICE_PER_KWH, READY_PER_KW_H = 0.5, 0.05
@@ -190,6 +191,27 @@ def of_homes(lived: Lived, without: Lived) -> list[dict[str, object]]:
     return found
 
 
+def of_peaks(lived: Lived, without: Lived) -> dict[str, object]:
+    """Return the community's highest draw with services and without, over the days that have an event."""
+    slot_s = lived.served[0][0].slot_s
+    days = [
+        np.arange(DAY_S // slot_s) + (each.period_start_s - lived.first_s) // slot_s
+        for each, _ in lived.served
+    ]
+    peaks_kw = (
+        np.array([each.net_kwh.sum(axis=0)[days].max(axis=1) for each in (lived, without)]) * HOUR_S / slot_s
+    )
+    rises_kw = peaks_kw[0] - peaks_kw[1]
+    return {
+        "peak_kw_with_and_without": peaks_kw.max(axis=1).round(1).tolist(),
+        "mean_daily_peak_kw_with_and_without": peaks_kw.mean(axis=1).round(2).tolist(),
+        "days_5_percent_higher_and_lower": [
+            int((each > 0.05 * peaks_kw[1]).sum()) for each in (rises_kw, -rises_kw)
+        ],
+        "largest_rise_of_a_day_kw": round(rises_kw.max(), 1),
+    }
+
+
 def replay_of(data: Path, days: int, homes: int, tariff: str, resale: bool, with_services: bool) -> Lived:
     """Replay a new town. No figure needs its homes alone, which would take as long again."""
     with (
@@ -221,10 +243,7 @@ def main(
         print(json.dumps({"of": service.value} | of_service(service, *lived)))
     for each in of_homes(*lived):
         print(json.dumps(each))
-    peaks_kw = [
-        round(each.net_kwh.sum(axis=0).max() * HOUR_S / lived[0].served[0][0].slot_s, 1) for each in lived
-    ]
-    print(json.dumps({"peak_kw_with_and_without": peaks_kw}))
+    print(json.dumps(of_peaks(*lived)))
 
 
 if __name__ == "__main__":

@@ -82,6 +82,22 @@ class Bounds(msgspec.Struct, frozen=True, kw_only=True):
     groups: int
 
 
+class Readiness(msgspec.Struct, frozen=True, kw_only=True):
+    """What the next call of a reserve would take of a battery.
+
+    Fields
+    ------
+    call_w, call_s : by how much the meter must fall, and for how long
+    need_w : what the meter is expected to show in the next slot without the battery
+    export_w : what the battery could send through the meter if it did not stand ready
+    """
+
+    call_w: float
+    call_s: int
+    need_w: float
+    export_w: float
+
+
 class DutyCourse(msgspec.Struct, frozen=True, kw_only=True):
     """What promises to the grid ask in one slot.
 
@@ -90,11 +106,13 @@ class DutyCourse(msgspec.Struct, frozen=True, kw_only=True):
     most_w : the meter's mean power in a call; None outside calls
     held_wh : the least level of the battery at the slot's end; 0: it holds nothing back
     export_w : the most that the battery may send through the meter, unless a call or a limit needs more
+    ready : None unless reserve stands ready
     """
 
     most_w: float | None
     held_wh: float
     export_w: float
+    ready: Readiness | None = None
 
 
 class Course(msgspec.Struct, frozen=True, kw_only=True):
@@ -189,11 +207,11 @@ def course_of(
         car=car_course,
         heat_pump_c=min(max(indoor_c[0], pump.low_c), pump.high_c) if pump and indoor_c else None,
         bounds=_bounds(envelope, connection_w=connection_w, slot_h=slot_h),
-        duty=None if duty is None else _duty(duty, battery_course, slot_h),
+        duty=None if duty is None else _duty(duty, battery_course, need_kwh, slot_h),
     )
 
 
-def _duty(duty: Duty, levels: BatteryCourse | None, slot_h: float) -> DutyCourse:
+def _duty(duty: Duty, levels: BatteryCourse | None, need_kwh: FloatArray, slot_h: float) -> DutyCourse:
     """Return the duty of the first slot."""
     most_w = float(duty.most_wh[0]) / slot_h if np.isfinite(duty.most_wh[0]) else None
     if levels is None:
@@ -201,7 +219,11 @@ def _duty(duty: Duty, levels: BatteryCourse | None, slot_h: float) -> DutyCourse
     has = levels.battery
     free_w = max(levels.export_w - float(duty.own_sun_wh[0]) * has.efficiency / slot_h, 0.0)
     held_wh = float(_floors_wh(has, duty)[0]) if duty.held_wh[0] else 0.0
-    return DutyCourse(most_w=most_w, held_wh=held_wh, export_w=0.0 if duty.is_ready[0] else free_w)
+    if not duty.is_ready[0]:
+        return DutyCourse(most_w=most_w, held_wh=held_wh, export_w=free_w)
+    need_w = WH_PER_KWH * float(need_kwh[:2].max()) / slot_h
+    ready = Readiness(call_w=duty.call_w, call_s=duty.call_s, need_w=need_w, export_w=free_w)
+    return DutyCourse(most_w=most_w, held_wh=held_wh, export_w=0.0, ready=ready)
 
 
 def _floors_wh(battery: HomeBattery, duty: Duty) -> FloatArray:

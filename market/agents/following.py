@@ -15,6 +15,7 @@ from msgspec.structs import replace
 from market.agents.balance import Report, Signal
 from market.agents.course import BatteryCourse, Bounds, Course, Levels
 from market.agents.limiting import Reach, Steered
+from market.agents.pledges import MORE_USE
 from market.agents.ports import SetPoints, Telemetry
 from market.agents.tally import Tally
 
@@ -103,7 +104,7 @@ def _kept_w(
         relief = None if signal is None else signal.relief.get(bounds.groups)
         battery_w, car_w = _steered(course, telemetry, found).within(bounds, battery_w, car_w, relief)
         if not bounds.groups and found.battery is not None:  # the peak rule gives way to a promise
-            battery_w = max(battery_w, _holding_w(course, telemetry, found.rest_w))
+            battery_w = max(battery_w, _holding_w(course, telemetry, found.rest_w, at_peak=True))
     if duty is None or duty.most_w is None or not course.start_s <= telemetry.at_s < course.end_s:
         return battery_w, car_w
     behind_wh = 0.0 if tally is None else max(tally.net_wh - duty.most_w * tally.heard_s / 3600, 0.0)
@@ -114,16 +115,33 @@ def _kept_w(
     return _steered(replace(course, bounds=called), telemetry, found).within(called, battery_w, car_w, None)
 
 
-def _holding_w(course: Course, telemetry: Telemetry, rest_w: float) -> float:
+def _holding_w(course: Course, telemetry: Telemetry, rest_w: float, *, at_peak: bool = False) -> float:
     """Return the least that the battery takes in order to hold back what is promised."""
     if course.duty is None or course.battery is None:
         return -math.inf
     has, least_w = course.battery.battery, -max(rest_w, 0.0) - course.duty.export_w
+    if at_peak:
+        least_w -= _spare_w(course, telemetry, rest_w)
     if not course.duty.held_wh:
         return least_w
     rise_w = (course.duty.held_wh - (telemetry.stored_wh or 0.0)) / _hours_left(course, telemetry)
     most_w = _clip(course.connection_w - rest_w, 0.0, 1_000 * has.power_kw)
     return _clip(max(rise_w / has.efficiency, rise_w * has.efficiency), least_w, most_w)
+
+
+def _spare_w(course: Course, telemetry: Telemetry, rest_w: float) -> float:
+    """Return what a battery that stands ready can export, and still answer a call in the next slot.
+
+    A call is measured against this slot, so each watt of export must go on through the call.
+    """
+    if course.duty is None or course.duty.ready is None or course.battery is None:
+        return 0.0
+    ready, has, hours = course.duty.ready, course.battery.battery, _hours_left(course, telemetry)
+    power_w = 1_000 * has.power_kw - ready.call_w - MORE_USE * max(rest_w, ready.need_w, 0.0)
+    free_wh = ((telemetry.stored_wh or 0.0) - course.duty.held_wh) * has.efficiency - max(rest_w, 0.0) * hours
+    slot_s = course.end_s - course.start_s
+    allowed_w = ready.export_w * slot_s / (slot_s + ready.call_s)
+    return max(min(power_w, free_wh / (hours + ready.call_s / 3600), allowed_w), 0.0)
 
 
 def _holds(course: Course, telemetry: Telemetry) -> bool:
@@ -193,7 +211,11 @@ def _lowest_w(course: Course, levels: BatteryCourse, telemetry: Telemetry, rest_
 
 
 def _steered(course: Course, telemetry: Telemetry, found: _Choices) -> Steered:
-    """Return how far devices go for a limit. For the peak rule they only leave optional charging."""
+    """Return how far devices go for a limit.
+
+    For the peak rule they only leave optional charging, and a battery that stands ready gives what it can
+    spare: without its promise, it would have helped its neighbours.
+    """
     rest_w, is_firm = found.rest_w, course.bounds is not None and course.bounds.groups != 0
     battery, car, drawn_w = Reach(), Reach(), 0.0
     if found.car is not None and course.car is not None:
@@ -205,7 +227,11 @@ def _steered(course: Course, telemetry: Telemetry, found: _Choices) -> Steered:
         room_wh = max(1_000 * has.capacity_kwh - (telemetry.stored_wh or 0.0), 0.0)
         lowest_w = _lowest_w(course, course.battery, telemetry, rest_w + min(drawn_w, car.least_w))
         most_w = min(1_000 * has.power_kw, room_wh / has.efficiency / hours)
-        battery = Reach(lowest_w if is_firm else min(found.battery.own_w, 0.0), most_w)
+        if not is_firm:
+            is_ready = course.duty is not None and course.duty.ready is not None
+            spared_w = _holding_w(course, telemetry, found.rest_w, at_peak=True) if is_ready else 0.0
+            lowest_w = min(found.battery.own_w, max(spared_w, lowest_w), 0.0)
+        battery = Reach(lowest_w, most_w)
     return Steered(rest_w, battery, car, drawn_w)
 
 

@@ -2,7 +2,7 @@
 
 In a call the meter must stay below the baseline by the promise. Before it, the battery holds back what the
 call may take. While reserve stands ready the battery sends nothing through the meter, since a call is
-measured against the slot before it.
+measured against the slot before it; only against a peak it sends what a call can spare.
 """
 
 from collections.abc import Callable, Sequence
@@ -24,6 +24,9 @@ from market.units import WH_PER_KWH
 
 SPARE_SHARE, SPARE_W = 0.02, 25
 """Devices deliver so much more than is promised, because they and the meter count differently."""
+
+MORE_USE: Final = 1.5
+"""A promise is to be kept even if the home uses so much of what is expected."""
 
 FILL_SHARE: Final = 0.5
 """A battery counts on this part of its power when it fills for an event."""
@@ -124,12 +127,15 @@ class Duty(NamedTuple):
     most_wh : import less export; infinite outside calls
     held_wh, own_sun_wh : in the battery at the end of a slot, above its reserve, and the own sun in that
     is_ready : the battery must export nothing
+    call_w, call_s : what a call after the first slot would take, and for how long; 0 unless it stands ready
     """
 
     most_wh: FloatArray
     held_wh: FloatArray
     own_sun_wh: FloatArray
     is_ready: npt.NDArray[np.bool_]
+    call_w: float = 0.0
+    call_s: int = 0
 
     def aims_wh(self, aims_wh: Ints, net_wh: FloatArray) -> Ints:
         """Return the exchange to plan with: a plan lets a battery export only towards such an aim."""
@@ -174,6 +180,12 @@ def duty_of(
         if pledge.is_reserve:
             last_s = event.end_s if pledge.may_be_called else event.calls[-1].start_s
             duty.is_ready[(starts_s >= event.start_s - starts.step) & (starts_s < last_s)] = True
+            if event.start_s - starts.step <= starts.start < last_s:
+                call_w, call_s = (
+                    pledge.slot_wh * 3600 / starts.step,
+                    pledge.ahead_s(starts.start + starts.step),
+                )
+                duty = duty._replace(call_w=max(duty.call_w, call_w), call_s=duty.call_s + call_s)
         if battery is not None:
             held_wh, own_sun_wh = _held_wh(pledge, starts, battery, net_wh)
             duty.held_wh[:] += held_wh

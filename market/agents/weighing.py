@@ -18,15 +18,14 @@ from market.agents.household import Household
 from market.agents.ledger import Exchange, Ledger
 from market.agents.outlook import Foreseen
 from market.agents.planning import Planned, plan_on
-from market.agents.pledges import Duty, Pledge, Verdict, duty_of
+from market.agents.pledges import MORE_USE, Duty, Pledge, Verdict, duty_of
 from market.homes.checks import FloatArray
 from market.homes.home import SlotTariff
 from market.local_time import Ints
 from market.units import NANO, WH_PER_KWH
 
-MORE_USE: Final = 1.5
 LESS_SUN, LESS_SUN_BEFORE = 0.5, 0.75
-"""Of their forecasts: use and sun in the event, and sun until it begins."""
+"""Of its forecast: sun in the event, and sun until it begins."""
 
 POWERS: Final = 6
 """So many are tried, from the programme's least to the home's most."""

@@ -5,7 +5,7 @@ import pytest
 from msgspec.structs import replace
 
 from market.agents.balance import FRESH_S, Report, Signal
-from market.agents.course import course_of
+from market.agents.course import Bounds, DutyCourse, Readiness, course_of
 from market.agents.devices import DeviceState, HomeCar
 from market.agents.following import report_of, set_points
 from market.agents.household import HomeBattery, Household
@@ -84,3 +84,22 @@ def test_a_car_takes_spare_energy_early_and_never_less_than_planned():
     plugged = Telemetry(at_s=0, grid_w=500, car_w=500, car_is_plugged_in=True)
     powers_w = [set_points(steered, plugged, each, until_s=60).car_w for each in (SHORT, None, LONG)]
     assert powers_w == [500, 500, 2_500]
+
+
+@pytest.mark.parametrize(
+    ("stored_wh", "own_sun_w", "exported_w"),
+    [(5_000, 5_000, 1_250), (3_500, 5_000, 500), (2_500, 5_000, 0), (5_000, 600, 300)],
+    ids=["power", "energy", "nothing to spare", "own sun"],
+)
+def test_reserve_gives_against_a_peak_what_leaves_the_next_call_whole(stored_wh, own_sun_w, exported_w):
+    ready = Readiness(call_w=500, call_s=3_600, need_w=500, export_w=own_sun_w)
+    duty = DutyCourse(most_w=None, held_wh=2_000, export_w=0, ready=ready)
+    steered = replace(course(), duty=duty, bounds=Bounds(lower_w=-9_000, upper_w=0, groups=0))
+    telemetry = seen(stored_wh, grid_w=500.0)
+
+    def meter_w(relief):
+        given_w = battery_w(steered, telemetry, Signal(at_s=0, share=-1, relief={0: relief}))
+        return 0 if given_w is None else 500 + given_w
+
+    assert meter_w(0) == 0  # neighbours lack energy, but their draw is no peak
+    assert meter_w(-1) == pytest.approx(-exported_w)
