@@ -70,7 +70,8 @@ def close_event(ctx: Context, event: GridEvent) -> None:
 def announce(ctx: Context, request: Announce) -> GridEvent:
     """Announce an event to the programme's homes, and lock the most that it can cost.
 
-    A home that has a part in another event at that time has none in this one.
+    Homes are invited, and promise nothing until they say so. A home that has a part in another event at that
+    time has none in this one.
 
     Raises
     ------
@@ -121,7 +122,7 @@ def announce(ctx: Context, request: Announce) -> GridEvent:
     )
     powers = _invite(ctx, event, overlapping, wanted_w=request.wanted_w)
     event = replace(
-        event, homes=len(powers), promised_w=sum(powers), locked_nano=most_nano(event, sum(powers))
+        event, invited=len(powers), offered_w=sum(powers), locked_nano=most_nano(event, sum(powers))
     )
     transfers.lock_own(ctx, event.buyer, event.locked_nano)
     save_event(ctx, event)
@@ -156,7 +157,7 @@ def _check_time(ctx: Context, programme: Programme, request: Announce) -> Period
 
 
 def _invite(ctx: Context, event: GridEvent, overlapping: list[GridEvent], *, wanted_w: int) -> list[int]:
-    """Write a promise for each member that is free at the event's time; return their powers."""
+    """Invite each member that is free at the event's time; return the most that each may promise."""
     registry, free = ctx.within("registry").state, []
     for _, member in list(ctx.state.range(Member, "member", event.organisation, event.programme_id)):
         if not registry.exists(registry_keys.home(member.party_id)):
@@ -167,7 +168,7 @@ def _invite(ctx: Context, event: GridEvent, overlapping: list[GridEvent], *, wan
     taken_w, powers = min(wanted_w or offered_w, offered_w), []
     for member in free:
         power_w = max(member.power_w * taken_w // offered_w, event.terms.least_w)
-        made = Promise(party_id=member.party_id, event=event.ref, power_w=power_w, most_w=power_w)
+        made = Promise(party_id=member.party_id, event=event.ref, power_w=0, most_w=power_w)
         ctx.state.put(promise_key(member.party_id, event.ref), made)
         powers.append(power_w)
     return powers
@@ -202,7 +203,7 @@ def cancel(ctx: Context, request: EventRef) -> None:
 
 
 def promise(ctx: Context, request: SetPromise) -> Promise:
-    """Change the calling home's promise for an event, up to its opt-in, before the gate closes.
+    """Make or change the calling home's promise for an event, up to its opt-in, before the gate closes.
 
     Raises
     ------

@@ -34,7 +34,7 @@ class ProgrammeId(Record, frozen=True, kw_only=True):
 
 
 class OptIn(Record, frozen=True, kw_only=True):
-    """The power that the calling home promises for each event that is announced from now on."""
+    """The most that the calling home may promise for each event that is announced from now on."""
 
     programme_id: Name
     power_w: PowerW
@@ -47,7 +47,7 @@ class FixBaselines(Record, frozen=True, kw_only=True):
 
 
 class Announce(Record, frozen=True, kw_only=True):
-    """A new event; `wanted_w` scales promises down to that sum, none below the least; 0 takes all."""
+    """A new event; `wanted_w` scales offers down to that sum, none below the least; 0 takes all."""
 
     programme_id: Name
     start_s: TimeS

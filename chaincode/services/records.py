@@ -67,7 +67,8 @@ class Terms(Record, frozen=True, kw_only=True):
     longest_s : the longest event
     call_s : reserve only; the longest call
     least_w : the smallest promise
-    cap_percent : a baseline is at most so much of the home's mean import; above 100, padding can pay
+    cap_percent : a baseline is at most so much of the home's mean import; it bounds what cheating can gain
+    netting : whose meters must show the relief
     """
 
     service: Service
@@ -81,7 +82,7 @@ class Terms(Record, frozen=True, kw_only=True):
     call_s: Span = HOUR_S
     least_w: Annotated[int, Meta(ge=100, le=10**6, description="power, whole watts")] = 500
     cap_percent: Annotated[int, Meta(ge=0, le=10_000)] = 100
-    netting: Netting = Netting.PROGRAMME
+    netting: Netting = Netting.COMMUNITY
 
 
 class Programme(Record, frozen=True, kw_only=True):
@@ -103,7 +104,7 @@ class Programme(Record, frozen=True, kw_only=True):
 
 
 class Member(Record, frozen=True, kw_only=True):
-    """A home's opt-in: it promises `power_w` for each event, unless it promises less or skips."""
+    """A home's opt-in: it is invited to each event, and may promise up to `power_w`."""
 
     party_id: PartyId
     programme_id: Name
@@ -155,6 +156,7 @@ class GridEvent(Record, frozen=True, kw_only=True):
     ------
     period_start_s, slot_s : the metering period that it lies in, and its slots
     baselines : those that were fixed last before it was announced
+    invited, offered_w : how many homes may promise, and the most that they may promise together
     homes, promised_w : how many homes promise anything, and how much together
     calls : those that the buyer has made; `delivery.calls_of` gives all slots in which homes deliver
     locked_nano : the buyer's money that is locked for it
@@ -174,6 +176,8 @@ class GridEvent(Record, frozen=True, kw_only=True):
     announced_s: TimeS
     baselines: Baselines
     phase: Phase = Phase.ANNOUNCED
+    invited: int = 0
+    offered_w: int = 0
     homes: int = 0
     promised_w: int = 0
     calls: list[Call] = msgspec.field(default_factory=list)
@@ -199,7 +203,7 @@ class Promise(Record, frozen=True, kw_only=True):
 
     Fields
     ------
-    power_w, most_w : how far it will stay below its baseline, and the most that it may promise
+    power_w, most_w : how far it will stay below its baseline, 0 until it says so; and the most it may
     is_skipped : the home has skipped the event, for good
     delivered_wh : for each call, up to the promise; empty if it had no baseline, and until settlement
     reading : the hash of the measured reading behind that; None if there was none

@@ -1,8 +1,9 @@
 """Baselines: what each home usually draws, from measured days before an event is known.
 
 A slot's usual energy is its lower median over the last ten like days, workdays or weekend days. The baseline
-is that, but at most the home's mean import. To raise the mean, a home must buy more on most days, around the
-clock; moving use into the hours of an event does not raise it.
+is that, but at most the home's mean import, and at most its habit: what it drew at that hour before it could
+earn by drawing more. A habit rises only as the home's whole days do, so moving use into the hours of events,
+even with a battery, does not raise a baseline.
 """
 
 from collections.abc import Container, Mapping, Sequence
@@ -10,6 +11,9 @@ from datetime import date, tzinfo
 from hashlib import sha256
 from statistics import median_low
 from typing import Final
+
+import msgspec
+from msgspec.structs import replace
 
 from chaincode.api import Record
 from chaincode.services.records import GridEvent
@@ -23,47 +27,85 @@ FEWEST_DAYS: Final = 3
 
 OLDEST_DAYS: Final = 35
 
+HABIT_DAYS: Final = 14
+"""A home's mean day is that of so many, and its first baseline with so many gives its habit."""
+
+FEW_DAYS: Final = 5
+"""Of fewer days the highest is a high draw; of more, the second highest, so that no single day sets it."""
+
 SATURDAY: Final = 5
 
 
 class Profile(Record, frozen=True, kw_only=True):
-    """A home's usual day: import less export in each slot from midnight, and the whole day's import."""
+    """A home's like days; rows are import less export in each slot from midnight.
+
+    Fields
+    ------
+    import_wh : of a usual whole day
+    high_wh : a high draw that is still ordinary; empty: the usual one
+    habit_wh : `usual_wh` of the baseline that gave the home's habit; empty: it has none yet
+    """
 
     usual_wh: list[int]
     import_wh: int
+    high_wh: list[int] = msgspec.field(default_factory=list)
+    habit_wh: list[int] = msgspec.field(default_factory=list)
 
 
 class Baseline(Record, frozen=True, kw_only=True):
-    """A home's usual days, for the home and for auditors alone; `salt` is that of its hash, hexadecimal."""
+    """A home's usual days, for the home and for auditors alone.
+
+    Fields
+    ------
+    salt : that of its hash, hexadecimal
+    day_wh, habit_day_wh : import less export of its mean day, and the same when its habit was taken
+    """
 
     salt: str
     workday: Profile
     weekend: Profile
+    day_wh: int = 0
+    habit_day_wh: int = 0
 
     @property
     def digest(self) -> str:
         """The hash that binds the utility to it."""
         profiles = (self.workday, self.weekend)
-        return reading_digest([wh for each in profiles for wh in (each.import_wh, *each.usual_wh)], self.salt)
+        numbers = [wh for each in profiles for wh in (each.import_wh, *each.usual_wh)]
+        if more := [wh for each in profiles for wh in (*each.high_wh, *each.habit_wh)]:
+            numbers += [*more, self.day_wh, self.habit_day_wh]
+        return reading_digest(numbers, self.salt)
 
-    def usual_wh(self, event: GridEvent, zone: tzinfo, slots: int) -> list[int]:
-        """Return what the home usually draws in each slot of an event's day, by the local clock."""
-        profile, slot_s = self._profile(event, zone), event.slot_s
-        times = (local_time(event.period_start_s + place * slot_s, zone) for place in range(slots))
-        return [profile.usual_wh[(each.hour * 3_600 + each.minute * 60) // slot_s] for each in times]
+    def high_wh(self, event: GridEvent, zone: tzinfo, slots: int) -> list[int]:
+        """Return the most that the home ordinarily draws in each slot of an event's day."""
+        profile = self._profile(event, zone)
+        return _by_clock(profile.high_wh or profile.usual_wh, event, zone, slots)
 
     def baseline_wh(self, event: GridEvent, zone: tzinfo, slots: int) -> list[int]:
-        """Return the same, capped by the programme's share of the home's mean import."""
-        import_wh = self._profile(event, zone).import_wh
-        cap_wh = import_wh * event.terms.cap_percent * event.slot_s // (100 * DAY_S)
-        return [min(each, cap_wh) for each in self.usual_wh(event, zone, slots)]
+        """Return the usual draw, capped by the home's habit and the programme's share of its mean import."""
+        profile = self._profile(event, zone)
+        cap_wh = profile.import_wh * event.terms.cap_percent * event.slot_s // (100 * DAY_S)
+        rise_wh = max(self.day_wh - self.habit_day_wh, 0) * event.slot_s // DAY_S
+        both = zip(profile.usual_wh, profile.habit_wh or profile.usual_wh, strict=True)
+        return _by_clock([min(usual, habit + rise_wh, cap_wh) for usual, habit in both], event, zone, slots)
 
     def _profile(self, event: GridEvent, zone: tzinfo) -> Profile:
         return self.weekend if local_time(event.start_s, zone).weekday() >= SATURDAY else self.workday
 
 
+def _by_clock(row_wh: Sequence[int], event: GridEvent, zone: tzinfo, slots: int) -> list[int]:
+    times = (local_time(event.period_start_s + place * event.slot_s, zone) for place in range(slots))
+    return [row_wh[(each.hour * 3_600 + each.minute * 60) // event.slot_s] for each in times]
+
+
 def make_baseline(
-    days: Mapping[date, Sequence[int]], *, called: Container[int], zone: tzinfo, slot_s: int, salt: str
+    days: Mapping[date, Sequence[int]],
+    *,
+    called: Container[int],
+    zone: tzinfo,
+    slot_s: int,
+    salt: str,
+    before: Baseline | None = None,
 ) -> Baseline | None:
     """Return a home's baseline; None if too few of its days are measured.
 
@@ -71,6 +113,7 @@ def make_baseline(
     ----------
     days : import less export in each slot of its measured days; those on which clocks change are left out
     called : the starts of slots in which homes were asked to deliver; these say nothing of what is usual
+    before : its last baseline, whose habit goes on
     """
     whole = sorted((day for day, row in days.items() if len(row) * slot_s == DAY_S), reverse=True)
     if len(whole) < FEWEST_DAYS:
@@ -81,17 +124,35 @@ def make_baseline(
         chosen = (like if len(like) >= FEWEST_DAYS else whole)[:LIKE_DAYS]
         return _profile({day_start_s(day, zone): days[day] for day in chosen}, called, slot_s)
 
-    return Baseline(salt=salt, workday=profile(weekend=False), weekend=profile(weekend=True))
+    recent_wh = [sum(days[day]) for day in whole[:HABIT_DAYS]]
+    made = Baseline(
+        salt=salt,
+        workday=profile(weekend=False),
+        weekend=profile(weekend=True),
+        day_wh=sum(recent_wh) // len(recent_wh),
+    )
+    if before is not None and len(before.workday.habit_wh) * slot_s == DAY_S:
+        return _with_habit(made, before.workday.habit_wh, before.weekend.habit_wh, before.habit_day_wh)
+    if len(whole) >= HABIT_DAYS:
+        return _with_habit(made, made.workday.usual_wh, made.weekend.usual_wh, made.day_wh)
+    return made
+
+
+def _with_habit(made: Baseline, workday_wh: list[int], weekend_wh: list[int], day_wh: int) -> Baseline:
+    workday, weekend = replace(made.workday, habit_wh=workday_wh), replace(made.weekend, habit_wh=weekend_wh)
+    return replace(made, workday=workday, weekend=weekend, habit_day_wh=day_wh)
 
 
 def _profile(days: Mapping[int, Sequence[int]], called: Container[int], slot_s: int) -> Profile:
     """Return the usual day; a slot that was called on every day is as the one before it."""
-    usual_wh: list[int] = []
+    usual_wh, high_wh, drawn_wh = [], [], [0]
     for place in range(DAY_S // slot_s):
         free = [row[place] for start_s, row in days.items() if start_s + place * slot_s not in called]
-        usual_wh.append(median_low(free or usual_wh[-1:] or [0]))
+        drawn_wh = sorted(free) or drawn_wh
+        usual_wh.append(median_low(drawn_wh))
+        high_wh.append(drawn_wh[-1 if len(drawn_wh) < FEW_DAYS else -2])
     imports_wh = [sum(max(each, 0) for each in row) for row in days.values()]
-    return Profile(usual_wh=usual_wh, import_wh=median_low(imports_wh))
+    return Profile(usual_wh=usual_wh, import_wh=median_low(imports_wh), high_wh=high_wh)
 
 
 def digest_of(baselines: Mapping[str, Baseline]) -> str:

@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from chaincode.accounts.records import Amount
-from chaincode.services.messages import Announce, CallReserve, OpenProgramme, OptIn
+from chaincode.services.messages import Announce, CallReserve, OpenProgramme, OptIn, SetPromise
 from chaincode.transactive.grid_records import ALL, SetGroup, StateLimits, Window
 from market.grid.operator import open_account, pay_in
 from market.replay.town import Replayed
@@ -23,11 +23,18 @@ class HomeOptIn(NamedTuple):
     power_w: int
 
 
+class HomePromise(NamedTuple):
+    """A home, by its name, promises without an agent."""
+
+    home: str
+    request: SetPromise
+
+
 class Step(NamedTuple):
     """What is done at the end of the first slot that ends at `at_s` or later, before agents plan."""
 
     at_s: int
-    action: OpenProgramme | Announce | CallReserve | HomeOptIn | SetGroup | StateLimits
+    action: OpenProgramme | Announce | CallReserve | HomeOptIn | HomePromise | SetGroup | StateLimits
 
 
 @dataclass
@@ -81,6 +88,8 @@ class GridScript:
             case HomeOptIn():
                 request = OptIn(programme_id=action.programme_id, power_w=action.power_w)
                 await market.member(action.home).submit("services:opt_in", request)
+            case HomePromise():
+                await market.member(action.home).submit("services:promise", action.request)
 
 
 def standing_limit(

@@ -6,7 +6,7 @@ takes one proof of an event.
 
 import asyncio
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from datetime import date, timedelta
 from typing import Final
 
@@ -62,11 +62,18 @@ async def serve_grid(market: Market) -> list[str]:
 
 
 async def fix_baselines(market: Market) -> None:
-    """Make each home's baseline from the days that are over, keep them, and put their hash on the ledger."""
+    """Make each home's baseline from the days that are over, keep them, and put their hash on the ledger.
+
+    Habits go on from the last baselines. They are taken anew only after five weeks without a programme, so
+    no home can pad for the next one while it earns in this one.
+    """
     now_s = int(market.clock.seconds())
     listed = list_events(market.utility, market.settings.organisation, from_s=now_s - KEPT_S)
     events = [each async for each in listed]
-    made = await asyncio.to_thread(_make_baselines, market, market.day(now_s), events)
+    last = (await read_board(market.utility, market.settings.organisation)).baselines
+    is_recent = last is not None and last.fixed_s >= now_s - OLDEST_DAYS * DAY_S
+    before = market.records.baselines(last.digest) if last and is_recent else {}
+    made = await asyncio.to_thread(_make_baselines, market, market.day(now_s), events, before)
     digest = digest_of(made)
     market.records.put_baselines(digest, made, made_s=now_s)
     await market.utility.submit("services:fix_baselines", FixBaselines(digest=digest))
@@ -74,7 +81,9 @@ async def fix_baselines(market: Market) -> None:
     market.records.forget_baselines(before_s=now_s - BASELINE_AGE_S - DAY_S, but=used)
 
 
-def _make_baselines(market: Market, today: date, events: Sequence[GridEvent]) -> dict[str, Baseline]:
+def _make_baselines(
+    market: Market, today: date, events: Sequence[GridEvent], before: Mapping[str, Baseline]
+) -> dict[str, Baseline]:
     town, settings = market.town, market.settings
     measured: dict[str, dict[date, list[int]]] = defaultdict(dict)
     for day in (today - timedelta(days=back) for back in range(1, OLDEST_DAYS + 1)):
@@ -86,7 +95,14 @@ def _make_baselines(market: Market, today: date, events: Sequence[GridEvent]) ->
     made = {}
     for home, days in measured.items():
         salt = town.secret_of(f"baseline/{home}/{today}")
-        if found := make_baseline(days, called=called, zone=settings.zone, slot_s=settings.slot_s, salt=salt):
+        if found := make_baseline(
+            days,
+            called=called,
+            zone=settings.zone,
+            slot_s=settings.slot_s,
+            salt=salt,
+            before=before.get(home),
+        ):
             made[home] = found
     return made
 

@@ -7,7 +7,7 @@ import pytest
 
 from chaincode.governance.messages import SetParameters
 from chaincode.governance.records import MarketRules
-from chaincode.services.messages import Announce
+from chaincode.services.messages import Announce, SetPromise
 from chaincode.services.records import GridEvent
 from tests.conformance.assembly import Assembly
 from tests.conformance.coverage import Exercised, Served
@@ -74,6 +74,7 @@ def begin(running, exercised):
     if buyer:
         request = Announce(programme_id="brief", start_s=exercised.metered.slot_start_s, duration_s=60)
         event = buyer.submit("services:announce", request, GridEvent).result
+        home.submit("services:promise", SetPromise(event=event.ref, power_w=event.offered_w))
         exercised.served = Served(event.ref, home.identity, home.party_id)
     unneeded = SetParameters(market=MarketRules())
     exercised.expiring = assembly.propose(unneeded, by="west", open_for_s=60)

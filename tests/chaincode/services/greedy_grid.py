@@ -65,6 +65,9 @@ class GreedyGrid:
             wanted_w=draw.choice((0, 0, 1, 3_000)),
         )
         town.tried(buyer, "services:announce", request)
+        for event in self._events(who.organisation):
+            if town.time_s < event.gate_s:
+                town.tried(who, "services:promise", SetPromise(event=event.ref, power_w=1_000))
         for event in events:
             if event.gate_s <= town.time_s < event.end_s:
                 town.tried(buyer, "services:call", CallReserve(event=event.ref, is_test=draw.random() < 0.5))

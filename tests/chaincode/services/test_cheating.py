@@ -11,6 +11,7 @@ from chaincode.api import NotFound
 from chaincode.services.errors import EventTooLate
 from chaincode.services.messages import ProgrammeId, SetPromise
 from chaincode.services.records import Netting
+from market.grid.baselines import HABIT_DAYS
 from tests.chaincode.metering.world import DAY_S, HOUR_S
 from tests.chaincode.services.test_settlement import CENT, KEPT
 from tests.chaincode.services.world import FLAT, PRICE, RESERVE, Feeder, day_with, ready
@@ -51,6 +52,35 @@ def test_without_the_cap_the_same_padding_would_pay():
 @pytest.mark.parametrize("hours", [(18, 19), range(24)])
 def test_padding_a_baseline_by_using_more_costs_more_than_it_earns(hours):
     assert twins(day_with({hour: USUAL[hour] + 1_000 for hour in hours}, USUAL)) < 0
+
+
+COVERING = day_with({18: 0, 19: 0}, [600] * 24)
+IDLE = day_with({2: 0, 3: 0}, [600] * 24)
+"""The same home, whose battery has no losses: it covers the evening, or leaves that and covers the night."""
+
+
+def gain_by_padding(padded, *, since_before=False):
+    """Return what a home has beyond its honest twin after bills and three events, in which both do alike."""
+    feeder = Feeder(2)
+    honest, cheat = feeder.homes
+    feeder.usual_days(HABIT_DAYS, {honest: COVERING, cheat: padded if since_before else COVERING})
+    feeder.programme(kept_percent=1)  # so that each Wh of padding would be paid
+    for home in feeder.homes:
+        feeder.opt_in(home, 4_000)
+    feeder.usual_days(HABIT_DAYS, {honest: COVERING, cheat: padded})
+    for _ in range(3):
+        event = feeder.announce()
+        feeder.live(dict.fromkeys(feeder.homes, day_with({18: -500, 19: -500}, COVERING)))
+        assert feeder.prove(event)[0] == 1_000 * PRICE
+    return feeder.free(cheat) - feeder.free(honest)
+
+
+def test_padding_below_the_cap_with_a_battery_gains_nothing_though_it_is_free():
+    assert gain_by_padding(IDLE) == 0
+
+
+def test_raising_a_habit_by_using_more_costs_more_than_it_earns():
+    assert gain_by_padding([600] * 24) < 0
 
 
 def test_padding_after_the_announcement_changes_nothing():
@@ -113,10 +143,71 @@ def test_shifting_load_to_a_partner_in_the_programme_earns_nothing():
     assert shift_to_partner(ready(2)) == [0, 0]
 
 
-def test_shifting_load_to_any_home_earns_nothing_where_the_community_is_netted():
-    feeder = ready(2, netting=Netting.COMMUNITY)
-    feeder.submit(feeder.homes[1], "services:opt_out", ProgrammeId(programme_id="evening"))
-    assert shift_to_partner(feeder) == [0, 0]
+@pytest.mark.parametrize(
+    ("honest_wh", "own_wh", "partner_wh"),
+    [(1_000, 0, 2_000), (-1_000, -1_000, 3_000), (0, -1_000, 2_000)],
+    ids=["load over the fence", "battery into battery", "a battery, and load over the fence"],
+)
+def test_shifting_load_to_a_partner_outside_the_programme_gains_nothing(honest_wh, own_wh, partner_wh):
+    def earned(*both_wh):
+        feeder = ready(2, power_w=max(1_000 - both_wh[0], 500))
+        feeder.submit(feeder.homes[1], "services:opt_out", ProgrammeId(programme_id="evening"))
+        event = feeder.announce()
+        feeder.live(
+            {home: day_with({18: wh, 19: wh}) for home, wh in zip(feeder.homes, both_wh, strict=True)}
+        )
+        return sum(feeder.prove(event))
+
+    assert earned(honest_wh, 1_000) == 2 * (1_000 - honest_wh) * PRICE
+    assert earned(own_wh, partner_wh) == 2 * (2_000 - own_wh - partner_wh) * PRICE <= earned(honest_wh, 1_000)
+
+
+def test_a_partner_does_not_win_back_what_the_cap_leaves_unpaid():
+    def earned(moved_wh):
+        feeder = Feeder(2)
+        home, partner = feeder.homes
+        feeder.usual_days(3, {home: USUAL})
+        feeder.programme(kept_percent=1)
+        feeder.opt_in(home, 4_000)
+        event = feeder.announce()
+        own_wh, other_wh = 1_200 - 2_000 - moved_wh, 1_000 + moved_wh  # with a battery of 2 kW
+        feeder.live(
+            {home: day_with({18: own_wh, 19: own_wh}, USUAL), partner: day_with({18: other_wh, 19: other_wh})}
+        )
+        return sum(feeder.prove(event))
+
+    assert earned(1_200) == earned(0) > 0
+
+
+def test_calm_outsiders_do_not_hide_a_partner_in_the_programme():
+    feeder = ready(4)
+    home, partner, *outsiders = feeder.homes
+    for each in outsiders:
+        feeder.submit(each, "services:opt_out", ProgrammeId(programme_id="evening"))
+    event = feeder.announce()
+    feeder.live({home: KEPT, partner: day_with({18: 3_000, 19: 3_000})} | dict.fromkeys(outsiders, [0] * 24))
+    assert feeder.prove(event) == [0] * 4
+
+
+def test_ordinary_evenings_of_neighbours_do_not_cut_honest_pay():
+    draw, feeder = Random(1), Feeder(8)
+    honest, *others = feeder.homes
+
+    def by_chance():
+        return {home: [int(wh * draw.lognormvariate(0, 0.5)) for wh in USUAL] for home in others}
+
+    for _ in range(HABIT_DAYS):
+        feeder.live(by_chance())
+    feeder.programme()
+    for home in feeder.homes[:5]:
+        feeder.opt_in(home, 2_000)
+    paid = []
+    for _ in range(10):
+        event = feeder.invite()
+        feeder.submit(honest, "services:promise", SetPromise(event=event.ref, power_w=2_000))
+        feeder.live(by_chance() | {honest: KEPT})
+        paid.append(feeder.prove(event)[0])
+    assert sum(paid) >= 0.9 * 10 * 200 * CENT
 
 
 def test_no_kilowatt_hour_is_paid_by_two_programmes():
@@ -155,21 +246,33 @@ def test_a_home_that_skips_earns_nothing_whatever_its_meter_shows():
     assert feeder.prove(event) == [0]
 
 
-def test_a_meter_cannot_tell_padding_up_to_the_mean_import_from_a_habit():
-    """A battery that covered the evening now covers the night: the baseline rises from 0 to the cap."""
-    covering = day_with({18: 0, 19: 0}, [600] * 24)
-    idle = day_with({2: 0, 3: 0}, [600] * 24)
+def test_a_meter_cannot_tell_padding_from_before_the_programme_from_a_habit_and_the_cap_bounds_it():
+    mean_import_wh = sum(IDLE) // 24
+    assert gain_by_padding(IDLE, since_before=True) == 3 * 2 * mean_import_wh * PRICE
+
+
+def test_a_meter_cannot_tell_a_partner_from_its_own_high_evenings_and_the_cap_bounds_that():
     feeder = Feeder(2)
-    feeder.usual_days(3, dict(zip(feeder.homes, (covering, idle), strict=True)))
+    home, partner = feeder.homes
+    for wh in (400, 400, 400, 2_000, 2_000):
+        feeder.live({home: USUAL, partner: day_with({18: wh, 19: wh})})
     feeder.programme()
-    for home in feeder.homes:
-        feeder.opt_in(home, 500)
+    feeder.opt_in(home, 600)
     event = feeder.announce()
-    feeder.live(dict.fromkeys(feeder.homes, covering))
-    assert feeder.prove(event) == [0, 2 * 500 * PRICE]
+    feeder.live({home: day_with({18: 0, 19: 0}, USUAL), partner: day_with({18: 1_600, 19: 1_600})})
+    assert feeder.prove(event) == [2 * (sum(USUAL) // 24) * PRICE, 0]
 
 
-def test_a_partner_outside_a_programme_that_nets_only_its_own_homes_is_not_seen():
-    feeder = ready(2)
+def test_beside_honest_homes_a_pair_bears_only_its_share_of_the_cut():
+    feeder = ready(3, power_w=1_000)
+    honest, home, partner = feeder.homes
+    feeder.submit(partner, "services:opt_out", ProgrammeId(programme_id="evening"))
+    event, nothing = feeder.announce(), day_with({18: 0, 19: 0})
+    feeder.live({honest: nothing, home: nothing, partner: day_with({18: 2_000, 19: 2_000})})
+    assert feeder.prove(event) == [1_000 * PRICE, 1_000 * PRICE, 0]  # the buyer pays for the real 2 kWh
+
+
+def test_a_programme_that_nets_only_its_own_homes_does_not_see_a_partner_outside():
+    feeder = ready(2, netting=Netting.PROGRAMME)
     feeder.submit(feeder.homes[1], "services:opt_out", ProgrammeId(programme_id="evening"))
     assert shift_to_partner(feeder) == [200 * CENT, 0]

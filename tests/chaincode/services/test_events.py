@@ -47,6 +47,20 @@ def test_an_event_locks_the_most_it_can_cost_and_its_gate_frees_what_was_skipped
     assert feeder.account(GRID).locked_nano == 3_000 * PRICE
 
 
+def test_a_home_whose_agent_is_silent_promises_nothing_and_is_neither_paid_nor_charged():
+    feeder = ready(1)
+    earlier = feeder.announce()
+    feeder.live({feeder.homes[0]: [-1_000] * 24})
+    assert feeder.prove(earlier) == [4_000 * PRICE]
+    event = feeder.invite()
+    assert (event.invited, event.offered_w, event.locked_nano) == (1, 2_000, 4_000 * PRICE)
+    feeder.advance_to(event.gate_s)
+    firm = feeder.event(event)
+    assert (firm.homes, firm.promised_w, feeder.account(GRID).locked_nano) == (0, 0, 0)
+    feeder.live()
+    assert feeder.prove(event) == [0]
+
+
 def test_reserve_locks_readiness_a_test_and_a_call():
     feeder = ready(1, RESERVE)
     assert feeder.announce(hours=4).locked_nano == 8_000 * READY + 4_000 * PRICE

@@ -21,6 +21,7 @@ from chaincode.services.messages import (
     PageOfEvents,
     PageOfPromises,
     Prove,
+    SetPromise,
 )
 from chaincode.services.records import GridEvent, Promise, Service, Terms
 from chaincode.testing import caller
@@ -66,7 +67,7 @@ class Feeder(World):
         self.submit(BANK, "accounts:mint", Amount(party_id=GRID.party_id, amount_nano=FUNDS_NANO))
         self.today_s = DELIVERY_S
         self.measured: dict[int, dict[str, Sequence[int]]] = {}
-        self.baselines = {}
+        self.baselines, self.newest = {}, {}
         for start_s in (self.today_s, self.today_s + DAY_S):
             self._open(start_s)
         self.advance_to(self.today_s)
@@ -82,9 +83,21 @@ class Feeder(World):
     def opt_in(self, home: Caller, power_w: int, name: str = "evening") -> None:
         self.submit(home, "services:opt_in", OptIn(programme_id=name, power_w=power_w))
 
-    def announce(self, name: str = "evening", hour: int = 18, hours: int = 2, **changes: int) -> GridEvent:
+    def invite(self, name: str = "evening", hour: int = 18, hours: int = 2, **changes: int) -> GridEvent:
         request = Announce(programme_id=name, start_s=self.at(hour), duration_s=hours * HOUR_S)
         return self.call(GRID, "services:announce", replace(request, **changes), GridEvent)
+
+    def announce(self, name: str = "evening", hour: int = 18, hours: int = 2, **changes: int) -> GridEvent:
+        """Announce an event, for which each home promises all that it may."""
+        event, homes = self.invite(name, hour, hours, **changes), {each.party_id: each for each in self.homes}
+        for each in self.promises(event):
+            request = SetPromise(event=event.ref, power_w=each.most_w)
+            self.submit(homes[each.party_id], "services:promise", request)
+        return self.event(event)
+
+    def promises(self, event: GridEvent) -> list[Promise]:
+        page = PageOfPromises(event=event.ref)
+        return self.evaluate(UTILITY, "services:list_promises", page, Page[Promise]).items
 
     def call_reserve(self, event: GridEvent, **fields: int) -> GridEvent:
         return self.call(GRID, "services:call", CallReserve(event=event.ref, **fields), GridEvent)
@@ -119,29 +132,29 @@ class Feeder(World):
         page = PageOfEvents(organisation="north")
         events = self.evaluate(UTILITY, "services:list_events", page, Page[GridEvent]).items
         called = {at for each in events for c in calls_of(each) for at in range(c.start_s, c.end_s, HOUR_S)}
-        made = {}
+        made, before = {}, self.newest
         for home in (each.party_id.split(".")[1] for each in self.homes):
             days = {
                 datetime.fromtimestamp(start_s, UTC).date(): rows[home]
                 for start_s, rows in self.measured.items()
                 if home in rows
             }
-            if baseline := make_baseline(days, called=called, zone=ZONE, slot_s=HOUR_S, salt=settling.SALT):
+            if baseline := make_baseline(
+                days, called=called, zone=ZONE, slot_s=HOUR_S, salt=settling.SALT, before=before.get(home)
+            ):
                 made[home] = baseline
-        self.baselines[digest_of(made)] = made
+        self.baselines[digest_of(made)] = self.newest = made
         self.submit(UTILITY, "services:fix_baselines", FixBaselines(digest=digest_of(made)))
 
     def event(self, event: GridEvent) -> GridEvent:
         return self.evaluate(GRID, "services:read_event", event.ref, GridEvent)
 
     def proof(self, event: GridEvent) -> Prove:
-        page = PageOfPromises(event=event.ref)
-        promises = self.evaluate(UTILITY, "services:list_promises", page, Page[Promise]).items
         baselines, metered = (
             self.baselines[event.baselines.digest],
             self.measured.get(event.period_start_s, {}),
         )
-        return make_proof(self.event(event), promises, baselines, metered, ZONE)
+        return make_proof(self.event(event), self.promises(event), baselines, metered, ZONE)
 
     def prove(self, event: GridEvent) -> list[int]:
         """Prove an event, and return what each home's account has gained by that."""

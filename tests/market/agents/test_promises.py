@@ -64,7 +64,7 @@ def grid_of(terms, hours, *, most_w=1_000, usual_wh=0):
         announced_s=at(0),
         baselines=Baselines(digest="0" * 64, fixed_s=at(0)),
     )
-    return Grid(event, Promise(party_id="town.ann", event=event.ref, power_w=most_w, most_w=most_w), usual_wh)
+    return Grid(event, Promise(party_id="town.ann", event=event.ref, power_w=0, most_w=most_w), usual_wh)
 
 
 @pytest.fixture

@@ -13,6 +13,7 @@ import msgspec
 import pytest
 import requests
 
+from chaincode.services.messages import SetPromise
 from chaincode.services.records import Call
 from chaincode.transactive.grid_records import DayLimits, LimitsOfDay
 from market.grid.openadr.events import Asked, Payload, read_event
@@ -179,7 +180,7 @@ async def follow_two_days(town, theirs, server):
         [problem] = await follow()
         assert late in problem
         assert await limits_wh() == [[None, 8_000, 2_500, 3_000]]
-        assert [each.promised_w for each in (await read_board(client, "town")).events] == [
+        assert [each.offered_w for each in (await read_board(client, "town")).events] == [
             4_000,
             4_000,
             3_000,
@@ -195,6 +196,10 @@ async def follow_two_days(town, theirs, server):
         assert await limits_wh() == [[None, 8_000, 8_000, None]]
         assert len((await read_board(client, "town")).events) == 2
 
+        for each in (await read_board(client, "town")).events:
+            for home in ("ann", "bob"):
+                half = SetPromise(event=each.ref, power_w=each.offered_w // 2)
+                await market.member(home).submit("services:promise", half)
         week.write_day(town, EVENT_DAY, AT1=week.KEPT, AT2=week.KEPT)
         await morning_after(market, EVENT_DAY)
         await week.end_slot(market, at(RESERVE_DAY, 16))

@@ -8,6 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from chaincode.services.messages import SetPromise
 from chaincode.services.records import EventRef
 from market.grid import operator
 from market.portal.app import create_app
@@ -30,6 +31,7 @@ async def served(town):
         await serve(market)
         ref = EventRef(organisation="town", programme_id="reserve", start_s=at(TODAY, 16))
         await operator.announce(market.utility.acting_as(town.grid_operator()), ref, 4 * HOUR_S)
+        await market.member("ann").submit("services:promise", SetPromise(event=ref, power_w=2_000))
         await market.clock.wait_until(at(TODAY, 16) + 600)
 
 
@@ -75,7 +77,7 @@ def test_staff_announce_once_and_cancel(console):
     for _ in range(2):
         assert console.staff.post("/console/grid/announce", data=form).status_code == 303
     new, *others = events_of(console)
-    assert (new["start_s"], new["promised_w"], others) == (at(TODAY, 24 + 18), 3_000, before)
+    assert (new["start_s"], new["offered_w"], others) == (at(TODAY, 24 + 18), 3_000, before)
     assert console.staff.post("/console/grid/cancel", data=form).status_code == 303
     assert events_of(console) == before
 

@@ -3,7 +3,7 @@ import msgspec
 import pytest
 
 from chaincode.accounts.records import Amount, Party
-from chaincode.services.messages import Announce, FixBaselines, OpenProgramme
+from chaincode.services.messages import Announce, FixBaselines, OpenProgramme, SetPromise
 from chaincode.services.records import Service, Terms
 from market.agents import pairing
 from market.agents.pledges import Pledge, Verdict
@@ -47,9 +47,16 @@ def announce(portal):
     portal.records.put_baselines(digest_of(BASELINES), BASELINES, made_s=0)
     submit(town.member("utility"), "services:fix_baselines", FixBaselines(digest=digest_of(BASELINES)))
     start_s = town.settings.calendar.place(int(portal.now_s()))[0] + 18 * HOUR_S
-    return lambda: submit(
-        grid, "services:announce", Announce(programme_id="evening", start_s=start_s, duration_s=2 * HOUR_S)
-    )
+
+    def announce():
+        submit(
+            grid,
+            "services:announce",
+            Announce(programme_id="evening", start_s=start_s, duration_s=2 * HOUR_S),
+        )
+
+    announce.submit = submit
+    return announce
 
 
 def test_a_family_opts_in_sees_why_skips_an_event_and_leaves(portal, sign_in, announce):
@@ -59,9 +66,19 @@ def test_a_family_opts_in_sees_why_skips_an_event_and_leaves(portal, sign_in, an
     assert sign_in("", Role.STAFF).post(PAGE, data=JOIN).status_code == 403
     assert "You take part with up to 1.5" in family.post(PAGE, data=JOIN, follow_redirects=True).text
     announce()
+    assert "promises nothing. Your agent has not weighed it" in family.get(PAGE).text
     [told] = family.get(f"{PAGE}.json").json["pledges"]
-    weighed = {"verdict": Verdict.ALL, "weighed_w": 1_500, "earns_nano": 15 * 10**8, "hold_wh": 3_200}
+    weighed = {
+        "power_w": 1_500,
+        "verdict": Verdict.ALL,
+        "weighed_w": 1_500,
+        "earns_nano": 15 * 10**8,
+        "hold_wh": 3_200,
+    }
     pledge = msgspec.convert(told | weighed, Pledge)
+    announce.submit(
+        portal.town.agent(HOME), "services:promise", SetPromise(event=pledge.event.ref, power_w=1_500)
+    )
     portal.records.put_plans(
         {HOME: Plan(from_s=int(portal.now_s()), net_wh=[], stored_wh=[], pledges=[pledge])}
     )

@@ -14,14 +14,14 @@ import pytest
 from msgspec.structs import replace
 
 from chaincode.accounts.records import Account, Party
-from chaincode.services.messages import Announce, CallReserve, OpenProgramme
+from chaincode.services.messages import Announce, CallReserve, OpenProgramme, SetPromise
 from chaincode.services.records import EventRef, Service, Terms
 from chaincode.transactive.grid_records import StateLimits, Window
 from market.agents.household import HomeBattery
 from market.agents.store import Source
 from market.grid.operator import list_events, list_promises
 from market.homes.community_solver import compile_solvers
-from market.replay.grid import GridScript, HomeOptIn, Step
+from market.replay.grid import GridScript, HomeOptIn, HomePromise, Step
 from market.replay.network import network_of, running_network
 from market.replay.own_agents import move_home
 from market.replay.run import replay
@@ -58,7 +58,8 @@ UNUSUAL_KWH = {
     (BY_HAND, at(4, 18)): 0.2,  # delivers a part on Thursday, all on Friday, and nothing on Saturday
     (BY_HAND, at(4, 19)): 0.7,
     (BY_HAND, at(5, 19)): 0.05,
-    (OUTSIDER, at(5, 19)): 0.0,  # has not opted in
+    (OUTSIDER, at(4, 19)): 1.5,  # has not opted in, and takes back some too
+    (OUTSIDER, at(5, 19)): 0.0,
 }
 
 
@@ -101,11 +102,12 @@ def script(*, calls_ahead_h):
     steps.append(Step(at(-1, 10), StateLimits(organisation="town", group="all", windows=[window])))
     for home in HOMES[:-1]:
         steps += [Step(at(0, 0), HomeOptIn(home, name, 500 if home == BY_HAND else 2_000)) for name in terms]
-    for programme_id, day, hours, _ in EVENTS:
+    for number, (programme_id, day, hours, _) in enumerate(EVENTS):
         announced = Announce(
             programme_id=programme_id, start_s=at(day, hours.start), duration_s=len(hours) * HOUR_S
         )
-        steps.append(Step(at(day - 1, 21), announced))
+        by_hand = HomePromise(BY_HAND, SetPromise(event=ref(number), power_w=500))
+        steps += [Step(at(day - 1, 21), announced), Step(at(day - 1, 21), by_hand)]
     steps.append(Step(at(4, 7), ref(0)))
     for number in (1, 2):
         _, day, _, called = EVENTS[number]
@@ -131,18 +133,21 @@ def reckon(meters, promised_w, fixed_s):
         like = [each for each in days if is_weekend[each] == is_weekend[day]]
         days = like if len(like) >= 3 else days
         assert len(days) >= 3
-        delivered, relief = {}, 0
-        for home, power_w in promises.items():
-            meter = meters[home]
+        delivered, lower = {}, {}
+        for home, meter in meters.items():  # no home has a habit yet: that takes 14 days
             mean_import = lower_median([sum(wh for wh in meter[each] if wh > 0) for each in days]) // 24
-            below = 0
+            below = below_baseline = below_high = 0
             for hour in hours:
-                usual = lower_median([meter[each][hour] for each in days if (each, hour) not in called])
+                drawn = sorted(meter[each][hour] for each in days if (each, hour) not in called)
+                usual, high = lower_median(drawn), drawn[-2] if len(drawn) >= 5 else drawn[-1]
                 before = [meter[day][hours.start - 1]] if programme == "reserve" else []
                 below += min(usual, mean_import, *before) - meter[day][hour]
-                relief += usual - meter[day][hour]
-            delivered[home] = min(max(below, 0), power_w * len(hours))
+                below_baseline += min(usual, mean_import) - meter[day][hour]
+                below_high += high - meter[day][hour]
+            delivered[home] = min(max(below, 0), promises.get(home, 0) * len(hours))
+            lower[home] = below_baseline if delivered[home] else below_high
         total, money = sum(delivered.values()), {}
+        relief = min(sum(lower.values()), sum(lower[home] for home in promises))
         for home, power_w in promises.items():
             missing = power_w * len(hours) - delivered[home]
             is_kept = 5 * missing <= power_w * len(hours)
@@ -181,7 +186,7 @@ def open_week(folder, *, network_speed=None):
     for home in (HOSTED, AT_HOME, SKIPS):
         records.change_household(home, battery=HomeBattery(capacity_kwh=13, power_kw=5))
     move_home(town, records, AT_HOME)
-    silent = town.agent(BY_HAND).key.public_key.spki.hex()  # its agent never runs, so its opt-in stands
+    silent = town.agent(BY_HAND).key.public_key.spki.hex()  # its agent never runs; the family promises
     records.put_households([replace(records.household(BY_HAND), own_agent=silent)])
     records.close()
     return replayed

@@ -11,16 +11,17 @@ from msgspec.structs import replace
 
 from chaincode.accounts.records import Account, Party
 from chaincode.api.records import decode
-from chaincode.services.messages import Announce, CallReserve, OpenProgramme
+from chaincode.services.messages import Announce, CallReserve, FixBaselines, OpenProgramme, SetPromise
 from chaincode.services.records import EventRef, Phase
 from market.agents.household import Household
 from market.billing.collection import Collection, record_received
 from market.billing.proof import check_proof
-from market.grid.operator import read_event
-from market.replay.grid import GridScript, HomeOptIn, Step
+from market.grid.baselines import digest_of
+from market.grid.operator import read_board, read_event
+from market.replay.grid import GridScript, HomeOptIn, HomePromise, Step
 from market.service.agenda import Incomplete
 from market.service.clock import ReplayClock
-from market.service.grid_services import audit_event, baselines_of, keep_baselines, serve_grid
+from market.service.grid_services import audit_event, baselines_of, fix_baselines, keep_baselines, serve_grid
 from market.service.ledger import running_ledger
 from market.service.proofs import latest_invoice, prove_bills
 from market.service.views import keeping_views, open_views
@@ -48,6 +49,11 @@ STEPS = [
     *(Step(at(EVENT_DAY, 9), HomeOptIn(h, p, 2_000)) for h in ("ann", "bob") for p in ("evening", "reserve")),
     Step(at(EVENT_DAY, 10), Announce(programme_id="evening", start_s=EVENT.start_s, duration_s=2 * HOUR_S)),
     Step(at(EVENT_DAY, 10), Announce(programme_id="reserve", start_s=WINDOW.start_s, duration_s=4 * HOUR_S)),
+    *(
+        Step(at(EVENT_DAY, 10), HomePromise(home, SetPromise(event=ref, power_w=2_000)))
+        for home in ("ann", "bob")
+        for ref in (EVENT, WINDOW)
+    ),
     Step(at(RESERVE_DAY, 16), CallReserve(event=WINDOW, start_s=at(RESERVE_DAY, 17))),
 ]
 
@@ -167,6 +173,25 @@ async def test_earnings_are_the_same_on_ledger_read_model_invoice_table_bank_fil
     proof = replace(proof, invoice=latest_invoice(town, "bob", FIRST))
     verdict = check_proof(proof, proof.state.lineage.genesis_hash)
     assert (verdict.wrong, verdict.invoice_cents) == ([], bob.invoice.total_cents)
+
+
+@pytest.mark.long
+async def test_a_habit_goes_on_from_the_last_baselines(tmp_path):
+    town = small_town(tmp_path / "town")
+    async with opened(town) as market:
+        await announce(market)
+
+        async def newest():
+            return market.records.baselines((await read_board(market.utility, "town")).baselines.digest)
+
+        made = (await newest())["ann"]
+        profile = replace(made.workday, habit_wh=[100] * 24)
+        known = {"ann": replace(made, workday=profile, weekend=profile, habit_day_wh=12_000)}
+        market.records.put_baselines(digest_of(known), known, made_s=at(EVENT_DAY, 10))
+        await market.utility.submit("services:fix_baselines", FixBaselines(digest=digest_of(known)))
+        await fix_baselines(market)
+        habits = {home: each.workday.habit_wh for home, each in (await newest()).items()}
+        assert habits == {"ann": [100] * 24, "bob": []}
 
 
 @pytest.mark.long
