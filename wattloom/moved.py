@@ -15,6 +15,7 @@ MOVED: dict[str, str] = {
     "market.portal.commands": "market.commands.portal",
     "market.portal.example": "market.commands.example",
     "market.service.commands": "market.commands.town",
+    "market.service.home_commands:homes": "market.commands.customers",
     # Offered by a6a5cb2, where all packages stood below `wattloom`
     "wattloom.chaincode": "chaincode",
     "wattloom.identity": "identity",

@@ -147,7 +147,7 @@ class Customers(Record, frozen=True, kw_only=True):
     """A utility and its homes, by the names that they have in readings."""
 
     utility: Utility
-    homes: dict[str, Customer]
+    homes: dict[str, Customer] = {}  # noqa: RUF012 - msgspec copies it
 
 
 def read_customers(file: Path) -> Customers:

@@ -152,7 +152,7 @@ def invite(
     elif household.wants_erasure:
         fail(f"{home}: has asked for erasure; add the home under a new name")
     code = accounts.invite(becomes, home, now_s=int(time.time()), account=lost)
-    typer.echo(f"{(url or _last_url(town)).rstrip('/')}/welcome/{code}")
+    typer.echo(f"{(url or last_url(town)).rstrip('/')}/welcome/{code}")
 
 
 def demo(
@@ -236,7 +236,8 @@ def portal_beside(
             pages.join()  # before the folder goes, in which a late page would make new files
 
 
-def _last_url(town: Town) -> str:
+def last_url(town: Town) -> str:
+    """Return where the portal was served last; warn if it never was."""
     try:
         return (town.path / LAST_URL).read_text(encoding="utf-8").strip()
     except FileNotFoundError:

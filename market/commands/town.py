@@ -12,6 +12,7 @@ import typer
 
 from market.agents.household import HomeBattery, Household
 from market.commands import backup as backup_commands
+from market.commands import customers as customer_commands
 from market.commands import portal as portal_commands
 from market.commands import practice as practice_commands
 from market.commands.moves import change_meter, move
@@ -21,7 +22,7 @@ from market.local_time import time_zone as zone_named
 from market.replay.commands import replay
 from market.replay.practice import PRACTICE
 from market.replay.town import EXAMPLE_TARIFF, assume_tariff
-from market.service.home_commands import change_home, homes, readings, require_connection
+from market.service.home_commands import change_home, readings, require_connection
 from market.service.membership import membership, remote_membership
 from market.service.settings import TEMPLATE
 from market.service.status_commands import bills, status
@@ -40,12 +41,16 @@ app = Commands(
     panels={
         "Try it (simulations only)": ("demo", "replay", "practice", "advance"),
         "Run a real market": ("init", "serve", "portal", "status", "readings", "bills", "proof"),
-        "Homes and people": ("add-home", "change-home", "move", "change-meter", "homes", "invite"),
+        "Homes and people": (
+            *("homes", "customer", "import-homes", "export-homes", "add-home", "change-home"),
+            *("move", "change-meter", "invite", "invite-homes"),
+        ),
         "Backups and keys": ("backup", "verify-backup", "restore", "resume-invoices", "renew-keys"),
     },
 )
 
 portal_commands.add_to(app)
+customer_commands.add_to(app)
 practice_commands.add_to(app)
 backup_commands.add_to(app)
 
@@ -131,6 +136,7 @@ def init(
         elif stated.spot.token_file:
             typer.echo(f"{folder / stated.spot.token_file}: put the token for the spot prices here")
     typer.echo(f"add homes:  wattloom market add-home {folder} NAME --meter NAME-IN-METER-FILES")
+    typer.echo(f"or many:    wattloom market import-homes {folder} FILE")
     typer.echo(f"then start: wattloom market serve {folder}")
 
 
@@ -197,7 +203,6 @@ def add_home(
         )
 
 
-app.command("homes")(homes)
 app.command("change-home")(change_home)
 app.command("move")(move)
 app.command("change-meter")(change_meter)

@@ -1,11 +1,10 @@
-"""`wattloom market homes`, `change-home` and `readings`: homes leave, and files of their meters come."""
+"""`wattloom market change-home` and `readings`: homes leave, and files of their meters come."""
 
 import json
 from datetime import date, datetime, timedelta
 from pathlib import Path
 from typing import Annotated, Any, Final
 
-import msgspec
 import typer
 
 from market.data.layouts import described_in
@@ -22,18 +21,6 @@ Folder = Annotated[Path, typer.Argument(help="Folder of the market, such as town
 
 NAMED: Final = 5
 """Meters in one line of the table; JSON has all."""
-
-
-def homes(folder: Folder, as_json: AsJson = False) -> None:
-    """List the homes, their meter IDs, and their first and last days."""
-    records = Town(folder).records()
-    found = records.households()
-    records.close()
-    if as_json:
-        typer.echo(json.dumps(msgspec.to_builtins(found), indent=2))
-        return
-    rows = [(each.home, "/".join(each.meters), each.since or "", each.until or "") for each in found]
-    show_table(("home", "meter", "since", "until"), rows)
 
 
 def change_home(

@@ -186,6 +186,15 @@ _READINGS: Final = select(readings).where(
     _within(readings.c.day_start_s), readings.c.source == bindparam("source")
 )
 _HOME_READINGS: Final = _READINGS.where(readings.c.home == bindparam("home"))
+_LAST_READ: Final = select(  # one look into the index for each home; `max` by group would read all of it
+    households.c.home,
+    select(readings.c.day_start_s)
+    .where(readings.c.home == households.c.home, readings.c.source == Source.METER.value)
+    .order_by(readings.c.day_start_s.desc())
+    .limit(1)
+    .scalar_subquery()
+    .label("day_start_s"),
+)
 _STATEMENTS: Final = (
     select(statements).where(_within(statements.c.slot_start_s)).order_by(*statements.primary_key)
 )
@@ -323,6 +332,11 @@ class Records:
         for row in self._database.rows(asked, first_s=first_s, end_s=end_s, source=source.value, home=home):
             found.setdefault(row.day_start_s, {})[row.home] = msgspec.json.decode(row.reading, type=Reading)
         return found
+
+    def last_read_days(self) -> dict[str, int]:
+        """Return, by home, when the last day begins of which its meter's files have told."""
+        rows = self._database.rows(_LAST_READ)
+        return {row.home: row.day_start_s for row in rows if row.day_start_s is not None}
 
     def put_readings(self, day_start_s: int, found: Mapping[str, Reading], *, source: Source) -> None:
         """Keep what homes have used on a day, in the place of what was known before."""

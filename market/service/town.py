@@ -4,6 +4,7 @@ import fcntl
 import hashlib
 import hmac
 import secrets
+import shutil
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import closing
 from datetime import date
@@ -322,14 +323,24 @@ class Town:
 
         A stop between keys and record leaves a home's keys, which the next attempt uses.
         """
+        if name == GRID_OPERATOR:  # its key is made at first use
+            return False
         return not (self.keys / name).exists() or (self.keys / name / "agent.key").exists()
 
     def _make_keys(self, names: Sequence[str], *, now_s: int) -> None:
-        authority = Authority.load(self.keys / "ca")
-        for name in names:
-            own = authority.issue_client(name, role="home", not_before_s=now_s - BACKDATE_S, days=KEY_DAYS)
-            own.save(self.keys / name)
-            SigningKey.generate().save(self.keys / name / "agent.key")
+        """Give homes their keys. A folder gets its name once it is whole, so no stop leaves half of one."""
+        authority, draft = Authority.load(self.keys / "ca"), self.keys / "home.new"
+        with files.lock(self.path / "keys.lock", wait=True):
+            shutil.rmtree(draft, ignore_errors=True)
+            for name in (each for each in names if not (self.keys / each).exists()):
+                own = authority.issue_client(
+                    name, role="home", not_before_s=now_s - BACKDATE_S, days=KEY_DAYS
+                )
+                own.save(draft)
+                SigningKey.generate().save(draft / "agent.key")
+                files.sync_folder(draft)
+                draft.rename(self.keys / name)
+            files.sync_folder(self.keys)
 
     def change_home(
         self, records: Records, name: str, *, until: date | None, meter: str | None, today: date

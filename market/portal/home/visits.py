@@ -1,5 +1,6 @@
 """Visits: a home sees when staff or an auditor opened its pages."""
 
+from collections.abc import Iterable
 from typing import Final
 
 import msgspec
@@ -66,9 +67,15 @@ def part_name(part: str) -> str:
 
 def note_visit(home: str, part: str) -> None:
     """Log that who asks has opened something of a home."""
+    note_visits([home], part)
+
+
+def note_visits(homes: Iterable[str], part: str) -> None:
+    """Log the same of many homes at once."""
     portal, account = the_portal(), the_account()
+    at_s, role = int(portal.now_s()), account.role.value
     portal.accounts.visits.note(
-        Visit(home=home, at_s=int(portal.now_s()), visitor=account.name, role=account.role.value, part=part)
+        *(Visit(home=home, at_s=at_s, visitor=account.name, role=role, part=part) for home in homes)
     )
 
 

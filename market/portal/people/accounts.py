@@ -11,7 +11,7 @@ from enum import StrEnum
 from typing import Final
 
 import msgspec
-from sqlalchemy import ColumnElement, RowMapping, Table, bindparam, delete, insert, select, update
+from sqlalchemy import ColumnElement, Connection, RowMapping, Table, bindparam, delete, insert, select, update
 from werkzeug.security import check_password_hash, generate_password_hash
 
 from market.portal.database import LONGEST_NAME, MIGRATIONS, accounts, invitations, metadata
@@ -95,18 +95,38 @@ class Accounts:
 
         With `account` it lets its owner in again, who has lost password or phone.
         """
-        code = secrets.token_urlsafe(16)
-        row = {
-            "digest": _digest(code),
-            "role": role.value,
-            "home": home,
-            "until_s": now_s + INVITED_S,
-            "account": account,
-        }
         with self._database.writing() as connection:
-            connection.execute(delete(invitations).where(invitations.c.until_s <= now_s))
-            connection.execute(insert(invitations), row)
-        return code
+            first = _FOR_A_HOME & invitations.c.home.not_in(_HOMES_WITH_ACCOUNTS)  # tells who was invited
+            connection.execute(delete(invitations).where(invitations.c.until_s <= now_s, ~first))
+            return _invite(connection, Invitation(role=role, home=home, account=account), now_s)
+
+    def invite_once(self, home: str, *, now_s: int, again_before_s: int = 0) -> str | None:
+        """Return a code for a home's first account; None if it has one, or was invited.
+
+        Invitations from before `again_before_s` do not count, and end.
+        """
+        own = _FOR_A_HOME & (invitations.c.home == home)
+        recent = select(invitations).where(own, invitations.c.until_s >= again_before_s + INVITED_S)
+        with self._database.writing() as connection:
+            for asked in (_HOMES_WITH_ACCOUNTS.where(accounts.c.home == home), recent):
+                if connection.execute(asked).first():
+                    return None
+            connection.execute(delete(invitations).where(own))
+            return _invite(connection, Invitation(role=Role.HOME, home=home), now_s)
+
+    def withdraw_invitation(self, code: str) -> None:
+        """Forget an invitation that has reached nobody."""
+        with self._database.writing() as connection:
+            connection.execute(delete(invitations).where(invitations.c.digest == _digest(code)))
+
+    def invited_homes(self) -> dict[str, int]:
+        """Return when homes got their last invitation that is unused, Unix seconds."""
+        rows = self._database.rows(select(invitations).where(_FOR_A_HOME).order_by(invitations.c.until_s))
+        return {row.home: row.until_s - INVITED_S for row in rows}
+
+    def homes_with_accounts(self) -> set[str]:
+        """Return the homes for which somebody may sign in and change things."""
+        return {row.home for row in self._database.rows(_HOMES_WITH_ACCOUNTS)}
 
     def invitation(self, code: str, *, now_s: int) -> Invitation | None:
         """Return what a code is for; None if there is no such code, or it was used or is too old."""
@@ -235,6 +255,15 @@ class Accounts:
 
 _ACCOUNT: Final = select(accounts).where(accounts.c.name == bindparam("name"))
 _NOBODY: Final = generate_password_hash(secrets.token_hex())
+_HOMES_WITH_ACCOUNTS: Final = select(accounts.c.home).where(accounts.c.role == Role.HOME.value)
+_FOR_A_HOME: Final = (invitations.c.role == Role.HOME.value) & (invitations.c.account == "")
+
+
+def _invite(connection: Connection, invitation: Invitation, now_s: int) -> str:
+    code = secrets.token_urlsafe(16)
+    row = msgspec.to_builtins(invitation) | {"digest": _digest(code), "until_s": now_s + INVITED_S}
+    connection.execute(insert(invitations), row)
+    return code
 
 
 def _rows_of_home(home: str) -> list[tuple[Table, ColumnElement[bool]]]:

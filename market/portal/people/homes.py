@@ -1,4 +1,4 @@
-"""Homes: people of the utility choose whose pages they look at; they change nothing there."""
+"""Homes: people of the utility search them, and choose whose pages they look at."""
 
 from datetime import date
 from typing import Final
@@ -8,21 +8,31 @@ from flask import Blueprint, Response, abort, redirect, request, url_for
 from flask.typing import ResponseReturnValue
 
 from market.agents.consent import Purpose
-from market.agents.household import Household
 from market.portal.answers import Answer, show
 from market.portal.console import exports
-from market.portal.context import the_portal
+from market.portal.context import the_account, the_portal
 from market.portal.people.access import guests_too, look_at, require_office
+from market.portal.people.accounts import Role
 from market.portal.people.visits import Visit
+from market.service.office.homes import FoundHome, HomeState, find_homes
 
 bp = Blueprint("homes", __name__)
 bp.before_request(require_office)
 
 SHOWN_VISITS: Final = 20
+PAGE_SIZE: Final = 50
 
 
 class ListedHome(msgspec.Struct, frozen=True, kw_only=True):
-    """A home as its utility has registered it; `consents`: its people may open more than its bills."""
+    """A home as its utility has registered it.
+
+    Fields
+    ------
+    consents : people of the utility may open more than its bills
+    name, address : of its customer; empty for auditors
+    last_reading : the last day of which its meter's files have told
+    open_cents : what its invoices still ask for, negative if it is owed; None if they cannot be read
+    """
 
     home: str
     meter: str
@@ -30,29 +40,57 @@ class ListedHome(msgspec.Struct, frozen=True, kw_only=True):
     until: date | None
     is_hosted: bool
     consents: bool
+    feed_in_meter: str
+    name: str
+    address: tuple[str, ...]
+    state: HomeState
+    last_reading: date | None
+    open_cents: int | None
 
 
 class HomesPage(msgspec.Struct, frozen=True, kw_only=True):
-    """The names of homes and of their meters, more about each, and the last visits to any home."""
+    """The names of homes and of their meters, more about each, and the last visits to any home.
+
+    Fields
+    ------
+    found : how many homes fit the search, on all pages
+    problems : why some columns are empty
+    """
 
     homes: list[tuple[str, str]]
     listed: list[ListedHome]
     visits: list[Visit]
+    found: int
+    page: int
+    pages: int
+    problems: list[str]
 
 
 @bp.get("/homes", endpoint="show")
 @bp.get("/homes.json", endpoint="as_json")
 def homes() -> Answer[HomesPage]:
-    """List all homes, or those whose name or meter ID holds `q`."""
-    portal, wanted = the_portal(), request.args.get("q", "").strip().casefold()
-    found = [
-        each
-        for each in portal.records.households()
-        if any(wanted in name.casefold() for name in (each.home, *each.meters))
-    ]
+    """List the homes with the words of `q` in name, address or meter ID, of one `state` or `page`."""
+    portal, asked = the_portal(), request.args
+    found = find_homes(
+        portal.town,
+        portal.records,
+        today=portal.local(int(portal.now_s())).date(),
+        search=asked.get("q", "")[:200],
+        state=asked.get("state", type=HomeState),
+        with_people=the_account().role is Role.STAFF,
+    )
+    is_paged = "page" in asked or not request.path.endswith(".json")
+    size = PAGE_SIZE if is_paged else len(found.homes) + 1
+    pages = max(-(-len(found.homes) // size), 1)
+    page = min(max(asked.get("page", 1, type=int), 1), pages)
+    listed = list(map(_listed, found.homes[(page - 1) * size : page * size]))
     figures = HomesPage(
-        homes=[(each.home, each.meter) for each in found],
-        listed=list(map(_listed, found)),
+        homes=[(each.home, each.meter) for each in listed],
+        listed=listed,
+        found=len(found.homes),
+        page=page,
+        pages=pages,
+        problems=found.problems,
         visits=portal.accounts.visits.newest(most=SHOWN_VISITS),
     )
     return show("homes.html", figures)
@@ -77,7 +115,8 @@ def choose() -> ResponseReturnValue:
     return redirect(url_for("today.show" if household.allows(Purpose.SUPPORT) else "money.show"), code=303)
 
 
-def _listed(home: Household) -> ListedHome:
+def _listed(found: FoundHome) -> ListedHome:
+    home = found.household
     return ListedHome(
         home=home.home,
         meter=home.meter,
@@ -85,4 +124,10 @@ def _listed(home: Household) -> ListedHome:
         until=home.until,
         is_hosted=home.is_hosted,
         consents=home.allows(Purpose.SUPPORT),
+        feed_in_meter=home.feed_in_meter,
+        name=found.name,
+        address=found.address,
+        state=found.state,
+        last_reading=found.last_reading,
+        open_cents=found.open_cents,
     )

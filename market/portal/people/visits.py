@@ -14,7 +14,7 @@ TOGETHER_S: Final = 900
 
 
 class Visit(msgspec.Struct, frozen=True, kw_only=True):
-    """A visit to a part of a home's pages: today, market, money, home, data, or ledger."""
+    """A visit to a part of a home's pages: today, market, money, home, data, ledger, or customer."""
 
     home: str
     at_s: int
@@ -33,16 +33,17 @@ class Visits:
     def __init__(self, database: databases.Database) -> None:
         self._database = database
 
-    def note(self, visit: Visit) -> None:
-        """Keep a visit, and forget those of over a year ago."""
-        row = msgspec.structs.asdict(visit) | {"quarter_s": visit.at_s - visit.at_s % TOGETHER_S}
-        key = {name: row[name] for name in _KEY}
-        if self._database.rows(_KNOWN, **key):
+    def note(self, *made: Visit) -> None:
+        """Keep visits, and forget those of over a year ago."""
+        rows = [
+            msgspec.structs.asdict(each) | {"quarter_s": each.at_s - each.at_s % TOGETHER_S} for each in made
+        ]
+        if all(self._database.rows(_KNOWN, **row) for row in rows):
             return
         with self._database.writing() as connection:
-            connection.execute(delete(visits).where(visits.c.at_s < visit.at_s - KEPT_S))
-            if connection.execute(_KNOWN, key).first() is None:
-                connection.execute(insert(visits), row)
+            connection.execute(delete(visits).where(visits.c.at_s < made[0].at_s - KEPT_S))
+            if new := [row for row in rows if connection.execute(_KNOWN, row).first() is None]:
+                connection.execute(insert(visits), new)
 
     def newest(self, *, home: str | None = None, most: int | None = None) -> list[Visit]:
         """Return the visits to a home, or to all homes, the last first."""

@@ -26,8 +26,8 @@ def test_figures_are_as_described(sign_in, portal):
     for path, operations in description["paths"].items():
         if "{height}" in path:  # needs a ledger: see test_console.py
             continue
-        asked = staff if path.startswith(("/homes", "/console")) else home
-        answer = asked.get(path.format(day=day, month=f"{day:%Y-%m}"))
+        asked = staff if path.startswith(("/homes", "/console", "/office")) else home
+        answer = asked.get(path.format(day=day, month=f"{day:%Y-%m}", name="home0001"))
         assert answer.status_code == 200, path
         [content] = operations["get"]["responses"]["200"]["content"].values()
         Draft202012Validator({**content["schema"], "components": description["components"]}).validate(

@@ -5,17 +5,20 @@ from babel.messages.extract import extract_from_dir
 
 import market.at_home.page
 import market.portal
+import market.service.office
 from market.at_home.balance_link import Following
 from market.portal.language import LOCALES, catalogue
 from market.transactive.participant import Standing
 
-WORDS = {"gettext": None, "_": None, "AccountError": None}
+WORDS = {"gettext": None, "_": None, "AccountError": None, "Slip": None}
 VALUE = r"%\(\w+\)s"
 READERS = [("**.py", "python"), ("**.html", "jinja2")]
 
 
 def test_every_sentence_has_a_translation_and_no_translation_is_left_over():
-    folders = [Path(each.__file__).parent for each in (market.portal, market.at_home.page)]
+    folders = [
+        Path(each.__file__).parent for each in (market.portal, market.at_home.page, market.service.office)
+    ]
     sentences = {found[2] for each in folders for found in extract_from_dir(each, READERS, keywords=WORDS)}
     sentences |= {each.sentence for each in (*Standing, *Following)}
     assert len(sentences) > 50

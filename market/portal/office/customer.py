@@ -1,0 +1,121 @@
+"""A customer's page: name, address, bank and mandate, with the home's meters, invoices and account."""
+
+from datetime import date
+
+import msgspec
+from flask import Blueprint, Response, abort, current_app, redirect, render_template, request, url_for
+from flask.typing import ResponseReturnValue
+
+from market.agents.household import FormerMeter, Household
+from market.billing.bank.items import OpenItem, open_items
+from market.billing.customers import Customer
+from market.local_time import local_time
+from market.portal.answers import Answer, show
+from market.portal.context import the_portal
+from market.portal.home.visits import CUSTOMER, note_visit
+from market.portal.office.importing import preview_or_apply, status_of
+from market.portal.people.access import require_staff
+from market.service.office.customer_cells import cells_of
+from market.service.office.customers import customer_of
+from market.service.office.homes import HomeState, state_of
+from market.service.office.importing import one_row
+
+bp = Blueprint("customer", __name__)
+bp.before_request(require_staff)
+
+
+class CustomerPage(msgspec.Struct, frozen=True, kw_only=True):
+    """A home as its utility keeps it; of its devices nothing, because they need its consent.
+
+    Fields
+    ------
+    customer : None until somebody has entered one
+    last_reading : the last day of which its meter's files have told
+    invited_on : when it was last invited to the portal, unless that invitation has been used
+    """
+
+    home: str
+    customer: Customer | None
+    state: HomeState
+    since: date | None
+    until: date | None
+    meter: str
+    feed_in_meter: str
+    former_meters: tuple[FormerMeter, ...]
+    connection_kw: float
+    last_reading: date | None
+    invoices: list[OpenItem]
+    open_cents: int
+    has_account: bool
+    invited_on: date | None
+
+
+@bp.get("/office/homes/<name>", endpoint="show")
+@bp.get("/office/homes/<name>.json", endpoint="as_json")
+def customer(name: str) -> Answer[CustomerPage]:
+    """Show a home's customer; the home sees this as a visit."""
+    figures = _figures(_opened(name))
+    return show("customer.html", figures, cells=_form_of(figures.customer), pages=current_app.view_functions)
+
+
+@bp.post("/office/homes/<name>")
+def change(name: str) -> ResponseReturnValue:
+    """Show what the form changes; with the digest of that preview, change it."""
+    household = _opened(name)
+    cells = {column: request.form[column] for column in cells_of(None) if column in request.form}
+    if "address" in cells:  # the line break keeps a line with a comma whole
+        cells["address"] = cells["address"].replace("\r\n", "\n").strip() + "\n"
+    result = preview_or_apply(one_row(name, cells))
+    if result.is_applied or result.unchanged:
+        return redirect(url_for(".show", name=name, saved=int(bool(result.changed))), code=303)
+    figures = _figures(household)
+    typed = _form_of(figures.customer) | cells
+    page = render_template("customer_change.html", figures=figures, result=result, cells=typed)
+    return page, status_of(result)
+
+
+@bp.get("/office/homes/<name>/invoice/<int:number>.pdf")
+def invoice(name: str, number: int) -> Response:
+    """Return one of the home's invoices."""
+    file = next(
+        (the_portal().town.path / "invoices").glob(f"????-??/{_opened(name).home}-{number}.pdf"), None
+    )
+    return abort(404) if file is None else Response(file.read_bytes(), mimetype="application/pdf")
+
+
+def _opened(name: str) -> Household:
+    """Return a home, once the visit is logged."""
+    household = the_portal().records.household(name) if name.isprintable() else None
+    if household is None:
+        abort(404)
+    note_visit(household.home, CUSTOMER)
+    return household
+
+
+def _form_of(customer: Customer | None) -> dict[str, str]:
+    return cells_of(customer) | {"address": "\n".join(customer.address if customer else ())}
+
+
+def _figures(home: Household) -> CustomerPage:
+    portal, name = the_portal(), home.home
+    invoices = open_items(portal.town.path / "invoices", name)
+
+    def day_of(at_s: int | None) -> date | None:
+        return None if at_s is None else local_time(at_s, portal.zone).date()
+
+    return CustomerPage(
+        home=name,
+        customer=customer_of(portal.town, portal.records, name),
+        state=state_of(home, portal.local(int(portal.now_s())).date()),
+        since=home.since,
+        until=home.until,
+        meter=home.meter,
+        feed_in_meter=home.feed_in_meter,
+        former_meters=home.former_meters,
+        connection_kw=home.connection_kw,
+        last_reading=day_of(portal.records.last_read_days().get(name)),
+        invoices=invoices,
+        open_cents=sum(each.open_cents for each in invoices),
+        has_account=name in portal.accounts.homes_with_accounts(),
+        invited_on=day_of(portal.accounts.invited_homes().get(name)),
+    )

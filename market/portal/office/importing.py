@@ -1,0 +1,138 @@
+"""Import: staff upload a table of homes, see what it changes, and confirm; and take it out again."""
+
+from typing import Final
+
+import msgspec
+from flask import Blueprint, Response, render_template, request
+from flask.typing import ResponseReturnValue
+
+from market.data.table import DataError
+from market.portal.answers import Answer, download, show
+from market.portal.console.words import cents
+from market.portal.context import the_portal
+from market.portal.home.visits import CUSTOMER, note_visits
+from market.portal.language import gettext, language
+from market.portal.office.uploads import LARGEST_MB, uploaded
+from market.portal.people.access import require_staff
+from market.service.office.cells import Slip
+from market.service.office.home_table import HEADINGS, MOST_ROWS, HomeTable, read_home_table
+from market.service.office.importing import ImportResult, export_homes, import_homes, template
+from market.service.office.today import market_now_s
+from market.units import NANO
+
+bp = Blueprint("importing", __name__)
+bp.before_request(require_staff)
+
+SHOWN: Final = 500
+"""Rows of each list in a preview; the command prints all."""
+
+
+class ImportPage(msgspec.Struct, frozen=True, kw_only=True):
+    """The columns that a file of homes may have, and its limits."""
+
+    columns: list[str] = msgspec.field(default_factory=lambda: list(HEADINGS))
+    most_rows: int = MOST_ROWS
+    largest_mb: int = LARGEST_MB
+
+
+@bp.get("/office/import", endpoint="show")
+@bp.get("/office/import.json", endpoint="as_json")
+def form() -> Answer[ImportPage]:
+    """Ask for a file of homes."""
+    return show("import.html", ImportPage())
+
+
+@bp.post("/office/import")
+def upload() -> ResponseReturnValue:
+    """Show what a file changes; with the digest of that preview, change it."""
+    sent = uploaded()
+    try:
+        with sent.as_file() as file:
+            table = read_home_table(file)
+    except (Slip, DataError) as fault:
+        why = fault.said(gettext) if isinstance(fault, Slip) else _unreadable(fault)
+        return render_template("import.html", figures=ImportPage(), problem=f"{sent.name}: {why}"), 422
+    result = preview_or_apply(table)
+    page = render_template("import.html", figures=ImportPage(), result=result, upload=sent, most=SHOWN)
+    return page, status_of(result)
+
+
+@bp.get("/office/import/template.csv")
+def template_as_csv() -> Response:
+    """Return an empty table to fill in."""
+    return download(template(separator=separator()), "homes-template.csv", "text/csv")
+
+
+@bp.get("/office/homes.csv")
+def export() -> Response:
+    """Return all homes and customers; each home sees this as a visit."""
+    portal = the_portal()
+    data = export_homes(portal.town, portal.records, separator=separator())
+    note_visits([each.home for each in portal.records.households()], CUSTOMER)
+    return download(data, "homes.csv", "text/csv")
+
+
+def preview_or_apply(table: HomeTable) -> ImportResult:
+    """Return what a table changes; change it if the form confirms a preview."""
+    portal = the_portal()
+    return import_homes(
+        portal.town,
+        portal.records,
+        table,
+        today=portal.local(int(portal.now_s())).date(),
+        now_s=market_now_s(portal.town, portal.records),
+        apply="digest" in request.form,
+        skip_bad_rows="skip_bad_rows" in request.form,
+        digest=request.form.get("digest"),
+        say=gettext,
+    )
+
+
+def status_of(result: ImportResult) -> int:
+    """Return HTTP's status of a preview or an import."""
+    if result.is_applied:
+        return 200
+    return 422 if result.faults else 409 if "digest" in request.form else 200
+
+
+def separator() -> str:
+    """Return what the spreadsheet of who asks expects between cells."""
+    return ";" if language() == "de" else ","
+
+
+@bp.app_template_global()
+def column_name(column: str) -> str:
+    """Return what people call a column of the table of homes."""
+    names = {
+        "meter": gettext("Meter ID"),
+        "feed_in_meter": gettext("Feed-in meter ID"),
+        "connection_kw": gettext("Connection limit in kW"),
+        "since": gettext("First day"),
+        "until": gettext("Last day"),
+        "name": gettext("Name"),
+        "address": gettext("Postal address"),
+        "country": gettext("Country code"),
+        "language": gettext("Language of invoices"),
+        "email": gettext("E-mail address"),
+        "iban": "IBAN",
+        "bic": "BIC",
+        "account_holder": gettext("Account holder"),
+        "town_for_bank": gettext("Town, for banks outside the EEA"),
+        "mandate_reference": gettext("Mandate reference"),
+        "mandate_signed_on": gettext("Mandate signed on"),
+        "mandate_last_used_on": gettext("Last debit by an earlier system"),
+        "vat_id": gettext("VAT ID"),
+        "owes_vat": gettext("Owes VAT on sold energy"),
+        "vat_since": gettext("VAT status since"),
+    }
+    return names.get(column, column)
+
+
+@bp.app_template_global()
+def in_cents(amount_cents: int) -> str:
+    """Return an invoice's amount with its currency."""
+    return cents(amount_cents * NANO // 100)
+
+
+def _unreadable(fault: DataError) -> str:
+    return gettext("cannot be read (%(reason)s); save it again as CSV or xlsx", reason=fault.problem)

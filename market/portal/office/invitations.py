@@ -1,0 +1,73 @@
+"""Invitations: staff invite all homes that have no account yet, or one of them."""
+
+import time
+from typing import Final
+
+import msgspec
+from flask import Blueprint, render_template, request
+from flask.typing import ResponseReturnValue
+
+from market.portal.answers import Answer, download, show
+from market.portal.console.words import Problem
+from market.portal.context import the_portal
+from market.portal.language import gettext
+from market.portal.office.importing import separator
+from market.portal.people.access import require_staff
+from market.portal.people.inviting import Inviting, Way
+
+bp = Blueprint("invitations", __name__)
+bp.before_request(require_staff)
+
+MOST_MAILS: Final = 250
+"""For one click: a proxy waits about a minute for the answer."""
+
+
+class InvitationsPage(msgspec.Struct, frozen=True, kw_only=True):
+    """The homes that have not left, by how each would be invited, and the address in their links."""
+
+    ways: dict[Way, list[str]]
+    url: str
+    has_mail: bool
+
+
+@bp.get("/office/invitations", endpoint="show")
+@bp.get("/office/invitations.json", endpoint="as_json")
+def invitations() -> Answer[InvitationsPage]:
+    """Show who would be invited: all or one `home`, with `again` also those invited before that Unix time."""
+    return show("invitations.html", _figures(), now_s=int(time.time()), most=MOST_MAILS)
+
+
+@bp.post("/office/invitations")
+def invite() -> ResponseReturnValue:
+    """Send the e-mails, or return the file for letters."""
+    if request.form.get("way") == Way.LETTER:
+        homes, letters = _inviting().letters(separator=separator())
+        if not homes:
+            raise Problem(
+                gettext("These homes have been invited already. To repeat it, invite them again."), 409
+            )
+        return download(letters, "letters.csv", "text/csv")
+    mailed = _inviting().send_mails(most=MOST_MAILS)
+    page = render_template(
+        "invitations.html", figures=_figures(), mailed=mailed, now_s=int(time.time()), most=MOST_MAILS
+    )
+    return page, 503 if mailed.problem else 200
+
+
+def _figures() -> InvitationsPage:
+    has_mail = the_portal().town.settings.mail is not None
+    return InvitationsPage(ways=_inviting().ways, url=request.url_root, has_mail=has_mail)
+
+
+def _inviting() -> Inviting:
+    portal, now_s = the_portal(), int(time.time())
+    return Inviting(
+        portal.town,
+        portal.records,
+        portal.accounts,
+        url=request.url_root,
+        today=portal.local(int(portal.now_s())).date(),
+        now_s=now_s,
+        again_before_s=min(request.args.get("again", 0, type=int), now_s),
+        only=request.args.getlist("home"),
+    )

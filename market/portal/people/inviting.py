@@ -1,0 +1,160 @@
+"""Inviting many homes at once: by e-mail where that is possible, else by a file for letters.
+
+An invitation is noted before it leaves, and taken back only if it surely has not. So nobody gets two, unless
+a clerk asks for that; the earlier link then ends.
+"""
+
+from collections.abc import Callable, Collection
+from datetime import date
+from enum import StrEnum
+
+import msgspec
+
+from market.billing.customers import Customer
+from market.local_time import local_time
+from market.portal.language import PORTAL
+from market.portal.notices.mail import MailError, NoMailServer, NotSent, connected, send
+from market.portal.people.accounts import INVITED_S, Accounts
+from market.service.office.customers import customers_in_file, homes_customers
+from market.service.office.home_table import write_table
+from market.service.office.homes import HomeState, state_of
+from market.service.records import Records
+from market.service.town import Town
+from market.translation import translate
+
+LETTER_COLUMNS = (
+    "home",
+    "name",
+    *(f"address_{line}" for line in range(1, 6)),
+    "language",
+    "link",
+    "valid_until",
+)
+
+
+class Way(StrEnum):
+    """How a home is invited, or why it is not."""
+
+    MAIL = "mail"
+    LETTER = "letter"
+    INVITED = "invited"
+    HAS_ACCOUNT = "has-account"
+    NO_CUSTOMER = "no-customer"
+
+
+class Mailed(msgspec.Struct, frozen=True):
+    """The homes whose e-mail has left, and by home why others' has not; `problem` has stopped the rest."""
+
+    sent: list[str]
+    failed: dict[str, str]
+    problem: str = ""
+
+
+class Inviting:
+    """The homes that have not left, by the way in which each is invited now.
+
+    Parameters
+    ----------
+    url : the portal's public address
+    now_s : life's time, by which links end
+    again_before_s : homes without an account whose invitation is older are invited again
+    only : names of homes; empty: all
+    """
+
+    def __init__(
+        self,
+        town: Town,
+        records: Records,
+        accounts: Accounts,
+        *,
+        url: str,
+        today: date,
+        now_s: int,
+        again_before_s: int = 0,
+        only: Collection[str] = (),
+    ) -> None:
+        self._town, self._accounts, self._url = town, accounts, url.rstrip("/")
+        self._now_s, self._again_before_s = now_s, again_before_s
+        self._customers = homes_customers(town, records)
+        self.ways: dict[Way, list[str]] = {way: [] for way in Way}
+        signed_up, invited_s = accounts.homes_with_accounts(), accounts.invited_homes()
+        for each in records.households():
+            if (
+                state_of(each, today) is HomeState.LEFT
+                or each.wants_erasure
+                or (only and each.home not in only)
+            ):
+                continue
+            if each.home in signed_up:
+                way = Way.HAS_ACCOUNT
+            elif each.home in invited_s and invited_s[each.home] >= again_before_s:
+                way = Way.INVITED
+            elif (customer := self._customers.get(each.home)) is None:
+                way = Way.NO_CUSTOMER
+            else:
+                way = Way.MAIL if customer.email and town.settings.mail else Way.LETTER
+            self.ways[way].append(each.home)
+
+    def send_mails(self, *, most: int | None = None, told: Callable[[int], None] = lambda _: None) -> Mailed:
+        """Send the e-mails, or so many of them; `told` hears how many have left."""
+        settings, sent, failed = self._town.settings.mail, list[str](), dict[str, str]()
+        if settings is None or not self.ways[Way.MAIL]:
+            return Mailed(sent, failed)
+        written = customers_in_file(self._town)
+        utility = written.utility.name if written else self._town.settings.organisation
+        try:
+            for home in self.ways[Way.MAIL][:most]:
+                # A connection for each: once one has broken, nobody can tell which message has left.
+                with connected(settings, self._town.path) as server:
+                    if (link := self._link(home)) is None:
+                        continue
+                    subject, text = self._words(customer := self._customers[home], utility, link)
+                    try:
+                        send(server, sender=settings.sender, to=customer.email, subject=subject, text=text)
+                    except MailError as error:
+                        if isinstance(error, NotSent):
+                            self._accounts.withdraw_invitation(link.rpartition("/")[2])
+                        if isinstance(error, NoMailServer):
+                            raise
+                        failed[home] = str(error)
+                    else:
+                        sent.append(home)
+                        told(len(sent))
+        except NoMailServer as error:
+            return Mailed(sent, failed, str(error))
+        return Mailed(sent, failed)
+
+    def letters(self, *, separator: str = ",") -> tuple[list[str], bytes]:
+        """Invite the homes that get letters; return them, and a CSV file for a mail merge."""
+        rows = [
+            {f"address_{number}": line for number, line in enumerate(customer.address, 1)}
+            | {"home": home, "name": customer.name, "language": customer.language.value}
+            | {"link": link, "valid_until": str(self._last_day())}
+            for home in self.ways[Way.LETTER]
+            if (customer := self._customers[home]) and (link := self._link(home))
+        ]
+        return [row["home"] for row in rows], write_table(LETTER_COLUMNS, rows, separator=separator)
+
+    def _link(self, home: str) -> str | None:
+        code = self._accounts.invite_once(home, now_s=self._now_s, again_before_s=self._again_before_s)
+        return code and f"{self._url}/welcome/{code}"
+
+    def _last_day(self) -> date:
+        """Return the last day on which a link works from morning to night."""
+        return date.fromordinal(local_time(self._now_s + INVITED_S, self._town.settings.zone).toordinal() - 1)
+
+    def _words(self, customer: Customer, utility: str, link: str) -> tuple[str, str]:
+        def _(sentence: str, **values: object) -> str:
+            return translate(PORTAL, customer.language.value, sentence, **values)
+
+        paragraphs = (
+            _("Hello %(name)s,", name=customer.name),
+            _(
+                "%(utility)s invites you to its portal, which shows your energy and your bills.",
+                utility=utility,
+            ),
+            _("Choose how you sign in here:") + f"\n{link}",
+            _("The link works once, until %(day)s. Do not pass it on.", day=self._last_day()),
+        )
+        subject = _("Your invitation from %(utility)s", utility=" ".join(utility.split()))
+        return subject, "\n\n".join(paragraphs) + "\n"
