@@ -9,6 +9,8 @@ from chaincode.accounts.records import (
     Issuer,
     PageOfOrganisations,
     Party,
+    PaymentRefs,
+    Payments,
     Supply,
     Transfer,
     Transferred,
@@ -77,19 +79,38 @@ def burn(ctx: Context, request: Amount) -> Account:
     InsufficientFunds : the account has less free
     """
     # READ
-    key = keys.account(request.party_id)
-    account = ctx.state.get(key, Account)
-    supply = ctx.state.find(keys.SUPPLY, Supply) or Supply()
+    account = ctx.state.get(keys.account(request.party_id), Account)
     # CHECK
     _require_same_organisation(ctx, request.party_id)
     account = account.give(request.amount_nano)
     # WRITE
-    _count_once(ctx, request)
-    issuing.add_liability(ctx.state, ctx.caller.organisation, -request.amount_nano)
-    ctx.state.put(keys.SUPPLY, supply.shrunk(request.amount_nano))
-    ctx.state.put(key, account)
-    ctx.emit("burned", request)
-    return account
+    return _withdraw(ctx, request, account)
+
+
+@accounts.transaction(roles=["settlement-agent"], since=2)
+def take_back(ctx: Context, request: Amount) -> Account:
+    """Debit a deposit that a bank has taken back, such as a returned direct debit.
+
+    The party owes the amount again, so this may use its credit. Locked and held money stays. Nobody on the
+    ledger gets the amount.
+
+    Raises
+    ------
+    Forbidden : the party is another organisation's
+    InvalidArgument : the reference is empty
+    NotFound : the party has no account
+    AlreadyExists : the payment of this reference has been counted
+    InsufficientFunds : the account has less free, its credit included
+    """
+    # READ
+    account = ctx.state.get(keys.account(request.party_id), Account)
+    # CHECK
+    _require_same_organisation(ctx, request.party_id)
+    if not request.reference:
+        raise InvalidArgument(reason="reference is empty, name the payment that came back")
+    account = account.debit(request.amount_nano)
+    # WRITE
+    return _withdraw(ctx, request, account)
 
 
 @accounts.transaction(roles=["utility"])
@@ -164,6 +185,16 @@ def statement(ctx: Context, request: Party) -> Account:
     return ctx.state.get(keys.account(request.party_id), Account)
 
 
+@accounts.query(roles=["auditor", "settlement-agent"], since=2)
+def find_payments(ctx: Context, request: PaymentRefs) -> Payments:
+    """Show which of some payments have been counted, to an auditor or to their parties' settlement agent."""
+    if ctx.caller.role == "settlement-agent":
+        for each in request.payments:
+            _require_same_organisation(ctx, each.party_id)
+    found = [ctx.state.find(keys.payment(each.party_id, each.reference), Amount) for each in request.payments]
+    return Payments(payments=[each for each in found if each is not None])
+
+
 @accounts.query(roles=["auditor"])
 def total(ctx: Context) -> Supply:
     """Show the money supply: minted less burned, and the sum over all accounts."""
@@ -192,6 +223,17 @@ def _require_same_organisation(ctx: Context, party_id: str) -> None:
     organisation = organisation_of(party_id)
     if organisation != ctx.caller.organisation:
         raise Forbidden(needed=f"a {ctx.caller.role} of {organisation}")
+
+
+def _withdraw(ctx: Context, payment: Amount, account: Account) -> Account:
+    """Write an account that a payment has left, and take the money out of the supply."""
+    supply = ctx.state.find(keys.SUPPLY, Supply) or Supply()
+    _count_once(ctx, payment)
+    issuing.add_liability(ctx.state, ctx.caller.organisation, -payment.amount_nano)
+    ctx.state.put(keys.SUPPLY, supply.shrunk(payment.amount_nano))
+    ctx.state.put(keys.account(payment.party_id), account)
+    ctx.emit("burned", payment)
+    return account
 
 
 def _count_once(ctx: Context, payment: Amount) -> None:

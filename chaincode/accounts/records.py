@@ -157,6 +157,25 @@ class Amount(Record, frozen=True, kw_only=True):
     reference: Reference = ""
 
 
+class PaymentRef(Record, frozen=True, kw_only=True):
+    """Names a payment from or to outside the ledger."""
+
+    party_id: PartyId
+    reference: Annotated[Reference, Meta(min_length=1)]
+
+
+class PaymentRefs(Record, frozen=True, kw_only=True):
+    """Request for up to 1,000 payments."""
+
+    payments: Annotated[list[PaymentRef], Meta(max_length=1_000)]
+
+
+class Payments(Record, frozen=True, kw_only=True):
+    """Payments that have been counted."""
+
+    payments: list[Amount]
+
+
 class Transfer(Record, frozen=True, kw_only=True):
     """A transfer of the caller's free money to another party."""
 

@@ -1,15 +1,19 @@
 """The monthly collection: what homes owe their utility is collected from their banks, and counted once."""
 
 import secrets
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 
+from chaincode.accounts import keys
 from chaincode.accounts.errors import InsufficientFunds
-from chaincode.accounts.records import Account, Amount, Party, Reference
+from chaincode.accounts.records import Account, Amount, Party, PaymentRef, PaymentRefs, Payments, Reference
 from chaincode.api import AlreadyExists, Record
-from chaincode.api.records import PartyId, PositiveAmountNano
+from chaincode.api.errors import UnknownFunction
+from chaincode.api.records import PartyId, PositiveAmountNano, decode
 from market.billing.invoices import IssuedInvoice
 from market.endpoint import LedgerClient
-from network.client import Refused
+from network.client import AsyncClient, Refused
+
+PAGE_PAYMENTS = 1_000
 
 
 class Collection(Record, frozen=True, kw_only=True):
@@ -52,9 +56,28 @@ async def take_out(client: LedgerClient, invoices: Iterable[IssuedInvoice]) -> l
         except Refused as refusal:
             if refusal.code != InsufficientFunds.code:
                 raise
+            # `burn` looks at the money first, so it also refuses what it took out before a crash.
+            if await find_payments(client, [PaymentRef(party_id=each.party_id, reference=each.reference)]):
+                paid.append(each)
         else:
             paid.append(each)
     return paid
+
+
+async def find_payments(client: LedgerClient, asked: Sequence[PaymentRef]) -> list[Amount]:
+    """Return those of some payments that the ledger has counted; as their parties' settlement agent."""
+    found: list[Amount] = []
+    try:
+        for start in range(0, len(asked), PAGE_PAYMENTS):
+            page = PaymentRefs(payments=list(asked[start : start + PAGE_PAYMENTS]))
+            found += (await client.evaluate("accounts:find_payments", page, Payments)).payments
+    except Refused as refusal:
+        if refusal.code != UnknownFunction.code or not isinstance(client, AsyncClient):
+            raise
+        # Rules 1 lack the query. A proof tells the same, one key at a time and a block later.
+        proof = await client.prove_state(("accounts", keys.payment(e.party_id, e.reference)) for e in asked)
+        return [decode(each.value.encode(), Amount) for each in proof.values]
+    return found
 
 
 async def read_accounts(client: LedgerClient, homes: Iterable[str]) -> dict[str, Account]:

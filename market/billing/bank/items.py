@@ -13,7 +13,7 @@ from pathlib import Path
 import msgspec
 
 from chaincode.api.records import split_party
-from market.billing.bank.journal import Decision, Journal, Movement, Received, read_journal
+from market.billing.bank.journal import Decision, Journal, Movement, Received, Source, read_journal
 from market.billing.bank.orders import Order, read_orders
 from market.billing.key import BillingError
 from market.billing.numbering import INVOICES_FOLDER, ISSUED, issued_numbers
@@ -97,7 +97,8 @@ class Claim:
     ----------
     moved_cents : the sum of its shares of movements
     vouched_cents : paid according to the ledger alone; statements that show the payment take its place
-    answered : orders that a statement has shown
+    answered : orders that the bank has shown, and where it last did
+    undone : orders that have come back
     implied : orders whose return came first; a bank returns only what it has booked, so that counts already
     returned : the return, unless money has moved for the invoice since
     """
@@ -107,7 +108,8 @@ class Claim:
     moved_cents: int = 0
     vouched_cents: int = 0
     fee_cents: int = 0
-    answered: set[str] = field(default_factory=set)
+    answered: dict[str, Source] = field(default_factory=dict)
+    undone: set[str] = field(default_factory=set)
     implied: set[str] = field(default_factory=set)
     returned: Movement | None = None
 
@@ -136,12 +138,14 @@ class Claim:
                 self._move(-cents)
             self.moved_cents += cents
             self.returned = movement
+            self.undone.add(order)
         elif order in self.implied and not movement.is_reversal:
             self.implied.remove(order)
         else:
             self._move(cents)
             self.returned = None
-        self.answered.add(order)
+            self.undone.discard(order)
+        self.answered[order] = movement.source
 
     def vouch(self, received: Received) -> None:
         """Take the ledger's word for a payment."""
@@ -190,20 +194,25 @@ class Books:
     def __init__(self, folder: Path, home: str | None = None) -> None:
         INVOICES_FOLDER.require(folder)
         self.folder = folder
-        self.journal: Journal = read_journal(folder)
-        self.claims = {number: Claim(_read_head(folder, number)) for number in _numbers(folder, home)}
-        self.orders = {each.end_to_end_id: each for each in read_orders(folder) if each.number in self.claims}
+        self.heads = {number: _read_head(folder, number) for number in _numbers(folder, home)}
+        self.orders = {each.end_to_end_id: each for each in read_orders(folder) if each.number in self.heads}
+        self.follow(read_journal(folder))
+
+    def follow(self, journal: Journal) -> None:
+        """Make the claims anew from a journal, which may have steps that are not written."""
+        self.journal = journal
+        self.claims = {number: Claim(head) for number, head in self.heads.items()}
         for order in self.orders.values():
             self.claims[order.number].orders.append(order)
-        for event in self.journal.events():
+        for event in journal.events():
             if isinstance(event, Decision):
-                self.book(event, self.journal.movements[event.movement_id])
+                self.book(event, journal.movements[event.movement_id])
             elif event.number in self.claims:
                 self.claims[event.number].vouch(event)
 
     def book(self, decision: Decision, movement: Movement) -> None:
         """Count a movement here; the journal is not written."""
-        for number in decision.shares.keys() & self.claims.keys():
+        for number in filter(self.claims.__contains__, decision.shares):
             self.claims[number].book(decision, movement)
 
     def items(self) -> list[OpenItem]:

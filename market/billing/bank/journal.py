@@ -7,8 +7,11 @@ about a movement replaces the earlier one.
 from collections.abc import Iterator, Sequence
 from datetime import date
 from enum import StrEnum
+from functools import lru_cache
 from pathlib import Path
 from typing import NamedTuple
+
+from msgspec import field
 
 from chaincode.api import Record
 from chaincode.api.records import MalformedRecord, decode, encode
@@ -67,6 +70,17 @@ class Doubt(StrEnum):
     NO_DETAILS = "no-details"
     MAYBE_TWICE = "maybe-twice"
 
+    @property
+    def sentence(self) -> str:
+        """The doubt in words."""
+        return {
+            Doubt.NO_INVOICE: "It names none of our invoices.",
+            Doubt.OTHER_PAYER: "It names an invoice, but the amount or the payer does not fit.",
+            Doubt.OTHER_AMOUNT: "The amount is not that of our bank file.",
+            Doubt.NO_DETAILS: "It has no details. If it is a batch, hand in the camt.054 of that day.",
+            Doubt.MAYBE_TWICE: "It may be a payment that another file has shown already.",
+        }[self]
+
 
 class Decision(Record, frozen=True, kw_only=True, omit_defaults=True):
     """What a movement pays; without shares and without a doubt it is set aside.
@@ -79,7 +93,7 @@ class Decision(Record, frozen=True, kw_only=True, omit_defaults=True):
     """
 
     movement_id: str
-    shares: dict[int, int] = {}
+    shares: dict[int, int] = field(default_factory=dict)
     fee_cents: int = 0
     order: str = ""
     is_return: bool = False
@@ -119,7 +133,7 @@ class Step(Record, frozen=True, kw_only=True):
     by: str = ""
     statements: tuple[Summary, ...] = ()
     movements: tuple[Movement, ...] = ()
-    repeats: dict[str, str] = {}
+    repeats: dict[str, str] = field(default_factory=dict)
     decisions: tuple[Decision, ...] = ()
     received: tuple[Received, ...] = ()
 
@@ -147,6 +161,10 @@ class Journal:
         self.repeats = {other: known for step in steps for other, known in step.repeats.items()}
         self.decisions = {each.movement_id: each for step in steps for each in step.decisions}
 
+    def after(self, step: Step) -> "Journal":
+        """Return the journal with one more step; nothing is written."""
+        return Journal([*self.steps, step])
+
     def events(self) -> Iterator[Decision | Received]:
         """Yield what holds, in the order in which it became known."""
         for step in self.steps:
@@ -171,9 +189,7 @@ def read_journal(folder: Path) -> Journal:
     for number in range(1, len(_files(folder)) + 1):
         file = _file(folder, number)
         try:
-            data = file.read_bytes()
-            read_stated(data, file, known=1)
-            steps.append(decode(data, Step))
+            steps.append(_read_step(file, file.stat().st_mtime_ns))
         except (OSError, MalformedRecord) as error:
             raise BillingError(f"{file}: is damaged or missing: {error}; restore it from a backup") from error
     return Journal(steps)
@@ -184,6 +200,14 @@ def append(folder: Path, step: Step) -> None:
     if not step.is_empty:
         files.replace(_file(folder, len(_files(folder)) + 1), encode(step), mode=files.PRIVATE)
         files.sync_folder(folder / BANK)
+
+
+@lru_cache(maxsize=4_096)
+def _read_step(file: Path, _changed_ns: int) -> Step:
+    """Read each file once: every home's page Money needs them all."""
+    data = file.read_bytes()
+    read_stated(data, file, known=1)
+    return decode(data, Step)
 
 
 def _files(folder: Path) -> list[Path]:

@@ -12,7 +12,7 @@ from xml.etree.ElementTree import ParseError, parse
 from market.billing.key import BillingError
 from market.billing.numbering import BANK
 
-FILE: Final = re.compile(r"(?:debits|payouts)-\d+-\d+|(?:again|refund)-\d+")
+FILE: Final = re.compile(r"(?:debits|payouts)-\d+-\d+(?:-\d+)?|(?:again|refund)-\d+")
 END_TO_END: Final = re.compile(r"invoice-(\d+)(?:-(\d+))?")
 """The invoice's number, and from the second order for it on, which one this is."""
 
@@ -30,11 +30,12 @@ class Order(NamedTuple):
     batch_id: str
     message_id: str
     file: str
+    ordered_on: date
 
 
-def read_orders(folder: Path) -> list[Order]:
-    """Return all orders of a folder of invoices, by invoice and attempt; raise `BillingError`."""
-    found = (file for file in (folder / BANK).glob("*.xml") if FILE.fullmatch(file.stem))
+def read_orders(folder: Path, kind: str = "*") -> list[Order]:
+    """Return the orders of a folder of invoices, or of one kind of its files, by invoice and attempt."""
+    found = (file for file in (folder / BANK).glob(f"{kind}-*.xml") if FILE.fullmatch(file.stem))
     return sorted(order for file in found for order in _read(file, file.stat().st_mtime_ns))
 
 
@@ -56,6 +57,7 @@ def _orders(file: Path) -> Iterator[Order]:
     for element in root.iter():
         element.tag = element.tag.rpartition("}")[2]
     message_id = root.findtext("*/GrpHdr/MsgId", "")
+    ordered_on = date.fromisoformat(root.findtext("*/GrpHdr/CreDtTm", "")[:10])
     for batch in root.iterfind("*/PmtInf"):
         is_debit = batch.findtext("PmtMtd") == "DD"
         day = batch.findtext("ReqdColltnDt" if is_debit else "ReqdExctnDt/Dt", "")
@@ -73,4 +75,5 @@ def _orders(file: Path) -> Iterator[Order]:
                     batch_id=batch.findtext("PmtInfId", ""),
                     message_id=message_id,
                     file=file.name,
+                    ordered_on=ordered_on,
                 )

@@ -11,6 +11,8 @@ from flask.typing import ResponseReturnValue
 
 from market.agents.household import Household
 from market.agents.store import Source
+from market.billing.bank.arrears import lines_of
+from market.billing.bank.items import Books
 from market.portal.answers import Answer, download, show
 from market.portal.context import Portal, own_household, the_account, the_portal
 from market.portal.language import gettext
@@ -145,8 +147,12 @@ def _trades(portal: Portal, party: str, since_s: int) -> dict[date, HomeTrades]:
 
 
 def _of_people(portal: Portal, home: str) -> dict[str, object]:
+    books = Books(portal.town.path / "invoices", home)
     return {
         "customer": customer_of(portal.town, portal.records, home),
+        "bank": [
+            each for each in lines_of(books) if each.shares and each.shares.keys() <= books.claims.keys()
+        ],
         "accounts": portal.accounts.export(home),
     }
 

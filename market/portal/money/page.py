@@ -16,6 +16,7 @@ from flask import Blueprint, Response, abort
 from flask.typing import ResponseReturnValue
 
 from chaincode.api.records import encode
+from market.billing.bank.items import OpenItem, open_items
 from market.portal.answers import Answer, download, show
 from market.portal.context import own_household, the_portal
 from market.portal.language import gettext, locale
@@ -40,7 +41,7 @@ bp = Blueprint("money", __name__)
 SHOWN_DAYS: Final = 400
 """So far back the first page looks."""
 
-BY_INVOICE: Final = re.compile(r"invoice-\d+|invoices-\d+-\d+")
+BY_INVOICE: Final = re.compile(r"invoice-\d+|(?:paid-\d+-|(back)-\d+-)?invoices-\d+-\d+")
 """The references under which invoices clear an account."""
 
 COLUMNS: Final = ("slot_start", "with", "kind", "kwh", "price_per_kwh", "amount")
@@ -56,6 +57,7 @@ class Invoice(msgspec.Struct, frozen=True, kw_only=True):
     due_cents: int
     due_on: date
     is_correction: bool
+    payment: OpenItem
 
 
 class Money(msgspec.Struct, frozen=True, kw_only=True):
@@ -242,7 +244,9 @@ def payment_name(payment: Movement) -> str:
     An invoice clears its part of the account, and adds VAT and charges. So the bank moves another amount, at
     another time, and may even collect where the account had earnings.
     """
-    if payment.kind in {Kind.PAID_IN, Kind.PAID_OUT} and BY_INVOICE.fullmatch(payment.subject):
+    if payment.kind in {Kind.PAID_IN, Kind.PAID_OUT} and (named := BY_INVOICE.fullmatch(payment.subject)):
+        if named[1]:
+            return gettext("Your invoice is open again")
         if payment.kind is Kind.PAID_IN:
             return gettext("Costs settled by your invoice")
         return gettext("Earnings moved to your invoice")
@@ -311,6 +315,8 @@ def _invoices(home: str) -> list[Invoice]:
     """Return the home's invoices, the latest first."""
     from market.billing.documents import invoices_of  # draws: loads slowly
 
+    issued = invoices_of(_folder(), home)
+    items = {each.number: each for each in open_items(_folder(), home)}
     return [
         Invoice(
             number=each.number,
@@ -319,8 +325,9 @@ def _invoices(home: str) -> list[Invoice]:
             due_cents=each.payment.due_cents,
             due_on=each.due_on,
             is_correction=each.corrects is not None,
+            payment=items[each.number],
         )
-        for each in reversed(invoices_of(_folder(), home))
+        for each in reversed(issued)
     ]
 
 

@@ -9,6 +9,7 @@ from flask import url_for
 
 from market.agents.consent import Purpose
 from market.agents.store import Source
+from market.billing.bank.orders import read_orders
 from market.portal.context import Portal
 from market.portal.formats import clock, weekday
 from market.portal.language import gettext
@@ -64,7 +65,21 @@ def _bills(portal: Portal, home: str, now_s: int) -> Iterator[Notice]:
 def _invoices(portal: Portal, home: str, _now_s: int) -> Iterator[Notice]:
     from market.billing.documents import invoices_of  # draws: loads slowly
 
-    for each in invoices_of(portal.town.path / "invoices", home):
+    folder = portal.town.path / "invoices"
+    issued = {each.number: each for each in invoices_of(folder, home)}
+    for order in read_orders(folder, "again"):
+        if order.number in issued:
+            yield Notice(
+                f"debit/{order.end_to_end_id}",
+                portal.slots_of(order.ordered_on).stop,
+                gettext(
+                    "We collect your invoice for %(month)s again",
+                    month=month_name(issued[order.number].first),
+                ),
+                gettext("See the amount and the day:"),
+                url_for("money.show"),
+            )
+    for each in issued.values():
         yield Notice(
             f"invoice/{each.number}",
             portal.slots_of(each.issued_on).stop,

@@ -10,7 +10,7 @@ from typing import Final, Literal
 import msgspec
 from sqlalchemy.exc import SQLAlchemyError
 
-from market.service.health import files, ledger, servers, work
+from market.service.health import bank, files, ledger, servers, work
 from market.service.health.heartbeat import file_of, read_heartbeat, read_note, write_note
 from market.service.health.moment import Moment
 from market.service.private_trades import declared_trades
@@ -46,6 +46,7 @@ PROBES: Final[dict[str, Callable[[Moment], Iterable[Check]]]] = {
     "portal": servers.check_portal,
     "ledger": ledger.check_ledger,
     "files": files.check_files,
+    "bank": bank.check_bank,
     "other_servers": servers.check_others,
 }
 """The checks that need no database of the town."""

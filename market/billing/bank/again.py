@@ -1,0 +1,121 @@
+"""Later orders for an invoice: collecting a failed direct debit again, and refunding what a home is owed."""
+
+from collections.abc import Sequence
+from datetime import date
+from typing import NamedTuple
+
+import stdnum.iban
+
+from identity import files
+from market.billing.bank import pain, rules
+from market.billing.bank.arrears import STATEMENT_DAYS, is_unanswered
+from market.billing.bank.booking import claims_of
+from market.billing.bank.items import Books, Claim, State
+from market.billing.bank.orders import end_to_end_id
+from market.billing.bank.planning import Checker, read_invoices
+from market.billing.bank.reasons import PASSING, reason_in_words
+from market.billing.bank.waiting import waiting_numbers
+from market.billing.collection import take_out
+from market.billing.customers import Customer, Customers
+from market.billing.key import BillingError
+from market.billing.numbering import BANK, last_banked
+from market.endpoint import LedgerClient
+
+
+class LaterFile(NamedTuple):
+    """A checked file for the bank that is not written yet."""
+
+    name: str
+    instructions: list[pain.Instruction]
+    content: bytes
+
+
+def plan_file(
+    books: Books, numbers: Sequence[int], customers: Customers, today: date, *, is_debit: bool, anyway: bool
+) -> LaterFile:
+    """Return the file that collects, or refunds, what is open of invoices, by today's accounts and mandates.
+
+    A debit is dated after the notice. With `anyway` the clerk has cleared what speaks against another try.
+
+    Raises
+    ------
+    BillingError : names each invoice that cannot be in it, and why
+    """
+    claims, banked = claims_of(books, numbers), last_banked(books.folder)
+    unordered = {each for each in numbers if each > banked} | waiting_numbers(books.folder)
+    in_doubt = {number for each in books.journal.decisions.values() for number in each.suggested}
+    checker, instructions, wrong = Checker(books.folder, customers, today), [], list[str]()
+    for claim in claims:
+        [invoice] = read_invoices(books.folder, [number := claim.head.number])
+        reference = end_to_end_id(number, 1 + max((each.attempt for each in claim.orders), default=1))
+        it = checker.instruction(invoice, claim.unpaid_cents, reference)
+        first = max(it.day, rules.after_notice(customers.utility, today))
+        instructions.append(it := it._replace(day=first if is_debit else rules.earliest_day(today)))
+        why = _hindrance(claim, today, is_debit=is_debit)
+        if not why and number in unordered:
+            why = "waits for its first bank file; see `wattloom market bank-files`"
+        why = why or "; ".join(map(str, checker.faults(it)))
+        if not why and not anyway and (why := _warning(claim, it.customer, is_in_doubt=number in in_doubt)):
+            why += ", or confirm that this is cleared (--anyway)"
+        if why:
+            wrong.append(f"invoice {number} of {invoice.home}: {why}")
+    if wrong:
+        raise BillingError("\n".join(wrong))
+    content = pain.draw_file(customers.utility, instructions, today=today, earlier=checker.earlier)
+    kind = "again" if is_debit else "refund"
+    taken = (file.name.split(".")[0][len(kind) + 1 :] for file in (books.folder / BANK).glob(f"{kind}-*"))
+    last = max(map(int, filter(str.isdecimal, taken)), default=0)
+    return LaterFile(f"{kind}-{last + 1}.xml", instructions, content)
+
+
+def _hindrance(claim: Claim, today: date, *, is_debit: bool) -> str:
+    """Say why an order would be wrong."""
+    item, awaited = claim.item(), claim.awaited
+    if is_debit and claim.unpaid_cents <= 0:
+        return "nothing is left to collect"
+    if not is_debit and claim.unpaid_cents >= 0:
+        return "the home is owed nothing"
+    if awaited is None or (awaited.cents > 0) != is_debit or is_unanswered(item, today):
+        return ""
+    later = f", or wait {STATEMENT_DAYS} days longer" if is_debit else ""
+    return f"is in {awaited.file} for {awaited.day}; hand in the statement of that day{later}"
+
+
+def _warning(claim: Claim, customer: Customer, *, is_in_doubt: bool) -> str:
+    """Say what the clerk should clear first."""
+    item, last = claim.item(), claim.orders[-1] if claim.orders else None
+    if is_in_doubt:
+        return "a movement in doubt may belong to it; assign that or set it aside"
+    if last is not None and item.state is State.COLLECTING:
+        return f"no statement shows its debit of {last.day}; hand that in"
+    if last is None or item.state is not State.RETURNED:
+        return ""
+    mandate = customer.mandate.reference if customer.mandate and last.cents > 0 else ""
+    has_other_account = stdnum.iban.compact(customer.iban) != last.iban
+    is_of_account = item.reason.startswith("AC")
+    if has_other_account or (mandate != last.mandate and not is_of_account):
+        return ""
+    if last.cents > 0 and (item.reason or "MS03") in PASSING:
+        return ""
+    needed = "account" if is_of_account or last.cents < 0 else "mandate"
+    return f"came back ({item.reason or 'MS03'}). {reason_in_words(item.reason)} Enter a new {needed}"
+
+
+async def write_file(books: Books, file: LaterFile, client: LedgerClient) -> None:
+    """Write a later file; as the settlement agent, under the folder's lock.
+
+    Earnings that a refund pays leave the ledger first, unless they did so for an earlier order.
+
+    Raises
+    ------
+    BillingError : a home has spent them
+    """
+    payouts = [
+        each.invoice for each in file.instructions if max(each.invoice.payment.due_cents, each.cents) < 0
+    ]
+    taken = {each.number for each in await take_out(client, payouts)}
+    if spent := [each for each in payouts if each.number not in taken]:
+        homes = ", ".join(f"{each.number} of {each.home}" for each in spent)
+        raise BillingError(f"invoice {homes}: the home has spent these earnings; leave it out for now")
+    files.replace(books.folder / BANK / file.name, file.content, mode=files.PRIVATE)
+    files.sync_folder(books.folder / BANK)

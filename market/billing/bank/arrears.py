@@ -1,0 +1,125 @@
+"""What needs the clerk: overdue invoices with their age, refunds that are due, and movements in doubt."""
+
+from datetime import date, timedelta
+from typing import Final
+
+import msgspec
+
+from market.billing.bank.counting import uncounted
+from market.billing.bank.items import Books, Claim, OpenItem, State
+from market.billing.bank.journal import Decision, Doubt, Movement
+
+STATEMENT_DAYS: Final = 7
+"""So long after its day a direct debit may be without a statement; banks return one within five of theirs."""
+
+AGES: Final = (30, 60, 90)
+"""The last day overdue of each class of age but the oldest."""
+
+
+class Arrear(msgspec.Struct, frozen=True, kw_only=True):
+    """An invoice that is not settled, and for how many days it has been due."""
+
+    item: OpenItem
+    name: str
+    days: int
+
+
+class Line(msgspec.Struct, frozen=True, kw_only=True):
+    """A movement of the bank and what it pays, as the clerk sees it; see `Movement` and `Decision`."""
+
+    movement_id: str
+    day: date
+    cents: int
+    name: str
+    iban: str
+    text: str
+    reason: str
+    shares: dict[int, int]
+    fee_cents: int
+    is_return: bool
+    doubt: Doubt | None
+    suggested: tuple[int, ...]
+
+
+class Arrears(msgspec.Struct, frozen=True, kw_only=True):
+    """Where a utility's invoices stand on a day.
+
+    Fields
+    ------
+    statements_until : the last day that a statement covers
+    by_age_cents : what is overdue for up to 30, 60 and 90 days, and for longer
+    refunds : what the utility owes, and has put into no bank file
+    expected_cents : open, but not due yet, or in a bank file that no statement can have shown
+    uncounted : invoices whose payment or return the ledger still lacks
+    """
+
+    today: date
+    statements_until: date | None
+    overdue: list[Arrear]
+    by_age_cents: list[int]
+    refunds: list[Arrear]
+    expected_cents: int
+    in_doubt: list[Line]
+    uncounted: list[int]
+
+
+def line_of(movement: Movement, decision: Decision) -> Line:
+    """Return a movement with its decision."""
+    return Line(
+        movement_id=movement.movement_id,
+        day=movement.day,
+        cents=movement.cents,
+        name=movement.name,
+        iban=movement.iban,
+        text=movement.text,
+        reason=movement.reason,
+        shares=decision.shares,
+        fee_cents=decision.fee_cents,
+        is_return=decision.is_return,
+        doubt=decision.doubt,
+        suggested=decision.suggested,
+    )
+
+
+def lines_of(books: Books) -> list[Line]:
+    """Return all movements of the journal, by day."""
+    journal = books.journal
+    lines = (line_of(each, journal.decisions[name]) for name, each in journal.movements.items())
+    return sorted(lines, key=lambda each: each.day)
+
+
+def is_unanswered(item: OpenItem, today: date) -> bool:
+    """Tell whether a statement should have shown an invoice's direct debit by now."""
+    is_late = (item.expected_on or today) + timedelta(days=STATEMENT_DAYS) < today
+    return item.state is State.COLLECTING and is_late
+
+
+def find_arrears(books: Books, today: date) -> Arrears:
+    """Return what is overdue, the oldest first, and what else waits for the clerk."""
+    overdue, refunds, by_age_cents, expected_cents = [], [], [0] * (len(AGES) + 1), 0
+    for claim in sorted(books.claims.values(), key=lambda each: each.head.due_on):
+        item = claim.item()
+        found = Arrear(item=item, name=claim.head.customer.name, days=max((today - item.due_on).days, 0))
+        if item.open_cents < 0:
+            refunds.append(found)
+        elif item.open_cents and _is_overdue(claim, item, today):
+            overdue.append(found)
+            by_age_cents[sum(found.days > each for each in AGES)] += item.open_cents
+        else:
+            expected_cents += item.open_cents
+    return Arrears(
+        today=today,
+        statements_until=books.journal.last_day,
+        overdue=overdue,
+        by_age_cents=by_age_cents,
+        refunds=refunds,
+        expected_cents=expected_cents,
+        in_doubt=[each for each in lines_of(books) if each.doubt],
+        uncounted=uncounted(books),
+    )
+
+
+def _is_overdue(claim: Claim, item: OpenItem, today: date) -> bool:
+    if item.state is State.COLLECTING and not claim.undone:
+        return is_unanswered(item, today)
+    return item.due_on < today or bool(claim.undone)

@@ -1,0 +1,155 @@
+"""Steps for the bank journal: what statements add to it, and what the clerk decides. Nothing here writes."""
+
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from datetime import date
+
+from msgspec.structs import replace
+
+from market.billing.bank.camt import Statement
+from market.billing.bank.items import Books, Claim
+from market.billing.bank.journal import Decision, Doubt, Journal, Movement, Source, Step, Summary
+from market.billing.bank.matching import Matcher, share_out
+from market.billing.bank.orders import Order
+from market.billing.bank.repeats import Repeats, identified
+from market.billing.key import BillingError
+
+
+@dataclass(frozen=True, slots=True)
+class Plan:
+    """What statements add to the journal.
+
+    Attributes
+    ----------
+    known : how many of their movements the journal has already
+    after_gap : statements that open with a balance with which no other one closes
+    """
+
+    step: Step
+    known: int
+    after_gap: list[Summary]
+
+
+def plan_statements(books: Books, statements: Sequence[Statement], today: date) -> Plan:
+    """Return what statements add, and leave the books as they would be then."""
+    before, repeats, batches = books.journal, Repeats(books.journal), _batches(books)
+    new, twins, unsure, lumps, known = list[Movement](), dict[str, str](), set[str](), set[str](), 0
+    for movement in (each for statement in statements for each in identified(statement, batches)):
+        if repeats.is_known(movement):
+            known += 1
+        elif (twin := repeats.pair(movement)) is not None:
+            twins[movement.movement_id], known = twin.movement_id, known + 1
+        else:
+            if (lump := repeats.take_lump(movement)) is not None:
+                twins[movement.movement_id] = lump.movement_id
+                lumps.add(lump.movement_id)
+            if repeats.may_be_known(movement):
+                unsure.add(movement.movement_id)
+            repeats.add(movement)
+            new.append(movement)
+    summaries = dict.fromkeys(each.summary for each in statements if each.summary not in before.statements)
+    step = Step(
+        booked_on=today,
+        statements=tuple(summaries),
+        movements=tuple(new),
+        repeats=twins,
+        decisions=tuple(Decision(movement_id=each) for each in sorted(lumps)),  # their details count instead
+    )
+    books.follow(before.after(step))
+    decided = _decide(books, [each for each in new if each.movement_id not in lumps], unsure)
+    step = replace(step, decisions=(*step.decisions, *decided))
+    books.follow(before.after(step))
+    return Plan(step, known, [each for each in summaries if _follows_gap(each, books.journal)])
+
+
+def _batches(books: Books) -> dict[str, list[Order]]:
+    found = defaultdict(list)
+    for order in books.orders.values():
+        for name in {order.batch_id, order.message_id} - {""}:
+            found[name].append(order)
+    return dict(found)
+
+
+def _decide(books: Books, movements: Sequence[Movement], unsure: set[str]) -> Iterator[Decision]:
+    matcher = Matcher(books)
+    for movement in sorted(movements, key=lambda each: each.day):
+        decision = matcher.decide(movement)
+        if movement.movement_id in unsure:
+            suggested = decision.suggested or tuple(decision.shares)
+            decision = Decision(
+                movement_id=movement.movement_id, doubt=Doubt.MAYBE_TWICE, suggested=suggested
+            )
+        books.book(decision, movement)
+        yield decision
+
+
+def _follows_gap(statement: Summary, journal: Journal) -> bool:
+    if statement.opening_cents is None or statement.last_day is None:
+        return False
+    others = [
+        each
+        for each in journal.statements
+        if each.iban == statement.iban and each.closing_cents is not None and each != statement
+    ]
+    if not any((each.last_day or date.max) < statement.last_day for each in others):
+        return False
+    return not any(statement.opening_cents in {each.closing_cents, each.opening_cents} for each in others)
+
+
+def plan_setting_aside(books: Books, movement_ids: Sequence[str], today: date) -> Step:
+    """Return the step after which movements belong to no invoice; raise `BillingError` for an unknown one."""
+    if not movement_ids:
+        raise BillingError("choose at least one movement")
+    if unknown := [each for each in movement_ids if each not in books.journal.movements]:
+        raise BillingError(f"there is no movement {unknown[0][:20]!r}; take its ID from the list")
+    decisions = tuple(Decision(movement_id=each) for each in dict.fromkeys(movement_ids))
+    books.follow(books.journal.after(step := Step(booked_on=today, decisions=decisions)))
+    return step
+
+
+def plan_assignment(books: Books, movement_id: str, numbers: Sequence[int], today: date) -> Step:
+    """Return the step that lets a movement pay invoices, whatever it has paid before.
+
+    Raises
+    ------
+    BillingError : there is no such movement or invoice, or it is a lump whose details are booked
+    """
+    before = books.journal
+    if any(before.repeats.get(each) == movement_id for each in before.movements):
+        raise BillingError(f"the single payments of movement {movement_id} are booked; assign those")
+    step = plan_setting_aside(books, [movement_id], today)
+    step = replace(step, decisions=(share_out(before.movements[movement_id], claims_of(books, numbers)),))
+    books.follow(before.after(step))
+    return step
+
+
+def plan_settlement(books: Books, numbers: Sequence[int], note: str, today: date) -> Step:
+    """Return the step that closes invoices without the bank, as for cash or a write-off.
+
+    Raises
+    ------
+    BillingError : there is no such invoice, nothing is open of one, or there is no note
+    """
+    if not 0 < len(note.strip()) <= 140 or not note.isprintable():
+        raise BillingError("note: say in at most 140 characters how it was settled, such as: paid in cash")
+    movements, decisions = [], []
+    for claim in claims_of(books, numbers):
+        number, cents = claim.head.number, claim.unpaid_cents
+        if not cents:
+            raise BillingError(f"invoice {number}: is paid; there is nothing to settle")
+        name = f"clerk-{len(books.journal.steps) + 1}-{number}"
+        movements.append(Movement(movement_id=name, source=Source.CLERK, day=today, cents=cents, text=note))
+        decisions.append(Decision(movement_id=name, shares={number: cents}))
+    step = Step(booked_on=today, movements=tuple(movements), decisions=tuple(decisions))
+    books.follow(books.journal.after(step))
+    return step
+
+
+def claims_of(books: Books, numbers: Sequence[int]) -> list[Claim]:
+    """Return the claims of invoices, each once; raise `BillingError` for none, or an unknown one."""
+    if not numbers:
+        raise BillingError("choose at least one invoice")
+    if unknown := [each for each in numbers if each not in books.claims]:
+        raise BillingError(f"there is no invoice {unknown[0]}; compare the number with the list of invoices")
+    return [books.claims[each] for each in dict.fromkeys(numbers)]

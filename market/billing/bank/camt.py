@@ -1,0 +1,236 @@
+"""The bank's statements (camt.053) and notifications (camt.054), from version .02 on, as movements.
+
+The versions differ in little that matters here: from .08 on a status is a `Cd`, and a name stands in a `Pty`.
+A document is not checked against a schema, because each country's banks restrict it in their own way.
+Source: the schemas of ISO 20022, Bank-to-Customer Cash Management.
+"""
+
+import re
+from collections.abc import Container, Iterator
+from dataclasses import dataclass, field
+from datetime import date
+from typing import Final
+from xml.etree.ElementTree import Element
+
+from msgspec.structs import replace
+
+from market.billing.bank.delivery import StatementError, documents_in, printable
+from market.billing.bank.journal import Movement, Source, Summary
+from market.tariffs.commands import money
+
+KINDS: Final = {"BkToCstmrStmt/Stmt": Source.STATEMENT, "BkToCstmrDbtCdtNtfctn/Ntfctn": Source.NOTIFICATION}
+
+AMOUNT: Final = re.compile(r"\+?(?=\.?[0-9])([0-9]{0,13})(?:\.([0-9]{0,2})0*)?")
+NO_REFERENCE: Final = {"NOTPROVIDED", "NONREF", "N/A"}
+LONGEST_TEXT: Final = 1_000
+
+
+@dataclass(frozen=True, slots=True)
+class Statement:
+    """The booked movements of one account, and the number of entries that the bank has not booked yet."""
+
+    summary: Summary
+    movements: list[Movement]
+    pending: int = 0
+
+
+@dataclass(slots=True)
+class Delivery:
+    """The statements of the utility's accounts in some files, and the other accounts that these have."""
+
+    statements: list[Statement] = field(default_factory=list)
+    other_accounts: set[str] = field(default_factory=set)
+
+
+def read_statements(files: list[tuple[str, bytes]], *, ibans: Container[str], currency: str) -> Delivery:
+    """Read files, given by name and content.
+
+    Raises
+    ------
+    StatementError : a file is no statement, has none of these accounts in this currency, or does not add up
+    """
+    found = Delivery()
+    for name, data in files:
+        own, others = list[Statement](), set[str]()
+        for inner, root in documents_in(name, data):
+            for source, element in _statements_in(inner, root):
+                iban = _text(element, "Acct/Id/IBAN", "Acct/Id/Othr/Id").replace(" ", "").upper()
+                kept_in = _currency(element) or currency
+                if iban in ibans and kept_in == currency:
+                    own.append(_Reader(inner, source, currency).statement(element, iban))
+                else:
+                    others.add(f"{iban[:34]} ({kept_in[:3]})")
+        if others and not own:
+            problem = f"is for the account {', '.join(sorted(others)[:5])}"
+            raise StatementError(name, problem, f"download that of the utility's IBAN, in {currency}")
+        if not own:
+            raise StatementError(name, "has no XML file")
+        found.statements += own
+        found.other_accounts |= others
+    found.statements.sort(key=lambda each: (each.summary.last_day or date.min, each.summary.source))
+    return found
+
+
+def _statements_in(name: str, root: Element) -> list[tuple[Source, Element]]:
+    found = [(source, each) for path, source in KINDS.items() for each in root.iterfind(f".//{path}")]
+    if found:
+        return found
+    if root.find(".//BkToCstmrAcctRpt") is not None:
+        raise StatementError(name, "is an intraday report (camt.052), whose entries are not final")
+    if root.find(".//PmtInf") is not None:
+        raise StatementError(name, "is an order for the bank, not its statement", "hand it to your bank")
+    raise StatementError(name, "is neither a camt.053 nor a camt.054")
+
+
+def _currency(statement: Element) -> str:
+    amounts = (each.get("Ccy", "") for path in ("Bal/Amt", "Ntry/Amt") for each in statement.iterfind(path))
+    return _text(statement, "Acct/Ccy") or printable(next(amounts, ""))
+
+
+def _text(element: Element, *paths: str) -> str:
+    """Return the first of some texts that is there."""
+    return next(filter(None, (printable(element.findtext(path, "")[:LONGEST_TEXT]) for path in paths)), "")
+
+
+def _reference(element: Element, *paths: str) -> str:
+    texts = (_text(element, path) for path in paths)
+    return next((each for each in texts if each and each.upper() not in NO_REFERENCE), "")
+
+
+@dataclass(slots=True)
+class _Reader:
+    """Reads one statement; `place` tells errors where they are."""
+
+    name: str
+    source: Source
+    currency: str
+    place: str = ""
+
+    def statement(self, element: Element, iban: str) -> Statement:
+        statement_id, movements, pending = _text(element, "Id")[:70], list[Movement](), 0
+        for number, entry in enumerate(element.iterfind("Ntry"), start=1):
+            self.place = f"statement {statement_id}, entry {number}"
+            match _text(entry, "Sts/Cd", "Sts/Prtry", "Sts"):
+                case "BOOK":
+                    movements += self._movements(entry)
+                case "PDNG" | "INFO" | "FUTR":
+                    pending += 1
+                case other:
+                    raise self._error(f"has the status {other[:20]!r}, which is neither booked nor pending")
+        self.place = f"statement {statement_id}"
+        balances = {_text(each, "Tp/CdOrPrtry/Cd"): each for each in element.iterfind("Bal")}
+        opening, closing = balances.get("OPBD", balances.get("PRCD")), balances.get("CLBD")
+        days = [each.day for each in movements] + ([] if closing is None else [self._day(closing, "Dt")])
+        summary = Summary(
+            source=self.source,
+            statement_id=statement_id,
+            iban=iban,
+            last_day=max(days, default=None),
+            opening_cents=None if opening is None else self._signed(opening),
+            closing_cents=None if closing is None else self._signed(closing),
+        )
+        self._require_balance(summary, sum(each.cents for each in movements))
+        return Statement(summary, [each for each in movements if each.cents], pending)
+
+    def _require_balance(self, summary: Summary, moved_cents: int) -> None:
+        opening, closing = summary.opening_cents, summary.closing_cents
+        if opening is not None and closing is not None and opening + moved_cents != closing:
+            raise self._error(
+                f"does not add up: it opens with {money(opening)} and its entries make {money(moved_cents)}, "
+                f"but it closes with {money(closing)}"
+            )
+
+    def _movements(self, entry: Element) -> list[Movement]:
+        """Return an entry's payments, which add up to it; else the entry as a lump."""
+        cents, details = self._signed(entry), entry.findall("NtryDtls/TxDtls")
+        whole = Movement(
+            source=self.source,
+            day=self._day(entry, "BookgDt", "ValDt"),
+            cents=cents,
+            text=_text(entry, "AddtlNtryInf"),
+            is_reversal=_text(entry, "RvslInd") in {"true", "1"},
+            is_transfer=_is_transfer(entry),
+            batch_id=_reference(
+                entry,
+                *(f"NtryDtls/{where}/{tag}" for tag in ("PmtInfId", "MsgId") for where in ("Btch", "*/Refs")),
+            ),
+            entry_ref=_reference(entry, "AcctSvcrRef", "NtryDtls/TxDtls/Refs/AcctSvcrRef"),
+            entry_cents=cents,
+        )
+        if len(details) == 1 and _text(entry, "NtryDtls/Btch/NbOfTxs") in {"", "0", "1"}:
+            fee_cents = self._fee(details[0], cents) or self._fee(entry, cents)
+            one = _detailed(replace(whole, fee_cents=fee_cents), details[0])
+            return [one if one.end_to_end_id or one.iban or one.name else replace(one, is_lump=True)]
+        parts = list(self._parts(whole, details))
+        if parts and sum(each.cents for each in parts) == cents:
+            return parts
+        net = [replace(each, cents=each.cents - each.fee_cents) for each in parts]  # stated without charges
+        return net if net and sum(each.cents for each in net) == cents else [replace(whole, is_lump=True)]
+
+    def _parts(self, whole: Movement, details: list[Element]) -> Iterator[Movement]:
+        for each in details:
+            amounts = (each.find(path) for path in ("Amt", "AmtDtls/TxAmt/Amt", "AmtDtls/InstdAmt/Amt"))
+            own = (amount for amount in amounts if amount is not None and amount.get("Ccy") == self.currency)
+            if (amount := next(own, None)) is not None:
+                sign = {"CRDT": 1, "DBIT": -1}.get(_text(each, "CdtDbtInd"), 1 if whole.cents > 0 else -1)
+                cents = sign * self._cents(amount)
+                yield _detailed(replace(whole, cents=cents, fee_cents=self._fee(each, cents)), each)
+
+    def _fee(self, element: Element, cents: int) -> int:
+        """Return the charges in an amount: a return's difference to the original amount, or those stated."""
+        original = element.find("AmtDtls/InstdAmt/Amt")
+        is_return = element.find("RtrInf") is not None
+        if is_return and original is not None and original.get("Ccy") == self.currency:
+            original_cents = self._cents(original) * (1 if cents > 0 else -1)
+            if original_cents > cents:
+                return original_cents - cents
+        records = element.findall("Chrgs/Rcrd") or element.findall("Chrgs")
+        amounts = (each.find("Amt") for each in records if _text(each, "ChrgInclInd") not in {"false", "0"})
+        return sum(
+            self._cents(each) for each in amounts if each is not None and each.get("Ccy") == self.currency
+        )
+
+    def _signed(self, element: Element) -> int:
+        amount, sign = element.find("Amt"), {"CRDT": 1, "DBIT": -1}.get(_text(element, "CdtDbtInd"))
+        if amount is None or sign is None:
+            raise self._error("lacks its amount, or whether that is a credit or a debit")
+        if amount.get("Ccy") != self.currency:
+            raise self._error(f"has an amount in {amount.get('Ccy', '')[:3]!r}, not in {self.currency}")
+        return sign * self._cents(amount)
+
+    def _cents(self, amount: Element) -> int:
+        text = (amount.text or "").strip()
+        if (found := AMOUNT.fullmatch(text)) is None:
+            raise self._error(f"{text[:30]!r} is no amount in whole cents, such as 1234.50")
+        return int(found[1] or 0) * 100 + int((found[2] or "").ljust(2, "0"))
+
+    def _day(self, element: Element, *tags: str) -> date:
+        text = _text(element, *(f"{tag}/{form}" for tag in tags for form in ("Dt", "DtTm")))
+        try:
+            return date.fromisoformat(text[:10])
+        except ValueError:
+            raise self._error(f"{text[:30]!r} is no date, such as 2026-03-31") from None
+
+    def _error(self, problem: str) -> StatementError:
+        return StatementError(self.name, f"{self.place}: {problem}")
+
+
+def _is_transfer(element: Element) -> bool:
+    return _text(element, "BkTxCd/Domn/Fmly/Cd") in {"RCDT", "RRCT"}
+
+
+def _detailed(movement: Movement, details: Element) -> Movement:
+    """Add references, the other party and the text. A return names the parties of the original payment."""
+    is_undone = movement.is_reversal or details.find("RtrInf") is not None
+    other = "Dbtr" if (movement.cents > 0) != is_undone else "Cdtr"
+    paths = ("RmtInf/Ustrd", "RmtInf/Strd/CdtrRefInf/Ref", "RmtInf/Strd/AddtlRmtInf")
+    text = " ".join(each.text or "" for path in paths for each in details.iterfind(path))
+    return replace(
+        movement,
+        end_to_end_id=_reference(details, "Refs/EndToEndId"),
+        name=_text(details, f"RltdPties/{other}/Pty/Nm", f"RltdPties/{other}/Nm"),
+        iban=_text(details, f"RltdPties/{other}Acct/Id/IBAN").replace(" ", "").upper(),
+        text=printable(text[:LONGEST_TEXT]) or _text(details, "AddtlTxInf") or movement.text,
+        reason=_text(details, "RtrInf/Rsn/Cd", "RtrInf/Rsn/Prtry")[:35],
+        is_transfer=movement.is_transfer or _is_transfer(details),
+    )

@@ -1,0 +1,225 @@
+"""Keeps the ledger in step with the bank journal: what homes have paid counts there, once.
+
+A home's invoices in one `owed-A-B.json` are a **debt**. Its payments on the ledger are numbered. The first
+has that file's reference, like the one of `wattloom bill received`, so the ledger refuses whichever comes
+second. Later ones are `paid-K-...` and `back-K-...`. Before each, the ledger is asked for those that
+`counted.json` does not know, so a crash or a restore repeats none.
+"""
+
+import asyncio
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from datetime import date
+from pathlib import Path
+from typing import Final
+
+import msgspec
+
+from chaincode.accounts.records import Account, Amount, Party, PaymentRef
+from chaincode.api.errors import UnknownFunction
+from chaincode.api.records import split_party
+from identity import files
+from market.billing.bank.items import Books, Claim, State
+from market.billing.bank.journal import Received, Step, append
+from market.billing.collection import find_payments
+from market.billing.numbering import BANK, state_format
+from market.endpoint import LedgerClient
+from market.tariffs.commands import money
+from market.tariffs.invoice import to_cents
+from network.client import Refused
+
+COUNTED: Final = "counted.json"
+"""Stands beside `bank/`, not in it: a later copy of that folder must not speak for a restored ledger."""
+
+AT_ONCE: Final = 16
+
+
+class Tally(msgspec.Struct, array_like=True):
+    """A debt on the ledger: how many payments, their sum, and the sum that was last brought about."""
+
+    payments: int = 0
+    counted_nano: int = 0
+    wanted_nano: int = 0
+
+
+@dataclass(frozen=True, slots=True)
+class Debt:
+    """A home's invoices that the ledger counts under one reference."""
+
+    party_id: str
+    reference: str
+    claims: list[Claim]
+    tally: Tally
+
+    @property
+    def whole_nano(self) -> int:
+        """What the ledger counts when all is paid."""
+        return sum(each.head.payment.ledger_nano for each in self.claims)
+
+    @property
+    def wanted_nano(self) -> int:
+        """What it should have counted by now: of each invoice the part that is paid."""
+        return sum(map(_paid_nano, self.claims))
+
+    @property
+    def is_due(self) -> bool:
+        """Whether the journal has news for the ledger."""
+        return self.wanted_nano != self.tally.wanted_nano
+
+    def next_payment(self, *, is_back: bool) -> PaymentRef:
+        """Return the name of its next payment."""
+        number = self.tally.payments + 1
+        prefix = f"back-{number}-" if is_back else f"paid-{number}-" if number > 1 else ""
+        return PaymentRef(party_id=self.party_id, reference=prefix + self.reference)
+
+    def note(self, amount_nano: int) -> None:
+        """Note one more payment on the ledger."""
+        self.tally.payments += 1
+        self.tally.counted_nano += amount_nano
+
+
+def _paid_nano(claim: Claim) -> int:
+    due_cents, ledger_nano = claim.head.payment.due_cents, claim.head.payment.ledger_nano
+    if due_cents <= 0:  # no money will come: the invoice sets it off
+        return ledger_nano
+    return ledger_nano * min(max(claim.paid_cents, 0), due_cents) // due_cents
+
+
+async def learn(books: Books, client: LedgerClient, today: date) -> None:
+    """Note in the journal what the ledger has counted without it; as the settlement agent, under the lock."""
+    tallies = _read_tallies(books.folder)
+    debts = list(_debts(books, tallies))
+    asked = [each for each in debts if each.is_due or each.tally.counted_nano < each.whole_nano]
+    changed = await _read_ledger(client, asked)
+    quiet = [each for each in changed if not each.is_due]
+    received = [each for debt in changed for each in _received(debt)]
+    received += _collected_beside(books, {each.number for each in received})
+    if received:
+        state_format(books.folder)
+        append(books.folder, step := Step(booked_on=today, received=tuple(received)))
+        books.follow(books.journal.after(step))
+    for debt in changed:
+        debt.tally.wanted_nano = debt.tally.counted_nano
+    for debt in quiet:  # the ledger may know more than a restored journal: leave it until that has news
+        debt.tally.wanted_nano = sum(_paid_nano(books.claims[each.head.number]) for each in debt.claims)
+    if changed:
+        _write_tallies(books.folder, tallies)
+
+
+async def count(books: Books, client: LedgerClient) -> list[str]:
+    """Count the journal's news on the ledger, after `learn`; say what the ledger does not take yet."""
+    tallies = _read_tallies(books.folder)
+    due = [each for each in _debts(books, tallies) if each.is_due]
+    if not due:
+        return []
+    await _read_ledger(client, due)
+    due.sort(key=lambda each: each.tally.counted_nano - each.wanted_nano)  # money comes before it goes
+    waiting: list[str] = []
+    try:
+        for start in range(0, len(due), AT_ONCE):
+            some = (_count(client, each) for each in due[start : start + AT_ONCE])
+            for outcome in await asyncio.gather(*some, return_exceptions=True):
+                if isinstance(outcome, BaseException):
+                    raise outcome
+                waiting += [outcome] if outcome else []
+    finally:
+        _write_tallies(books.folder, tallies)
+    return waiting
+
+
+def uncounted(books: Books) -> list[int]:
+    """Return the invoices whose payments or returns the ledger still lacks."""
+    debts = _debts(books, _read_tallies(books.folder))
+    return sorted(claim.head.number for debt in debts if debt.is_due for claim in debt.claims)
+
+
+async def _count(client: LedgerClient, debt: Debt) -> str:
+    """Bring a debt to what is wanted; say why not, if the ledger refuses."""
+    wanted_nano, why = debt.wanted_nano, "the account has no more free; the service tries again each day"
+    try:
+        if (more_nano := wanted_nano - debt.tally.counted_nano) > 0:
+            await _pay(client, "accounts:mint", debt, more_nano)
+        elif more_nano < 0:
+            account = await client.evaluate("accounts:statement", Party(party_id=debt.party_id), Account)
+            try:
+                await _pay(client, "accounts:take_back", debt, max(more_nano, -account.free_nano))
+            except Refused as refusal:
+                if refusal.code != UnknownFunction.code:
+                    raise
+                why = "rules 1 take nothing from a home's credit; upgrade the network"
+                await _pay(client, "accounts:burn", debt, max(more_nano, -account.own_nano))
+    except Refused as refusal:
+        why = str(refusal)
+    if left_nano := wanted_nano - debt.tally.counted_nano:
+        verb, home = "counted" if left_nano > 0 else "taken back", split_party(debt.party_id)[1]
+        return f"{home}: {money(to_cents(abs(left_nano)))} is not {verb} on the ledger yet: {why}"
+    debt.tally.wanted_nano = wanted_nano
+    return ""
+
+
+async def _pay(client: LedgerClient, function: str, debt: Debt, amount_nano: int) -> None:
+    if amount_nano:
+        reference = debt.next_payment(is_back=amount_nano < 0).reference
+        payment = Amount(party_id=debt.party_id, amount_nano=abs(amount_nano), reference=reference)
+        await client.submit(function, payment, Account)
+        debt.note(amount_nano)
+        debt.tally.wanted_nano = debt.tally.counted_nano  # a part stays due, whatever the journal says next
+
+
+async def _read_ledger(client: LedgerClient, debts: Sequence[Debt]) -> list[Debt]:
+    """Note the payments that the tallies lack; return the debts that had some."""
+    changed: dict[int, Debt] = {}
+    while debts:
+        asked = {
+            debt.next_payment(is_back=sign < 0): (debt, sign)
+            for debt in debts
+            for sign in ((1, -1) if debt.tally.payments else (1,))
+        }
+        debts = []
+        for found in await find_payments(client, list(asked)):
+            debt, sign = asked[PaymentRef(party_id=found.party_id, reference=found.reference)]
+            debt.note(sign * found.amount_nano)
+            debts.append(changed.setdefault(id(debt), debt))
+    return list(changed.values())
+
+
+def _received(debt: Debt) -> Iterator[Received]:
+    """Yield what the ledger has counted beyond the journal, unless a return waits to be taken back."""
+    counted_nano = min(debt.tally.counted_nano, debt.whole_nano)
+    if counted_nano > debt.wanted_nano and not (debt.is_due and any(each.returned for each in debt.claims)):
+        for claim in debt.claims:
+            if (due_cents := claim.head.payment.due_cents) > 0:
+                yield Received(number=claim.head.number, cents=due_cents * counted_nano // debt.whole_nano)
+
+
+def _collected_beside(books: Books, received: set[int]) -> Iterator[Received]:
+    """Yield the debits of a received file that have no part on the ledger, such as fixed charges alone."""
+    paid = {each.file for each in books.orders.values() if each.number in received and each.attempt == 1}
+    for number, claim in books.claims.items():
+        is_off_ledger = claim.head.payment.ledger_nano <= 0 and claim.item().state is State.COLLECTING
+        if is_off_ledger and claim.orders[-1].file in paid:
+            yield Received(number=number, cents=claim.head.payment.due_cents)
+
+
+def _debts(books: Books, tallies: dict[str, Tally]) -> Iterator[Debt]:
+    for file in sorted((books.folder / BANK).glob("owed-*.json")):
+        first, last = map(int, file.stem.split("-")[1:3])
+        by_home: dict[str, list[Claim]] = {}
+        for claim in filter(None, map(books.claims.get, range(first, last + 1))):
+            if claim.head.payment.ledger_nano > 0:
+                by_home.setdefault(claim.head.party_id, []).append(claim)
+        for party_id, claims in by_home.items():
+            reference = f"invoices-{first}-{last}"
+            yield Debt(party_id, reference, claims, tallies.setdefault(f"{party_id}/{reference}", Tally()))
+
+
+def _read_tallies(folder: Path) -> dict[str, Tally]:
+    try:
+        return msgspec.json.decode((folder / COUNTED).read_bytes(), type=dict[str, Tally])
+    except (FileNotFoundError, msgspec.MsgspecError):
+        return {}  # the ledger tells it again
+
+
+def _write_tallies(folder: Path, tallies: dict[str, Tally]) -> None:
+    kept = {name: each for name, each in tallies.items() if each != Tally()}
+    files.replace(folder / COUNTED, msgspec.json.encode(kept), mode=files.PRIVATE)

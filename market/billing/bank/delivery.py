@@ -1,0 +1,120 @@
+"""Files as banks deliver them: one XML document, or a ZIP archive of many. Nothing is unpacked to disk."""
+
+import io
+import zipfile
+import zlib
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Final
+from xml.etree.ElementTree import Element, TreeBuilder
+from xml.parsers import expat
+
+from market.billing.key import BillingError
+
+MOST_BYTES: Final = 64 << 20
+"""Of a file, and of all that an archive unpacks to: some 50,000 payments with their details."""
+
+MOST_FILES, MOST_ELEMENTS, MOST_DEPTH = 2_000, 2_000_000, 40
+
+DOWNLOAD: Final = "download the statement from your bank again, as camt.053 or camt.054"
+
+
+class StatementError(BillingError):
+    """A bank's file cannot be used; nothing of it is booked."""
+
+    def __init__(self, name: str, problem: str, remedy: str = DOWNLOAD) -> None:
+        super().__init__(f"{name}: {problem}; {remedy}")
+
+
+def printable(text: str) -> str:
+    """Return a stranger's text as one line without control characters."""
+    return " ".join((text if text.isprintable() else "".join(map(_shown, text))).split())
+
+
+def _shown(character: str) -> str:
+    return character if character.isprintable() else " "
+
+
+def read_file(file: Path) -> bytes:
+    """Return a file's content, of a large one enough to refuse it; raise `StatementError`."""
+    try:
+        with file.open("rb") as content:
+            return content.read(MOST_BYTES + 1)
+    except OSError as error:
+        raise StatementError(
+            str(file), f"cannot be read: {error.strerror}", "name the bank's file"
+        ) from error
+
+
+def documents_in(name: str, data: bytes) -> Iterator[tuple[str, Element]]:
+    """Yield the name and root of each XML document, with tags that have no namespace.
+
+    An archive's other files, such as the statement as PDF, are left out. Raises `StatementError`.
+    """
+    if len(data) > MOST_BYTES:
+        raise StatementError(name, f"has more than {MOST_BYTES >> 20} MiB", "download fewer days at a time")
+    if not data.startswith(b"PK"):
+        yield name, _parse(name, data)
+        return
+    for inner, content in _unpack(name, data):
+        if content.startswith(b"PK") and inner.lower().endswith(".zip"):
+            raise StatementError(inner, "is an archive in an archive", "unpack the outer one")
+        if inner.lower().endswith(".xml") or content.lstrip(b"\xef\xbb\xbf \t\r\n").startswith(b"<?xml"):
+            yield inner, _parse(inner, content)
+
+
+def _unpack(name: str, data: bytes) -> Iterator[tuple[str, bytes]]:
+    left = MOST_BYTES
+    try:
+        with zipfile.ZipFile(io.BytesIO(data)) as archive:
+            if len(archive.infolist()) > MOST_FILES:
+                raise StatementError(name, f"has more than {MOST_FILES} files", "download fewer days")
+            for member in sorted(archive.infolist(), key=lambda each: each.filename):
+                if member.is_dir() or member.filename.startswith("__MACOSX/"):
+                    continue
+                if member.compress_type not in {zipfile.ZIP_STORED, zipfile.ZIP_DEFLATED}:
+                    # zipfile unpacks the other methods without a bound
+                    raise StatementError(name, "is packed by an unusual method", "unpack it first")
+                with archive.open(member) as packed:
+                    content = packed.read(left + 1)
+                if (left := left - len(content)) < 0:
+                    problem = f"unpacks to more than {MOST_BYTES >> 20} MiB"
+                    raise StatementError(name, problem, "download fewer days at a time")
+                yield f"{name}: {printable(member.filename)[-80:]}", content
+    except RuntimeError as error:
+        raise StatementError(name, "is encrypted, or cannot be unpacked", "unpack it first") from error
+    except (zipfile.BadZipFile, zlib.error, EOFError, ValueError, OSError) as error:
+        raise StatementError(name, "is a damaged ZIP archive") from error
+
+
+def _parse(name: str, data: bytes) -> Element:
+    builder, parser = TreeBuilder(), expat.ParserCreate()
+    depth = elements = 0
+
+    def begin(tag: str, attributes: dict[str, str]) -> None:
+        nonlocal depth, elements
+        depth, elements = depth + 1, elements + 1
+        if depth > MOST_DEPTH or elements > MOST_ELEMENTS:
+            raise StatementError(name, f"has more than {MOST_ELEMENTS} elements, or {MOST_DEPTH} levels")
+        builder.start(tag.rpartition(":")[2], attributes)
+
+    def end(tag: str) -> None:
+        nonlocal depth
+        depth -= 1
+        builder.end(tag.rpartition(":")[2])
+
+    def refuse(*_declaration: object) -> None:
+        raise StatementError(name, "declares a document type, which no bank's statement does")
+
+    parser.buffer_text = True
+    parser.StartElementHandler, parser.EndElementHandler = begin, end
+    parser.CharacterDataHandler = builder.data
+    parser.StartDoctypeDeclHandler = refuse  # its entities could read files, or fill the memory
+    try:
+        parser.Parse(data.removeprefix(b"\xef\xbb\xbf").lstrip(), True)
+    except expat.ExpatError as error:
+        problem = f"is not valid XML (line {error.lineno}: {expat.errors.messages[error.code]})"
+        raise StatementError(name, problem) from error
+    except (LookupError, ValueError) as error:
+        raise StatementError(name, "names an encoding that cannot be read") from error
+    return builder.close()

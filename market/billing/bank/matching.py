@@ -1,0 +1,149 @@
+"""Which invoices a movement belongs to. What is not sure is left to the clerk, with a suggestion.
+
+A direct debit or payout is known by its end-to-end ID. A transfer must name its invoice, and since the
+utility's other business has invoices too, its amount or its payer must fit as well.
+"""
+
+import re
+import unicodedata
+from collections import defaultdict
+from collections.abc import Sequence
+from typing import Final
+
+import stdnum.iban
+
+from market.billing.bank.items import Books, Claim
+from market.billing.bank.journal import Decision, Doubt, Movement
+from market.billing.bank.orders import Order
+
+MOST_FEE_CENTS: Final = 3_000
+"""A return that differs by more from its order needs the bank's word that this is a fee."""
+
+_WORD = r"(?:invoices?|inv|rechnung(?:en|s)?|rechn|rg|re)"
+_SIGN = r"(?:[\s.:#-]*(?:number|nummer|nr|no))?[\s.:#-]*"
+_NUMBER = r"[0-9]{1,9}(?![0-9a-z]|[-./,][0-9])"
+"""Not the beginning of a date, an amount or another kind of number."""
+NAMED: Final = re.compile(rf"(?<![a-z]){_WORD}{_SIGN}({_NUMBER}(?:\s*(?:,|\+|&|and|und)\s*{_NUMBER})*)")
+
+MOST_SUGGESTED: Final = 5
+
+
+def numbers_in(text: str) -> list[int]:
+    """Return the invoice numbers in a text such as "Rechnung Nr. 17 und 18"."""
+    lists = NAMED.findall(text.casefold())
+    return list(dict.fromkeys(int(number) for each in lists for number in re.findall(r"[0-9]+", each)))
+
+
+class Matcher:
+    """Decides about movements, by the books as they stand at each call."""
+
+    def __init__(self, books: Books) -> None:
+        self._books = books
+        self._by_iban: dict[str, list[int]] = defaultdict(list)
+        for number, head in books.heads.items():
+            if head.customer.iban:
+                self._by_iban[stdnum.iban.compact(head.customer.iban)].append(number)
+
+    def decide(self, movement: Movement) -> Decision:
+        """Return what a movement pays, or why that is in doubt."""
+        order = self._books.orders.get(movement.end_to_end_id)
+        # A customer's transfer may bear the same ID, such as after a returned debit.
+        if order is not None and not (movement.is_transfer and order.cents > 0 and not movement.reason):
+            return self._by_order(movement, order)
+        numbers = numbers_in(f"{movement.text} ; {movement.end_to_end_id}")
+        named = [self._books.claims[each] for each in numbers if each in self._books.claims]
+        if not named:
+            is_ours = any(movement.batch_id == each.batch_id for each in self._books.orders.values())
+            doubt = Doubt.OTHER_AMOUNT if is_ours else Doubt.NO_DETAILS
+            return self._in_doubt(movement, doubt if movement.is_lump else Doubt.NO_INVOICE)
+        if len(named) == len(numbers) and self._is_sure(movement, named):
+            return share_out(movement, named)
+        return self._in_doubt(movement, Doubt.OTHER_PAYER, [each.head.number for each in named])
+
+    def _by_order(self, movement: Movement, order: Order) -> Decision:
+        claim, decision = self._books.claims[order.number], _for_order(movement, order)
+        if decision is None:
+            return self._in_doubt(movement, Doubt.OTHER_AMOUNT, [order.number])
+        name = order.end_to_end_id
+        if decision.is_return:
+            is_again = name in claim.undone
+        else:
+            shown_in = claim.answered.get(name, movement.source)
+            is_again = shown_in is not movement.source and name not in claim.implied | claim.undone
+        return self._in_doubt(movement, Doubt.MAYBE_TWICE, [order.number]) if is_again else decision
+
+    def _is_sure(self, movement: Movement, named: Sequence[Claim]) -> bool:
+        if any(movement.day < each.head.issued_on for each in named):
+            return False
+        is_customer = all(_is_customer(movement, each) for each in named)
+        is_exact = movement.cents == sum(each.unpaid_cents for each in named)
+        if movement.cents < 0:  # the utility pays its suppliers' invoices, too
+            is_reversed = movement.is_reversal and len(named) == 1 and named[0].moved_cents >= -movement.cents
+            return is_customer and (is_exact or is_reversed)
+        if movement.reason or movement.is_reversal:
+            return False
+        if is_customer:
+            return is_exact or len(named) == 1
+        return is_exact and movement.iban not in self._by_iban  # another customer may have mistyped
+
+    def _in_doubt(self, movement: Movement, doubt: Doubt, named: Sequence[int] = ()) -> Decision:
+        own = (each for each in self._by_iban.get(movement.iban, ()) if self._books.claims[each].unpaid_cents)
+        suggested = tuple(dict.fromkeys([*named, *own]))[:MOST_SUGGESTED]
+        return Decision(movement_id=movement.movement_id, doubt=doubt, suggested=suggested)
+
+
+def share_out(movement: Movement, claims: Sequence[Claim]) -> Decision:
+    """Let a movement pay invoices in turn; what is left over goes to the last one.
+
+    It carries out or undoes an invoice's order if it fits that, as where the bank has dropped our ID.
+    """
+    if len(claims) == 1 and claims[0].orders:
+        order = claims[0].orders[-1]
+        decision = _for_order(movement, order)
+        if decision is not None and decision.is_return and (movement.reason or not decision.fee_cents):
+            return decision
+        is_own_transfer = movement.is_transfer and order.cents > 0
+        if decision is not None and not decision.is_return and claims[0].awaited and not is_own_transfer:
+            return decision
+    sign, left_cents, shares = 1 if movement.cents > 0 else -1, movement.cents, dict[int, int]()
+    for each in sorted(claims, key=lambda each: sign * each.unpaid_cents >= 0):  # credits are set off first
+        shares[last := each.head.number] = sign * min(sign * each.unpaid_cents, max(sign * left_cents, 0))
+        left_cents -= shares[last]
+    shares[last] += left_cents
+    return Decision(
+        movement_id=movement.movement_id, shares={n: cents for n, cents in shares.items() if cents}
+    )
+
+
+def _for_order(movement: Movement, order: Order) -> Decision | None:
+    """Return a movement as an order or its return, less the bank's fee; None if the amount does not fit."""
+    is_return = movement.cents * order.cents < 0
+    cents = -order.cents if is_return else order.cents
+    fee_cents = cents - movement.cents
+    is_undone = is_return or movement.is_reversal
+    if fee_cents not in {0, movement.fee_cents} and not (is_undone and 0 < fee_cents <= MOST_FEE_CENTS):
+        is_fee_back = movement.is_reversal and not is_return and -MOST_FEE_CENTS <= fee_cents < 0
+        if not is_fee_back:
+            return None
+    return Decision(
+        movement_id=movement.movement_id,
+        shares={order.number: cents},
+        fee_cents=fee_cents,
+        order=order.end_to_end_id,
+        is_return=is_return,
+    )
+
+
+def _is_customer(movement: Movement, claim: Claim) -> bool:
+    """Tell whether the other party has the account of the invoice's customer, or every word of the name."""
+    customer = claim.head.customer
+    if movement.iban and movement.iban == stdnum.iban.compact(customer.iban):
+        return True
+    names = (_words(each) for each in (customer.name, customer.account_holder))
+    return any(each and each <= _words(movement.name) for each in names)
+
+
+def _words(name: str) -> set[str]:
+    """Return a name's words so that Müller, MUELLER and Muller are the same."""
+    plain = "".join(each for each in unicodedata.normalize("NFKD", name) if not unicodedata.combining(each))
+    return set(re.findall(r"\w+", re.sub(r"([aou])e", r"\1", plain.casefold())))

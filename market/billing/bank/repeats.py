@@ -1,0 +1,136 @@
+"""Tells new movements from known ones: a statement may come twice, and a camt.054 tells what a camt.053 does.
+
+Within one kind of document a movement's id follows from its content, the bank's reference, and how many equal
+ones precede it in its statement. So two equal payments stay two. Between the two kinds each movement has one
+twin at most, because banks need not give it the same reference in both.
+"""
+
+import hashlib
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from market.billing.bank.camt import Statement
+from market.billing.bank.journal import Journal, Movement, Source
+from market.billing.bank.orders import Order
+
+NEAR_DAYS: Final = 3
+"""So far apart the two kinds may date a payment, as over a weekend."""
+
+
+def identified(statement: Statement, batches: Mapping[str, Sequence[Order]]) -> Iterator[Movement]:
+    """Yield a statement's movements with their ids; a lump that is one of our batches as its payments."""
+    summary, seen = statement.summary, Counter[tuple[object, ...]]()
+    for movement in (part for each in statement.movements for part in _parts(each, batches)):
+        # A statement has whole days, under a new ID at each download. Notifications come one by one.
+        document = summary.statement_id if summary.source is Source.NOTIFICATION else ""
+        where = (summary.iban, summary.source.value, movement.entry_ref or document, str(movement.day))
+        seen[marks := (*where, movement.cents, *_content(movement))] += 1
+        digest = hashlib.sha256("\n".join(map(str, (*marks, seen[marks]))).encode())
+        yield replace(movement, movement_id=digest.hexdigest()[:16])
+
+
+def _parts(movement: Movement, batches: Mapping[str, Sequence[Order]]) -> Iterable[Movement]:
+    orders = batches.get(movement.batch_id, ()) if movement.is_lump else ()
+    total_cents = sum(each.cents for each in orders)
+    if abs(total_cents) != abs(movement.cents):
+        return [movement]
+    sign, part = movement.cents // total_cents, replace(movement, is_lump=False, is_transfer=False)
+    return (
+        replace(part, cents=sign * each.cents, fee_cents=0, end_to_end_id=each.end_to_end_id, iban=each.iban)
+        for each in orders
+    )
+
+
+def _content(movement: Movement) -> tuple[str, ...]:
+    """Return what both kinds of document tell alike."""
+    if movement.end_to_end_id:
+        return (movement.end_to_end_id,)
+    return ("lump",) if movement.is_lump else (movement.iban, "".join(movement.text.casefold().split()))
+
+
+class Repeats:
+    """The known movements, among which new ones look for their twins."""
+
+    def __init__(self, journal: Journal) -> None:
+        self._known = journal.movements.keys() | journal.repeats.keys()
+        self._paired = set(journal.repeats.values())
+        self._detailed: set[tuple[object, ...]] = set()
+        self._by_amount: dict[int, list[Movement]] = defaultdict(list)
+        self._by_entry: dict[int, list[Movement]] = defaultdict(list)
+        for each in journal.movements.values():
+            self.add(each)
+
+    def is_known(self, movement: Movement) -> bool:
+        """Tell whether the same kind of document has shown it."""
+        return movement.movement_id in self._known
+
+    def add(self, movement: Movement) -> None:
+        """Know a new movement."""
+        self._known.add(movement.movement_id)
+        if movement.source is not Source.CLERK:
+            self._by_amount[movement.cents].append(movement)
+            self._by_entry[movement.entry_cents].append(movement)
+
+    def pair(self, movement: Movement) -> Movement | None:
+        """Return the known movement that this one repeats, and use it up; a lump repeats its details."""
+        twin = next((each for each in self._alike(movement) if _are_same(movement, each)), None)
+        if twin is None and movement.is_lump:
+            twin = next((each for each in self._of_entry(movement) if not each.is_lump), None)
+        if twin is not None:
+            self._known.add(movement.movement_id)
+            self._paired.add(twin.movement_id)
+        return twin
+
+    def take_lump(self, movement: Movement) -> Movement | None:
+        """Return the known lump of which a movement is a detail; once for each entry."""
+        entry = (movement.source, movement.day, movement.entry_ref, movement.entry_cents)
+        if movement.is_lump or entry in self._detailed:
+            return None
+        amounts = self._by_amount[movement.entry_cents]
+        lump = next((each for each in amounts if each.is_lump and self._is_entry_of(movement, each)), None)
+        if lump is not None:
+            self._paired.add(lump.movement_id)
+            if movement.cents != movement.entry_cents:
+                self._detailed.add(entry)
+        return lump
+
+    def may_be_known(self, movement: Movement) -> bool:
+        """Tell whether the other kind of document has a payment that nothing tells apart from this one."""
+        return any(
+            not _differ(movement.iban, each.iban) and not _differ(movement.end_to_end_id, each.end_to_end_id)
+            for each in self._alike(movement)
+        )
+
+    def _alike(self, movement: Movement) -> list[Movement]:
+        """Return the other kind's movements of this amount that have no twin yet, the likeliest first."""
+        found = [
+            each
+            for each in self._by_amount[movement.cents]
+            if each.source is not movement.source
+            and each.movement_id not in self._paired
+            and abs(each.day - movement.day).days <= NEAR_DAYS
+        ]
+        return sorted(
+            found, key=lambda each: (each.entry_ref != movement.entry_ref, each.day != movement.day)
+        )
+
+    def _of_entry(self, movement: Movement) -> Iterator[Movement]:
+        return (each for each in self._by_entry[movement.entry_cents] if self._is_entry_of(movement, each))
+
+    def _is_entry_of(self, movement: Movement, known: Movement) -> bool:
+        is_other_view = known.source is not movement.source or known.entry_ref == movement.entry_ref != ""
+        return is_other_view and known.day == movement.day and known.movement_id not in self._paired
+
+
+def _are_same(one: Movement, other: Movement) -> bool:
+    if _content(one) == _content(other):
+        return one.day == other.day or one.entry_ref == other.entry_ref != "" or bool(one.end_to_end_id)
+    is_same_entry = one.entry_ref == other.entry_ref != "" and one.cents == one.entry_cents
+    return is_same_entry and not one.is_lump and not other.is_lump
+
+
+def _differ(one: str, other: str) -> bool:
+    return bool(one and other and one != other)

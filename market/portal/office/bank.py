@@ -1,0 +1,196 @@
+"""The page Bank: statements, movements in doubt, arrears, second debits and refunds; for staff.
+
+Each form is sent twice: first it shows what it would do, and with the field `confirmed` it does that.
+"""
+
+import asyncio
+import re
+from collections.abc import Awaitable, Callable
+from datetime import date
+from typing import Final, TypeVar
+
+import msgspec
+from babel.dates import format_date
+from flask import Blueprint, abort, render_template, request
+from flask.typing import ResponseReturnValue
+
+from market.billing.bank.arrears import AGES, Arrears, Line, lines_of
+from market.billing.bank.items import Books
+from market.billing.bank.reasons import reason_in_words
+from market.billing.key import BillingError
+from market.portal import signing
+from market.portal.answers import Answer, download, show
+from market.portal.context import the_account, the_portal
+from market.portal.formats import money
+from market.portal.language import gettext, locale
+from market.portal.office.uploads import uploaded
+from market.portal.people.access import require_staff
+from market.service.office.bank import BankDesk, Outcome
+from market.tariffs.invoice import NANO_PER_CENT
+from network.client import AsyncClient
+
+T = TypeVar("T")
+
+bp = Blueprint("bank", __name__)
+bp.before_request(require_staff)
+
+SHOWN: Final = 200
+"""Movements on one page."""
+
+
+class Bank(msgspec.Struct, frozen=True, kw_only=True):
+    """What needs the clerk; with a `problem`, payments that only the ledger knows may be missing."""
+
+    arrears: Arrears
+    problem: str = ""
+
+
+class Movements(msgspec.Struct, frozen=True, kw_only=True):
+    """The newest of the `found` movements that fit a search."""
+
+    lines: list[Line]
+    found: int
+
+
+@bp.get("/office/bank", endpoint="show")
+@bp.get("/office/bank.json", endpoint="as_json")
+def bank() -> Answer[Bank]:
+    """Show overdue invoices with their age, refunds that are due, and movements in doubt."""
+    return show("bank.html", _figures(), ages=AGES, shown=SHOWN)
+
+
+@bp.get("/office/bank/movements", endpoint="movements")
+@bp.get("/office/bank/movements.json", endpoint="movements_as_json")
+def movements() -> Answer[Movements]:
+    """Show the movements of all statements, or those with a name, a text or an invoice number."""
+    sought = request.args.get("q", "").strip().casefold()[:140]
+    found = [each for each in lines_of(Books(the_portal().town.path / "invoices")) if _fits(each, sought)]
+    return show("bank_movements.html", Movements(lines=found[::-1][:SHOWN], found=len(found)))
+
+
+@bp.post("/office/bank/statement")
+def statement() -> ResponseReturnValue:
+    """Match a statement to invoices, and count it on the ledger."""
+    upload = uploaded()
+    files = [(upload.name, upload.data)]
+    return _book(lambda desk: desk.statement(files, book=_is_confirmed()), upload=upload)
+
+
+@bp.post("/office/bank/assign")
+def assign() -> ResponseReturnValue:
+    """Let a movement pay invoices."""
+    return _book(lambda desk: desk.assign(request.form.get("movement", ""), _numbers(), book=_is_confirmed()))
+
+
+@bp.post("/office/bank/set-aside")
+def set_aside() -> ResponseReturnValue:
+    """Let movements belong to no invoice."""
+    return _book(lambda desk: desk.set_aside(request.form.getlist("movement"), book=_is_confirmed()))
+
+
+@bp.post("/office/bank/mark-paid")
+def mark_paid() -> ResponseReturnValue:
+    """Close invoices without the bank."""
+    return _book(lambda desk: desk.settle(_numbers(), request.form.get("note", ""), book=_is_confirmed()))
+
+
+@bp.post("/office/bank/collect-again")
+def collect_again() -> ResponseReturnValue:
+    """Write a bank file that collects invoices again."""
+    return _order(is_debit=True)
+
+
+@bp.post("/office/bank/refund")
+def refund() -> ResponseReturnValue:
+    """Write a bank file that refunds what homes are owed."""
+    return _order(is_debit=False)
+
+
+@bp.get("/office/bank/file/<name>")
+def file(name: str) -> ResponseReturnValue:
+    """Return a file of second debits or of refunds."""
+    path = the_portal().town.path / "invoices" / "bank" / name
+    if not re.fullmatch(r"(again|refund)-[0-9]{1,9}\.xml", name) or not path.is_file():
+        abort(404)
+    return download(path.read_bytes(), name, "application/xml")
+
+
+@bp.app_template_global()
+def in_cents(cents: int) -> str:
+    """Return an amount of whole cents with its sign and currency."""
+    return money(cents * NANO_PER_CENT)
+
+
+@bp.app_template_global()
+def bank_day(day: date) -> str:
+    """Return a day with its year."""
+    return str(format_date(day, "medium", locale=locale()))
+
+
+@bp.app_template_global()
+def return_reason(code: str) -> str:
+    """Say why a bank has returned a payment."""
+    return gettext(reason_in_words(code))
+
+
+def _figures() -> Bank:
+    arrears, problem = _at_desk(BankDesk.arrears)
+    return Bank(arrears=arrears, problem=problem)
+
+
+def _book(act: Callable[[BankDesk], Awaitable[Outcome]], **words: object) -> ResponseReturnValue:
+    try:
+        outcome = _at_desk(act)
+    except BillingError as error:
+        return _refused(error)
+    return render_template("bank_booking.html", outcome=outcome, shown=SHOWN, **words)
+
+
+def _order(*, is_debit: bool) -> ResponseReturnValue:
+    anyway, write = "anyway" in request.form, _is_confirmed()
+    try:
+        found = _at_desk(lambda desk: desk.order(_numbers(), is_debit=is_debit, anyway=anyway, write=write))
+    except BillingError as error:
+        return _refused(error)
+    return render_template("bank_orders.html", found=found, is_debit=is_debit)
+
+
+def _refused(error: BillingError) -> ResponseReturnValue:
+    """Show the page again with what was chosen on it."""
+    refusal = str(error).replace(" (--anyway)", "").splitlines()
+    return render_template("bank.html", figures=_figures(), ages=AGES, shown=SHOWN, refusal=refusal), 422
+
+
+def _at_desk(act: Callable[[BankDesk], Awaitable[T]]) -> T:
+    portal = the_portal()
+    endpoint, today = portal.ledger(), portal.local(int(portal.now_s())).date()
+
+    async def run() -> T:
+        async with AsyncClient(
+            endpoint.addresses,
+            ca_certificate=endpoint.ca_certificate,
+            identity=portal.town.member("bank"),
+            patience_s=signing.PATIENCE_S,
+            clock=endpoint.clock,
+        ) as client:
+            return await act(BankDesk(portal.town, portal.records, client, today, by=the_account().name))
+
+    return asyncio.run(run())
+
+
+def _is_confirmed() -> bool:
+    return "confirmed" in request.form
+
+
+def _numbers() -> list[int]:
+    """Return the invoices that are ticked or typed; raise `BillingError`."""
+    typed = " ".join(request.form.getlist("invoice")).replace(",", " ").split()
+    if not all(re.fullmatch(r"[0-9]{1,9}", each) for each in typed):
+        raise BillingError(gettext("Write invoice numbers such as 17, 21."))
+    return [int(each) for each in typed]
+
+
+def _fits(line: Line, sought: str) -> bool:
+    if re.fullmatch(r"[0-9]{1,9}", sought):
+        return int(sought) in line.shares
+    return sought in f"{line.name} {line.iban} {line.text}".casefold()

@@ -1,0 +1,49 @@
+"""The check of money that should have come back: direct debits without a statement, and the ledger's part."""
+
+from collections.abc import Iterator
+from datetime import date
+from functools import lru_cache, partial
+from pathlib import Path
+from typing import Final
+
+from market.billing.bank.arrears import STATEMENT_DAYS, find_arrears, is_unanswered
+from market.billing.bank.counting import COUNTED
+from market.billing.bank.items import Books
+from market.billing.numbering import BANK, ISSUED
+from market.service.health.moment import Moment, some_of
+from wattloom.health import Check, Concern, Part
+
+STATEMENTS: Final = Concern(
+    Part.MARKET,
+    "bank_statements",
+    "The homes concerned: their debt on the ledger grows until they reach the credit limit.",
+    "Hand in the bank's statements on the page Bank, or with `wattloom market statement`.",
+)
+
+
+def check_bank(moment: Moment) -> Iterator[Check]:
+    """Yield whether statements are overdue; nothing before the first bank files."""
+    folder = moment.town.path / "invoices"
+    if (folder / BANK).is_dir() and (moment.last or not moment.town.is_simulated):  # else no day is known
+        parts = (folder / name for name in (BANK, ISSUED, COUNTED))
+        changed_ns = tuple(each.stat().st_mtime_ns for each in parts if each.exists())
+        yield STATEMENTS.judge(partial(_statements, folder, moment.today, changed_ns))
+
+
+@lru_cache(maxsize=1)
+def _statements(folder: Path, today: date, _changed_ns: tuple[int, ...]) -> Check:
+    """Judge each state of the folder once: anybody may ask for the checks, and years of invoices are many."""
+    found = find_arrears(Books(folder), today)
+    until = found.statements_until
+    if late := [each.item for each in found.overdue if is_unanswered(each.item, today)]:
+        oldest = min(each.expected_on or today for each in late)
+        numbers = some_of([each.number for each in late])
+        return STATEMENTS.warning(f"no statement shows the direct debits since {oldest}: invoices {numbers}")
+    long_due = (each.item for each in found.overdue if each.days > STATEMENT_DAYS)
+    if unseen := [each.number for each in long_due if each.due_on > (until or date.min)]:
+        return STATEMENTS.warning(f"no statement has come since these invoices were due: {some_of(unseen)}")
+    if found.uncounted:
+        return STATEMENTS.warning(
+            f"the ledger lacks payments or returns of invoices {some_of(found.uncounted)}"
+        )
+    return STATEMENTS.ok("none is due yet" if until is None else f"they reach to {until}")
