@@ -15,6 +15,7 @@ from market.commands import backup as backup_commands
 from market.commands import customers as customer_commands
 from market.commands import portal as portal_commands
 from market.commands import practice as practice_commands
+from market.commands.bank_files import bank_files, bookkeeping
 from market.commands.moves import change_meter, move
 from market.commands.proof import proof
 from market.local_time import local_time
@@ -45,6 +46,7 @@ app = Commands(
             *("homes", "customer", "import-homes", "export-homes", "add-home", "change-home"),
             *("move", "change-meter", "invite", "invite-homes"),
         ),
+        "Invoices and the bank": ("bank-files", "bookkeeping"),
         "Backups and keys": ("backup", "verify-backup", "restore", "resume-invoices", "renew-keys"),
     },
 )
@@ -248,5 +250,7 @@ def serve(
 
 app.command("status")(status)
 app.command("bills")(bills)
+app.command("bank-files")(bank_files)
+app.command("bookkeeping")(bookkeeping)
 app.command("proof")(proof)
 app.command("replay")(replay)

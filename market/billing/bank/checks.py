@@ -142,10 +142,10 @@ def shared_mandates(homes: Mapping[str, Customer]) -> dict[str, Fault]:
             signed = stdnum.iban.compact(each.iban), each.mandate.signed_on
             users.setdefault(each.mandate.reference.upper(), {})[home] = signed
     faults = {}
-    for reference, signers in users.items():
+    for signers in users.values():
         for home, signed in signers.items():
             if other := next((name for name, theirs in signers.items() if theirs != signed), None):
-                what = f"{reference} is also the mandate of {other}; give each mandate its own reference"
+                what = f"is also that of the mandate of {other}; give each mandate its own reference"
                 faults[home] = Fault("mandate.reference", what)
     return faults
 

@@ -79,9 +79,7 @@ def hand_in_by(day: date, *, is_debit: bool) -> date:
 
 def after_notice(utility: Utility, today: date) -> date:
     """Return the first day on which a debit can be collected of which the home is told today."""
-    return max(
-        banking_day(today + timedelta(days=utility.notice_days or 14)), earliest_day(today, is_debit=True)
-    )
+    return max(banking_day(today + timedelta(days=utility.notice_days)), earliest_day(today, is_debit=True))
 
 
 def due_date(utility: Utility, customer: Customer, today: date, due_cents: int) -> date:

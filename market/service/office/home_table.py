@@ -3,10 +3,11 @@
 import csv
 import io
 import re
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import date, timedelta
+from decimal import Decimal
 from itertools import islice
 from pathlib import Path
 from typing import Final, NamedTuple
@@ -166,16 +167,23 @@ def _readings(text: str) -> dict[DateOrder, date]:
     return found
 
 
-def write_table(columns: Sequence[str], rows: Iterable[dict[str, str]], *, separator: str = ",") -> bytes:
-    """Return a CSV file that a spreadsheet opens without computing or rounding a cell."""
+def write_table(
+    columns: Sequence[str], rows: Iterable[Mapping[str, str | Decimal]], *, separator: str = ","
+) -> bytes:
+    """Return a CSV file that a spreadsheet opens without computing or rounding a text.
+
+    Beside semicolons, numbers have decimal commas.
+    """
     text = io.StringIO()
     writer = csv.writer(text, delimiter=separator)
     writer.writerow(columns)
-    writer.writerows([_as_text(row.get(column, ""), column) for column in columns] for row in rows)
+    writer.writerows([_as_text(row.get(column, ""), column, separator) for column in columns] for row in rows)
     return text.getvalue().encode("utf-8-sig")  # without the mark Excel reads Windows-1252
 
 
-def _as_text(cell: str, column: str) -> str:
+def _as_text(cell: str | Decimal, column: str, separator: str) -> str:
+    if isinstance(cell, Decimal):
+        return f"{cell:f}".replace(".", "," if separator == ";" else ".")
     if column in IDS and re.fullmatch(r"\d[\d./eE-]*", cell):
         return f'="{cell}"'
     return re.sub(_CELL_START + _FORMULA, r"\1'", cell)

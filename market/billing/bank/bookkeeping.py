@@ -1,0 +1,259 @@
+"""A month for the bookkeeper: the invoices that were written in it, the bank's movements, and control sums.
+
+Amounts are cents; positive ones are the homes' to pay, or came in. Each control adds up its items, and
+compares them with a total from another source.
+"""
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from datetime import date
+from decimal import Decimal
+from typing import Final, NamedTuple
+
+import msgspec
+
+from chaincode.api.records import split_party
+from market.billing.bank.items import Books
+from market.billing.bank.journal import Decision, Movement, Source
+from market.billing.corrections import changes_of
+from market.billing.issued import Difference, IssuedInvoice
+from market.tariffs.invoice import to_cents
+
+DIFFERENCE: Final = "difference"
+
+
+class InvoiceRow(msgspec.Struct, frozen=True, kw_only=True):
+    """What a document adds to the books for one month of delivery; a correction adds its difference.
+
+    Fields
+    ------
+    kind : invoice, correction, or carried for a small correction that stands on a later invoice
+    income_cents : what the home is paid for energy and services, without VAT
+    credit_cents, due_cents : of the whole document, in its first row: earnings that stay in the home's
+        account, or (negative) earlier ones that pay; and what is left for the bank to move
+    """
+
+    number: int
+    issued_on: date
+    due_on: date
+    kind: str
+    corrects: int | None
+    month: str
+    home: str
+    name: str
+    vat_id: str
+    currency: str
+    net_cents: int
+    vat_percent: Decimal
+    vat_cents: int
+    income_cents: int
+    self_billed_vat_cents: int
+    gross_cents: int
+    credit_cents: int
+    due_cents: int
+
+
+class BankRow(msgspec.Struct, frozen=True, kw_only=True):
+    """A movement, or the part of it that belongs to one invoice; `amount_cents` is `paid_cents` less fee.
+
+    Fields
+    ------
+    kind : payment, return, by hand (not through the bank), in doubt, or other (of no invoice)
+    """
+
+    day: date
+    movement: str
+    kind: str
+    invoice: int | None
+    home: str
+    name: str
+    reference: str
+    text: str
+    reason: str
+    paid_cents: int
+    fee_cents: int
+    amount_cents: int
+
+
+class Sum(msgspec.Struct, frozen=True, kw_only=True):
+    """A line of a control: an item, or a total of the items above it."""
+
+    check: str
+    item: str
+    vat_percent: Decimal | None = None
+    is_total: bool = False
+    cents: int
+
+
+class OnLedger(NamedTuple):
+    """The ledger's part of what homes have paid and of payouts, by the books; and what it has counted."""
+
+    received_nano: int
+    paid_out_nano: int
+    counted_nano: int
+
+
+class Export(msgspec.Struct, frozen=True, kw_only=True):
+    """A month, such as 2026-05; `problems` is empty if all controls agree."""
+
+    month: str
+    invoices: list[InvoiceRow]
+    bank: list[BankRow]
+    sums: list[Sum]
+    problems: list[str]
+
+
+def make_export(
+    first: date, issued: Sequence[IssuedInvoice], books: Books, ledger: OnLedger | None
+) -> Export:
+    """Return the month that begins on a day, from all invoices; without `ledger`, that control is missing."""
+    month, changes = f"{first:%Y-%m}", changes_of(issued)
+    written = [each for each in issued if f"{each.issued_on:%Y-%m}" == month]
+    invoices = [row for each in written for row in _invoice_rows(each, changes[each.number])]
+    movements = sorted(books.journal.movements.values(), key=lambda each: each.day)
+    rows = [row for each in movements for row in _bank_rows(each, books)]
+    bank = [each for each in rows if f"{each.day:%Y-%m}" == month]
+    moved = [each for each in movements if f"{each.day:%Y-%m}" == month and each.source is not Source.CLERK]
+    sums = [
+        *_invoice_sums(invoices, written),
+        *_bank_sums(bank, moved),
+        *_open_sums(month, issued, rows, books),
+        *(_ledger_sums(ledger) if ledger else ()),
+    ]
+    problems = [
+        f"{each.check}: the control sum differs by {Decimal(each.cents).scaleb(-2)}"
+        for each in sums
+        if each.item == DIFFERENCE and each.cents
+    ]
+    return Export(month=month, invoices=invoices, bank=bank, sums=sums, problems=problems)
+
+
+def _invoice_rows(issued: IssuedInvoice, changes: Sequence[Difference]) -> Iterator[InvoiceRow]:
+    for at, each in enumerate(changes):
+        yield InvoiceRow(
+            number=issued.number,
+            issued_on=issued.issued_on,
+            due_on=issued.due_on,
+            kind="carried" if at else "invoice" if issued.corrects is None else "correction",
+            corrects=each.corrects if at else issued.corrects,
+            month=f"{each.month:%Y-%m}",
+            home=issued.home,
+            name=issued.customer.name,
+            vat_id=issued.customer.vat_id,
+            currency=issued.invoice.currency,
+            net_cents=each.net_cents,
+            vat_percent=each.vat_percent,
+            vat_cents=each.vat_cents,
+            income_cents=each.income_cents,
+            self_billed_vat_cents=each.income_vat_cents,
+            gross_cents=each.total_cents,
+            credit_cents=0 if at else -issued.payment.carried_cents,
+            due_cents=0 if at else issued.payment.due_cents,
+        )
+
+
+def _bank_rows(movement: Movement, books: Books) -> Iterator[BankRow]:
+    decision = books.journal.decisions[movement.movement_id]
+    for at, number in enumerate(sorted(decision.shares) or [0]):
+        paid_cents, fee_cents = decision.shares.get(number, 0), 0 if at else decision.fee_cents
+        claim = books.claims.get(number)
+        yield BankRow(
+            day=movement.day,
+            movement=movement.movement_id,
+            kind=_kind(movement, decision),
+            invoice=number or None,
+            home="" if claim is None else split_party(claim.head.party_id)[1],
+            name=movement.name,
+            reference=movement.end_to_end_id,
+            text=movement.text,
+            reason=movement.reason,
+            paid_cents=paid_cents,
+            fee_cents=fee_cents,
+            amount_cents=paid_cents - fee_cents if number else movement.cents,
+        )
+
+
+def _kind(movement: Movement, decision: Decision) -> str:
+    if movement.source is Source.CLERK:
+        return "by hand"
+    if not decision.shares:
+        return "in doubt" if decision.doubt else "other"
+    return "return" if decision.is_return else "payment"
+
+
+def _invoice_sums(rows: Sequence[InvoiceRow], written: Sequence[IssuedInvoice]) -> Iterator[Sum]:
+    """The parts of the rows, against what the documents ask the bank to move."""
+    items = []
+    for rate in sorted({each.vat_percent for each in rows}):
+        chosen = [each for each in rows if each.vat_percent == rate]
+        for item, field in (("net", "net"), ("VAT", "vat"), ("self-billed VAT", "self_billed_vat")):
+            cents = sum(getattr(each, f"{field}_cents") for each in chosen)
+            items.append(Sum(check="invoices", item=item, vat_percent=rate, cents=cents))
+    others = {
+        "income": sum(each.income_cents for each in rows),
+        "kept as credit": sum(each.credit_cents for each in rows),
+    }
+    items += _items("invoices", others)
+    return _control(items, "due", sum(each.payment.due_cents for each in written))
+
+
+def _bank_sums(rows: Sequence[BankRow], moved: Sequence[Movement]) -> Iterator[Sum]:
+    """What was booked for invoices, against the amounts in the bank's statements."""
+    banked = [each for each in rows if each.kind != "by hand"]
+    items = {
+        "for invoices": sum(each.paid_cents for each in banked),
+        "fees": -sum(each.fee_cents for each in banked if each.invoice),
+        "not assigned": sum(each.amount_cents for each in banked if not each.invoice),
+    }
+    return _control(_items("bank", items), "moved", sum(each.cents for each in moved))
+
+
+def _open_sums(
+    month: str, issued: Sequence[IssuedInvoice], rows: Sequence[BankRow], books: Books
+) -> list[Sum]:
+    """Invoices less payments through the month and up to today, against the open items."""
+
+    def item_of(day: date, within: str, later: str) -> str:
+        return "open at the start" if f"{day:%Y-%m}" < month else later if f"{day:%Y-%m}" > month else within
+
+    cents: Counter[str] = Counter()
+    for invoice in issued:
+        cents[item_of(invoice.issued_on, "due", "due later")] += invoice.payment.due_cents
+    for row in rows:
+        within = "settled by hand" if row.kind == "by hand" else "paid"
+        cents[item_of(row.day, within, "paid later")] -= row.paid_cents
+    for claim in books.claims.values():  # the ledger has counted it, or the bank has returned it
+        implied = sum(books.orders[each].cents for each in claim.implied if each in books.orders)
+        cents["paid without a statement"] -= claim.vouched_cents + implied
+    in_month = _items(
+        "open", {name: cents[name] for name in ("open at the start", "due", "paid", "settled by hand")}
+    )
+    since = _items(
+        "open", {name: cents[name] for name in ("due later", "paid later", "paid without a statement")}
+    )
+    end = Sum(check="open", item="open at the end", is_total=True, cents=sum(each.cents for each in in_month))
+    return [
+        *in_month,
+        *_control([end, *since], "open today", sum(each.unpaid_cents for each in books.claims.values())),
+    ]
+
+
+def _ledger_sums(ledger: OnLedger) -> Iterator[Sum]:
+    """The ledger's part of all payments so far, against what it has counted; it counts in nano."""
+    wanted_nano = ledger.received_nano - ledger.paid_out_nano
+    paid_out_cents = to_cents(ledger.paid_out_nano)
+    items = {"received": to_cents(wanted_nano) + paid_out_cents, "paid out": -paid_out_cents}
+    return _control(_items("ledger", items), "counted", to_cents(ledger.counted_nano))
+
+
+def _items(check: str, cents: dict[str, int]) -> list[Sum]:
+    return [Sum(check=check, item=item, cents=each) for item, each in cents.items()]
+
+
+def _control(items: Sequence[Sum], total: str, total_cents: int) -> Iterator[Sum]:
+    check = items[0].check
+    yield from items
+    yield Sum(check=check, item=total, is_total=True, cents=total_cents)
+    yield Sum(
+        check=check, item=DIFFERENCE, is_total=True, cents=sum(each.cents for each in items) - total_cents
+    )

@@ -1,0 +1,102 @@
+"""Bank files: download them, see which payments wait and why, and renew a file that the bank never got."""
+
+import re
+from datetime import date
+
+from flask import Blueprint, Response, redirect, render_template, request, url_for
+from flask.typing import ResponseReturnValue
+
+from market.billing.bank.orders import FILE
+from market.billing.numbering import BANK
+from market.portal import answers
+from market.portal.answers import Answer, download
+from market.portal.console.words import Problem
+from market.portal.context import the_portal
+from market.portal.language import gettext, language
+from market.portal.people.access import require_staff
+from market.service.office import bank_files as office
+from market.service.office.bank_files import BankFilesState
+from market.service.office.bookkeeping import export_month, tables_of
+
+bp = Blueprint("bank_files", __name__)
+bp.before_request(require_staff)
+
+
+@bp.get("/office/bank-files", endpoint="show")
+@bp.get("/office/bank-files.json", endpoint="as_json")
+def bank_files() -> Answer[BankFilesState]:
+    """Show the files for the bank, and the payments that are in none."""
+    portal = the_portal()
+    figures = office.state_of(portal.town, portal.records, _today())
+    return answers.show("bank_files.html", figures, remedies=_remedies())
+
+
+@bp.post("/office/bank-files")
+def write() -> ResponseReturnValue:
+    """Release a payment that is held since a restore, or write files with those that are ready."""
+    portal, today, written = the_portal(), _today(), list[str]()
+    if numbers := request.form.getlist("release", type=int):
+        office.release(portal.town, numbers)
+    else:
+        written = office.as_bank(
+            portal.town,
+            portal.ledger(),
+            lambda client: office.write_ready(portal.town, portal.records, client, today),
+        )
+    return redirect(url_for(".show", written=written), 303)
+
+
+@bp.get("/office/bank-files/<name>.xml")
+def file(name: str) -> Response:
+    """Return a file for the bank."""
+    path = the_portal().town.path / "invoices" / BANK / f"{name}.xml"
+    if not (FILE.fullmatch(name) and path.is_file()):
+        raise Problem(gettext("There is no such bank file."), 404)
+    return download(path.read_bytes(), path.name, "application/xml")
+
+
+@bp.route("/office/bank-files/<name>/renew", methods=("GET", "POST"))
+def renew(name: str) -> ResponseReturnValue:
+    """Show a file with new dates, and write it once the clerk confirms that the bank does not have it."""
+    portal, is_sent = the_portal(), request.method == "POST"
+    if is_sent and not request.form.get("not_handed_in"):
+        raise Problem(gettext("Confirm that the bank does not have this file."))
+    renewed = office.renew(portal.town, portal.records, f"{name}.xml", _today(), write=is_sent)
+    if is_sent:
+        return redirect(url_for(".show", written=[renewed.name]), 303)
+    return render_template("bank_file_renewal.html", renewed=renewed, remedies=_remedies())
+
+
+@bp.get("/office/bookkeeping")
+def bookkeeping() -> ResponseReturnValue:
+    """Show the control sums of a `month`, or return one `table` of its export as CSV."""
+    portal, month = the_portal(), request.args.get("month", "").strip()
+    if not re.fullmatch(r"[12]\d{3}-(0[1-9]|1[0-2])", month, re.ASCII):
+        raise Problem(gettext("Write the month as 2026-05."))
+    export = export_month(portal.town, portal.ledger(), date.fromisoformat(f"{month}-01"))
+    tables = tables_of(export, semicolons=language() == "de")
+    if (table := request.args.get("table", "")) in tables:
+        return download(tables[table], f"{month}-{table}.csv", "text/csv")
+    return render_template("bookkeeping.html", export=export)
+
+
+def _today() -> date:
+    portal = the_portal()
+    return portal.local(int(portal.now_s())).date()
+
+
+def _remedies() -> dict[str, str]:
+    """Return what to do about a fault, by its field; the fault's own sentence has the details."""
+    return {
+        "iban": gettext("Enter an IBAN in SEPA."),
+        "bic": gettext("Enter the BIC: the bank is outside the EEA."),
+        "account_holder": gettext("Enter the account holder in Latin letters."),
+        "address": gettext("Enter street and town: the bank is outside the EEA."),
+        "mandate": gettext("Enter a valid mandate, or ask the customer to transfer the amount."),
+        "utility": gettext("Correct the utility's details in customers.yaml."),
+        "amount": gettext("Settle this amount by hand."),
+        "account": gettext("The home has spent this money on the ledger. It is paid out once it is back."),
+        "restore": gettext(
+            "Held since the restore. Look in your online banking whether the bank has got it."
+        ),
+    }

@@ -1,0 +1,51 @@
+"""The check of payments that are in no bank file."""
+
+from collections.abc import Iterator
+from datetime import date
+from functools import lru_cache
+from pathlib import Path
+from typing import Final
+
+from chaincode.api.records import decode, encode
+from market.billing.bank.planning import preview
+from market.billing.bank.waiting import WAITING
+from market.billing.customers import Customers
+from market.billing.numbering import BANK
+from market.service.health.moment import NAMED, Moment, some_of
+from market.service.office.customers import customers_of
+from market.service.records import Records
+from wattloom.health import Check, Concern, Part
+
+PAYMENTS: Final = Concern(
+    Part.MARKET,
+    "bank_files",
+    "The homes concerned: their invoices are neither collected nor paid out.",
+    "Mend what is named, then write the files on the page Bank files, or with `wattloom market bank-files`.",
+)
+
+
+def check_payments(moment: Moment, records: Records) -> Iterator[Check]:
+    """Yield which payments wait, and why; nothing before the first bank files."""
+    folder = moment.town.path / "invoices"
+
+    def probe() -> Check:
+        if not (folder / BANK / WAITING).exists():
+            return PAYMENTS.ok("no payment waits")
+        customers = encode(customers_of(moment.town, records))
+        return _waiting(folder, moment.today, customers, (folder / BANK).stat().st_mtime_ns)
+
+    if (folder / BANK).is_dir():
+        yield PAYMENTS.judge(probe)
+
+
+@lru_cache(maxsize=1)
+def _waiting(folder: Path, today: date, customers: bytes, _changed_ns: int) -> Check:
+    """Judge each state once: anybody may ask for the checks, and years of invoices are many."""
+    plan = preview(folder, today=today, customers=decode(customers, Customers))
+    told = [str(each) for each in plan.waiting[:NAMED]]
+    if (more := len(plan.waiting) - NAMED) > 0:
+        told.append(f"{more} more payments wait")
+    named = {each.invoice.number for each in plan.waiting}
+    if ready := [each.invoice.number for each in plan.ready if each.invoice.number not in named]:
+        told.append(f"ready for a new file: invoices {some_of(ready)}")
+    return PAYMENTS.warning(". ".join(told)) if told else PAYMENTS.ok("no payment waits")
