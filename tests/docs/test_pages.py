@@ -15,7 +15,7 @@ SOURCES = (".py", ".proto", ".yaml")
 
 MACHINE = re.compile(
     r"(?<![\w.~-])/(?:(?:work|root|Users|mnt|media|private)/|home/(?!devices/|keys/)[\w.-]+/)"  # not pages
-    r"|(?:[\w-]+\.)*(?:pypi\.org|pythonhosted\.org|npmjs\.\w+|crates\.io|goproxy\.\w+|proxy\.golang\.org)"
+    r"|(?:pypi\.org|pythonhosted\.org|npmjs\.\w+|crates\.io|goproxy\.\w+|proxy\.golang\.org)"
 )
 ADDRESS = re.compile(r"(?<![\w.])(?:\d{1,3}\.){3}\d{1,3}(?![\w.])")
 EXAMPLE_ADDRESSES = re.compile(r"127\.|0\.0\.0\.0$|192\.0\.2\.|198\.51\.100\.|203\.0\.113\.")
