@@ -46,6 +46,7 @@ nav:
       - tutorials/private-trade.md
   - For utilities:
       - how-to/utility/running-market.md
+      - how-to/utility/customers.md
       - how-to/utility/readings.md
       - how-to/utility/change-a-tariff.md
       - how-to/utility/spot-prices.md

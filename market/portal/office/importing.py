@@ -8,7 +8,6 @@ from flask.typing import ResponseReturnValue
 
 from market.data.table import DataError
 from market.portal.answers import Answer, download, show
-from market.portal.console.words import cents
 from market.portal.context import the_portal
 from market.portal.home.visits import CUSTOMER, note_visits
 from market.portal.language import gettext, language
@@ -18,7 +17,6 @@ from market.service.office.cells import Slip
 from market.service.office.home_table import HEADINGS, MOST_ROWS, HomeTable, read_home_table
 from market.service.office.importing import ImportResult, export_homes, import_homes, template
 from market.service.office.today import market_now_s
-from market.units import NANO
 
 bp = Blueprint("importing", __name__)
 bp.before_request(require_staff)
@@ -126,12 +124,6 @@ def column_name(column: str) -> str:
         "vat_since": gettext("VAT status since"),
     }
     return names.get(column, column)
-
-
-@bp.app_template_global()
-def in_cents(amount_cents: int) -> str:
-    """Return an invoice's amount with its currency."""
-    return cents(amount_cents * NANO // 100)
 
 
 def _unreadable(fault: DataError) -> str:
