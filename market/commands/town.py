@@ -12,6 +12,7 @@ import typer
 
 from market.agents.household import HomeBattery, Household
 from market.commands import backup as backup_commands
+from market.commands import bank as bank_commands
 from market.commands import customers as customer_commands
 from market.commands import portal as portal_commands
 from market.commands import practice as practice_commands
@@ -47,6 +48,15 @@ app = Commands(
             *("move", "change-meter", "invite", "invite-homes"),
         ),
         "Invoices and the bank": ("bank-files", "bookkeeping"),
+        "Money that comes back": (
+            "statement",
+            "arrears",
+            "assign",
+            "set-aside",
+            "collect-again",
+            "refund",
+            "mark-paid",
+        ),
         "Backups and keys": ("backup", "verify-backup", "restore", "resume-invoices", "renew-keys"),
     },
 )
@@ -55,6 +65,7 @@ portal_commands.add_to(app)
 customer_commands.add_to(app)
 practice_commands.add_to(app)
 backup_commands.add_to(app)
+bank_commands.add_to(app)
 
 Folder = Annotated[Path, typer.Argument(help="Folder of the market, such as town.")]
 

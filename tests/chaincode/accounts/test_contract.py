@@ -1,7 +1,18 @@
 import pytest
+from msgspec.structs import replace
 
 from chaincode.accounts.errors import InsufficientFunds, SupplyTooLarge
-from chaincode.accounts.records import Account, Amount, Party, Transfer, Transferred
+from chaincode.accounts.records import (
+    Account,
+    Amount,
+    CreditLimit,
+    Party,
+    PaymentRef,
+    PaymentRefs,
+    Payments,
+    Transfer,
+    Transferred,
+)
 from chaincode.api import AlreadyExists, Forbidden, InvalidArgument, NotFound
 from chaincode.api.errors import ChaincodeError
 from chaincode.api.records import decode
@@ -153,3 +164,38 @@ def test_a_ledger_without_money_has_a_total_of_zero():
 def test_every_refusal_has_a_code_of_its_own():
     codes = [error.code for error in (InsufficientFunds, SupplyTooLarge)]
     assert len({*codes, ChaincodeError.code}) == 3
+
+
+def test_a_returned_deposit_is_taken_from_credit_once_and_nobody_gets_it(bank):
+    bank.submit(
+        caller("north.grid", "utility"),
+        "accounts:set_credit_limit",
+        CreditLimit(party_id="north.bob", limit_nano=500),
+    )
+    back = Amount(party_id="north.bob", amount_nano=200, reference="back-may")
+    bank.submit(AGENT, "accounts:take_back", back)
+    assert (bank.account(BOB).balance_nano, bank.total_nano()) == (-200, 1_300)
+    before = bank.contract_state()
+    for who, payment, refusal in (
+        (AGENT, back, AlreadyExists),
+        (AGENT, replace(back, reference=""), InvalidArgument),
+        (AGENT, replace(back, reference="more", amount_nano=301), InsufficientFunds),
+        (ALICE, replace(back, reference="more"), Forbidden),
+        (caller("south.bank", "settlement-agent"), replace(back, reference="more"), Forbidden),
+    ):
+        with pytest.raises(refusal):
+            bank.submit(who, "accounts:take_back", payment)
+    assert bank.contract_state() == before
+
+
+def test_counted_payments_are_shown_to_their_settlement_agent_and_to_auditors(bank):
+    paid = Amount(party_id="north.bob", amount_nano=200, reference="may")
+    bank.submit(AGENT, "accounts:mint", paid)
+    asked = PaymentRefs(
+        payments=[PaymentRef(party_id="north.bob", reference=each) for each in ("may", "june")]
+    )
+    for who in (AGENT, AUDITOR):
+        assert bank.evaluate(who, "accounts:find_payments", asked, Payments).payments == [paid]
+    for who in (ALICE, caller("south.bank", "settlement-agent")):
+        with pytest.raises(Forbidden):
+            bank.evaluate(who, "accounts:find_payments", asked, Payments)

@@ -7,6 +7,8 @@ import market.at_home.page
 import market.portal
 import market.service.office
 from market.at_home.balance_link import Following
+from market.billing.bank.journal import Doubt
+from market.billing.bank.reasons import REASONS, UNKNOWN
 from market.portal.language import LOCALES, catalogue
 from market.transactive.participant import Standing
 
@@ -21,6 +23,7 @@ def test_every_sentence_has_a_translation_and_no_translation_is_left_over():
     ]
     sentences = {found[2] for each in folders for found in extract_from_dir(each, READERS, keywords=WORDS)}
     sentences |= {each.sentence for each in (*Standing, *Following)}
+    sentences |= {*REASONS.values(), UNKNOWN, *(each.sentence for each in Doubt)}
     assert len(sentences) > 50
     for language in LOCALES.keys() - {"en"}:
         assert catalogue(language).keys() == sentences
