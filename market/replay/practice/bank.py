@@ -92,6 +92,8 @@ def _orders(file: Path, taken_on: date) -> Iterator[Booking]:
     try:
         document = ElementTree.parse(file).getroot()  # noqa: S314 - the reader's own file
         message, batches = _text(document, "MsgId"), document.findall(".//{*}PmtInf")
+        if not batches:
+            raise ValueError("it has no payments")
         for number, batch in enumerate(batches, start=1):
             is_debit = _text(batch, "PmtMtd") == "DD"
             sign, other, kind = (1, "Dbtr", "DrctDbtTxInf") if is_debit else (-1, "Cdtr", "CdtTrfTxInf")
@@ -132,7 +134,7 @@ def _transfers(invoices: Iterable[IssuedInvoice]) -> Iterator[Booking]:
     """Yield what customers without a mandate pay by themselves, on the last day."""
     for each in invoices:
         customer, due_cents = each.customer, each.payment.due_cents
-        if customer.mandate is None and customer.iban and due_cents > 0:
+        if customer.mandate is None and due_cents > 0:
             item = Item(Decimal(due_cents).scaleb(-2), customer.name, customer.iban, each.reference)
             yield Booking(_weekday(each.due_on), f"transfer-{each.number}", TRANSFER, [item])
 
@@ -181,12 +183,12 @@ def _entry(booking: Booking) -> Element:
 
 def _details(item: Item, code: tuple[str, str]) -> Element:
     other = "Cdtr" if code == PAYOUTS else "Dbtr"
-    party = _element(f"{other}/Pty/Nm", item.name), _element(f"{other}Acct/Id/IBAN", item.iban)
+    account = [_element(f"{other}Acct/Id/IBAN", item.iban)] if item.iban else []
     return _element(
         "TxDtls",
         _element("Refs/EndToEndId", item.end_to_end_id),
         *_money(item.amount),
-        _element("RltdPties", *party),
+        _element("RltdPties", _element(f"{other}/Pty/Nm", item.name), *account),
         _element("RmtInf/Ustrd", item.text),
         *([_element("RtrInf/Rsn/Cd", "AM04")] if code == RETURN else []),  # insufficient funds
     )

@@ -9,20 +9,13 @@ import stdnum.iban
 
 FIRST_DAY: Final = date(2026, 4, 1)
 
-GIVEN: Final = (
-    "Anna",
-    "Boris",
-    "Clara",
-    "Deniz",
-    "Elif",
-    "Felix",
-    "Greta",
-    "Hugo",
-    "Ines",
-    "Jürgen",
-    "Łucja",
-)
-FAMILY: Final = ("Ahorn", "Birke", "Çam", "Dąb", "Erle", "Fichte", "Ginster", "Hasel", "Linde", "O'Reed")
+GIVEN: Final = "Anna Boris Clara Deniz Elif Felix Greta Hugo Ines Jürgen Łucja".split()  # noqa: SIM905
+FAMILY: Final = (  # noqa: SIM905
+    "Ahorn Birke Cedar Dąb Erle Fichte Ginster Hasel Ilex Çam Kiefer Linde Myrtle Nuß O'Reed Pappel Quitte "
+    "Rowan Šípek"
+).split()
+"""Eleven and nineteen names make 209 different customers."""
+
 STREETS: Final = ("Garden Road", "Mill Lane", "Orchard Way", "River Walk", "Station Street")
 
 SUNNY_EVERY: Final = 5

@@ -1,0 +1,79 @@
+import shutil
+from datetime import date
+from decimal import Decimal
+from xml.etree import ElementTree
+
+import pytest
+from typer.testing import CliRunner
+
+from market.replay.practice import PRACTICE, bank
+from market.replay.practice.town import Practice
+from market.service.town import SETTINGS, SIMULATED
+from tests.market.service.town import make_town
+from wattloom.cli import app
+
+
+def refusal(*words):
+    result = CliRunner().invoke(app, ["market", *map(str, words)])
+    assert result.exit_code == 2
+    return result.output
+
+
+@pytest.fixture(scope="module")
+def practice(tmp_path_factory):
+    return Practice.create(tmp_path_factory.mktemp("practice") / "town", customers=10)
+
+
+def test_a_real_markets_clock_cannot_be_moved_even_if_its_files_claim_practice(practice, tmp_path):
+    real = make_town(tmp_path / "real", []).path
+    assert "is no practice market" in refusal("advance", real, "2026-04-08")
+    shutil.copy(practice.town.path / PRACTICE, real)
+    settings = (real / SETTINGS).read_text("utf-8")
+    (real / SETTINGS).write_text(settings.replace('chain_id = "town"', f'chain_id = "{SIMULATED}"'), "utf-8")
+    assert "is no practice market" in refusal("advance", real, "2026-04-08")
+    assert "is no practice market" in refusal("practice", real)
+    assert [each.name for each in tmp_path.iterdir()] == ["real"]
+
+
+def test_a_practice_market_is_neither_served_for_real_nor_advanced_while_it_rests(practice):
+    assert "is a practice market" in refusal("serve", practice.town.path)
+    assert "does not run" in refusal("advance", practice.town.path, "2026-04-08")
+    assert practice.wish() is None
+
+
+def test_a_new_market_does_not_take_over_an_old_desk(tmp_path):
+    (tmp_path / "town-desk").mkdir()
+    assert "town-desk: is there already" in refusal("practice", tmp_path / "town")
+    assert not (tmp_path / "town").exists()
+
+
+def debits(name, day):
+    return f"""<Document xmlns="urn:iso:std:iso:20022:tech:xsd:pain.008.001.08"><MsgId>{name}</MsgId><PmtInf>
+    <PmtMtd>DD</PmtMtd><ReqdColltnDt>{day}</ReqdColltnDt><DrctDbtTxInf><EndToEndId>{name}</EndToEndId>
+    <InstdAmt>12.30</InstdAmt><Dbtr><Nm>Ann &amp; Bob</Nm></Dbtr><Ustrd>April</Ustrd>
+    <DbtrAcct><Id><IBAN>{bank.LACKS_MONEY}</IBAN></Id></DbtrAcct></DrctDbtTxInf></PmtInf></Document>"""
+
+
+def test_the_bank_books_a_file_once_and_returns_only_the_first_debit(tmp_path):
+    for name, today in (
+        ("first", date(2026, 5, 4)),
+        ("first", date(2026, 5, 5)),
+        ("late", date(2026, 5, 15)),
+    ):
+        (tmp_path / f"{name}.xml").write_text(debits(name, "2026-05-07"))
+        bank.take_files(tmp_path, today)
+    booked = bank.bookings(tmp_path, [])
+    amount = Decimal("12.30")
+    assert [(each.day.day, each.amount) for each in booked] == [(7, amount), (11, -amount), (18, amount)]
+    statement = ElementTree.fromstring(bank.statement(booked, date(2026, 5, 8), date(2026, 5, 11)))
+    assert [each.text for each in statement.iterfind(".//{*}Bal/{*}Amt")] == ["10012.30", "10000.00"]
+    assert statement.findtext(".//{*}RtrInf//{*}Cd") == "AM04"
+
+
+@pytest.mark.parametrize("text", ["", "<html/>", "<a><MsgId/></a>", debits("wrong", "soon")])
+def test_the_bank_takes_nothing_while_one_file_is_no_order(tmp_path, text):
+    (tmp_path / "good.xml").write_text(debits("good", "2026-05-07"))
+    (tmp_path / "other.xml").write_text(text)
+    with pytest.raises(bank.FileRefused, match=r"other\.xml: is no file of debits or payouts"):
+        bank.take_files(tmp_path, date(2026, 5, 4))
+    assert bank.bookings(tmp_path, []) == []
