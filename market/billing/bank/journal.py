@@ -11,10 +11,10 @@ from functools import lru_cache
 from pathlib import Path
 from typing import NamedTuple
 
-from msgspec import field
+from msgspec import field, json
 
 from chaincode.api import Record
-from chaincode.api.records import MalformedRecord, decode, encode
+from chaincode.api.records import MalformedRecord, decode
 from identity import files
 from market.billing.key import BillingError
 from market.billing.numbering import BANK
@@ -198,7 +198,7 @@ def read_journal(folder: Path) -> Journal:
 def append(folder: Path, step: Step) -> None:
     """Add a step durably, unless it is empty; the caller holds the folder's lock."""
     if not step.is_empty:
-        files.replace(_file(folder, len(_files(folder)) + 1), encode(step), mode=files.PRIVATE)
+        files.replace(_file(folder, len(_files(folder)) + 1), json.encode(step), mode=files.PRIVATE)
         files.sync_folder(folder / BANK)
 
 
