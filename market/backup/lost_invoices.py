@@ -14,10 +14,12 @@ from market.billing import numbering, sepa
 from market.billing.bank.waiting import WAITING, doubt_waiting
 from market.billing.documents import read_issued
 from market.billing.invoices import IssuedInvoice
+from market.billing.months import months_later
 from market.billing.numbering import BANK, ISSUED, Gap
 from market.local_time import local_time
 from market.service.agenda import INCOMPLETE, WAITS, Duty, agenda
-from market.service.invoices import MONTHS
+from market.service.office.run_report import last_run
+from market.service.office.runs import MONTHS
 from market.service.town import Town
 
 
@@ -74,7 +76,7 @@ def resume(town: Town, last_invoice: int, *, copy: Path | None = None) -> Resume
     lost, months = range(known + 1, last_invoice + 1), tuple[str, ...]()
     if lost:
         restored_on = local_time(gap.held_since_s or 0, town.settings.zone).date()
-        months = gap.months_in_doubt or tuple(sorted(_months(restored_on)))
+        months = tuple(sorted({*gap.months_in_doubt, *_months(restored_on)}))  # a clerk may run on any day
     # A backup between invoices and their bank files: the old machine may have gone on to write those.
     unbanked = range(numbering.last_banked(folder) + 1, known + 1 if lost or gap.months_in_doubt else 0)
     resumed = Gap(
@@ -93,6 +95,8 @@ def _runs(town: Town, made_at_s: int, now_s: int) -> Iterator[int]:
         newest = records.last_of(Duty.INVOICES)
     if newest is not None and newest.outcome == INCOMPLETE:  # each morning's bills may have completed them
         yield newest.at_s
+    if (run := last_run(town)) is not None and (run.held or not run.is_finished):
+        yield town.settings.slots_of(months_later(run.through, 1)).start
     yield from (each.at_s for each in waiting if each.duty is Duty.INVOICES)
     for event in agenda(town.settings, after=(made_at_s, Duty.SLOT) if last is None else last[:2]):
         if event.at_s > now_s:

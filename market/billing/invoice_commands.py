@@ -12,13 +12,14 @@ from market.billing.collection import read_accounts
 from market.billing.customers import read_customers
 from market.billing.invoices import IssuedInvoice, make_month
 from market.billing.ledger_commands import TariffName, read_record
-from market.billing.numbering import LOST, require_resumed
+from market.billing.numbering import LOST, require_resumed, writing
+from market.billing.particulars import missing_particulars
 from market.billing.statement import Statement
 from market.tariffs.commands import money
 from market.tariffs.tariff import read_tariff
 from market.units import WH_PER_KWH
 from network.ledger_options import LedgerOptions
-from wattloom.terminal import fail, show_table
+from wattloom.terminal import fail, show_table, warn
 
 COLUMNS = ("invoice", "home", "corrects", "total", "to pay")
 
@@ -50,36 +51,41 @@ def invoices(
     """Write a month's invoices, corrections of earlier ones, and SEPA files for the bank (utility).
 
     Run it again after a correction, or when a missing day has been settled: only what is new is written. The
-    exit code is 1 if a home gets no invoice.
+    exit code is 1 if a home gets no invoice, or its payment waits.
     """
     # Drawing takes a second to load, which no other command of this group should wait for.
+    from market.billing.bank import planning
     from market.billing.bank.files import write_bank_files
-    from market.billing.documents import read_issued, write_invoice
+    from market.billing.documents import read_issued, remove_unsent, write_invoice
 
     gap = require_resumed(to)
     if f"{month:%Y-%m}" in gap.lost_months:
         fail(f"--month {month:%Y-%m}: {LOST}")
-    terms, known, issued = read_tariff(tariff), read_customers(customers), read_issued(to)
+    terms, known = read_tariff(tariff), read_customers(customers)
     told = [read_record(file, Statement) for file in sorted(statements.rglob("*.json"))]
     if not told:
         fail(f"{statements}: has no statements; name the folder of `wattloom bill settle --to`")
     agent = replace(ledger, member=bank)
     billed = ledger.run(lambda client: read_billed(client, told))
     homes = sorted({each.party_id for each in told})
-    accounts = agent.run(lambda client: read_accounts(client, homes))
-    made = make_month(
-        month.date(),
-        tariff=terms,
-        customers=known,
-        billed=billed,
-        accounts=accounts,
-        issued=issued,
-        today=datetime.now(terms.zone).date(),
-        after_number=gap.last_number,
-    )
-    for each in made.new:
-        write_invoice(to, each, terms)
-    files = agent.run(lambda client: write_bank_files(to, client))
+    today = datetime.now(terms.zone).date()
+    with writing(to):
+        remove_unsent(to)
+        made = make_month(
+            month.date(),
+            tariff=terms,
+            customers=known,
+            billed=billed,
+            accounts=agent.run(lambda client: read_accounts(client, homes)),
+            issued=read_issued(to),
+            today=today,
+            after_number=gap.last_number,
+        )
+        for each in made.new:
+            write_invoice(to, each, terms)
+        files = agent.run(lambda client: write_bank_files(to, client, today=today, customers=known))
+    for warning in missing_particulars([each.issued for each in made.new]):
+        warn(warning)
     show_table(COLUMNS, [_row(each.issued) for each in made.new])
     balance = made.balance
     energy_wh = (balance.bought_wh, balance.from_utility_wh, balance.to_utility_wh)
@@ -90,10 +96,7 @@ def invoices(
     wrong = [
         *(f"{day}: {sentence}" for day, told in made.imbalances.items() for sentence in told),
         *(f"{home}: {sentence}" for home, told in made.wrong.items() for sentence in told),
-        *(
-            f"{each.home}: has spent what invoice {each.number} pays out; settle it by hand"
-            for each in files.refused
-        ),
+        *map(str, planning.preview(to, today=today, customers=known).waiting),
     ]
     for sentence in wrong:
         typer.echo(sentence, err=True)

@@ -27,6 +27,7 @@ from market.service.erasure import erase_due
 from market.service.estimates import estimate_day, estimated_on
 from market.service.grid_services import serve_grid
 from market.service.market import Market
+from market.service.office.run_report import note_change
 from market.service.opening import AHEAD, admit_late
 from market.service.periods import LATE_DAYS
 from market.service.private_trades import billed_otherwise, declared_trades, trades_of_day
@@ -68,6 +69,7 @@ async def bill_days(market: Market, event: Event) -> str:
             note = Incomplete(f"the ledger refuses the bills: {refusal.code}; they are tried again tomorrow")
         else:
             if day_start_s in due:
+                note_change(market.town, market.records, market.day(day_start_s))
                 market.records.settle_day(day_start_s, due[day_start_s])
         is_complete &= not isinstance(note, Incomplete)
         notes.append(note if day_start_s == event.subject_s else f"{market.day(day_start_s)}: {note}")
@@ -141,9 +143,10 @@ async def bill_day(market: Market, day_start_s: int, private: Sequence[PrivateTr
     slots, period = market.slots_of(day), await market.period(day)
     if period is None:
         has_begun = day >= min(market.town.tariffs.first_days(), default=date.max)
-        return (Incomplete if has_begun else str)("no bills: the market was not open on that day")
+        told = "no bills: the market was not open on that day"
+        return Incomplete(f"{told}; invoices bill it by the tariff") if has_begun else told
     if market.clock.seconds() + MARGIN_S > period.closes_s:
-        return Incomplete("readings came too late to correct the bills")
+        return Incomplete("readings came too late to correct the bills; homes without one pay the tariff")
     known, missing = readings_of(market.town, market.records, day)
     lacking = f"; no readings of {', '.join('/'.join(each.meters) for each in missing)}" if missing else ""
     households, before = market.records.households(), await _bills_of(market, day)

@@ -24,7 +24,7 @@ async def write_invoices(market: Market, event: Event) -> str:
 
 
 async def write_held_back(market: Market, bills: Event) -> None:
-    """After a morning's bills, write what was held back or interrupted, and the corrections that they make."""
+    """After a morning's bills, write what was held back or interrupted, and corrections."""
     today = market.day(int(market.clock.seconds()))
     if market.day(bills.at_s) < today or today.day == market.settings.day.invoices_on:
         return  # a later duty writes them, with all days that are made up for

@@ -20,7 +20,7 @@ CUSTOMERS: Final = "customers.yaml"
 
 
 def customers_of(town: Town, records: Records) -> Customers:
-    """Return the utility and its customers, who are there while they take part, unless the file says more.
+    """Return the utility and its customers, each with the days that both its home and the file have.
 
     Raises
     ------
@@ -34,7 +34,9 @@ def customers_of(town: Town, records: Records) -> Customers:
     homes = written.homes | records.customers()
     for each in records.households():
         if told := homes.get(each.home):
-            homes[each.home] = replace(told, since=told.since or each.since, until=told.until or each.until)
+            since = max(filter(None, (told.since, each.since)), default=None)
+            until = min(filter(None, (told.until, each.until)), default=None)
+            homes[each.home] = replace(told, since=since, until=until)
     return replace(written, homes=homes)
 
 

@@ -2,7 +2,7 @@
 
 import asyncio
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Container, Iterable, Sequence
 from dataclasses import dataclass, field
 from datetime import date
 from typing import Final, NamedTuple
@@ -10,8 +10,10 @@ from typing import Final, NamedTuple
 import numpy as np
 from msgspec.structs import replace
 
+from chaincode.accounts.records import Account
 from chaincode.metering.records import HomePeriod, Period, PeriodRef, Trades
 from market.billing.billed import read_billed
+from market.billing.collection import read_accounts
 from market.billing.months import DAY, Month, days_of, months_later
 from market.billing.other_days import TariffDay
 from market.billing.services import read_served
@@ -78,8 +80,28 @@ def first_closed_day(town: Town) -> date:
     return town.settings.day.bill_closed_days_from or min(town.tariffs.first_days(), default=date.max)
 
 
-async def read_month(office: Office, first: date, prices: MorePrices, *, is_by_hand: bool) -> TownMonth:
-    """Return a month that is over; with `is_by_hand`, its days that were never opened are left out."""
+async def read_known_accounts(office: Office, homes: Iterable[str]) -> dict[str, Account]:
+    """Return homes' accounts by party id; a home that the ledger has never billed may have none."""
+    found = {}
+    for party_id in map(office.town.party, homes):
+        try:
+            found |= await read_accounts(office.bank, [party_id])
+        except Refused as refusal:
+            if refusal.code != "NOT_FOUND":
+                raise
+    return found
+
+
+async def read_month(
+    office: Office, first: date, prices: MorePrices, *, is_by_hand: bool, invoiced: Container[date]
+) -> TownMonth:
+    """Return a month that is over.
+
+    Parameters
+    ----------
+    is_by_hand : whether its days that were never opened are left out
+    invoiced : days that invoices have billed by the tariff; no later setting takes them back
+    """
     town, records, calendar = office.town, office.records, office.town.settings.calendar
     span = [town.settings.slots_of(day).start for day in (first, months_later(first, 1))]
     statements = await asyncio.to_thread(records.statements, *span)
@@ -96,8 +118,10 @@ async def read_month(office: Office, first: date, prices: MorePrices, *, is_by_h
     reasons = {}
     for day in sorted([*never_opened, *closed]):
         start_s, reasons[day] = town.settings.slots_of(day).start, NO_READINGS
-        unbilled = [each.home for each in homes if each.takes_part(day) and (each.home, start_s) not in has_bill]
-        if not unbilled or (day in left_out and not town.spot_prices.read(day) and tariff.follows_spot(day)):
+        unbilled = [
+            each.home for each in homes if each.takes_part(day) and (each.home, start_s) not in has_bill
+        ]
+        if not unbilled or (day in left_out and day not in invoiced):
             continue
         try:
             await asyncio.to_thread(_require_prices, town, tariff, day, prices)
@@ -158,7 +182,9 @@ async def _tariff_days(
         party_id, paid_nano = town.party(home), np.zeros(len(slots), dtype=np.int64)
         if is_opened:
             asked = HomePeriod(party_id=party_id, slot_start_s=slots.start)
-            paid_nano += (await office.utility.evaluate("metering:read_trades", asked, Trades)).paid_nano.values
+            paid_nano += (
+                await office.utility.evaluate("metering:read_trades", asked, Trades)
+            ).paid_nano.values
         metered_wh = np.array(known[home].net_wh, dtype=np.int64)
         found[home] = TariffDay(
             day, slots, metered_wh, paid_nano, known[home].is_estimated, served.get(party_id, ())

@@ -70,7 +70,7 @@ class Held(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Pending(msgspec.Struct, frozen=True, kw_only=True):
-    """Money of a home and a month that no invoice has asked for, or paid out, yet; positive: the home pays."""
+    """Money of a home and month that is not yet asked for, or paid out; positive: the home pays."""
 
     home: str
     month: date
@@ -121,7 +121,9 @@ class Run(msgspec.Struct, frozen=True, kw_only=True):
         if self.small:
             told.append(f"{len(self.small)} small differences wait for the next invoice")
         if self.unpaid:
-            told.append(f"have left, and have earnings to get: {', '.join(each.home for each in self.unpaid)}")
+            told.append(
+                f"have left, and have earnings to get: {', '.join(each.home for each in self.unpaid)}"
+            )
         words = "; ".join([*told, *self.notes]) or "no invoices: nothing is new"
         return Incomplete(words) if self.held else words
 

@@ -14,7 +14,6 @@ from typing import Final
 from msgspec.structs import replace
 
 from market.billing.bank import planning
-from market.billing.collection import read_accounts
 from market.billing.corrections import standing_of
 from market.billing.customers import Customers
 from market.billing.invoices import Issuer, NewInvoice
@@ -25,7 +24,14 @@ from market.billing.particulars import missing_particulars
 from market.endpoint import Endpoint
 from market.service.agenda import INCOMPLETE, Duty, Event, outcome_of
 from market.service.office.customers import customers_of
-from market.service.office.run_months import MorePrices, Office, TownMonth, first_closed_day, read_month
+from market.service.office.run_months import (
+    MorePrices,
+    Office,
+    TownMonth,
+    first_closed_day,
+    read_known_accounts,
+    read_month,
+)
 from market.service.office.run_report import (
     CHANGED,
     Document,
@@ -109,7 +115,7 @@ async def write_run(
         keep_run(town, replace(plan.run, is_finished=False, open_months=months))
         # (3) Write them in the order of their numbers, then the bank's files.
         for done, new in enumerate(plan.new):
-            progress(True, done, len(plan.new))  # noqa: FBT003 - a callback has no names
+            progress(True, done, len(plan.new))
             await asyncio.to_thread(write_invoice, folder, new, plan.tariffs[new.issued.first.replace(day=1)])
         later = await write_bank_files(folder, office.bank, today=office.today, customers=customers)
         lacking = f"accounts lack what these invoices have paid out: {', '.join(map(str, unbooked))}"
@@ -142,7 +148,7 @@ async def _payments_waiting(office: Office, customers: Customers, new: Sequence[
     return [str(each) for each in plan.waiting]
 
 
-def _months(through: date, last: Run | None) -> list[date]:
+def _months(through: date, last: Run | None, customers: Customers) -> list[date]:
     """Return the months that may be corrected, and older ones that no run has finished."""
     months = {months_later(through, -back) for back in range(MONTHS)}
     if last is not None:
@@ -150,6 +156,8 @@ def _months(through: date, last: Run | None) -> list[date]:
         while (missed := months_later(missed, 1)) < through:
             months.add(missed)
         months.update(last.open_months)
+        banked = {home for home, customer in customers.homes.items() if customer.iban}
+        months.update(each.month for each in last.unpaid if each.home in banked)
     return sorted(months)
 
 
@@ -163,21 +171,27 @@ async def _make_plan(office: Office, customers: Customers, through: date, progre
     issuer = Issuer(
         customers,
         issued=issued,
-        accounts=await read_accounts(office.bank, map(town.party, homes), unknown_too=True),
+        accounts=await read_known_accounts(office, homes),
         today=office.today,
         after_number=gap.last_number,
         carry_below_cents=customers.utility.carry_below_cents,
-        meters_of=lambda home, start_s, end_s: homes[home].meters_between(start_s, end_s) if home in homes else (),
+        meters_of=lambda home, start_s, end_s: (
+            homes[home].meters_between(start_s, end_s) if home in homes else ()
+        ),
     )
-    months, oldest = _months(through, last), months_later(through, 1 - MONTHS)
+    months, oldest = _months(through, last, customers), months_later(through, 1 - MONTHS)
     by_hand = _months_by_hand(office, months, issued, last)
-    plan = _Plan(Run(today=office.today, through=through, by_hand=by_hand), [], {}, MorePrices(town.spot_prices))
-    run = plan.run
+    plan = _Plan(
+        Run(today=office.today, through=through, by_hand=by_hand), [], {}, MorePrices(town.spot_prices)
+    )
+    run, invoiced = plan.run, {day for each in issued for day in each.tariff_days}
     for done, first in enumerate(months):
-        progress(False, done, len(months))  # noqa: FBT003 - a callback has no names
-        found = await read_month(office, first, plan.prices, is_by_hand=first in by_hand)
+        progress(False, done, len(months))
+        found = await read_month(office, first, plan.prices, is_by_hand=first in by_hand, invoiced=invoiced)
         if f"{first:%Y-%m}" in gap.lost_months:
-            run.notes.extend([f"{first:%Y-%m}: {LOST}"] if found.month.billed or found.month.by_tariff else [])
+            run.notes.extend(
+                [f"{first:%Y-%m}: {LOST}"] if found.month.billed or found.month.by_tariff else []
+            )
             continue
         lost = _lost_on_ledger(issuer, found)
         made = await asyncio.to_thread(issuer.add, found.month, without=lost)
@@ -186,15 +200,19 @@ async def _make_plan(office: Office, customers: Customers, through: date, progre
         if first >= oldest:  # older statements may be erased
             run.notes.extend(f"{day}: {told[0]}" for day, told in made.imbalances.items())
         if lost:
-            run.notes.append(f"{first:%Y-%m}: the ledger lacks days of {len(lost)} invoices, which stay as they are")
+            run.notes.append(
+                f"{first:%Y-%m}: the ledger lacks days of {len(lost)} invoices, which stay as they are"
+            )
         run.notes.extend(_left_out(office, issuer, found, is_by_hand=first in by_hand))
         if due := [day for day in days_of(first) if day in found.month.due]:
-            run.warnings.append(f"{', '.join(name_days(due))}: the next morning's bills may change these days")
+            run.warnings.append(
+                f"{', '.join(name_days(due))}: the next morning's bills may change these days"
+            )
     for home, waiting in issuer.finish(last_chance=oldest).items():
         run.small.extend(Pending(home=home, month=each.month, cents=each.total_cents) for each in waiting)
     plan.new.extend(issuer.new)
     run.invoices.extend(Document.of(each.issued) for each in plan.new)
-    run.unpaid.extend(_unpaid(issuer, customers, through, since=months[0]))
+    run.unpaid.extend(_unpaid(issuer, customers, through))
     run.warnings.extend(await asyncio.to_thread(missing_particulars, [each.issued for each in plan.new]))
     uninvoiced = (each for each in run.held if standing_of(issuer.sent[each.home], each.month) is None)
     run.open_months.extend(sorted({each.month for each in (*uninvoiced, *run.small)}))
@@ -205,9 +223,11 @@ def _months_by_hand(
     office: Office, months: Sequence[date], issued: Sequence[IssuedInvoice], last: Run | None
 ) -> list[date]:
     """Return the months that an earlier release has invoiced, or has told the clerk to finish by hand."""
-    found = {each.first.replace(day=1) for each in issued if each.format <= 2}  # noqa: PLR2004 - see its field
+    found = {each.first.replace(day=1) for each in issued if each.format <= 2}
     from_s = office.town.settings.slots_of(months[0]).start
-    entries = (each for outcome in ("done", INCOMPLETE) for each in office.records.entries(outcome, from_s=from_s))
+    entries = (
+        each for outcome in ("done", INCOMPLETE) for each in office.records.entries(outcome, from_s=from_s)
+    )
     told = "; ".join(each.note for each in entries if each.duty is Duty.INVOICES)
     found.update(first for first in months if f"{first:%Y-%m}: {BY_HAND}" in told)
     return sorted(found.union(last.by_hand if last else ()).intersection(months))
@@ -219,7 +239,8 @@ def _lost_on_ledger(issuer: Issuer, found: TownMonth) -> set[str]:
     return {
         home
         for home, before in standings
-        if before and any(each.by_tariff_nano is None and each.day in found.never_opened for each in before.days)
+        if before
+        and any(each.by_tariff_nano is None and each.day in found.never_opened for each in before.days)
     }
 
 
@@ -232,7 +253,7 @@ def _left_out(office: Office, issuer: Issuer, found: TownMonth, *, is_by_hand: b
     days = [day for day in days if any(each.takes_part(day) for each in homes)]
     from_day = first_closed_day(office.town)
     if is_by_hand and (closed := [day for day in days if day >= from_day]):
-        yield f"{', '.join(name_days(closed))}: not invoiced, because an earlier release had them billed by hand"
+        yield f"{', '.join(name_days(closed))}: left out: an earlier release had them billed by hand"
     if standings and (early := [day for day in days if day < from_day]):
         yield (
             f"{', '.join(name_days(early))}: not invoiced, because invoices begin on {from_day}; "
@@ -240,9 +261,9 @@ def _left_out(office: Office, issuer: Issuer, found: TownMonth, *, is_by_hand: b
         )
 
 
-def _unpaid(issuer: Issuer, customers: Customers, through: date, *, since: date) -> Iterator[Pending]:
+def _unpaid(issuer: Issuer, customers: Customers, through: date) -> Iterator[Pending]:
     """Yield the earnings that homes which have left still have in their accounts."""
     for home, sent in sorted(issuer.sent.items()):
         until = customers.homes[home].until if home in customers.homes else None
-        if sent and until and since <= until < months_later(through, 1) and sent[-1].payment.credit_cents > 0:
+        if sent and until and until < months_later(through, 1) and sent[-1].payment.credit_cents > 0:
             yield Pending(home=home, month=until.replace(day=1), cents=-sent[-1].payment.credit_cents)
