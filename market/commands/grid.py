@@ -75,8 +75,8 @@ def open_programme(
         typer.Option(
             min=0,
             max=10_000,
-            help="Cap of a baseline, in percent of the home's mean import. Above 100, homes earn more for "
-            "moving their usual peak, and padding a baseline can pay.",
+            help="Cap of a baseline, in percent of the home's mean import. A higher cap pays more for "
+            "moving a usual peak, and lets cheating gain more.",
         ),
     ] = USUAL.cap_percent,
     netting: Annotated[
@@ -153,14 +153,14 @@ def announce(
     asking.checked(Announce(programme_id=name, start_s=ref.start_s, duration_s=60 * minutes))
     event = desk.run(lambda client: operator.announce(client, ref, 60 * minutes, wanted_w=wanted_w))
     told = (
-        f"{name} from {desk.time(event.start_s)}: {_promised(event)}, firm from {desk.time(event.gate_s)}; "
-        f"{event.locked_nano / NANO:.2f} is locked"
+        f"{name} from {desk.time(event.start_s)}: up to {_power(event.offered_w, event.invited)}, "
+        f"firm from {desk.time(event.gate_s)}; {event.locked_nano / NANO:.2f} is locked"
     )
     print_record(event, told, as_json=as_json)
-    if not event.homes:
+    if not event.invited:
         warn("no home takes part: only opt-ins from before the announcement count; cancel it to start again")
-    elif event.promised_w < wanted_w:
-        warn(f"homes offer only {event.promised_w / WH_PER_KWH:g} of the {kw} kW that are wanted")
+    elif event.offered_w < wanted_w:
+        warn(f"homes offer only {event.offered_w / WH_PER_KWH:g} of the {kw} kW that are wanted")
 
 
 def cancel(name: ProgrammeName, start: Start, ledger: LedgerOptions) -> None:
@@ -200,18 +200,19 @@ def call(
 
     event = desk.run(act)
     made = event.calls[-1]
-    told = f"{name} is called from {desk.time(made.start_s)} to {desk.time(made.end_s)}: {_promised(event)}"
+    promised = _power(event.promised_w, event.homes)
+    told = f"{name} is called from {desk.time(made.start_s)} to {desk.time(made.end_s)}: {promised}"
     print_record(event, told, as_json=as_json)
 
 
-def _promised(event: GridEvent) -> str:
-    return f"{event.promised_w / WH_PER_KWH:g} kW from {event.homes} home{'' if event.homes == 1 else 's'}"
+def _power(power_w: int, homes: int) -> str:
+    return f"{power_w / WH_PER_KWH:g} kW from {homes} home{'' if homes == 1 else 's'}"
 
 
 def opt_in(
     name: ProgrammeName,
     kw: Annotated[
-        str, typer.Option(metavar="NUMBER", help="Power to promise for each event, in kW, such as 2.5.")
+        str, typer.Option(metavar="NUMBER", help="Most power to promise for an event, in kW, such as 2.5.")
     ],
     ledger: LedgerOptions,
 ) -> None:
@@ -221,7 +222,7 @@ def opt_in(
         fail(f"--kw {kw}: is too much for a home; if that is watts, write {power_w / WH_PER_KWH**2:g}")
     request = asking.checked(OptIn(programme_id=name, power_w=power_w))
     Desk(ledger).run(lambda client: client.submit("services:opt_in", request))
-    typer.echo(f"the home promises {request.power_w / WH_PER_KWH:g} kW for each new event of {name}")
+    typer.echo(f"the home's agent may promise up to {request.power_w / WH_PER_KWH:g} kW in {name}")
 
 
 def opt_out(name: ProgrammeName, ledger: LedgerOptions) -> None:

@@ -77,7 +77,7 @@ def _event_row(desk: Desk, each: GridEvent) -> tuple[object, ...]:
         minutes,
         each.phase,
         each.homes,
-        _k(each.promised_w),
+        _k(each.promised_w) + (f" of {_k(each.offered_w)}" if each.phase is Phase.ANNOUNCED else ""),
         *done,
     )
 

@@ -87,7 +87,7 @@ async def test_a_grid_operator_gets_its_key_and_funds_and_announces_from_its_own
         for _ in range(2):
             assert await grid(announcing, "--minutes", 120, *own) == (
                 0,
-                f"evening from {day}T18:00+01:00: 2.5 kW from 1 home, firm from {day}T17:00+01:00; "
+                f"evening from {day}T18:00+01:00: up to 2.5 kW from 1 home, firm from {day}T17:00+01:00; "
                 "2.50 is locked",
             )
         assert "another length" in (await grid(announcing, "--minutes", 60, *own))[1]
