@@ -5,9 +5,9 @@ from typing import Annotated
 
 import typer
 
+from chaincode.api.records import MalformedRecord, decode
 from identity import files
-from market.billing.invoices import IssuedInvoice
-from market.billing.ledger_commands import read_record
+from market.billing.issued import IssuedInvoice
 from market.billing.particulars import missing_fonts
 from wattloom.terminal import fail
 
@@ -26,7 +26,12 @@ def draw(
 
     if to.suffix.lower() != ".pdf":
         fail(f"--to {to}: name a file that ends in .pdf")
-    issued = read_record(invoice, IssuedInvoice)
+    try:
+        issued = decode(invoice.read_bytes(), IssuedInvoice)
+    except OSError as error:
+        fail(f"{invoice}: cannot be read: {error.strerror}")
+    except MalformedRecord as error:
+        fail(f"{invoice}: is not an invoice: {error}; name a file of the folder invoices/issued")
     if warning := missing_fonts([issued]):
         fail(warning, exit_code=1)
     files.replace(to, draw_invoice(issued, f"{issued.home}-{issued.number}.csv"), mode=files.PRIVATE)

@@ -20,6 +20,9 @@ REMEDY: Final = "install the Noto fonts (Debian and Ubuntu: apt install fonts-no
 JOINERS: Final = frozenset("\N{ZERO WIDTH JOINER}\N{ZERO WIDTH NON-JOINER}")
 """Invisible, but part of the spelling in Persian and Indic scripts."""
 
+SPLITTING: Final = range(0x0900, 0x1D00)
+"""Scripts of South and Southeast Asia. Shaping splits some of their letters into others of the same block."""
+
 CJK: Final = "NotoSansCJK-Regular.ttc"
 CJK_FACES: Final = {"Hira": 0, "Kana": 0, "Hang": 1, "Hani": 2}
 """Script to its face in `CJK`. Chinese characters take the Japanese or Korean form beside those scripts."""
@@ -39,6 +42,8 @@ class Font(NamedTuple):
         """Return a font of these letters alone, which loads many times faster than the whole."""
         wanted = hb.SubsetInput()
         wanted.unicode_set.update(map(ord, letters))
+        for block in {ord(each) & ~0x7F for each in letters if ord(each) in SPLITTING}:
+            wanted.unicode_set.add_range(block, block + 0x7F)
         wanted.flags = hb.SubsetFlags.NO_HINTING | hb.SubsetFlags.NOTDEF_OUTLINE | hb.SubsetFlags.GLYPH_NAMES
         unused = (b"MATH", b"kern") if shaped else (b"MATH", b"kern", b"GSUB", b"GPOS", b"GDEF")
         wanted.drop_table_tag_set.update(int.from_bytes(tag) for tag in unused)
@@ -91,9 +96,10 @@ def choose_fonts(text: str) -> Choice:
 
 def font_folders() -> list[Path]:
     """Return where Linux and macOS keep fonts. Source: XDG Base Directory Specification."""
-    own = os.environ.get("XDG_DATA_HOME") or os.path.expanduser("~/.local/share")
+    home = Path(os.environ.get("HOME", "/"))
+    own = os.environ.get("XDG_DATA_HOME") or home / ".local" / "share"
     shared = (os.environ.get("XDG_DATA_DIRS") or "/usr/local/share:/usr/share").split(os.pathsep)
-    on_macos = (Path(os.path.expanduser("~/Library/Fonts")), Path("/Library/Fonts"))
+    on_macos = (home / "Library" / "Fonts", Path("/Library/Fonts"))
     return [*(Path(each, "fonts") for each in (own, *shared)), *on_macos]
 
 

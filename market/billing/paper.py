@@ -7,6 +7,7 @@ from tempfile import TemporaryDirectory
 from typing import Final, Self
 
 from fpdf import FPDF
+from fpdf.fonts import TTFFont
 
 from market.billing.fonts import BOLD, REGULAR, Font, choose_fonts, printable
 
@@ -83,7 +84,12 @@ class Paper(FPDF):
         if (needed := self._width(text)) > width:
             self.set_font_size(size * width / needed)
         self.set_text_color(*colour)
-        self.cell(width, height, text, align=align)
+        if self.text_shaping:
+            self.cell(width, height, text, align=align)
+        else:  # the same as a cell, and quicker
+            indent = max(width - needed, 0) * {"L": 0, "C": 0.5, "R": 1}[align]
+            self.text(self.x + indent, self.y + height / 2 + 0.3 * self.font_size, text)
+            self.x += width
 
     def paragraph(self, text: str, *, size: float = 9, width: float = WIDTH, colour: Colour = INK) -> None:
         """Write a text on as many lines as it needs, and move below them."""
@@ -102,10 +108,10 @@ class Paper(FPDF):
         colour: Colour = INK,
         ruled: bool = False,
     ) -> None:
-        """Write a row of a table; a long text goes on in further lines, and takes empty cells after it."""
+        """Write a row of a table; a long first text takes the empty cells after it, then further lines."""
         spans = list(widths)
         for at in range(len(cells) - 1, 0, -1):
-            if not cells[at] and aligns[at - 1] == "L" or not any(cells[1 : at + 1]):
+            if not any(cells[1 : at + 1]):
                 spans[at - 1], spans[at] = spans[at - 1] + spans[at], 0
         columns = [
             self.wrap(text, size=9, width=width - 2) if align == "L" else [text]
@@ -122,6 +128,11 @@ class Paper(FPDF):
                 self.put(text, size=9, width=width, bold=bold, colour=colour, align=align)
             self.ln(ROW if at == lines - 1 else 4.2)
 
+    def table(self, rows: Sequence[Sequence[str]], widths: Sequence[float], aligns: str) -> None:
+        """Write a row of column names, and the other rows between rules."""
+        for at, cells in enumerate(rows):
+            self.row(cells, widths, aligns, colour=INK if at else PALE, ruled=at > 0)
+
     def heading(self, text: str, *, room: float = 20) -> None:
         """Write a heading, on a new page unless so much room is left below it."""
         self.ln(4)
@@ -137,7 +148,7 @@ class Paper(FPDF):
             self.x = left
 
     def wrap(self, text: str, *, size: float, width: float) -> list[str]:
-        """Return the lines of a text, broken at spaces; fpdf2's own way takes a third of an invoice's time."""
+        """Return the lines of a text, broken at spaces; fpdf2's own way is much slower."""
         return list(self._lines(self._pen(text, size).split(" "), width))
 
     def _lines(self, words: Sequence[str], width: float) -> Iterator[str]:
@@ -172,3 +183,6 @@ class Paper(FPDF):
         file = Path(self._folder.name, f"{family}{style}.otf")
         file.write_bytes(font.cut(frozenset(letters), shaped=self._printed != self._latin))
         self.add_font(family, style, file)
+        added = self.fonts[family + style]
+        if isinstance(added, TTFFont):
+            added.ttfont.recalcBBoxes = False  # they are right; computing them takes a third of the time

@@ -9,7 +9,7 @@ from typing import Final
 
 import msgspec
 
-from market.billing.invoices import IssuedInvoice
+from market.billing.issued import IssuedInvoice
 
 MOST_NAMED: Final = 5
 """Homes or letters that a warning names."""

@@ -53,6 +53,7 @@ UNSEALED: Final = (
     "the ledger has the tariff's energy prices, but not its hash: VAT, fixed and peak charges are as the "
     "utility states them"
 )
+OFF_LEDGER: Final = "it has amounts that the ledger has not billed, so its total is as the utility states it"
 RULES_1: Final = "billed under rules 1: the file cannot prove that the home had no further trades"
 
 
@@ -68,13 +69,20 @@ class ProvenPeriod(Record, frozen=True, kw_only=True):
 
 
 class Invoiced(Record, frozen=True, kw_only=True, omit_defaults=True):
-    """An invoice's number, its days, its total with VAT, and whether that has VAT which the home owes."""
+    """An invoice's number, its days, and its total with VAT.
+
+    Fields
+    ------
+    self_billed : whether the total has VAT that the home owes on its supplies
+    off_ledger : whether it has days that the ledger has not billed, so that no proof can compute it
+    """
 
     number: int
     first: date
     last: date
     total_cents: int
     self_billed: bool = False
+    off_ledger: bool = False
 
 
 class BillProof(Record, frozen=True, kw_only=True):
@@ -203,15 +211,15 @@ def check_proof(proof: BillProof, genesis_hash: bytes) -> Verdict:
             found.add(each)  # (3) statement and tariff have the ledger's hashes, and make its amount
         month = None if found.wrong else found.month(date.min, date.max)  # (4) at the tariff's prices
         invoice = proof.invoice
-        invoiced = month if invoice is None or month is None else found.month(invoice.first, invoice.last)
+        invoice_cents = None if month is None else found.total_cents(invoice, month)
     except (ChainError, TariffError) as error:
         raise ProofInvalid(str(error)) from error
     total_nano = None if month is None else month.reconciliation.trades_nano + month.reconciliation.bills_nano
-    invoice_cents = None if invoiced is None else invoiced.invoice.total_cents
-    if invoiced is not None and invoice is not None and invoice.self_billed:
-        invoice_cents = with_producer_vat(invoiced.invoice).total_cents
     wrong = found.wrong + ([] if month is None else list(month.wrong))
     wrong += _false_claims(proof, total_nano, invoice_cents)  # (5) and come to what the home was shown
+    unproven = [f"{_named(days)}: {sentence}" for sentence, days in found.unproven.items()]
+    if invoice is not None and invoice.off_ledger:
+        unproven.append(f"invoice {invoice.number}: {OFF_LEDGER}")
     return Verdict(
         party_id=proof.periods[0].statement.party_id,
         chain_id=header.chain_id,
@@ -225,7 +233,7 @@ def check_proof(proof: BillProof, genesis_hash: bytes) -> Verdict:
         invoice=invoice,
         invoice_cents=invoice_cents,
         wrong=wrong,
-        unproven=[f"{_named(days)}: {sentence}" for sentence, days in found.unproven.items()],
+        unproven=unproven,
     )
 
 
@@ -276,6 +284,15 @@ class _Findings:
             if self.tariffs[at] != self.tariffs[at - 1]:
                 tariff = followed_by(tariff, self.tariffs[at], self.bills[at].day)
         return bill_month(tariff.with_spot(FixedPrices(self.spot)), [self.billed[at] for at in chosen])
+
+    def total_cents(self, invoice: Invoiced | None, whole: HomeMonth) -> int | None:
+        """Return what an invoice should ask for, or without one the `whole`; None if no proof can tell."""
+        if invoice is None:
+            return whole.invoice.total_cents
+        if invoice.off_ledger:
+            return None
+        made = self.month(invoice.first, invoice.last).invoice
+        return (with_producer_vat(made) if invoice.self_billed else made).total_cents
 
     def _billed(self, statement: Statement) -> BilledPeriod:
         home, organisation, start_s = (
@@ -330,7 +347,7 @@ def _false_claims(proof: BillProof, total_nano: int | None, invoice_cents: int |
     if invoice is not None and invoice_cents is not None and invoice_cents != invoice.total_cents:
         yield (
             f"invoice {invoice.number} asks for {invoice.total_cents / 100:.2f}, the bills make "
-            f"{invoice_cents / 100:.2f}; if a bill was corrected since, a corrected invoice is due"
+            f"{invoice_cents / 100:.2f}; if a bill was corrected since, the difference is yet to be invoiced"
         )
 
 

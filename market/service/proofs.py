@@ -8,6 +8,8 @@ from typing import Final
 from chaincode.api.records import MalformedRecord, decode, encode
 from chaincode.metering.records import Period
 from identity import files
+from market.billing.corrections import standing_of
+from market.billing.other_days import OUTSIDE
 from market.billing.proof import BillProof, Invoiced, make_proof
 from market.billing.statement import Statement
 from market.endpoint import Endpoint
@@ -75,19 +77,21 @@ def prove_bills(
 
 
 def latest_invoice(town: Town, home: str, month: date) -> Invoiced | None:
-    """Return what a home's latest invoice of a month asks for; None if it has none."""
+    """Return what a home's invoices of a month have asked for; None if it has none."""
     from market.billing.documents import invoices_of  # draws: loads slowly
 
-    found = [each for each in invoices_of(town.path / "invoices", home) if each.month == f"{month:%Y-%m}"]
-    if not found:
+    standing = standing_of(invoices_of(town.path / "invoices", home), month.replace(day=1))
+    if standing is None or not standing.days:
         return None
-    last = found[-1]
+    last = standing.latest
     return Invoiced(
         number=last.number,
         first=last.first,
         last=last.last,
-        total_cents=last.invoice.total_cents,
+        total_cents=standing.total_cents,
         self_billed=last.invoice.self_billed,
+        off_ledger=bool(last.tariff_days or last.reconciliation.returned_nano)
+        or any(line.name == OUTSIDE for line in last.invoice.income),
     )
 
 

@@ -1,6 +1,6 @@
 """A day's bill to print: its lines, every slot, and where it stands on the ledger."""
 
-from collections.abc import Iterable
+from typing import Final
 
 from flask import Blueprint, Response, abort
 
@@ -13,59 +13,47 @@ from market.portal.money.page import date_of_address, exact_energy, line_name
 
 bp = Blueprint("bill_pdf", __name__)
 
+TABLE: Final = (15, 70, 23, 22, 40), "LLRRR"
+"""Widths in mm, and alignments, of the columns."""
+
 
 @bp.get("/money/day/<day>.pdf")
 def day_as_pdf(day: str) -> Response:
     """Return a day's bill as a document."""
-    from fpdf import FPDF, FontFace  # draws: loads slowly
-
-    from market.billing.invoice_pdf import FONTS
+    from market.billing.paper import Paper  # draws: loads slowly
 
     household = own_household()
     bill = day_bill(the_portal(), household, date_of_address(day)) or abort(404)
-    pdf = FPDF()
-    pdf.set_margin(20)
-    pdf.set_lang(language())
-    pdf.add_font("sans", fname=FONTS / "DejaVuSans.ttf")
-    pdf.add_page()
-
-    def write(text: str, size: int) -> None:
-        pdf.set_font("sans", size=size)
-        pdf.multi_cell(0, 0.7 * size, text, align="L", new_x="LMARGIN", new_y="NEXT")
-
-    def table(first: str, lines: Iterable[tuple[str, Line]]) -> None:
-        heads = (first, "", gettext("Energy"), gettext("per kWh"), gettext("Amount"))
-        rows = [
-            (
-                time,
-                line_name(each),
-                exact_energy(each.energy_wh) if each.energy_wh else "",
-                price(each.nano_per_wh) if each.energy_wh else "",
-                amount(each.amount_nano),
-            )
-            for time, each in lines
-        ]
-        pdf.set_font("sans", size=9)
-        with pdf.table(
-            [heads, *rows],
-            col_widths=(15, 70, 23, 22, 40),
-            text_align=("LEFT", "LEFT", "RIGHT", "RIGHT", "RIGHT"),
-            borders_layout="SINGLE_TOP_LINE",
-            headings_style=FontFace(),
-            line_height=5,
-        ):
-            pdf.ln(2)
-        pdf.ln(5)
-
-    write(gettext("Energy bill from %(utility)s", utility=the_portal().town.settings.organisation), 12)
-    write(f"{household.home}, {day}: {amount(bill.total_nano)}", 16)
+    sender = gettext("Energy bill from %(utility)s", utility=the_portal().town.settings.organisation)
+    title = f"{household.home}, {day}: {amount(bill.total_nano)}"
+    notes = [
+        gettext("Without VAT and fixed charges, which the invoice adds."),
+        gettext("Each line is rounded, so their sum may differ by a cent or two."),
+    ]
     if bill.rebate_nano:
-        write(gettext("This includes a rebate of %(amount)s.", amount=money(bill.rebate_nano)), 9)
-    write(gettext("Without VAT and fixed charges, which the invoice adds."), 9)
-    write(gettext("Each line is rounded, so their sum may differ by a cent or two."), 9)
-    table("", (("", line) for line in bill.lines))
-    write(gettext("Proof"), 12)
-    write(gettext("Block") + f" {bill.billed.height}, " + gettext("Transaction") + f" {bill.billed.tx_id}", 8)
-    write(gettext("Through the day"), 12)
-    table(gettext("Time"), ((clock(slot.start_s), line) for slot in bill.slots for line in slot.lines))
-    return download(bytes(pdf.output()), f"bill-{day}.pdf", "application/pdf")
+        notes.insert(0, gettext("This includes a rebate of %(amount)s.", amount=money(bill.rebate_nano)))
+    heads = ("", gettext("Energy"), gettext("per kWh"), gettext("Amount"))
+    lines = [("", *heads), *(_row("", line) for line in bill.lines)]
+    slots = [
+        (gettext("Time"), *heads),
+        *(_row(clock(s.start_s), line) for s in bill.slots for line in s.lines),
+    ]
+    proof = f"{gettext('Block')} {bill.billed.height}, {gettext('Transaction')} {bill.billed.tx_id}"
+    texts = (sender, title, *notes, proof, *(cell for row in (*lines, *slots) for cell in row))
+    with Paper(language(), "".join(texts)) as paper:
+        paper.add_page()
+        paper.paragraph(sender, size=12)
+        paper.paragraph(title, size=16)
+        for note in notes:
+            paper.paragraph(note)
+        paper.table(lines, *TABLE)
+        paper.heading(gettext("Proof"))
+        paper.paragraph(proof, size=8)
+        paper.heading(gettext("Through the day"))
+        paper.table(slots, *TABLE)
+        return download(bytes(paper.output()), f"bill-{day}.pdf", "application/pdf")
+
+
+def _row(time: str, line: Line) -> tuple[str, ...]:
+    energy = (exact_energy(line.energy_wh), price(line.nano_per_wh)) if line.energy_wh else ("", "")
+    return time, line_name(line), *energy, amount(line.amount_nano)

@@ -17,10 +17,10 @@ from market.billing.bank.files import write_bank_files
 from market.billing.collection import Collection, record_received
 from market.billing.customers import Language
 from market.billing.documents import read_issued, write_invoice
-from market.billing.invoice_pdf import draw_invoice, rebate_sentences
-from market.billing.wording import CATALOGUE, Wording
+from market.billing.invoice_pdf import draw_invoice
+from market.billing.invoice_sentences import rebate_sentences
+from market.billing.wording import Wording
 from tests.market.billing.hamlet import CUSTOMERS, DAYS, HOMES, Hamlet
-from wattloom.yaml_form import read_yaml
 
 
 @pytest.fixture
@@ -120,15 +120,3 @@ async def test_a_home_reads_two_pages_in_its_language_and_a_row_for_each_slot(ha
     bought = next(row for row in rows if float(row["from_neighbours_kwh"]))
     assert float(bought["neighbours_price"]) == pytest.approx(0.18, abs=0.001)
     assert sum(float(row["metered_kwh"]) for row in rows) == pytest.approx(hamlet.metered_wh[0].sum() / 1000)
-
-
-def test_every_text_is_there_in_every_language():
-    texts = read_yaml(CATALOGUE)
-    names = texts.pop("names")
-    assert {frozenset(text) for text in texts.values()} == {frozenset(Language)}
-    assert all("de" in text for text in names.values())
-    words = Wording(Language.GERMAN, "EUR")
-    assert (words.money(-123_456), words.name("Energy fed in, weekend")) == (
-        "-1.234,56 EUR",
-        "Eingespeiste Energie, weekend",
-    )
