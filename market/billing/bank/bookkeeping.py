@@ -182,7 +182,7 @@ def _kind(movement: Movement, decision: Decision) -> str:
 
 
 def _invoice_sums(rows: Sequence[InvoiceRow], written: Sequence[IssuedInvoice]) -> Iterator[Sum]:
-    """The parts of the rows, against what the documents ask the bank to move."""
+    """Compare the parts of the rows with what the documents ask the bank to move."""
     items = []
     for rate in sorted({each.vat_percent for each in rows}):
         chosen = [each for each in rows if each.vat_percent == rate]
@@ -198,7 +198,7 @@ def _invoice_sums(rows: Sequence[InvoiceRow], written: Sequence[IssuedInvoice]) 
 
 
 def _bank_sums(rows: Sequence[BankRow], moved: Sequence[Movement]) -> Iterator[Sum]:
-    """What was booked for invoices, against the amounts in the bank's statements."""
+    """Compare what was booked for invoices with the amounts in the bank's statements."""
     banked = [each for each in rows if each.kind != "by hand"]
     items = {
         "for invoices": sum(each.paid_cents for each in banked),
@@ -211,7 +211,7 @@ def _bank_sums(rows: Sequence[BankRow], moved: Sequence[Movement]) -> Iterator[S
 def _open_sums(
     month: str, issued: Sequence[IssuedInvoice], rows: Sequence[BankRow], books: Books
 ) -> list[Sum]:
-    """Invoices less payments through the month and up to today, against the open items."""
+    """Compare invoices less payments, through the month and up to today, with the open items."""
 
     def item_of(day: date, within: str, later: str) -> str:
         return "open at the start" if f"{day:%Y-%m}" < month else later if f"{day:%Y-%m}" > month else within
@@ -239,7 +239,7 @@ def _open_sums(
 
 
 def _ledger_sums(ledger: OnLedger) -> Iterator[Sum]:
-    """The ledger's part of all payments so far, against what it has counted; it counts in nano."""
+    """Compare the ledger's part of all payments so far with what it has counted."""
     wanted_nano = ledger.received_nano - ledger.paid_out_nano
     paid_out_cents = to_cents(ledger.paid_out_nano)
     items = {"received": to_cents(wanted_nano) + paid_out_cents, "paid out": -paid_out_cents}

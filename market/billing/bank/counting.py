@@ -133,6 +133,13 @@ def uncounted(books: Books) -> list[int]:
     return sorted(claim.head.number for debt in debts if debt.is_due for claim in debt.claims)
 
 
+async def debts_on_ledger(books: Books, client: LedgerClient) -> list[Debt]:
+    """Return all debts with what the ledger itself says that it has counted of each; for a control sum."""
+    debts = list(_debts(books, {}))
+    await _read_ledger(client, debts)
+    return debts
+
+
 async def _count(client: LedgerClient, debt: Debt) -> str:
     """Bring a debt to what is wanted; say why not, if the ledger refuses."""
     wanted_nano, why = debt.wanted_nano, "the account has no more free; the service tries again each day"

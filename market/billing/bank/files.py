@@ -5,7 +5,7 @@ once, and a payment that stands in a file goes into no other.
 """
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Sequence, Set
 from datetime import date
 from itertools import count
 from pathlib import Path
@@ -73,14 +73,35 @@ async def write_bank_files(
     written = [_put(folder, kind, numbers, new, content) for kind, numbers, content in drawn]
     uncovered = frozenset(each.number for each in refused)
     waiting = uncovered | {each.invoice.number for each in plan.held}
-    in_doubt = read_waiting(folder).in_doubt & waiting
+    before = read_waiting(folder)
+    update_owed(folder, before.numbers - waiting, waiting)
+    in_doubt = before.in_doubt & waiting
     write_waiting(folder, WaitingList(numbers=waiting, uncovered=uncovered, in_doubt=in_doubt))
     if new:
-        span = f"{new[0].number}-{new[-1].number}"
-        written.append(folder / BANK / f"owed-{span}.json")
-        files.replace(written[-1], encode(collection_of(new, span)), mode=files.PRIVATE)
-        files.sync_folder(folder / BANK)
+        written.append(_write_owed(folder, f"{new[0].number}-{new[-1].number}", new, waiting))
     return BankFiles(written, refused)
+
+
+def update_owed(folder: Path, changed: Set[int], waiting: Set[int]) -> None:
+    """Write the `owed` files again that have invoices whose payments begin or cease to wait."""
+    for file in sorted((folder / BANK).glob("owed-*.json")):
+        first, last = map(int, file.stem.split("-")[1:3])
+        if any(first <= each <= last for each in changed):
+            invoices = read_invoices(
+                folder, (each for each in issued_numbers(folder) if first <= each <= last)
+            )
+            _write_owed(folder, f"{first}-{last}", invoices, waiting)
+
+
+def _write_owed(folder: Path, span: str, invoices: Sequence[IssuedInvoice], waiting: Set[int]) -> Path:
+    """Write what `wattloom bill received` counts; it must not count a debit that the bank never got."""
+    file, asked = (
+        folder / BANK / f"owed-{span}.json",
+        [each for each in invoices if each.number not in waiting],
+    )
+    files.replace(file, encode(collection_of(asked, span)), mode=files.PRIVATE)
+    files.sync_folder(file.parent)
+    return file
 
 
 def _draw(ready: Sequence[Instruction], checker: Checker) -> list[tuple[str, list[int], bytes]]:

@@ -117,11 +117,11 @@ def make_plan(folder: Path, invoices: Iterable[IssuedInvoice], checker: Checker)
     """Sort invoices into those that go to the bank, those that need not, and those that wait."""
     plan, waiting = Plan(), read_waiting(folder)
     ordered = {each.number for each in checker.orders}
-    moved: Mapping[int, int] = {}
+    paid: Mapping[int, int] = {}
     if waiting.numbers:  # a home may have paid meanwhile
-        moved = {number: each.moved_cents for number, each in Books(folder).claims.items()}
+        paid = {number: each.paid_cents for number, each in Books(folder).claims.items()}
     for each in invoices:
-        cents = each.payment.due_cents - moved.get(each.number, 0)
+        cents = each.payment.due_cents - paid.get(each.number, 0)
         is_for_bank = sepa.can_collect(each) or sepa.can_pay_out(each)
         if each.number in ordered or not is_for_bank or cents * each.payment.due_cents <= 0:
             plan.unordered.append(each)

@@ -16,6 +16,7 @@ from msgspec.structs import replace
 from chaincode.api.records import split_party
 from identity import files
 from market.billing.bank import rules
+from market.billing.bank.files import update_owed
 from market.billing.bank.items import Books
 from market.billing.bank.orders import Order
 from market.billing.bank.pain import Instruction, draw_file, last_collections
@@ -130,6 +131,7 @@ def renew(folder: Path, renewal: Renewal) -> None:
     waiting, file = read_waiting(folder), folder / BANK / renewal.name
     numbers = waiting.numbers | {each.invoice.number for each in renewal.waiting}
     write_waiting(folder, replace(waiting, numbers=numbers))  # counts once the file lacks them
+    update_owed(folder, numbers - waiting.numbers, numbers)
     if renewal.ready:
         files.replace(file, renewal.content, mode=files.PRIVATE)
     else:

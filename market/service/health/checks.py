@@ -10,7 +10,7 @@ from typing import Final, Literal
 import msgspec
 from sqlalchemy.exc import SQLAlchemyError
 
-from market.service.health import bank, files, ledger, servers, work
+from market.service.health import bank, files, ledger, payments, servers, work
 from market.service.health.heartbeat import file_of, read_heartbeat, read_note, write_note
 from market.service.health.moment import Moment
 from market.service.private_trades import declared_trades
@@ -131,6 +131,7 @@ def _work(moment: Moment, records: Records, views: Views | None) -> Iterator[Che
     yield from work.check_journal(moment, records)
     if views is not None:
         yield from work.check_days(moment, records, views, homes)
+    yield from payments.check_payments(moment, records)
     if customers := files.check_customers(moment.town, records, homes):
         yield customers
 
