@@ -10,10 +10,12 @@ from market.service.grid_limits import check_limits
 from market.service.invoices import write_held_back, write_invoices
 from market.service.ledger import extend_certificate
 from market.service.market import Market
+from market.service.office.bank import catch_up
 from market.service.opening import gather, open_days, prepare
 from market.service.sessions import agree_on_day
 from market.service.slots import live_slot
 from market.service.spot_prices import PricesAwaited, await_prices, set_prices
+from wattloom.errors import WattloomError
 from wattloom.health import Part, is_foreseen, reason_of
 from wattloom.logs import log
 from wattloom.supervision import Task
@@ -53,6 +55,7 @@ async def run(
     last = market.records.last_entry()
     await prepare(market)
     await set_prices(market)
+    await _count_payments(market)
     market.tasks.works(AGENDA)
     after = (from_s or int(market.clock.seconds()), max(Duty)) if last is None else (last.at_s, last.duty)
     log.info("duties begin", after_s=after[0])
@@ -142,8 +145,18 @@ async def _live(market: Market, event: Event) -> str:
     return "; ".join(notes)
 
 
+async def _count_payments(market: Market) -> None:
+    """Bring bank journal and ledger in step. A failure waits for the next morning; a check shows it."""
+    today = market.day(int(market.clock.seconds()))
+    try:
+        await catch_up(market.town.path / "invoices", market.member("bank"), today)
+    except (WattloomError, OSError) as error:
+        log.warning("payments are not counted", reason=reason_of(error))
+
+
 async def _bill(market: Market, event: Event) -> str:
     note = await bill_days(market, event)
+    await _count_payments(market)
     await write_held_back(market, event)
     return note
 
