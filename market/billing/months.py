@@ -17,6 +17,7 @@ from market.tariffs.tariff import Tariff
 DAY: Final = timedelta(days=1)
 
 NO_BILL: Final = "the ledger has no bill; settle these readings first"
+MOVE_WAITS: Final = "the ledger follows the move with the next morning's bills"
 NO_CUSTOMER: Final = "is billed on the ledger, but is not in the file of customers; add it"
 
 
@@ -142,4 +143,4 @@ def _faults(
             yield f"{month.day(each.period.slot_start_s)}: {mismatch}"
     moved = [month.day(each.period.slot_start_s) for each in outside if not is_withdrawn(each)]
     for named in name_days([day for day in moved if day in month.due]):
-        yield f"{named}: the ledger follows the move with the next morning's bills"
+        yield f"{named}: {MOVE_WAITS}"

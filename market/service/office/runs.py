@@ -5,8 +5,7 @@ that is interrupted has lost nothing: the next one writes what is missing, under
 """
 
 import asyncio
-from collections.abc import AsyncIterator, Callable, Iterator, Sequence
-from contextlib import asynccontextmanager
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import date
 from typing import Final
@@ -66,13 +65,18 @@ class _Plan:
     prices: MorePrices
 
 
-@asynccontextmanager
-async def open_office(town: Town, records: Records, endpoint: Endpoint) -> AsyncIterator[Office]:
-    """Reach the ledger for a run beside the service."""
+async def clerks_run(
+    town: Town, records: Records, ledger: Endpoint, *, is_preview: bool, progress: Progress = lambda *_: None
+) -> Run:
+    """Preview or write a run beside the service, whose journal hears of it; raises as `write_run` does."""
     last = records.last_entry()
-    now_s = max(int(endpoint.clock()), 0 if last is None else last.at_s)  # a test ledger's time runs ahead
-    async with endpoint.client(town.member("utility")) as utility:
-        yield Office(town, records, utility, utility.acting_as(town.member("bank")), now_s)
+    now_s = max(int(ledger.clock()), 0 if last is None else last.at_s)  # a test ledger's time runs ahead
+    async with ledger.client(town.member("utility")) as utility:
+        office = Office(town, records, utility, utility.acting_as(town.member("bank")), now_s)
+        run = await (preview_run if is_preview else write_run)(office, progress=progress)
+    if not is_preview:
+        note_run(records, run.in_words())
+    return run
 
 
 async def preview_run(office: Office, *, progress: Progress = lambda *_: None) -> Run:

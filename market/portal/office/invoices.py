@@ -1,0 +1,136 @@
+"""Invoices: preview a run, start it and see how far it is; find and download what was sent."""
+
+import tempfile
+from contextlib import ExitStack
+from typing import Final
+
+import msgspec
+from flask import Blueprint, Response, redirect, request, send_file, url_for
+from flask.typing import ResponseReturnValue
+
+from market.billing.months import MOVE_WAITS, NO_BILL, NO_CUSTOMER
+from market.billing.numbering import InvoicesBusy, last_number
+from market.portal import answers
+from market.portal.answers import Answer, download
+from market.portal.console.words import Problem
+from market.portal.context import the_portal
+from market.portal.home.visits import CUSTOMER, note_visit
+from market.portal.language import gettext
+from market.portal.people.access import require_staff
+from market.service.office.invoice_list import Listed, find_invoices, pack, read_listed, sent_invoices
+from market.service.office.run_job import Job, latest_job, start_job
+from market.service.office.run_months import NO_READINGS
+from market.service.office.run_report import Run, folder_of, last_run
+
+bp = Blueprint("invoices", __name__)
+bp.before_request(require_staff)
+
+PAGE: Final = 50
+
+MOST_PACKED: Final = 5_000
+"""PDFs in one ZIP file."""
+
+WAIT_S: Final = 2.0
+"""A request waits so long for its job, so that a small market sees no progress bar."""
+
+
+class InvoicesPage(msgspec.Struct, frozen=True, kw_only=True):
+    """The latest job of a clerk, the last run of anybody, and one page of the invoices that are found.
+
+    A job's preview is left out once the day is over, or an invoice has been written since.
+    """
+
+    job: Job | None
+    last_run: Run | None
+    found: int
+    page: int
+    pages: int
+    listed: list[Listed]
+
+
+@bp.get("/office/invoices", endpoint="show")
+@bp.get("/office/invoices.json", endpoint="as_json")
+def invoices() -> Answer[InvoicesPage]:
+    """Show the run of invoices, and a `page` of those that fit the words in `q`."""
+    town, found = the_portal().town, find_invoices(the_portal().town, the_portal().records, _query())
+    pages = max(-(-len(found) // PAGE), 1)
+    page = min(max(request.args.get("page", 1, type=int), 1), pages)
+    figures = InvoicesPage(
+        job=_job(),
+        last_run=last_run(town),
+        found=len(found),
+        page=page,
+        pages=pages,
+        listed=read_listed(town, found[(page - 1) * PAGE : page * PAGE]),
+    )
+    answer = answers.show("invoices.html", figures, reason_of=_reason, most_packed=MOST_PACKED)
+    if figures.job is not None and figures.job.is_running:
+        answer.headers["Refresh"] = "2"
+    return answer
+
+
+@bp.post("/office/invoices")
+def start() -> ResponseReturnValue:
+    """Start a preview; with `write`, the run that the latest preview has shown."""
+    portal, job, is_preview = the_portal(), _job(), "write" not in request.form
+    if job is None or not job.is_running:  # else the button was pressed twice
+        if not is_preview and (job is None or job.preview is None):
+            raise Problem(gettext("This preview is out of date. Make a new one."), 409)
+        try:
+            start_job(portal.town, portal.records, portal.ledger(), is_preview=is_preview).join(WAIT_S)
+        except InvoicesBusy:
+            raise Problem(gettext("Somebody else has just started a run. Wait until it ends."), 409) from None
+    return redirect(url_for(".show"), 303)
+
+
+@bp.get("/office/invoices/<int:number>.pdf", endpoint="pdf", defaults={"suffix": ".pdf"})
+@bp.get("/office/invoices/<int:number>.csv", endpoint="table", defaults={"suffix": ".csv"})
+def file(number: int, suffix: str) -> Response:
+    """Return an invoice as it was sent, or its table of slots."""
+    sent = next((each for each in sent_invoices(the_portal().town) if each.number == number), None)
+    if sent is None or not (path := sent.pdf.with_suffix(suffix)).is_file():
+        raise Problem(gettext("There is no such invoice."), 404)
+    note_visit(sent.home, CUSTOMER)
+    return download(path.read_bytes(), path.name, "application/pdf" if suffix == ".pdf" else "text/csv")
+
+
+@bp.get("/office/invoices.zip")
+def packed() -> Response:
+    """Return the PDFs of the invoices that fit the words in `q`, for printing."""
+    found = find_invoices(the_portal().town, the_portal().records, _query())
+    if not 0 < len(found) <= MOST_PACKED:
+        raise Problem(gettext("Search for 1 to %(most)s invoices, such as those of one month.", most=MOST_PACKED))
+    with ExitStack() as stack:
+        archive = stack.enter_context(tempfile.TemporaryFile(dir=folder_of(the_portal().town)))
+        pack(found, archive)
+        archive.seek(0)
+        answer = send_file(archive, "application/zip", as_attachment=True, download_name="invoices.zip")
+        stack.pop_all()  # the answer closes it
+    return answer
+
+
+def _query() -> str:
+    return request.args.get("q", "")[:130]
+
+
+def _job() -> Job | None:
+    portal = the_portal()
+    job = latest_job(portal.town)
+    if job is None or job.preview is None:
+        return job
+    is_today = job.preview.today >= portal.local(int(portal.now_s())).date()
+    return job if is_today and job.after_number == last_number(folder_of(portal.town)) else None
+
+
+def _reason(reason: str) -> str:
+    """Return why a home is held, in the reader's language where the reason is a usual one."""
+    days, _, what = reason.rpartition(": ")
+    usual = {
+        NO_BILL: gettext("There is no bill yet. Import the readings; the next morning bills them."),
+        NO_READINGS: gettext("Readings are missing. Import them."),
+        MOVE_WAITS: gettext("The next morning's bills follow the move."),
+        NO_CUSTOMER: gettext("The home has no customer. Enter name and address."),
+    }
+    if what not in usual:
+        return reason
+    return ": ".join(filter(None, (days.replace(" to ", " \N{EN DASH} "), usual[what])))
