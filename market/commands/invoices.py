@@ -87,16 +87,29 @@ def _show_run(run: "Run", folder: Path) -> None:
         typer.echo(f"for the bank: {folder / 'invoices' / 'bank' / name}")
     amounts = [each.due_cents for each in run.invoices]
     collected, paid = (money(sum(max(sign * each, 0) for each in amounts)) for sign in (1, -1))
-    told = f"{len(amounts)} invoices: {collected} to collect, {paid} to pay out" if amounts else "nothing is new"
+    told = (
+        f"{len(amounts)} invoices: {collected} to collect, {paid} to pay out" if amounts else "nothing is new"
+    )
     typer.echo(f"{told}; nothing is written without --write" if run.is_preview and amounts else told)
 
 
 def _sentences(run: "Run") -> Sequence[str]:
     by_tariff = sum(bool(each.tariff_days) for each in run.invoices)
     return [
-        *([f"{by_tariff} invoices have days that are billed by the tariff, without sharing"] if by_tariff else []),
-        *(f"{each.month:%Y-%m}, {each.home}: held back: {reason}" for each in run.held for reason in each.reasons),
-        *(f"{each.month:%Y-%m}, {each.home}: {money(each.cents)} waits for the next invoice" for each in run.small),
+        *(
+            [f"{by_tariff} invoices have days that are billed by the tariff, without sharing"]
+            if by_tariff
+            else []
+        ),
+        *(
+            f"{each.month:%Y-%m}, {each.home}: held back: {reason}"
+            for each in run.held
+            for reason in each.reasons
+        ),
+        *(
+            f"{each.month:%Y-%m}, {each.home}: {money(each.cents)} waits for the next invoice"
+            for each in run.small
+        ),
         *(
             f"{each.home}: has left, and has {money(-each.cents)} to get; a run pays it out once the home has "
             "an IBAN, and the money is free in its account"

@@ -17,6 +17,7 @@ from market.commands import customers as customer_commands
 from market.commands import portal as portal_commands
 from market.commands import practice as practice_commands
 from market.commands.bank_files import bank_files, bookkeeping
+from market.commands.invoices import invoices
 from market.commands.moves import change_meter, move
 from market.commands.proof import proof
 from market.local_time import local_time
@@ -47,7 +48,7 @@ app = Commands(
             *("homes", "customer", "import-homes", "export-homes", "add-home", "change-home"),
             *("move", "change-meter", "invite", "invite-homes"),
         ),
-        "Invoices and the bank": ("bank-files", "bookkeeping"),
+        "Invoices and the bank": ("invoices", "bank-files", "bookkeeping"),
         "Money that comes back": (
             "statement",
             "arrears",
@@ -261,6 +262,7 @@ def serve(
 
 app.command("status")(status)
 app.command("bills")(bills)
+app.command("invoices")(invoices)
 app.command("bank-files")(bank_files)
 app.command("bookkeeping")(bookkeeping)
 app.command("proof")(proof)

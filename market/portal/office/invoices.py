@@ -99,7 +99,9 @@ def packed() -> Response:
     """Return the PDFs of the invoices that fit the words in `q`, for printing."""
     found = find_invoices(the_portal().town, the_portal().records, _query())
     if not 0 < len(found) <= MOST_PACKED:
-        raise Problem(gettext("Search for 1 to %(most)s invoices, such as those of one month.", most=MOST_PACKED))
+        raise Problem(
+            gettext("Search for 1 to %(most)s invoices, such as those of one month.", most=MOST_PACKED)
+        )
     with ExitStack() as stack:
         archive = stack.enter_context(tempfile.TemporaryFile(dir=folder_of(the_portal().town)))
         pack(found, archive)

@@ -9,13 +9,20 @@ from werkzeug.exceptions import RequestEntityTooLarge
 from market.portal.console.ledger import unanswered
 from market.portal.console.pages import refusal
 from market.portal.console.words import Problem
-from market.portal.office import bank, bank_files, customer, importing, invitations
+from market.portal.office import bank, bank_files, customer, importing, invitations, invoices
 from market.portal.office.uploads import LONGEST_UPLOAD, too_large
 from market.portal.people.access import require_office
 from network.client import ClientError
 from wattloom.errors import WattloomError
 
-PAGES: Final[tuple[Blueprint, ...]] = (customer.bp, importing.bp, invitations.bp, bank.bp, bank_files.bp)
+PAGES: Final[tuple[Blueprint, ...]] = (
+    customer.bp,
+    importing.bp,
+    invitations.bp,
+    invoices.bp,
+    bank.bp,
+    bank_files.bp,
+)
 
 bp = Blueprint("office", __name__, template_folder="templates")
 bp.before_request(require_office)

@@ -35,7 +35,10 @@ def sent_invoices(town: Town) -> list[Sent]:
     """Return all invoices, the newest first."""
     folder = folder_of(town)
     INVOICES_FOLDER.require(folder)
-    numbers, named = issued_numbers(folder), ((PDF.fullmatch(each.name), each) for each in folder.glob("????-??/*"))
+    numbers, named = (
+        issued_numbers(folder),
+        ((PDF.fullmatch(each.name), each) for each in folder.glob("????-??/*")),
+    )
     found = (Sent(int(name["number"]), name["home"], file) for name, file in named if name)
     return sorted((each for each in found if each.number in numbers), reverse=True)
 

@@ -63,7 +63,16 @@ def start_job(town: Town, records: Records, ledger: Endpoint, *, is_preview: boo
 
     def work() -> None:
         with lock:
-            _save(town, _do(town, job, lambda told: asyncio.run(clerks_run(town, records, ledger, is_preview=is_preview, progress=told))))
+            _save(
+                town,
+                _do(
+                    town,
+                    job,
+                    lambda told: asyncio.run(
+                        clerks_run(town, records, ledger, is_preview=is_preview, progress=told)
+                    ),
+                ),
+            )
 
     try:
         _save(town, job)
@@ -98,7 +107,7 @@ def _do(town: Town, job: Job, run: Callable[[Progress], Run]) -> Job:
     ended = replace(job, is_running=False)
     try:
         found = run(progress)
-    except (WattloomError, ClientError, OSError) as error:
+    except (WattloomError, OSError) as error:
         return replace(ended, problem=str(error), lacks_ledger=isinstance(error, ClientError))
     except Exception as error:  # the page must not wait for ever
         log.exception("a run of invoices fails")
