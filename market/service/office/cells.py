@@ -24,6 +24,8 @@ Say = Callable[..., str]
 """Fills in a sentence's values, as `gettext` does."""
 
 SCIENTIFIC: Final = re.compile(r"\d(?:[.,]\d+[eE][+-]?|[eE][+-])\d+")
+FORMATTED: Final = re.compile(r"[1-9]\d?([.,' ]\d{3})+|\d{3}([.,]\d{3})+|\d+[.,]0+")
+"""A whole number with groups of thousands, or with decimals."""
 YES: Final = frozenset({"yes", "y", "true", "1", "x", "ja", "j", "wahr"})
 NO: Final = frozenset({"no", "n", "false", "0", "", "nein", "falsch"})
 JOINERS: Final = "\N{ZERO WIDTH NON-JOINER}\N{ZERO WIDTH JOINER}"
@@ -84,6 +86,8 @@ def read_id(cell: str, column: str, *, longest: int = 64) -> str:
     text = read_text(cell, column, longest=longest)
     if SCIENTIFIC.fullmatch(text):
         raise rounded(text, column)
+    if FORMATTED.fullmatch(text):
+        raise Slip("%(text)s is formatted as a number; format the column as text", column, text=text)
     return "" if text.lower() in GAPS else text
 
 
@@ -109,7 +113,7 @@ def lost_zeros(text: str, known: str, column: str) -> Slip:
 def read_day(cell: str, column: str) -> date | None:
     """Return a day, None for a blank cell or for 31.12.9999, which means "no end"; raise `Slip`."""
     text = re.sub(r"(?<=\d\.) +", "", cell.strip())
-    if read_id(text, column) == "" or re.fullmatch(r"31.12.[29]999|[29]999-12-31( .*)?", text):
+    if read_text(text, column, longest=64).lower() in GAPS or re.fullmatch(r"31.12.[29]999|[29]999-12-31( .*)?", text):
         return None
     try:
         if not text.isdecimal() or is_day_number(text):

@@ -105,7 +105,7 @@ def _address(cells: Cells, before: tuple[str, ...], country: str) -> tuple[str, 
     """Return the lines of one cell, split at line breaks or else at commas, and those of its parts."""
     if "address" not in cells and "street" not in cells:
         return before
-    whole, postcode = cells.get("address", ""), cells.get("postcode", "")
+    whole, postcode = cells.get("address", ""), read_id(cells.get("postcode", ""), "postcode")
     if country in FIVE_DIGITS and re.fullmatch(r"\d{4}", postcode):
         raise Slip("%(text)s has lost its leading zero; format the column as text", "postcode", text=postcode)
     lines = whole.splitlines() if "\n" in whole else whole.split(", ")

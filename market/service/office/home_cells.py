@@ -8,9 +8,9 @@ from typing import Any
 from msgspec.structs import replace
 
 from market.agents.household import Household
-from market.data.numbers import NotANumber, Notation
+from market.data.numbers import GAPS, NotANumber, Notation
 from market.data.plausibility import LARGEST_CONNECTION_KW
-from market.service.office.cells import BadCells, Cells, Slip, noting, read_day, read_id
+from market.service.office.cells import BadCells, Cells, Slip, noting, read_day, read_id, read_text
 
 
 def household_from(cells: Cells, name: str, before: Household | None, *, today: date) -> Household:
@@ -73,7 +73,7 @@ def _require_sound(home: Household, *, is_new: bool, today: date) -> None:
 
 
 def _connection_kw(cell: str, column: str) -> float | None:
-    if not (text := read_id(cell, column)):
+    if (text := read_text(cell, column, longest=64)).lower() in GAPS:
         return None
     with suppress(NotANumber):
         if 0.1 <= (found := Notation(None).read(re.sub(r"(?i) ?kW$", "", text))) <= LARGEST_CONNECTION_KW:

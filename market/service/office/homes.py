@@ -1,5 +1,7 @@
 """The table of homes that staff search: customers, meters, state, last reading and open amount."""
 
+import re
+import unicodedata
 from datetime import date
 from enum import StrEnum
 
@@ -9,7 +11,6 @@ from market.agents.household import Household
 from market.billing.bank.items import open_cents
 from market.billing.customers import Customer
 from market.billing.key import BillingError
-from market.data.words import fold
 from market.local_time import local_time
 from market.service.office.customers import homes_customers
 from market.service.records import Records
@@ -109,4 +110,6 @@ def _has(words: list[str], home: Household, customer: Customer) -> bool:
 
 
 def _plain(text: str) -> str:
-    return fold(text.casefold())
+    """Return a text in small letters without accents and signs; `fold` takes too long for all homes."""
+    bare = re.sub(r"[\u0300-\u036f]", "", unicodedata.normalize("NFKD", text.casefold()))
+    return re.sub(r"[\W_]+", " ", bare)

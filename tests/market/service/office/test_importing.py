@@ -134,6 +134,8 @@ BAD_CELLS = [
     ("name", "Eve\x1b[2J", "Eve\N{REPLACEMENT CHARACTER}[2J holds an invisible character"),
     ("address", "a, b, c, d, e, f", "more than 5 lines"),
     ("postcode", "1067", "lost its leading zero"),
+    ("postcode", "10.115", "formatted as a number"),
+    ("meter", "10002.0", "formatted as a number"),
     ("since", "03/04/2026", "may begin with the day or with the month"),
     ("since", "46023", "is no day"),
     ("since", "30.2.2026", "is no day"),
