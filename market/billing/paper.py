@@ -1,5 +1,6 @@
 """A4 paper with pens: text in any script, in cells, paragraphs and rows. Lengths are in mm."""
 
+import re
 import string
 from collections.abc import Iterator, Sequence
 from pathlib import Path
@@ -26,6 +27,12 @@ OWN_LETTERS: Final = (
 
 FIRST_SHAPED: Final = "\N{COMBINING GRAVE ACCENT}"
 """Letters before it are Latin, and print without text shaping, which is slow."""
+
+_RIGHT_TO_LEFT: Final = "\u0590-\u08ff\ufb1d-\ufdff\ufe70-\ufefc"
+RUN: Final = re.compile(
+    rf"([{_RIGHT_TO_LEFT}](?:[{_RIGHT_TO_LEFT}\u200c\u200d\d ./-]*[{_RIGHT_TO_LEFT}\d])?)"
+)
+"""Hebrew or Arabic words with their numbers, such as a street and its house."""
 
 ROW: Final = 5.4
 
@@ -84,12 +91,14 @@ class Paper(FPDF):
         if (needed := self._width(text)) > width:
             self.set_font_size(size * width / needed)
         self.set_text_color(*colour)
+        end = self.x + width
+        self.x += max(width - needed, 0) * {"L": 0, "C": 0.5, "R": 1}[align]
         if self.text_shaping:
-            self.cell(width, height, text, align=align)
+            for piece in _pieces(text):
+                self.cell(None, height, piece)
         else:  # the same as a cell, and quicker
-            indent = max(width - needed, 0) * {"L": 0, "C": 0.5, "R": 1}[align]
-            self.text(self.x + indent, self.y + height / 2 + 0.3 * self.font_size, text)
-            self.x += width
+            self.text(self.x, self.y + height / 2 + 0.3 * self.font_size, text)
+        self.x = end
 
     def paragraph(self, text: str, *, size: float = 9, width: float = WIDTH, colour: Colour = INK) -> None:
         """Write a text on as many lines as it needs, and move below them."""
@@ -186,3 +195,9 @@ class Paper(FPDF):
         added = self.fonts[family + style]
         if isinstance(added, TTFFont):
             added.ttfont.recalcBBoxes = False  # they are right; computing them takes a third of the time
+
+
+def _pieces(text: str) -> list[str]:
+    """Split a left-to-right line at each `RUN`, whose numbers fpdf2 would put on the wrong side."""
+    pieces = RUN.split(text)
+    return list(filter(None, pieces)) if any(map(str.isalpha, pieces[0])) else [text]

@@ -54,13 +54,14 @@ def test_arabic_letters_are_joined():
     assert {"uniFEE3", "uniFEA4", "uniFEE4", "uniFEAA"} <= glyphs  # initial, medial, medial and final form
 
 
-def test_hebrew_runs_from_right_to_left():
-    pdf, _ = written("אב גדה")
-    boxes = subprocess.run(
-        ["pdftotext", "-bbox", "-", "-"], input=pdf, capture_output=True, check=True
-    ).stdout
-    words = re.findall(r'<word xMin="([\d.]+)"[^>]*>(\w+)<', boxes.decode())
-    assert [len(word) for _, word in sorted(words, key=lambda each: float(each[0]))] == [3, 2]
+@pytest.mark.parametrize(
+    ("text", "lengths"), [("אב גדה 1", [1, 3, 2]), ("Haifa אב גדה 1 Port", [5, 1, 3, 2, 4])]
+)
+def test_hebrew_and_its_numbers_run_from_right_to_left(text, lengths):
+    pdf, _ = written(text)
+    boxes = subprocess.run(["pdftotext", "-bbox", "-", "-"], input=pdf, capture_output=True, check=True)
+    words = re.findall(r'<word xMin="([\d.]+)"[^>]*>(\w+)<', boxes.stdout.decode())
+    assert [len(word) for _, word in sorted(words, key=lambda each: float(each[0]))] == lengths
 
 
 def test_a_thai_vowel_that_shaping_splits_keeps_both_parts():

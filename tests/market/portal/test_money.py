@@ -10,6 +10,7 @@ from market.billing.statement import Statement
 from market.portal import charts
 from market.portal.money.page import Invoice, payment_name
 from market.store.records import Fact, Kind, Movement
+from tests.market.billing.papers import read_pdf
 
 
 @pytest.fixture
@@ -99,7 +100,10 @@ def test_nonsense_is_not_found(sign_in, address):
 
 def test_a_day_can_be_printed(sign_in):
     browser = sign_in("home0001")
-    assert browser.get("/money/day/2024-06-09.pdf").data.startswith(b"%PDF-")
+    text = read_pdf(browser.get("/money/day/2024-06-09.pdf", headers={"Accept-Language": "de"}).data)
+    assert "home0001, 2024-06-09" in text
+    assert "Energie pro kWh Betrag" in text
+    assert "[U+" not in text
     assert browser.get("/money/day/2024-06-01.pdf").status_code == 404
 
 

@@ -15,7 +15,7 @@ from chaincode.auction.records import OrderTerms, Side
 from chaincode.metering.records import BillHomes, HomeAmount
 from identity.credentials import load_roots
 from market.agents.household import Household
-from market.billing.proof import ProofInvalid, check_proof
+from market.billing.proof import Invoiced, ProofInvalid, check_proof
 from market.endpoint import Endpoint
 from market.service.proofs import latest_invoice, prove_bills
 from market.service.spot_prices import set_prices
@@ -88,6 +88,7 @@ async def live(folder):
             others=others,
             overcharged=await prove(market, "ann"),
             bills=bills,
+            sellers=next(each for each in issued if each.home == "bob"),
             invoice=next(each for each in issued if each.home == "ann"),
         )
 
@@ -104,6 +105,24 @@ def test_a_proof_shows_the_invoice_with_vat_spot_prices_and_trades_that_were_pai
     assert verdict.total_nano == issued.reconciliation.ledger_nano
     assert verdict.total_nano >= sum(each.amount_nano for each in month.bills) + 300 * 100_000
     assert [each.tx_id for each in verdict.bills] == [each.tx_id for each in month.bills]
+
+
+def test_a_proof_adds_the_vat_of_a_self_billed_invoice(month):
+    issued = month.sellers
+    income_cents = sum(line.cents for line in issued.invoice.income if line.part == "income")
+    vat_cents = int(-income_cents * issued.invoice.vat_percent + 50) // 100
+    told = Invoiced(
+        number=2, first=issued.first, last=issued.last, total_cents=issued.invoice.total_cents - vat_cents
+    )
+    assert "asks for" in check_proof(replace(month.others, invoice=told), month.hash).wrong[0]
+    assert check_proof(replace(month.others, invoice=replace(told, self_billed=True)), month.hash).wrong == []
+
+
+def test_an_invoice_with_days_off_the_ledger_is_not_proven_and_not_called_wrong(month):
+    told = replace(month.proof.invoice, total_cents=1, off_ledger=True)
+    verdict = check_proof(replace(month.proof, invoice=told), month.hash)
+    assert (verdict.wrong, verdict.invoice_cents) == ([], None)
+    assert "its total is as the utility states it" in verdict.unproven[0]
 
 
 def test_a_correction_is_named_and_the_earlier_proof_stays_valid_for_its_block(month):
