@@ -124,8 +124,8 @@ def _show(town: Town, outcome: Outcome, *, as_json: bool) -> None:
             typer.echo(f"  {_meter(town, meter)}")
     if outcome.days:
         typer.echo(f"{_span(outcome.days)}: readings follow at once, bills the next morning, then invoices")
-    for sentence in outcome.files:
-        typer.echo(sentence)
+    for name in outcome.files:
+        typer.echo(f"{name}: is taken again")
     if not outcome.homes:
         typer.echo("nothing changes: this is entered already")
     elif not outcome.is_saved:

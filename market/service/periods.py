@@ -16,7 +16,10 @@ from market.agents.store import Reading, Source
 from market.data.quality import Quality
 from market.local_time import SlotCalendar, local_time
 from market.service.records import DayRows, Owner, Transaction
-from market.service.settings import SettingsError
+from market.service.refusals import ChangeRefused, Reason
+from market.service.refusals import MeterTaken as MeterTaken
+from market.service.refusals import NameTaken as NameTaken
+from market.service.refusals import TooLate as TooLate
 
 LATE_DAYS: Final = 58
 """So far back a change corrects bills: the ledger takes them for 60 days, and they are made next morning."""
@@ -30,36 +33,6 @@ DEVICES: Final = (Source.LIVE, Source.ALONE)
 
 
 Plan = Callable[[Mapping[str, Household]], Sequence[Household]]
-
-
-class NameTaken(SettingsError):
-    """A new home would have the name of another, of an erased one, or of an officer."""
-
-    def __init__(self, *, home: str) -> None:
-        super().__init__(f"{home}: this name is taken; choose another")
-        self.home = home
-
-
-class MeterTaken(SettingsError):
-    """Two homes would have the same meter at the same time."""
-
-    def __init__(self, *, home: str, other: str, meter: str, until: str) -> None:
-        super().__init__(
-            f"{home}: {other} has the meter {meter} until {until}; say when it leaves "
-            "(wattloom market move --out), and since when the next home takes part"
-        )
-        self.home, self.other, self.meter = home, other, meter
-
-
-class TooLate(SettingsError):
-    """A change would touch days whose bills the ledger takes no more."""
-
-    def __init__(self, *, home: str, earliest: date) -> None:
-        super().__init__(
-            f"{home}: bills of days before {earliest} cannot be corrected any more; let the change begin on "
-            "that day or later, and settle earlier days by hand"
-        )
-        self.home, self.earliest = home, earliest
 
 
 class PeriodChange(NamedTuple):
@@ -77,20 +50,25 @@ class PeriodChange(NamedTuple):
     days: dict[date, list[Household]]
 
 
+def earliest_day(today: date) -> date:
+    """Return the first day whose bills a change can still correct."""
+    return today - timedelta(days=LATE_DAYS)
+
+
 def named(known: Mapping[str, Household], name: str) -> Household:
-    """Return a home; raise `SettingsError` if there is none of this name."""
+    """Return a home; raise `ChangeRefused` if there is none of this name."""
     if name not in known:
-        raise SettingsError(f"{name}: is not a home of this market; `wattloom market homes` lists them")
+        raise ChangeRefused(Reason.NO_HOME, home=name)
     return known[name]
 
 
 def with_days(home: Household, *, until: date | None, since: date | None = None) -> Household:
-    """Return a home with another last day, and first day if one is given; raise `SettingsError`."""
+    """Return a home with another last day, and first day if one is given; raise `ChangeRefused`."""
     since = since or home.since
     if since and until and (since - until).days > 1:
-        raise SettingsError(f"{home.home}: its last day {until} would be before its first day {since}")
+        raise ChangeRefused(Reason.ENDS_BEFORE, home=home.home, until=until, since=since)
     if home.wants_erasure and (until or date.max) > (home.until or date.max):
-        raise SettingsError(f"{home.home}: has asked to be erased, and leaves on {home.until} at the latest")
+        raise ChangeRefused(Reason.ERASED, home=home.home, until=home.until)
     return replace(home, since=since, until=until)
 
 
@@ -112,7 +90,7 @@ def require_own_meters(homes: Iterable[Household], calendar: SlotCalendar) -> No
     for period, home in sorted(having, key=lambda both: both[0].start_s):
         end_s, other = last.get(period.meter, (0, ""))
         if end_s > period.start_s:
-            until = "further notice" if end_s == FOR_EVER_S else _shown_end(end_s, calendar)
+            until = "" if end_s == FOR_EVER_S else _shown_end(end_s, calendar)
             raise MeterTaken(home=home, other=other, meter=period.meter, until=until)
         last[period.meter] = period.end_s, home
 
@@ -127,7 +105,7 @@ def require_correctable(
     before: Household, after: Household, calendar: SlotCalendar, *, opened: date, today: date
 ) -> None:
     """Raise `TooLate` if a change touches a day from `opened` on that can no longer be billed again."""
-    earliest = today - timedelta(days=LATE_DAYS)
+    earliest = earliest_day(today)
     closed = calendar.slots_of(opened).start, calendar.slots_of(earliest).start
     if own_meters(before, calendar, *closed) != own_meters(after, calendar, *closed):
         raise TooLate(home=after.home, earliest=earliest)

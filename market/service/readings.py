@@ -13,6 +13,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from datetime import date
+from itertools import product
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -54,6 +55,9 @@ LONGEST_NAME: Final = 200
 
 MOST_NAMED: Final = 50
 """Meters that a note names; a whole city's file may have many that are not ours."""
+
+FEW: Final = 10
+"""Readings of so many homes are asked for one by one."""
 
 UNKNOWN: Final = "no home has the meter"
 _AGAIN: Final = re.compile(r"When this is mended, put the file into (.*) again\.")
@@ -254,7 +258,7 @@ def _advised(town: Town, fault: DataError, by_meter: Mapping[str, Sequence[House
 
 def take_inbox(town: Town, records: Records) -> list[str]:
     """Take all files of the inbox, the oldest first; return in sentences what people should look at."""
-    inbox, notes = town.inbox, take_again(town, records)
+    inbox, notes = town.inbox, [f"{name} is taken again" for name in take_again(town, records)]
     by_home = [inbox / HOMES / each.home for each in records.households()]
     with _sorting(town):
         waiting = [
@@ -284,11 +288,11 @@ def hand_in(town: Town, records: Records, name: str, content: bytes) -> Taken:
 
 
 def take_again(town: Town, records: Records, *, has_new_meters: bool = False) -> list[str]:
-    """Take the files again that were left out for a meter which is known by now; say which.
+    """Take the files again that were left out for a meter which is known by now; return their names.
 
     A note names only some of many meters: such a file is taken again if the town `has_new_meters`.
     """
-    known, notes = _by_meter(records.households()).keys(), []
+    known, names = _by_meter(records.households()).keys(), []
     with _sorting(town):
         found = [
             each for each in file_notes(town, sys.maxsize)[0] if _awaits(town, each, known, has_new_meters)
@@ -296,11 +300,12 @@ def take_again(town: Town, records: Records, *, has_new_meters: bool = False) ->
         waiting = [each.path.with_suffix("") for each in found]
         for file in sorted(waiting, key=lambda each: (each.stat().st_mtime_ns, each.name), reverse=True):
             try:
-                taken = _take_waiting(town, records, file, is_old=True)
-                notes.append(f"{file.name} is taken again: new readings on {len(taken.days)} days")
-            except OSError as fault:
-                notes.append(f"{file.name} cannot be taken again ({fault.strerror})")
-    return notes
+                _take_waiting(town, records, file, is_old=True)
+            except OSError as fault:  # its note stays, and the next morning tries again
+                log.warning("a file cannot be taken again", file=file.name, reason=fault.strerror)
+            else:
+                names.append(_plain(file.name))
+    return names[::-1]
 
 
 def _awaits(town: Town, note: FileNote, known: Collection[str], has_new_meters: bool) -> bool:
@@ -401,16 +406,18 @@ class DayReadings(NamedTuple):
     missing: list[Household]
 
 
-def readings_of(town: Town, records: Records, day: date) -> DayReadings:
-    """Return what is known of a day's homes: by their meters, else by their devices, else by estimates."""
+def readings_of(
+    town: Town, records: Records, day: date, *, homes: Sequence[Household] | None = None
+) -> DayReadings:
+    """Return what is known of a day's homes, or some: by their meters, else their devices, else estimates."""
     slots = town.settings.slots_of(day)
-    told = {
-        source: records.readings(slots.start, slots.start + 1, source=source).get(slots.start, {})
-        for source in Source
-        if source is not Source.ALONE
-    }
+    names: list[str | None] = [None] if homes is None or len(homes) > FEW else [each.home for each in homes]
+    told: dict[Source, dict[str, Reading]] = {source: {} for source in Source if source is not Source.ALONE}
+    for source, name in product(told, names):
+        stored = records.readings(slots.start, slots.start + 1, source=source, home=name)
+        told[source] |= stored.get(slots.start, {})
     found = DayReadings({}, [])
-    for household in records.households():
+    for household in records.households() if homes is None else homes:
         if household.takes_part(day):
             home = household.home
             counted = metered(household, told[Source.METER], told[Source.FEED_IN_METER], slots)

@@ -9,6 +9,7 @@ from market.service.agenda import INCOMPLETE, TOO_LATE, WAITS, Duty, moment_s
 from market.service.health.moment import Moment, some_of
 from market.service.readings import readings_of
 from market.service.records import Entry, Records
+from market.service.silent import estimated_days
 from market.service.town import Town
 from market.store.views import Views
 from wattloom import DAY_S
@@ -41,8 +42,8 @@ DAYS: Final = Concern(
 READINGS: Final = Concern(
     Part.MARKET,
     "readings",
-    "The homes without readings: they get no bill, and share nothing with their neighbours.",
-    "Put the missing meter files, or estimates, into readings/. `wattloom market readings` lists the meters.",
+    "The homes without readings: their bills wait some days, and then rest on estimates.",
+    "Put the missing meter files into readings/. `wattloom market readings` lists the meters.",
 )
 BILLS: Final = Concern(
     Part.MARKET,
@@ -132,7 +133,7 @@ def check_days(moment: Moment, records: Records, views: Views, homes: Sequence[H
         if _due_s(moment, day) <= until_s
         and (lacking := sum(each.takes_part(day) for each in homes) - count) > 0
     }
-    yield _readings(moment, records, sorted(unbilled))
+    yield _readings(moment, records, homes, sorted(unbilled))
     if not unbilled:
         yield BILLS.ok("every day that is due is billed")
         return
@@ -156,12 +157,16 @@ def _opened(closed: Sequence[date], today: date) -> Check:
     return DAYS.warning(f"the market was closed on {some_of(closed)}", remedy=remedy)
 
 
-def _readings(moment: Moment, records: Records, unbilled: Sequence[date]) -> Check:
+def _readings(moment: Moment, records: Records, homes: Sequence[Household], unbilled: Sequence[date]) -> Check:
     """Judge the newest days that lack bills: to read all days of all homes would take seconds."""
     missing = {day: readings_of(moment.town, records, day).missing for day in unbilled[-LATE_DAYS:]}
-    days = [day for day, homes in missing.items() if homes]
-    if not days:
+    days = [day for day, lacking in missing.items() if lacking]
+    estimated = estimated_days(moment.town, records, moment.today)
+    guessed = sorted({day for each in estimated.values() for day in each})
+    if not days and not guessed:
         return READINGS.ok("none are missing of the newest days")
-    meters = sorted({"/".join(each.meters) for homes in missing.values() for each in homes})
-    sentence = f"no readings of {some_of(meters)} on {some_of(days)}"
-    return READINGS.warning(sentence, since_s=_due_s(moment, days[0]))
+    meters = sorted({"/".join(each.meters) for lacking in missing.values() for each in lacking})
+    silent = sorted("/".join(each.meters) for each in homes if each.home in estimated)
+    told = [f"no readings of {some_of(meters)} on {some_of(days)}"] if days else []
+    told += [f"{some_of(silent)} estimated on {some_of(guessed)}"] if guessed else []
+    return READINGS.warning("; ".join(told), since_s=_due_s(moment, min([*days, *guessed])))

@@ -13,10 +13,10 @@ from chaincode.api.records import PartyId
 from market.agents.household import FormerMeter, Household
 from market.local_time import SlotCalendar, local_time
 from market.service.office.today import market_now_s
-from market.service.periods import NameTaken, Plan, named, own_meters, with_days
+from market.service.periods import Plan, named, own_meters, with_days
 from market.service.readings import take_again
 from market.service.records import Records
-from market.service.settings import SettingsError
+from market.service.refusals import ChangeRefused, NameTaken, Reason
 from market.service.town import Town
 
 DAY: Final = timedelta(days=1)
@@ -84,7 +84,7 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True):
     homes : those that it changes, as they are afterwards
     new_homes : the names among them that had no home before
     days : days that are over, whose readings and bills follow
-    files : sentences on meter files that were taken again
+    files : names of the meter files that were taken again
     """
 
     is_saved: bool
@@ -95,17 +95,13 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def move(town: Town, records: Records, told: Move, *, today: date, save: bool = True) -> Outcome:
-    """Enter a move-out, a move-in or both; raise `SettingsError`, and change nothing then."""
+    """Enter a move-out, a move-in or both; raise `ChangeRefused`, and change nothing then."""
     for day in filter(None, (told.first_day, told.last_day, told.next_first_day)):
         _require_plausible(day, today)
     if told.stays and (told.last_day or told.next_home):
-        raise SettingsError(
-            f"{told.home}: either stays, or has a last day and a next tenant; give one of them"
-        )
+        raise ChangeRefused(Reason.STAYS_AND_LEAVES, home=told.home)
     if told.next_first_day and not told.next_home:
-        raise SettingsError(
-            f"{told.home}: the next tenant has a first day but no name; give one, such as home0201"
-        )
+        raise ChangeRefused(Reason.NEXT_UNNAMED)
     if told.next_home:
         _require_name(town, told.next_home)
     return _change(town, records, partial(_moved, told, town.settings.calendar), today=today, save=save)
@@ -114,16 +110,14 @@ def move(town: Town, records: Records, told: Move, *, today: date, save: bool = 
 def change_meter(
     town: Town, records: Records, told: MeterChange, *, today: date, save: bool = True
 ) -> Outcome:
-    """Enter a new meter, also for later tenants; raise `SettingsError`, and change nothing then.
+    """Enter a new meter, also for later tenants; raise `ChangeRefused`, and change nothing then.
 
     The same meter at another time corrects the time, and another meter at the same time corrects the ID. The
     old meter at that time takes the change back.
     """
     meter, calendar = told.meter.strip(), town.settings.calendar
     if len(meter) > LONGEST_METER or not meter.isprintable() or not (meter or told.feed_in):
-        raise SettingsError(
-            f"the meter ID needs 1 to {LONGEST_METER} printable characters, such as AT0010002"
-        )
+        raise ChangeRefused(Reason.NO_METER, most=LONGEST_METER)
     _require_plausible(told.at.date(), today)
     at_s = _slot_start_s(told.at, calendar)
 
@@ -136,7 +130,7 @@ def change_meter(
             homes.insert(0, before)
         there = [each for each in homes if (each.until or date.max) >= calendar.day(at_s)]
         if not there:
-            raise SettingsError(f"{home.home}: has left on {homes[-1].until}; enter the next tenant first")
+            raise ChangeRefused(Reason.HAS_LEFT, home=home.home, until=homes[-1].until)
         return [_with_meter(each, meter, at_s, feed_in=told.feed_in) for each in there]
 
     outcome = _change(town, records, plan, today=today, save=save)
@@ -197,12 +191,10 @@ def _moved(told: Move, calendar: SlotCalendar, known: Mapping[str, Household]) -
     if not told.next_home:
         return [old]
     if old.until is None:
-        raise SettingsError(f"{old.home}: has no last day; give it, so that {told.next_home} can follow")
+        raise ChangeRefused(Reason.NO_LAST_DAY, home=old.home, other=told.next_home)
     since = told.next_first_day or old.until + DAY
     if since <= old.until:
-        raise SettingsError(
-            f"{told.next_home}: its first day {since} must be after {old.until}, the last of {old.home}"
-        )
+        raise ChangeRefused(Reason.BEGINS_BEFORE, home=told.next_home, since=since, until=old.until, other=old.home)
     new = known.get(told.next_home)
     if new is not None and new == after:
         return [old, with_days(new, since=since, until=new.until)]
@@ -254,32 +246,24 @@ def _change(town: Town, records: Records, plan: Plan, *, today: date, save: bool
 
 
 def _slot_start_s(at: datetime, calendar: SlotCalendar) -> int:
-    """Return a time in seconds; raise `SettingsError` unless it is one instant, at which a slot begins."""
+    """Return a time in seconds; raise `ChangeRefused` unless it is one instant, at which a slot begins."""
     first, second = (at if at.tzinfo else at.replace(tzinfo=calendar.zone, fold=fold) for fold in (0, 1))
+    shown = f"{at:%Y-%m-%d %H:%M}"
     if first.utcoffset() != second.utcoffset():
-        raise SettingsError(
-            f"{at:%Y-%m-%d %H:%M}: the clocks change then; add the offset: {first:%Y-%m-%dT%H:%M%z}"
-        )
+        raise ChangeRefused(Reason.CLOCKS_CHANGE, time=shown, example=f"{first:%Y-%m-%dT%H:%M%z}")
     at_s = int(first.timestamp())
     if (start_s := calendar.start_of(at_s)) != at_s:
-        raise SettingsError(
-            f"{at:%Y-%m-%d %H:%M}: meters count in slots of {calendar.slot_s // 60} minutes; give the start of "
-            f"the new meter's first slot, such as {local_time(start_s, calendar.zone):%Y-%m-%d %H:%M}"
-        )
+        raise ChangeRefused(Reason.WITHIN_SLOT, time=shown, minutes=calendar.slot_s // 60, example=f"{local_time(start_s, calendar.zone):%Y-%m-%d %H:%M}")
     return at_s
 
 
 def _require_plausible(day: date, today: date) -> None:
     if not FIRST_YEAR <= day.year <= today.year + MOST_YEARS_AHEAD:
-        raise SettingsError(
-            f"{day}: is not between {FIRST_YEAR} and {today.year + MOST_YEARS_AHEAD}; check the year"
-        )
+        raise ChangeRefused(Reason.WRONG_YEAR, day=day, first=FIRST_YEAR, last=today.year + MOST_YEARS_AHEAD)
 
 
 def _require_name(town: Town, name: str) -> None:
     try:
         msgspec.convert(town.party(name), PartyId)
     except msgspec.ValidationError:
-        raise SettingsError(
-            f"{name[:70]!r}: is no name for the ledger; use a pseudonym of a-z, 0-9 and '-', such as home0201"
-        ) from None
+        raise ChangeRefused(Reason.NO_NAME, home=repr(name[:70])) from None

@@ -1,0 +1,117 @@
+"""Moves and changes of meters: staff enter one, see what it would do, and save it."""
+
+from collections.abc import Callable
+from datetime import date, datetime
+
+import msgspec
+from flask import Blueprint, abort, render_template, request
+from flask.typing import ResponseReturnValue
+
+from market.portal.answers import Answer, show
+from market.portal.console.words import Problem, day_of_text
+from market.portal.context import the_portal
+from market.portal.language import gettext
+from market.service.office import moves
+from market.service.office.moves import MeterChange, Move, Outcome, Tenancy, next_tenant, tenancy_of
+from market.service.periods import earliest_day
+from market.service.refusals import ChangeRefused
+
+bp = Blueprint("moves", __name__)
+
+
+class PeriodsPage(msgspec.Struct, frozen=True, kw_only=True):
+    """A home's days and meters, those of its next tenant, and the first day that a change may touch."""
+
+    home: Tenancy
+    next_home: Tenancy | None
+    earliest: date
+
+
+@bp.get("/office/homes/<name>/move", endpoint="move")
+@bp.get("/office/homes/<name>/move.json", endpoint="move_as_json")
+def move_form(name: str) -> Answer[PeriodsPage]:
+    """Show a home's first and last day, and who follows it."""
+    figures = _figures(name)
+    after = figures.next_home
+    days = {"first_day": figures.home.since, "last_day": figures.home.until}
+    # A first day that merely follows the last is left blank, so that it follows a corrected one too.
+    has_gap = after and after.since and figures.home.until and (after.since - figures.home.until).days > 1
+    typed = days | {"next_home": after and after.home, "next_first_day": after.since if after and has_gap else None}
+    return show("move.html", figures, typed={field: value or "" for field, value in typed.items()})
+
+
+@bp.post("/office/homes/<name>/move")
+def enter_move(name: str) -> ResponseReturnValue:
+    """Show what a move would change; with `save`, enter it."""
+
+    def enter(save: bool) -> Outcome:
+        portal, form = the_portal(), request.form
+        first_day, last_day, next_first_day = (
+            day_of_text(form.get(field, "").strip()) for field in ("first_day", "last_day", "next_first_day")
+        )
+        told = Move(
+            home=name,
+            first_day=first_day,
+            last_day=last_day,
+            stays="stays" in form,
+            next_home=form.get("next_home", "").strip(),
+            next_first_day=next_first_day,
+        )
+        return moves.move(portal.town, portal.records, told, today=_today(), save=save)
+
+    return _answer("move.html", name, enter)
+
+
+@bp.get("/office/homes/<name>/meter", endpoint="meter")
+@bp.get("/office/homes/<name>/meter.json", endpoint="meter_as_json")
+def meter_form(name: str) -> Answer[PeriodsPage]:
+    """Show a home's meters, each with its time."""
+    return show("change_meter.html", _figures(name), typed={})
+
+
+@bp.post("/office/homes/<name>/meter")
+def enter_meter(name: str) -> ResponseReturnValue:
+    """Show what a new meter would change; with `save`, enter it."""
+
+    def enter(save: bool) -> Outcome:
+        portal, form = the_portal(), request.form
+        try:
+            at = datetime.fromisoformat(form.get("at", "").strip())
+        except ValueError:
+            raise Problem(gettext("Write the time as 2026-05-04 11:00.")) from None
+        told = MeterChange(home=name, meter=form.get("meter", ""), at=at, feed_in="feed_in" in form)
+        return moves.change_meter(portal.town, portal.records, told, today=_today(), save=save)
+
+    return _answer("change_meter.html", name, enter)
+
+
+def _answer(template: str, name: str, enter: Callable[[bool], Outcome]) -> ResponseReturnValue:
+    """Return the outcome, or the form with what was typed and what is wrong with it."""
+    figures, typed = _figures(name), request.form
+    try:
+        outcome = enter("save" in typed)
+    except ChangeRefused as refusal:
+        problem = gettext(refusal.reason.value, **refusal.values)
+    except Problem as slip:
+        problem = str(slip)
+    else:
+        return render_template(template, figures=_figures(name), typed=typed, outcome=outcome)
+    return render_template(template, figures=figures, typed=typed, problem=problem), 422
+
+
+def _figures(name: str) -> PeriodsPage:
+    portal = the_portal()
+    known, calendar = {each.home: each for each in portal.records.households()}, portal.town.settings.calendar
+    if name not in known:
+        abort(404)
+    after = next_tenant(known, known[name], calendar)
+    return PeriodsPage(
+        home=tenancy_of(known[name], calendar),
+        next_home=None if after is None else tenancy_of(after, calendar),
+        earliest=earliest_day(_today()),
+    )
+
+
+def _today() -> date:
+    portal = the_portal()
+    return portal.local(int(portal.now_s())).date()

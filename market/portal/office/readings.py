@@ -1,0 +1,66 @@
+"""Readings: staff hand in a meter file, and see which meters are silent and which files were left out."""
+
+from typing import Final
+
+import msgspec
+from flask import Blueprint, render_template
+from flask.typing import ResponseReturnValue
+
+from market.portal.answers import Answer, show
+from market.portal.context import the_portal
+from market.portal.office.uploads import LARGEST_MB, uploaded
+from market.service.readings import file_notes, hand_in
+from market.service.silent import SilentMeter, silent_meters
+
+bp = Blueprint("readings", __name__)
+
+SHOWN_NOTES: Final = 20
+
+
+class NotedFile(msgspec.Struct, frozen=True, kw_only=True):
+    """A meter file that was refused, used in part, or has warnings."""
+
+    name: str
+    is_refused: bool
+    sentences: list[str]
+
+
+class ReadingsPage(msgspec.Struct, frozen=True, kw_only=True):
+    """Silent meters, and the newest of the files with notes.
+
+    Fields
+    ------
+    estimate_after_days : how long readings are awaited; None if the market does not estimate
+    """
+
+    silent: list[SilentMeter]
+    files: list[NotedFile]
+    files_with_notes: int
+    estimate_after_days: int | None
+
+
+@bp.get("/office/readings", endpoint="show")
+@bp.get("/office/readings.json", endpoint="as_json")
+def readings() -> Answer[ReadingsPage]:
+    """Show the silent meters, and what is to be said of meter files."""
+    return show("readings.html", _figures(), largest_mb=LARGEST_MB)
+
+
+@bp.post("/office/readings")
+def take() -> ResponseReturnValue:
+    """Import a meter file."""
+    portal, upload = the_portal(), uploaded()
+    taken = hand_in(portal.town, portal.records, upload.name, upload.data)
+    page = render_template("readings.html", figures=_figures(), largest_mb=LARGEST_MB, name=upload.name, taken=taken)
+    return page, 200 if taken.homes else 422
+
+
+def _figures() -> ReadingsPage:
+    portal = the_portal()
+    (notes, noted), rules = file_notes(portal.town, SHOWN_NOTES), portal.town.settings.readings
+    return ReadingsPage(
+        silent=silent_meters(portal.town, portal.records, portal.local(int(portal.now_s())).date()),
+        files=[NotedFile(name=each.path.stem, is_refused=each.is_refused, sentences=each.sentences) for each in notes],
+        files_with_notes=noted,
+        estimate_after_days=rules.estimate_after_days if rules.estimate else None,
+    )
