@@ -5,6 +5,7 @@ from datetime import date, datetime, timedelta
 from pathlib import Path
 from typing import Annotated, Any, Final
 
+import msgspec
 import typer
 
 from market.data.layouts import described_in
@@ -12,8 +13,9 @@ from market.data.plausibility import LARGEST_CONNECTION_KW
 from market.data.quality import Quality
 from market.data.table import DataError
 from market.service.office.today import market_today
-from market.service.readings import keep_layout, readings_of, take_file
+from market.service.readings import UNKNOWN, keep_layout, readings_of, take_file
 from market.service.records import Records
+from market.service.silent import SilentMeter, silent_meters
 from market.service.town import Town
 from wattloom.terminal import AsJson, fail, show_table, warn
 
@@ -21,6 +23,8 @@ Folder = Annotated[Path, typer.Argument(help="Folder of the market, such as town
 
 NAMED: Final = 5
 """Meters in one line of the table; JSON has all."""
+
+MOST_SILENT: Final = 20
 
 
 def change_home(
@@ -31,13 +35,14 @@ def change_home(
         typer.Option(
             formats=["%Y-%m-%d"],
             metavar="YYYY-MM-DD",
-            help="Last day of a home that moves out or withdraws its consent, such as 2026-12-31. Default: "
-            "unchanged.",
+            help="Last day of a home that moves out or withdraws its consent, such as 2026-12-31; up to 58 "
+            "days ago. Default: unchanged.",
         ),
     ] = None,
     meter: Annotated[
         str | None,
-        typer.Option(help="New meter ID in the meter files, such as AT0010002. Default: unchanged."),
+        typer.Option(help="Corrected ID of the home's meter, such as AT0010002; for another meter, use change-meter. "
+            "Default: unchanged."),
     ] = None,
     agent_orders: Annotated[
         bool | None,
@@ -108,18 +113,29 @@ def readings(
         try:
             _import(town, records, file, layout)
         except DataError as fault:
-            refusals.append(str(fault))
+            refusals.append(_with_next_step(str(fault)))
     if refusals:
         records.close()
         fail("\nerror: ".join(refusals))
     today = market_today(town, records)
     found = [_facts(town, records, today - timedelta(days=number)) for number in range(days, 0, -1)]
+    silent = silent_meters(town, records, today)
     records.close()
     if as_json:
-        typer.echo(json.dumps({"days": found}, indent=2))
+        typer.echo(json.dumps({"days": found, "silent": msgspec.to_builtins(silent)}, indent=2))
         return
     rows = [(*list(each.values())[:-1], _named(each["awaited"])) for each in found]
     show_table(("day", "measured", "estimated", "missing", "awaited meters"), rows)
+    if silent:
+        columns = ("home", "silent meters", "since", "days estimated", "days missing", "next estimate")
+        show_table(columns, map(_silent_row, silent[:MOST_SILENT]))
+    if len(silent) > MOST_SILENT:
+        typer.echo(f"and {len(silent) - MOST_SILENT} more; --json lists all")
+
+
+def _silent_row(silent: SilentMeter) -> tuple[object, ...]:
+    since, counts = min([*silent.missing, *silent.estimated]), (len(silent.estimated), len(silent.missing))
+    return silent.home, "/".join(silent.meters), since, *counts, silent.next_estimate or ""
 
 
 def require_connection(connection_kw: float | None) -> None:
@@ -134,19 +150,25 @@ def _import(town: Town, records: Records, file: Path, layout: Path | None) -> No
     typer.echo(f"{file}: {taken.understood}", err=True)
     typer.echo(f"{len(taken.homes)} homes, new readings on {len(taken.days)} days", err=True)
     for sentence in (*taken.left_out, *taken.warnings):
-        warn(sentence)
+        warn(_with_next_step(sentence))
     if layout is not None and taken.layout != next(described_in([layout]))[1]["name"]:
         warn(f"--layout {layout}: does not fit the header of {file}, and is not kept for it")
     elif layout is not None:
         typer.echo(f"{keep_layout(town, layout)}: is kept for later files of this layout", err=True)
 
 
+def _with_next_step(sentence: str) -> str:
+    """Say what to do about an unknown meter: only files in the inbox are taken again by themselves."""
+    return f"{sentence}; then import this file again" if UNKNOWN in sentence else sentence
+
+
 def _facts(town: Town, records: Records, day: date) -> dict[str, Any]:
     """Return how many homes are measured, estimated and missing on a day, and which meters lack readings."""
     known, missing = readings_of(town, records, day)
     measured = {home for home, each in known.items() if min(each.quality) == Quality.MEASURED}
+    slots = town.settings.slots_of(day)
     awaited = [
-        "/".join(each.meters)
+        "/".join(period.meter for period in each.meters_between(slots.start, slots.stop))
         for each in records.households()
         if each.takes_part(day) and each.home not in measured
     ]

@@ -70,6 +70,8 @@ class DayBill(msgspec.Struct, frozen=True, kw_only=True):
     tariff_nano, rebate_nano : the utility's price of the metered energy, and what sharing takes off that;
         None while the bill is being corrected
     services_nano : what the day's services to the grid cost, beside the total; negative: they have earned
+    is_estimated : whether its reading is an estimate, in whole or in part
+    takes_part : False for a day that the home has lost by a move
     """
 
     day: date
@@ -83,13 +85,16 @@ class DayBill(msgspec.Struct, frozen=True, kw_only=True):
     lines: list[Line]
     slots: list[Slot]
     services_nano: int = 0
+    is_estimated: bool = False
+    takes_part: bool = True
 
 
 class DayTotal(msgspec.Struct, frozen=True, kw_only=True):
-    """What a day cost."""
+    """What a day cost, and whether its reading is an estimate."""
 
     day: date
     total_nano: int
+    is_estimated: bool = False
 
 
 class MonthBill(msgspec.Struct, frozen=True, kw_only=True):
@@ -150,6 +155,8 @@ def day_bill(portal: Portal, household: Household, day: date) -> DayBill | None:
         lines=sum_up(line for slot in slots for line in slot.lines),
         slots=slots,
         services_nano=-earned_by_day(portal, household, starts.start, starts.stop)[day],
+        is_estimated=bool(_estimated(portal, household, starts)),
+        takes_part=household.takes_part(day),
     )
 
 
@@ -172,12 +179,21 @@ def month_bills(portal: Portal, household: Household, first: date, end: date) ->
     starts = range(bills[0].slot_start_s, bills[-1].end_s, portal.town.settings.slot_s)
     paid_nano = portal.views.firm_trades(portal.town.party(household.home), starts).paid_nano.values
     months: dict[date, list[DayTotal]] = defaultdict(list)
+    estimated = _estimated(portal, household, starts)
     for bill in bills:
         day = portal.local(bill.slot_start_s).date()
         slots = slice(*((at_s - starts.start) // starts.step for at_s in (bill.slot_start_s, bill.end_s)))
         total_nano = bill.amount_nano + sum(paid_nano[slots])
-        months[day.replace(day=1)].append(DayTotal(day=day, total_nano=total_nano))
+        if total_nano or household.takes_part(day):
+            total = DayTotal(day=day, total_nano=total_nano, is_estimated=bill.slot_start_s in estimated)
+            months[day.replace(day=1)].append(total)
     return [MonthBill(month=month, days=days) for month, days in months.items()]
+
+
+def _estimated(portal: Portal, household: Household, starts: range) -> set[int]:
+    """Return when the days begin whose bills rest on estimates."""
+    told = portal.records.statements(starts.start, starts.stop, home=household.home)
+    return {each.slot_start_s for each in told if each.estimated}
 
 
 def with_rebate(portal: Portal, household: Household, month: MonthBill) -> Month:

@@ -110,7 +110,7 @@ async def test_bills_follow_a_late_move_and_its_corrections(tmp_path):
 
         await live(market, DAYS[5:8])
         account = await market.member("auditor").evaluate(
-            "accounts:balance", Party(party_id="town.ann"), Account
+            "accounts:statement", Party(party_id="town.ann"), Account
         )
         assert account.credit_limit_nano - account.total_nano == (await bill_of(market, "ann", DAYS[0])).amount_nano
         # Ann was there on a day that began after the ledger had closed her home; and a guest has come and gone.

@@ -213,7 +213,7 @@ def test_a_meter_that_is_in_use_or_a_time_within_a_slot_is_refused(clerk):
 
 def test_an_hour_that_the_clocks_repeat_needs_its_offset():
     calendar, at = SlotCalendar(time_zone("Europe/Vienna"), 900), datetime.fromisoformat("2024-10-27 02:15")
-    with pytest.raises(ChangeRefused, match=r"such as 2024-10-27T02:15\+0200"):
+    with pytest.raises(ChangeRefused, match=r"as in 2024-10-27T02:15\+0200"):
         _slot_start_s(at, calendar)
     assert _slot_start_s(at.replace(tzinfo=UTC), calendar) == 1_729_995_300
 
