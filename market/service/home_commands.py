@@ -41,8 +41,10 @@ def change_home(
     ] = None,
     meter: Annotated[
         str | None,
-        typer.Option(help="Corrected ID of the home's meter, such as AT0010002; for another meter, use change-meter. "
-            "Default: unchanged."),
+        typer.Option(
+            help="Corrected ID of the home's meter, such as AT0010002; for another meter, use change-meter. "
+            "Default: unchanged."
+        ),
     ] = None,
     agent_orders: Annotated[
         bool | None,

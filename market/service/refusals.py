@@ -12,7 +12,9 @@ class Reason(StrEnum):
     NO_HOME = "%(home)s: is not a home of this market; check the name in the list of homes"
     NAME_TAKEN = "%(home)s: this name is taken; choose another"
     NO_NAME = "%(home)s: is no name for the ledger; use a pseudonym of a-z, 0-9 and '-', such as home0201"
-    METER_TAKEN = "%(home)s: %(other)s has the meter %(meter)s until %(until)s; enter or correct that move first"
+    METER_TAKEN = (
+        "%(home)s: %(other)s has the meter %(meter)s until %(until)s; enter or correct that move first"
+    )
     METER_KEPT = (
         "%(home)s: %(other)s has the meter %(meter)s until further notice; check the meter ID, or enter "
         "the move-out first"

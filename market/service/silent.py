@@ -47,7 +47,9 @@ def silent_meters(town: Town, records: Records, today: date) -> list[SilentMeter
     silent = []
     for home, (missing, estimated) in sorted(found.items(), key=lambda both: (min(chain(*both[1])), both[0])):
         days = sorted([*missing, *estimated])
-        periods = homes[home].meters_between(settings.slots_of(days[0]).start, settings.slots_of(days[-1]).stop)
+        periods = homes[home].meters_between(
+            settings.slots_of(days[0]).start, settings.slots_of(days[-1]).stop
+        )
         is_due = missing and settings.readings.estimate
         silent.append(
             SilentMeter(

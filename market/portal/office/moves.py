@@ -36,7 +36,10 @@ def move_form(name: str) -> Answer[PeriodsPage]:
     days = {"first_day": figures.home.since, "last_day": figures.home.until}
     # A first day that merely follows the last is left blank, so that it follows a corrected one too.
     has_gap = after and after.since and figures.home.until and (after.since - figures.home.until).days > 1
-    typed = days | {"next_home": after and after.home, "next_first_day": after.since if after and has_gap else None}
+    typed = days | {
+        "next_home": after and after.home,
+        "next_first_day": after.since if after and has_gap else None,
+    }
     return show("move.html", figures, typed={field: value or "" for field, value in typed.items()})
 
 

@@ -51,7 +51,9 @@ def take() -> ResponseReturnValue:
     """Import a meter file."""
     portal, upload = the_portal(), uploaded()
     taken = hand_in(portal.town, portal.records, upload.name, upload.data)
-    page = render_template("readings.html", figures=_figures(), largest_mb=LARGEST_MB, name=upload.name, taken=taken)
+    page = render_template(
+        "readings.html", figures=_figures(), largest_mb=LARGEST_MB, name=upload.name, taken=taken
+    )
     return page, 200 if taken.homes else 422
 
 
@@ -60,7 +62,10 @@ def _figures() -> ReadingsPage:
     (notes, noted), rules = file_notes(portal.town, SHOWN_NOTES), portal.town.settings.readings
     return ReadingsPage(
         silent=silent_meters(portal.town, portal.records, portal.local(int(portal.now_s())).date()),
-        files=[NotedFile(name=each.path.stem, is_refused=each.is_refused, sentences=each.sentences) for each in notes],
+        files=[
+            NotedFile(name=each.path.stem, is_refused=each.is_refused, sentences=each.sentences)
+            for each in notes
+        ],
         files_with_notes=noted,
         estimate_after_days=rules.estimate_after_days if rules.estimate else None,
     )

@@ -157,7 +157,9 @@ def _opened(closed: Sequence[date], today: date) -> Check:
     return DAYS.warning(f"the market was closed on {some_of(closed)}", remedy=remedy)
 
 
-def _readings(moment: Moment, records: Records, homes: Sequence[Household], unbilled: Sequence[date]) -> Check:
+def _readings(
+    moment: Moment, records: Records, homes: Sequence[Household], unbilled: Sequence[date]
+) -> Check:
     """Judge the newest days that lack bills: to read all days of all homes would take seconds."""
     missing = {day: readings_of(moment.town, records, day).missing for day in unbilled[-LATE_DAYS:]}
     days = [day for day, lacking in missing.items() if lacking]

@@ -194,7 +194,9 @@ def _moved(told: Move, calendar: SlotCalendar, known: Mapping[str, Household]) -
         raise ChangeRefused(Reason.NO_LAST_DAY, home=old.home, other=told.next_home)
     since = told.next_first_day or old.until + DAY
     if since <= old.until:
-        raise ChangeRefused(Reason.BEGINS_BEFORE, home=told.next_home, since=since, until=old.until, other=old.home)
+        raise ChangeRefused(
+            Reason.BEGINS_BEFORE, home=told.next_home, since=since, until=old.until, other=old.home
+        )
     new = known.get(told.next_home)
     if new is not None and new == after:
         return [old, with_days(new, since=since, until=new.until)]
@@ -253,7 +255,12 @@ def _slot_start_s(at: datetime, calendar: SlotCalendar) -> int:
         raise ChangeRefused(Reason.CLOCKS_CHANGE, time=shown, example=f"{first:%Y-%m-%dT%H:%M%z}")
     at_s = int(first.timestamp())
     if (start_s := calendar.start_of(at_s)) != at_s:
-        raise ChangeRefused(Reason.WITHIN_SLOT, time=shown, minutes=calendar.slot_s // 60, example=f"{local_time(start_s, calendar.zone):%Y-%m-%d %H:%M}")
+        raise ChangeRefused(
+            Reason.WITHIN_SLOT,
+            time=shown,
+            minutes=calendar.slot_s // 60,
+            example=f"{local_time(start_s, calendar.zone):%Y-%m-%d %H:%M}",
+        )
     return at_s
 
 

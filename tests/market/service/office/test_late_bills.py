@@ -74,13 +74,13 @@ def by_hand_nano(energy_wh):
 
 
 async def check(market, day, **homes):
-    """Compare a day's bills with those by hand, and audit them; a home has a meter, its own hours, or None."""
+    """Check and audit the bills of a day; each home has a meter, its own hours, or None."""
     hours = {
         home: counted_wh(each, day) if isinstance(each, str) else each for home, each in homes.items() if each
     }
     expected = dict.fromkeys(homes, 0) | by_hand_nano(hours)
     billed = {home: (await bill_of(market, home, day)).amount_nano for home in homes}
-    assert billed == pytest.approx(expected, abs=10_000)  # the community price is a whole nano a Wh
+    assert billed == pytest.approx(expected, abs=10_000)  # prices are whole nano a Wh
     assert all(billed[home] == 0 for home in homes.keys() - hours)
     told = market.records.statements(start_s(day), start_s(day) + 1)
     assert {each.home for each in told} == homes.keys()
@@ -106,14 +106,17 @@ async def test_bills_follow_a_late_move_and_its_corrections(tmp_path):
         await check(market, DAYS[1], ann=None, bob="AT2", sun="AT3")
         await check(market, DAYS[2], ann=None, cleo="AT1", bob="AT2", sun="AT3")
         await check(market, DAYS[4], cleo="AT1", bob="AT2", sun="AT3")
-        assert (await bill_of(market, "ann", DAYS[2])).quality is Quality.STATED  # no proof of a service
+        assert (await bill_of(market, "ann", DAYS[2])).quality is Quality.STATED
 
         await live(market, DAYS[5:8])
         account = await market.member("auditor").evaluate(
             "accounts:statement", Party(party_id="town.ann"), Account
         )
-        assert account.credit_limit_nano - account.total_nano == (await bill_of(market, "ann", DAYS[0])).amount_nano
-        # Ann was there on a day that began after the ledger had closed her home; and a guest has come and gone.
+        assert (
+            account.credit_limit_nano - account.total_nano
+            == (await bill_of(market, "ann", DAYS[0])).amount_nano
+        )
+        # Ann was there on a day that began after the ledger had closed her home, and a guest came and went.
         report(market, "ann", last_day=DAYS[6], next_home="cleo")
         report(market, "bob", last_day=DAYS[4], next_home="guest")
         report(market, "guest", last_day=DAYS[5])
