@@ -47,6 +47,7 @@ nav:
   - For utilities:
       - how-to/utility/running-market.md
       - how-to/utility/customers.md
+      - how-to/utility/moves.md
       - how-to/utility/readings.md
       - how-to/utility/change-a-tariff.md
       - how-to/utility/spot-prices.md

@@ -9,7 +9,7 @@ from werkzeug.exceptions import RequestEntityTooLarge
 from market.portal.console.ledger import unanswered
 from market.portal.console.pages import refusal
 from market.portal.console.words import Problem
-from market.portal.office import bank, bank_files, customer, importing, invitations, invoices
+from market.portal.office import bank, bank_files, customer, importing, invitations, invoices, moves, readings
 from market.portal.office.uploads import LONGEST_UPLOAD, too_large
 from market.portal.people.access import require_office
 from network.client import ClientError
@@ -17,6 +17,8 @@ from wattloom.errors import WattloomError
 
 PAGES: Final[tuple[Blueprint, ...]] = (
     customer.bp,
+    moves.bp,
+    readings.bp,
     importing.bp,
     invitations.bp,
     invoices.bp,
