@@ -3,7 +3,7 @@
 from datetime import date
 
 import msgspec
-from flask import Blueprint, Response, abort, current_app, redirect, render_template, request, url_for
+from flask import Blueprint, abort, current_app, redirect, render_template, request, url_for
 from flask.typing import ResponseReturnValue
 
 from market.agents.household import FormerMeter, Household
@@ -72,15 +72,6 @@ def change(name: str) -> ResponseReturnValue:
     typed = _form_of(figures.customer) | cells
     page = render_template("customer_change.html", figures=figures, result=result, cells=typed)
     return page, status_of(result)
-
-
-@bp.get("/office/homes/<name>/invoice/<int:number>.pdf")
-def invoice(name: str, number: int) -> Response:
-    """Return one of the home's invoices."""
-    file = next(
-        (the_portal().town.path / "invoices").glob(f"????-??/{_opened(name).home}-{number}.pdf"), None
-    )
-    return abort(404) if file is None else Response(file.read_bytes(), mimetype="application/pdf")
 
 
 def _opened(name: str) -> Household:

@@ -18,7 +18,7 @@ from market.portal.people.inviting import Inviting, Way
 bp = Blueprint("invitations", __name__)
 bp.before_request(require_staff)
 
-MOST_MAILS: Final = 250
+MOST_MAILS: Final = 100
 """For one click: a proxy waits about a minute for the answer."""
 
 

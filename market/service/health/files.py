@@ -6,6 +6,8 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
+from msgspec.structs import replace
+
 from identity.credentials import load_pem
 from identity.parsing import load_certificate, to_seconds
 from market.agents.household import Household
@@ -126,6 +128,9 @@ def check_customers(town: Town, records: Records, homes: Sequence[Household]) ->
     advice = []
     if lacking := [each.home for each in homes if each.home not in kept and each.home not in written.homes]:
         advice.append(f"add {some_of(lacking)}, or they get no invoice")
-    if stale := [home for home, each in written.homes.items() if kept.get(home, each) != each]:
+    both = {
+        home: replace(each, since=None, until=None) for home, each in written.homes.items() if home in kept
+    }
+    if stale := [home for home, each in both.items() if kept[home] != each]:
         advice.append(f"delete {some_of(stale)} from {CUSTOMERS}: the records have other data, which counts")
     return CUSTOMER_FILE.found(State.WARNING if advice else State.OK, "; ".join([", ".join(counts), *advice]))

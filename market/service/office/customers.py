@@ -34,8 +34,9 @@ def customers_of(town: Town, records: Records) -> Customers:
     homes = written.homes | records.customers()
     for each in records.households():
         if told := homes.get(each.home):
-            since = max(filter(None, (told.since, each.since)), default=None)
-            until = min(filter(None, (told.until, each.until)), default=None)
+            by_hand = written.homes.get(each.home, told)  # the records keep days in households alone
+            since = max(filter(None, (by_hand.since, each.since)), default=None)
+            until = min(filter(None, (by_hand.until, each.until)), default=None)
             homes[each.home] = replace(told, since=since, until=until)
     return replace(written, homes=homes)
 

@@ -1,9 +1,12 @@
 """The table of homes that staff search: customers, meters, state, last reading and open amount."""
 
+import os
 import re
 import unicodedata
 from datetime import date
 from enum import StrEnum
+from functools import lru_cache
+from pathlib import Path
 
 import msgspec
 
@@ -11,6 +14,7 @@ from market.agents.household import Household
 from market.billing.bank.items import open_cents
 from market.billing.customers import Customer
 from market.billing.key import BillingError
+from market.billing.numbering import BANK, ISSUED
 from market.local_time import local_time
 from market.service.office.customers import homes_customers
 from market.service.records import Records
@@ -72,7 +76,7 @@ def find_homes(
         problems.append(str(error))
         customers = records.customers()
     try:
-        owed: dict[str, int] | None = open_cents(town.path / "invoices")
+        owed: dict[str, int] | None = _open_cents(town.path / "invoices")
     except BillingError as error:
         problems.append(str(error))
         owed = None
@@ -101,6 +105,18 @@ def state_of(home: Household, today: date) -> HomeState:
     if home.since is not None and home.since > today:
         return HomeState.COMING
     return HomeState.ACTIVE if home.until is None else HomeState.LEAVING
+
+
+def _open_cents(folder: Path) -> dict[str, int]:
+    """Return the open amounts; a year of invoices takes seconds to read, so only after a file has come."""
+    folders = filter(Path.is_dir, (folder / ISSUED, folder / BANK))
+    versions = ((each.stat().st_mtime_ns, len(os.listdir(each))) for each in folders)  # noqa: PTH208 - faster
+    return _read_open_cents(folder, *versions)
+
+
+@lru_cache(maxsize=1)
+def _read_open_cents(folder: Path, *_versions: tuple[int, int]) -> dict[str, int]:
+    return open_cents(folder)
 
 
 def _has(words: list[str], home: Household, customer: Customer) -> bool:

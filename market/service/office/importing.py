@@ -232,7 +232,7 @@ class _Plan:
         }:
             self._changes[name] = changed
         if customer is not None and customer != taken.customer_before:
-            self.customers[name] = customer
+            self.customers[name] = replace(customer, since=None, until=None)
 
     def _doubts(self, taken: _Taken) -> Iterator[Slip]:
         if taken.before is None and self._roster.is_billed_afterwards(taken.home):

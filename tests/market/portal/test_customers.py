@@ -7,12 +7,16 @@ import pytest
 import requests
 from typer.testing import CliRunner
 
+from chaincode.api.records import encode
+from identity import files
 from market.agents.household import Household
 from market.billing.customers import Customer
 from market.commands.town import app as commands
 from market.portal.office import uploads
 from market.portal.people.accounts import INVITED_S, Role
 from market.service.agenda import events_of
+from market.tariffs.invoice import make_invoice
+from tests.market.billing.papers import issued_for, march
 from tests.market.portal.browsers import running_portal
 from tests.market.portal.conftest import PASSWORD, hidden_fields
 from tests.market.portal.test_notices import mail_server
@@ -56,6 +60,7 @@ def imported(staff):
     assert "The homes are imported" in confirm(staff, preview(staff)).text
 
 
+@pytest.mark.long
 def test_a_bad_file_is_explained_in_the_clerks_language_and_its_good_rows_can_be_taken(staff, portal):
     shown = preview(staff, f"{ROWS};AT4;Dora;;en;;AT00\n", headers={"Accept-Language": "de"})
     assert (shown.status_code, "AT00 ist keine gültige IBAN" in shown.text) == (422, True)
@@ -67,6 +72,7 @@ def test_a_bad_file_is_explained_in_the_clerks_language_and_its_good_rows_can_be
     assert "Choose a file first" in staff.post("/office/import").text
 
 
+@pytest.mark.long
 def test_auditors_and_homes_see_no_customer_and_change_none(imported, sign_in):
     auditor, home = sign_in("", Role.AUDITOR), sign_in("bob")
     for path in ("/office/import", "/office/homes/ann", "/office/homes.csv", "/office/invitations"):
@@ -77,6 +83,7 @@ def test_auditors_and_homes_see_no_customer_and_change_none(imported, sign_in):
     assert auditor.get("/homes.json?q=linz").json["found"] == 0
 
 
+@pytest.mark.long
 def test_a_customer_is_edited_after_a_preview_and_the_home_sees_the_visit(imported, staff, portal):
     assert IBAN in staff.get("/office/homes/ann").text
     assert [(each.home, each.part) for each in portal.accounts.visits.newest()] == [("ann", "customer")]
@@ -94,6 +101,7 @@ def test_a_customer_is_edited_after_a_preview_and_the_home_sees_the_visit(import
     assert {each.home for each in portal.accounts.visits.newest()} == {"ann", "bob", "home0001"}
 
 
+@pytest.mark.long
 def test_two_thousand_homes_are_paged_and_searched(staff, portal):
     homes = [Household(home=f"h{number:04d}", meter=f"M{number}") for number in range(2_000)]
     people = {each.home: Customer(name=f"Family {each.meter}x", address=("Weg 1",)) for each in homes}
@@ -108,6 +116,7 @@ def test_two_thousand_homes_are_paged_and_searched(staff, portal):
     assert [each["home"] for each in staff.get("/homes.json?q=family+m17x").json["listed"]] == ["h0017"]
 
 
+@pytest.mark.long
 def test_homes_are_invited_once_by_mail_or_letter(imported, staff, portal, browser, tmp_path, monkeypatch):
     def ways(query=""):
         return {
@@ -148,6 +157,7 @@ def test_homes_are_invited_once_by_mail_or_letter(imported, staff, portal, brows
     assert portal.accounts.invited_homes().keys() == {"ann", "bob"}
 
 
+@pytest.mark.long
 def test_the_command_writes_letters_once(imported, town, tmp_path):
     def invite(file, *more):
         words = ["invite-homes", town.path, "--url", "https://energy.example.org", "--letters", file, *more]
@@ -161,6 +171,7 @@ def test_the_command_writes_letters_once(imported, town, tmp_path):
     assert "1 letters" in invite(tmp_path / "two.csv", "bob", "--apply", "--again")
 
 
+@pytest.mark.long
 def test_only_staff_may_send_long_requests_to_the_server(staff, portal, monkeypatch):
     file = {"file": ("homes.csv", ROWS + "\n" * 200_000)}
     with running_portal(portal, lambda: 0) as url, requests.Session() as client:
@@ -170,3 +181,16 @@ def test_only_staff_may_send_long_requests_to_the_server(staff, portal, monkeypa
         assert "This is a preview" in client.post(f"{url}/office/import", files=file).text
         monkeypatch.setattr(uploads, "LARGEST_MB", 0)
         assert client.post(f"{url}/office/import", files=file).status_code == 413
+
+
+def test_open_amounts_follow_new_invoices(staff, town, tmp_path):
+    invoice, folder = make_invoice(*march(tmp_path)), town.path / "invoices"
+    for number in (1, 2):
+        issued = issued_for(invoice, number=number, party_id="town.ann")
+        files.write_new(folder / "issued" / f"{number}.json", encode(issued), mode=files.PRIVATE)
+        files.write_new(folder / "2026-03" / f"ann-{number}.pdf", b"%PDF", mode=files.PRIVATE)
+        listed = staff.get("/homes.json").json["listed"]
+        assert [each["open_cents"] for each in listed] == [number * issued.payment.due_cents, 0]
+    page = staff.get("/office/homes/ann").text
+    assert f"{2 * issued.payment.due_cents / 100:.2f}" in page
+    assert staff.get(re.search(r'href="(.*\.pdf)"', page)[1]).data == b"%PDF"

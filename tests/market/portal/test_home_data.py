@@ -12,6 +12,7 @@ from msgspec import structs
 
 from market.agents.household import Household
 from market.agents.store import Source
+from market.billing.customers import Customer
 from market.portal.people.accounts import Role
 from market.replay.run import replay
 from market.replay.town import open_town
@@ -60,6 +61,11 @@ def test_the_export_has_trades_and_people_but_no_secrets(sign_in):
     office = sign_in("", Role.STAFF)
     office.post("/homes", data={"home": "home0001"})
     assert found.keys() - exported(office).keys() == {"customer.json", "accounts.json"}
+
+
+def test_the_export_has_the_customer_as_staff_have_changed_it(sign_in, portal):
+    portal.records.put_customers({"home0001": Customer(name="New Name")})
+    assert json.loads(exported(sign_in("home0001"))["customer.json"])["name"] == "New Name"
 
 
 def test_erasure_needs_the_home_its_password_and_its_name(sign_in, portal):

@@ -285,12 +285,13 @@ def test_the_records_go_before_the_file_and_a_check_says_so(town, records, take)
         return check_customers(town, records, records.households()).sentence
 
     file = town.path / "customers.yaml"
-    file.write_text(f"{UTILITY}homes:\n  ann: {{name: Ann, iban: {IBAN}}}\n")
+    file.write_text(f"{UTILITY}homes:\n  ann: {{name: Ann, iban: {IBAN}, until: 2024-07-01}}\n")
     take(f"{ROWS}AT2,Bob,,,,,\n", apply=True)
     assert checked() == "3 in the records, 1 in customers.yaml"
     take("home,name\nann,Ann Miller\n", apply=True)
     homes = customers_of(town, records).homes
     assert (homes["ann"].name, homes["ann"].iban, homes["home0001"].since) == ("Ann Miller", IBAN, FIRST)
+    assert (homes["ann"].until, records.customers()["ann"].until) == (date(2024, 7, 1), None)
     assert "delete ann from customers.yaml" in checked()
     file.unlink()
     assert "name the utility in customers.yaml" in checked()
