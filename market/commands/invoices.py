@@ -111,8 +111,8 @@ def _sentences(run: "Run") -> Sequence[str]:
             for each in run.small
         ),
         *(
-            f"{each.home}: has left, and has {money(-each.cents)} to get; a run pays it out once the home has "
-            "an IBAN, and the money is free in its account"
+            f"{each.home}: has left, and has {money(-each.cents)} to get; a run pays it out once the home "
+            "has an IBAN, and the money is free in its account"
             for each in run.unpaid
         ),
         *run.notes,

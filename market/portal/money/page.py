@@ -17,11 +17,13 @@ from flask.typing import ResponseReturnValue
 
 from chaincode.api.records import encode
 from market.billing.bank.items import OpenItem, open_items
+from market.billing.corrections import standing_of
 from market.portal.answers import Answer, download, show
 from market.portal.context import own_household, the_portal
 from market.portal.language import gettext, locale
 from market.portal.money.home_bills import (
     DayBill,
+    DayTotal,
     Line,
     Month,
     MonthBill,
@@ -49,7 +51,10 @@ COLUMNS: Final = ("slot_start", "with", "kind", "kwh", "price_per_kwh", "amount"
 
 
 class Invoice(msgspec.Struct, frozen=True, kw_only=True):
-    """An invoice that was sent, VAT and fixed charges included; the bank is to move `due_cents` for it."""
+    """An invoice that was sent, VAT and fixed charges included; the bank is to move `due_cents` for it.
+
+    Beside its total it asks for `differences_cents`: small corrections of earlier months.
+    """
 
     number: int
     month: date
@@ -58,6 +63,7 @@ class Invoice(msgspec.Struct, frozen=True, kw_only=True):
     due_on: date
     is_correction: bool
     payment: OpenItem
+    differences_cents: int = 0
 
 
 class Money(msgspec.Struct, frozen=True, kw_only=True):
@@ -72,6 +78,7 @@ class Money(msgspec.Struct, frozen=True, kw_only=True):
     saved_nano : estimate of what the community has saved the home in that month; negative: a loss
     months : what billed days came to, the latest month first
     payments : what came into the account, or left it, beside bills and trades; the latest first
+    tariff_days : days that invoices bill by the tariff, without sharing; `months` lacks them
     """
 
     balance_nano: int
@@ -82,6 +89,7 @@ class Money(msgspec.Struct, frozen=True, kw_only=True):
     invoices: list[Invoice]
     payments: list[Movement]
     saved_nano: int | None = None
+    tariff_days: list[DayTotal] = []
 
     @property
     def left_nano(self) -> int:
@@ -111,6 +119,7 @@ def money() -> Answer[Money]:
         months=months,
         invoices=_invoices(household.home),
         payments=[each for each in moved if each.kind not in {Kind.SESSION, Kind.ORDERS, Kind.BILL}][::-1],
+        tariff_days=[each for each in _tariff_days(household.home) if each.day >= first],
     )
     return show("money.html", figures, saved=saved)
 
@@ -129,7 +138,11 @@ def month(month: str) -> Answer[Month]:
     """Show what each day of a month cost."""
     figures = with_rebate(the_portal(), own_household(), _month(month))
     has_invoice = any(each.month == figures.month for each in _invoices(own_household().home))
-    return show("month.html", figures, saved=_saved_in(figures.month), has_invoice=has_invoice)
+    by_tariff = [
+        each for each in _tariff_days(own_household().home) if each.day.replace(day=1) == figures.month
+    ]
+    saved = _saved_in(figures.month)
+    return show("month.html", figures, saved=saved, has_invoice=has_invoice, by_tariff=by_tariff)
 
 
 @bp.get("/money/month/<month>.csv")
@@ -326,8 +339,23 @@ def _invoices(home: str) -> list[Invoice]:
             due_on=each.due_on,
             is_correction=each.corrects is not None,
             payment=items[each.number],
+            differences_cents=sum(one.total_cents for one in each.differences),
         )
         for each in reversed(issued)
+    ]
+
+
+def _tariff_days(home: str) -> list[DayTotal]:
+    """Return the days that the home's invoices bill by the tariff, as they were stated last."""
+    from market.billing.documents import invoices_of  # as above
+
+    sent = invoices_of(_folder(), home)
+    standings = (standing_of(sent, month) for month in sorted({each.first.replace(day=1) for each in sent}))
+    days = (day for standing in standings if standing for day in standing.days)
+    return [
+        DayTotal(day=each.day, total_nano=each.by_tariff_nano)
+        for each in days
+        if each.by_tariff_nano is not None
     ]
 
 
