@@ -1,6 +1,5 @@
 """Commands of `wattloom market` for money that comes back: statements, arrears, second debits, refunds."""
 
-import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import closing
 from pathlib import Path
@@ -15,15 +14,14 @@ from market.billing.bank.items import Books, State
 from market.billing.bank.reasons import reason_in_words
 from market.service.ledger import endpoint_of
 from market.service.office.bank import BankDesk, LaterOrders, Outcome
+from market.service.office.bank_files import as_bank
 from market.service.office.today import market_today
 from market.service.town import Town
 from market.tariffs.commands import money
-from network.client import AsyncClient, ClientError
+from network.client import ClientError
 from wattloom.terminal import AsJson, Commands, fail, show_table, tell, warn
 
 T = TypeVar("T")
-
-PATIENCE_S = 10.0
 
 Folder = Annotated[Path, typer.Argument(help="Folder of the market, such as town.")]
 Numbers = Annotated[list[int], typer.Argument(help="Invoice numbers, such as 17 21.")]
@@ -158,21 +156,12 @@ def add_to(app: Commands) -> None:
 
 def _at_desk(folder: Path, act: Callable[[BankDesk], Awaitable[T]]) -> T:
     town = Town(folder)
-    endpoint = endpoint_of(town)
-
-    async def run() -> T:
-        async with AsyncClient(
-            endpoint.addresses,
-            ca_certificate=endpoint.ca_certificate,
-            identity=town.member("bank"),
-            patience_s=PATIENCE_S,
-            clock=endpoint.clock,
-        ) as client:
-            with closing(town.records()) as records:
-                return await act(BankDesk(town, records, client, market_today(town, records)))
-
     try:
-        return asyncio.run(run())
+        with closing(town.records()) as records:
+            today = market_today(town, records)
+            return as_bank(
+                town, endpoint_of(town), lambda client: act(BankDesk(town, records, client, today))
+            )
     except ClientError as error:
         fail(f"nothing is changed, because the ledger fails: {error}; see that the market runs", exit_code=1)
 

@@ -57,7 +57,8 @@ def read_statements(files: list[tuple[str, bytes]], *, ibans: Container[str], cu
                 iban = _text(element, "Acct/Id/IBAN", "Acct/Id/Othr/Id").replace(" ", "").upper()
                 kept_in = _currency(element) or currency
                 if iban in ibans and kept_in == currency:
-                    own.append(_Reader(inner, source, currency).statement(element, iban))
+                    made = _text(element, "CreDtTm") or _text(root, ".//GrpHdr/CreDtTm")
+                    own.append(_Reader(inner, source, currency, made).statement(element, iban))
                 else:
                     others.add(f"{iban[:34]} ({kept_in[:3]})")
         if others and not own:
@@ -99,11 +100,12 @@ def _reference(element: Element, *paths: str) -> str:
 
 @dataclass(slots=True)
 class _Reader:
-    """Reads one statement; `place` tells errors where they are."""
+    """Reads one statement; `place` tells errors where they are, and `made` dates an undated entry."""
 
     name: str
     source: Source
     currency: str
+    made: str
     place: str = ""
 
     def statement(self, element: Element, iban: str) -> Statement:
@@ -205,7 +207,7 @@ class _Reader:
         return int(found[1] or 0) * 100 + int((found[2] or "").ljust(2, "0"))
 
     def _day(self, element: Element, *tags: str) -> date:
-        text = _text(element, *(f"{tag}/{form}" for tag in tags for form in ("Dt", "DtTm")))
+        text = _text(element, *(f"{tag}/{form}" for tag in tags for form in ("Dt", "DtTm"))) or self.made
         try:
             return date.fromisoformat(text[:10])
         except ValueError:

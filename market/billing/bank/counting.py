@@ -35,11 +35,19 @@ AT_ONCE: Final = 16
 
 
 class Tally(msgspec.Struct, array_like=True):
-    """A debt on the ledger: how many payments, their sum, and the sum that was last brought about."""
+    """A debt on the ledger.
+
+    Fields
+    ------
+    payments, counted_nano : how many it has, and their sum
+    wanted_nano : the journal's sum when the ledger was last brought to it
+    is_taken_back : whether the last payment went back
+    """
 
     payments: int = 0
     counted_nano: int = 0
     wanted_nano: int = 0
+    is_taken_back: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,6 +74,11 @@ class Debt:
         """Whether the journal has news for the ledger."""
         return self.wanted_nano != self.tally.wanted_nano
 
+    @property
+    def is_returning(self) -> bool:
+        """Whether the ledger may still have to take back a return."""
+        return (self.is_due or self.tally.is_taken_back) and any(each.returned for each in self.claims)
+
     def next_payment(self, *, is_back: bool) -> PaymentRef:
         """Return the name of its next payment."""
         number = self.tally.payments + 1
@@ -76,6 +89,7 @@ class Debt:
         """Note one more payment on the ledger."""
         self.tally.payments += 1
         self.tally.counted_nano += amount_nano
+        self.tally.is_taken_back = amount_nano < 0
 
 
 def _paid_nano(claim: Claim) -> int:
@@ -91,7 +105,7 @@ async def learn(books: Books, client: LedgerClient, today: date) -> None:
     debts = list(_debts(books, tallies))
     asked = [each for each in debts if each.is_due or each.tally.counted_nano < each.whole_nano]
     changed = await _read_ledger(client, asked)
-    quiet = [each for each in changed if not each.is_due]
+    quiet = [each for each in changed if not each.is_due and not each.is_returning]
     received = [each for debt in changed for each in _received(debt)]
     received += _collected_beside(books, {each.number for each in received})
     if received:
@@ -193,7 +207,7 @@ async def _read_ledger(client: LedgerClient, debts: Sequence[Debt]) -> list[Debt
 def _received(debt: Debt) -> Iterator[Received]:
     """Yield what the ledger has counted beyond the journal, unless a return waits to be taken back."""
     counted_nano = min(debt.tally.counted_nano, debt.whole_nano)
-    if counted_nano > debt.wanted_nano and not (debt.is_due and any(each.returned for each in debt.claims)):
+    if counted_nano > debt.wanted_nano and not debt.is_returning:
         for claim in debt.claims:
             if (due_cents := claim.head.payment.due_cents) > 0:
                 yield Received(number=claim.head.number, cents=due_cents * counted_nano // debt.whole_nano)

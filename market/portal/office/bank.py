@@ -3,7 +3,6 @@
 Each form is sent twice: first it shows what it would do, and with the field `confirmed` it does that.
 """
 
-import asyncio
 import re
 from collections.abc import Awaitable, Callable
 from datetime import date
@@ -11,23 +10,22 @@ from typing import Final, TypeVar
 
 import msgspec
 from babel.dates import format_date
-from flask import Blueprint, abort, render_template, request
+from flask import Blueprint, render_template, request
 from flask.typing import ResponseReturnValue
 
 from market.billing.bank.arrears import AGES, Arrears, Line, lines_of
 from market.billing.bank.items import Books
 from market.billing.bank.reasons import reason_in_words
 from market.billing.key import BillingError
-from market.portal import signing
-from market.portal.answers import Answer, download, show
+from market.portal.answers import Answer, show
 from market.portal.context import the_account, the_portal
 from market.portal.formats import money
 from market.portal.language import gettext, locale
 from market.portal.office.uploads import uploaded
 from market.portal.people.access import require_staff
 from market.service.office.bank import BankDesk, Outcome
+from market.service.office.bank_files import as_bank
 from market.tariffs.invoice import NANO_PER_CENT
-from network.client import AsyncClient
 
 T = TypeVar("T")
 
@@ -106,15 +104,6 @@ def refund() -> ResponseReturnValue:
     return _order(is_debit=False)
 
 
-@bp.get("/office/bank/file/<name>")
-def file(name: str) -> ResponseReturnValue:
-    """Return a file of second debits or of refunds."""
-    path = the_portal().town.path / "invoices" / "bank" / name
-    if not re.fullmatch(r"(again|refund)-[0-9]{1,9}\.xml", name) or not path.is_file():
-        abort(404)
-    return download(path.read_bytes(), name, "application/xml")
-
-
 @bp.app_template_global()
 def in_cents(cents: int) -> str:
     """Return an amount of whole cents with its sign and currency."""
@@ -163,19 +152,8 @@ def _refused(error: BillingError) -> ResponseReturnValue:
 
 def _at_desk(act: Callable[[BankDesk], Awaitable[T]]) -> T:
     portal = the_portal()
-    endpoint, today = portal.ledger(), portal.local(int(portal.now_s())).date()
-
-    async def run() -> T:
-        async with AsyncClient(
-            endpoint.addresses,
-            ca_certificate=endpoint.ca_certificate,
-            identity=portal.town.member("bank"),
-            patience_s=signing.PATIENCE_S,
-            clock=endpoint.clock,
-        ) as client:
-            return await act(BankDesk(portal.town, portal.records, client, today, by=the_account().name))
-
-    return asyncio.run(run())
+    town, today, by = portal.town, portal.local(int(portal.now_s())).date(), the_account().name
+    return as_bank(town, portal.ledger(), lambda bank: act(BankDesk(town, portal.records, bank, today, by)))
 
 
 def _is_confirmed() -> bool:

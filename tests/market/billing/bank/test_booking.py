@@ -1,0 +1,172 @@
+"""Statements on invoices and ledger; `office.py` has the table of amounts."""
+
+import pytest
+
+from market.billing.bank.files import write_bank_files
+from market.billing.bank.items import open_cents
+from market.billing.bank.journal import read_journal
+from market.billing.key import BillingError
+from tests.market.billing.bank.office import ACCOUNTS, collected, issue, returned
+from tests.market.billing.bank.statements import detail, document, entry, transfer
+
+TOM = {"name": "MUELLER, TOM DR."}
+
+
+async def test_a_month_that_is_paid_leaves_nothing_open_and_no_debt(office):
+    assert open_cents(office.folder) == {"ann": 2_600, "bob": 1_300, "sun": 0, "tom": 5_200, "una": 240}
+    paid_out = entry(-1_700, detail(ref="invoice-3"))
+    await office.book(collected(), paid_out, transfer(5_200, "Invoice 4"))
+    assert [office.standing(number) for number in range(1, 6)] == [("paid", 0, 0)] * 5
+
+
+async def test_a_preview_tells_what_booking_does_and_changes_nothing(office):
+    files = [("file", document(collected(), returned()))]
+    before = sorted(office.folder.rglob("*")), office.market.ledger.height
+    preview = await office.desk().statement(files, book=False)
+    assert (sorted(office.folder.rglob("*")), office.market.ledger.height) == before
+    booked = await office.desk().statement(files, book=True)
+    assert (preview.lines, preview.items, len(booked.lines)) == (booked.lines, booked.items, 4)
+
+
+async def test_a_batch_without_details_is_known_by_its_id_if_the_sum_is_ours(office):
+    batch = office.order("invoice-1").batch_id
+    assert [each.doubt for each in (await office.book(entry(3_900, batch=batch))).lines] == ["other-amount"]
+    await office.book(entry(4_140, batch=batch))
+    assert [office.standing(number) for number in (1, 2, 5)] == [("paid", 0, 0)] * 3
+
+
+@pytest.mark.parametrize("kinds", [(53, 54, 53, 54), (54, 53, 54, 53)])
+@pytest.mark.parametrize("refs", [{53: "", 54: ""}, {53: "A", 54: "A"}, {53: "A", 54: "B"}])
+async def test_a_movement_counts_once_and_two_equal_payments_twice(office, kinds, refs):
+    for kind in kinds:
+        twice = (transfer(1_300, "Invoice 4", bank_ref=refs[kind] and refs[kind] + n, **TOM) for n in "12")
+        await office.book(collected(bank_ref=refs[kind]), *twice, kind=kind, version=2 if kind == 54 else 8)
+    assert (office.standing(1), office.standing(4)) == (("paid", 0, 0), ("part-paid", 2_600, -2_000))
+
+
+async def test_equal_payments_in_two_notifications_are_the_two_of_the_statement(office):
+    paid = transfer(1_300, "Invoice 4", **TOM)
+    for name in ("N-1", "N-2"):
+        await office.book(paid, kind=54, name=name)
+    assert (await office.book(paid, paid, paid)).known == 2
+    assert office.standing(4) == ("part-paid", 1_300, -1_000)
+
+
+@pytest.mark.parametrize("is_lump_first", [True, False])
+async def test_a_notification_gives_the_details_of_a_lump(office, is_lump_first):
+    parts = detail(2_900, ref="invoice-1", reason="AM04"), detail(1_600, ref="invoice-2", reason="MD06")
+    steps = [(entry(-4_500), 53), (entry(-4_500, *parts), 54)]
+    for each, kind in steps if is_lump_first else steps[::-1]:
+        await office.book(each, kind=kind)
+    assert (await office.desk().arrears())[0].in_doubt == []
+    assert sum(each.movement.cents for each in read_journal(office.folder).bookings()) == -4_500
+
+
+async def test_a_payment_that_the_two_kinds_word_differently_is_not_counted_again(office):
+    await office.book(transfer(1_300, "Invoice 4 thank you", **TOM), kind=54)
+    [line] = (await office.book(transfer(1_300, "Invoice 4", **TOM))).lines
+    assert (line.doubt, line.suggested, office.item(4).paid_cents) == ("maybe-twice", (4,), 1_300)
+
+
+async def test_a_return_takes_back_what_was_counted_from_the_homes_credit(office):
+    await office.book(collected())
+    office.bill("ann", 500)
+    [line] = (await office.book(returned())).lines
+    assert (line.shares, line.fee_cents, office.item(1).reason) == ({1: -2_600}, 300, "AM04")
+    assert office.standing(1) == ("returned", 2_600, -2_500)
+    await office.book(transfer(2_600, "", ref="invoice-1", day="2026-03-23"))
+    assert office.standing(1) == ("paid", 0, -500)
+
+
+async def test_a_return_that_is_handed_in_before_its_debit_counts_the_same(office):
+    await office.book(returned())
+    assert office.standing(1) == ("returned", 2_600, -2_000)
+    await office.book(collected())
+    assert office.standing(1) == ("returned", 2_600, -2_000)
+
+
+async def test_reversals_undo_a_transfer_and_a_return(office):
+    await office.book(collected(), returned(), transfer(5_200, "Invoice 4", **TOM))
+    undone = transfer(-5_200, "Invoice 4", is_reversal=True, day="2026-03-23", **TOM)
+    await office.book(undone, entry(2_900, detail(ref="invoice-1"), is_reversal=True, day="2026-03-23"))
+    assert (office.standing(1), office.item(1).fee_cents) == (("paid", 0, 0), 0)
+    assert office.standing(4) == ("open", 5_200, -4_000)
+
+
+async def test_an_overpayment_is_owed_and_stays_off_the_ledger(office):
+    await office.book(transfer(6_000, "Rechnung 4", iban=ACCOUNTS["tom"]))
+    assert office.standing(4) == ("refund-due", -800, 0)
+
+
+async def test_one_transfer_pays_an_invoice_less_its_credit_note(office, sample):
+    issue(office.folder, sample, 6, "tom", -200, 0)
+    [line] = (await office.book(transfer(5_000, "Invoices 4 and 6"))).lines
+    assert (line.shares, office.standing(4)) == ({4: 5_200, 6: -200}, ("paid", 0, 0))
+
+
+async def test_a_payment_that_comes_before_the_bank_files_is_counted_after_them(office, sample):
+    issue(office.folder, sample, 6, "tom", 130, 100)
+    await office.book(transfer(130, "Invoice 6"))
+    await write_bank_files(office.folder, office.client)
+    await office.book()
+    assert office.standing(6) == ("paid", 0, -3_900)
+
+
+@pytest.mark.parametrize(
+    ("movement", "doubt"),
+    [
+        (transfer(5_200, "Thank you", iban=ACCOUNTS["tom"]), "no-invoice"),
+        (transfer(5_200, "Invoice 44", **TOM), "no-invoice"),
+        (transfer(5_000, "Invoice 4", name="Water Ltd"), "other-payer"),
+        (transfer(5_200, "Invoice 4", iban=ACCOUNTS["bob"]), "other-payer"),
+        (transfer(5_200, "Invoice 4", day="2026-03-01", **TOM), "other-payer"),
+        (transfer(5_200, "Invoices 4 and 44", **TOM), "other-payer"),
+        (entry(-1_700, detail(name="Cable Ltd", text="Invoice 3", role="Cdtr")), "other-payer"),
+        (entry(2_500, detail(ref="invoice-1")), "other-amount"),
+        (returned(9_000), "other-amount"),
+        (entry(4_140), "no-details"),
+    ],
+)
+async def test_what_is_not_sure_is_listed_and_counts_nothing(office, movement, doubt):
+    before = [office.standing(number) for number in range(1, 6)]
+    await office.book(movement)
+    assert [each.doubt for each in (await office.desk().arrears())[0].in_doubt] == [doubt]
+    assert [office.standing(number) for number in range(1, 6)] == before
+
+
+async def test_the_clerk_assigns_a_movement_corrects_that_and_sets_it_aside(office):
+    [line] = (await office.book(transfer(2_600, "Thanks", iban=ACCOUNTS["tom"]))).lines
+    assert line.suggested == (4,)
+    await office.desk().assign(line.movement_id, [1], book=True)
+    assert office.standing(1) == ("paid", 0, 0)
+    await office.desk().assign(line.movement_id, [4], book=True)
+    assert (office.standing(1), office.standing(4)) == (
+        ("collecting", 2_600, -2_000),
+        ("part-paid", 2_600, -2_000),
+    )
+    await office.desk().set_aside([line.movement_id], book=True)
+    assert (office.standing(4), (await office.desk().arrears())[0].in_doubt) == (("open", 5_200, -4_000), [])
+    with pytest.raises(BillingError, match="no invoice 9"):
+        await office.desk().assign(line.movement_id, [9], book=True)
+
+
+async def test_a_small_difference_is_written_off(office):
+    await office.book(transfer(5_190, "Invoice 4", **TOM))
+    await office.desk().settle([4], "written off", book=True)
+    assert office.standing(4) == ("paid", 0, 0)
+    with pytest.raises(BillingError, match="is paid"):
+        await office.desk().settle([4], "written off", book=True)
+
+
+async def test_a_missing_statement_shows_in_the_balances(office):
+    await office.book(collected())
+    assert (await office.book(name="S-2", opening=4_140, day="2026-03-19")).after_gap == []
+    assert len((await office.book(name="S-4", opening=1_240, day="2026-03-23")).after_gap) == 1
+
+
+async def test_a_journal_that_lacks_a_file_is_refused(office):
+    await office.book(collected())
+    await office.book(returned())
+    (office.folder / "bank" / "booked-1.json").unlink()
+    with pytest.raises(BillingError, match=r"booked-1\.json: is damaged or missing"):
+        await office.book(collected())

@@ -1,0 +1,133 @@
+"""The ledger counts each payment once: beside `bill received`, across crashes, and after a restore."""
+
+import shutil
+
+import pytest
+
+from market.billing.bank.counting import COUNTED
+from market.billing.bank.planning import read_invoices
+from market.billing.collection import take_out
+from market.billing.numbering import Gap, InvoicesHeld, write_gap
+from market.service.office.bank import catch_up
+from network.client import ClientError
+from tests.market.billing.bank.office import TODAY, collected, returned
+from tests.market.billing.bank.statements import transfer
+
+
+class Killed(BaseException):
+    """The process ends; no handler runs to any effect."""
+
+
+class Failing:
+    """A client that fails once the ledger has taken some transactions."""
+
+    def __init__(self, client, after, error):
+        self.evaluate, self._client, self._left, self._error = client.evaluate, client, after, error
+
+    async def submit(self, *call):
+        if self._left > 0:
+            receipt = await self._client.submit(*call)
+        self._left -= 1
+        if self._left <= 0:
+            raise self._error
+        return receipt
+
+
+async def test_invoices_that_bill_received_has_settled_or_that_were_paid_out_are_no_arrears(office):
+    await office.bill_received()
+    found, problem = await office.desk(TODAY.replace(year=2027)).arrears()
+    assert (found.overdue, found.refunds, found.expected_cents, problem) == ([], [], 0, "")
+
+
+@pytest.mark.parametrize("is_by_hand_first", [True, False])
+async def test_a_statement_and_bill_received_count_a_payment_once(office, is_by_hand_first):
+    if is_by_hand_first:
+        await office.bill_received()
+    await office.book(collected(), transfer(5_200, "Invoice 4"))
+    assert await office.bill_received() == []
+    assert [office.standing(number) for number in (1, 2, 4, 5)] == [("paid", 0, 0)] * 4
+
+
+async def test_a_return_takes_back_what_bill_received_has_counted(office):
+    await office.bill_received()
+    await office.book(returned())
+    assert await office.bill_received() == []
+    await catch_up(office.folder, office.client, TODAY)
+    assert (office.standing(1), office.standing(2)) == (("returned", 2_600, -2_000), ("paid", 0, 0))
+
+
+async def test_bill_received_settles_a_returned_debit_that_was_never_counted(office):
+    await office.book(collected(), returned())
+    await office.bill_received()
+    await catch_up(office.folder, office.client, TODAY)
+    assert office.standing(1) == ("paid", 0, 0)
+
+
+@pytest.mark.parametrize("after", [0, 1])
+@pytest.mark.parametrize("is_returned_next", [True, False])
+async def test_what_a_crash_has_left_is_counted_once(office, after, is_returned_next):
+    with pytest.raises(Killed):
+        await office.book(collected(), client=Failing(office.client, after, Killed()))
+    (office.folder / COUNTED).unlink()
+    await (office.book(returned()) if is_returned_next else catch_up(office.folder, office.client, TODAY))
+    assert office.standing(1) == (("returned", 2_600, -2_000) if is_returned_next else ("paid", 0, 0))
+    assert office.standing(2) == ("paid", 0, 0)
+
+
+async def test_a_return_whose_answer_was_lost_is_taken_back_once(office):
+    await office.book(collected())
+    outcome = await office.book(returned(), client=Failing(office.client, 1, ClientError("gone")))
+    assert "the service counts the rest" in outcome.waiting[0]
+    await catch_up(office.folder, office.client, TODAY)
+    assert office.standing(1) == ("returned", 2_600, -2_000)
+
+
+async def test_a_return_waits_for_what_an_exhausted_credit_lacks(office):
+    await office.book(collected())
+    office.bill("ann", 9_500)
+    assert (await office.book(returned())).waiting[0].startswith("ann: 15.00 is not taken back")
+    (office.folder / COUNTED).unlink()
+    assert ((await office.desk().arrears())[0].uncounted, office.item(1).state) == ([1], "returned")
+    office.bill("ann", -9_500)
+    await catch_up(office.folder, office.client, TODAY)
+    assert (office.standing(1), (await office.desk().arrears())[0].uncounted) == (
+        ("returned", 2_600, -2_000),
+        [],
+    )
+
+
+@pytest.mark.parametrize("kept", [0, 1, 2])
+async def test_statements_handed_in_again_after_a_restore_count_nothing_twice(office, tmp_path, kept):
+    tom = {"name": "Tom Müller", "day": "2026-03-23"}
+    statements = [
+        [collected()],
+        [returned(), transfer(1_300, "Invoice 4", **tom)],
+        [transfer(650, "Rg 1", name="Ann Muller")],
+    ]
+    for number, entries in enumerate(statements):
+        if number == kept:
+            shutil.copytree(office.folder, tmp_path / "backup")
+        await office.book(*entries)
+    shutil.rmtree(office.folder)
+    shutil.copytree(tmp_path / "backup", office.folder)
+    height = office.market.ledger.height
+    await catch_up(office.folder, office.client, TODAY)
+    assert office.market.ledger.height == height
+    for entries in statements:
+        await office.book(*entries)
+    assert [office.standing(number) for number in (1, 2, 4)] == [
+        ("part-paid", 1_950, -1_500),
+        ("paid", 0, 0),
+        ("part-paid", 3_900, -3_000),
+    ]
+
+
+async def test_nothing_is_booked_while_a_restore_holds_the_invoices(office):
+    write_gap(office.folder, Gap(held_since_s=1))
+    with pytest.raises(InvoicesHeld):
+        await office.book(collected())
+
+
+async def test_a_payout_that_left_the_ledger_before_a_crash_is_not_taken_for_spent(office):
+    payouts = read_invoices(office.folder, [3])
+    assert (await take_out(office.client, payouts), office.balance("sun")) == (payouts, 0)

@@ -1,0 +1,200 @@
+"""The page Bank, its commands and the family's page, on a real ledger."""
+
+import asyncio
+import io
+import json
+import socket
+import zipfile
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, closing
+from dataclasses import replace
+from datetime import date
+from functools import partial
+from types import SimpleNamespace
+
+import msgspec
+import pytest
+from typer.testing import CliRunner
+
+from market.billing.bank.files import write_bank_files
+from market.billing.collection import Collection, read_accounts, record_received
+from market.commands.town import app as commands
+from market.portal.app import create_app
+from market.portal.context import Portal
+from market.portal.notices.due import FINDERS
+from market.portal.notices.subscriptions import Topic
+from market.portal.people.accounts import Accounts, Role
+from market.service.office.bank_files import as_bank
+from market.service.views import open_views
+from market.store.views import Views
+from network.solo.start import create_ledger
+from tests.market.billing.bank.office import CUSTOMERS, UTILITY, issue, returned, sample_invoice
+from tests.market.billing.bank.statements import detail, document, entry, transfer
+from tests.market.portal.conftest import PASSWORD, hidden_fields, with_ledger
+from tests.market.service.town import FIRST, make_town, opened, start_s
+
+pytestmark = pytest.mark.long
+
+NOW_S = start_s(FIRST) + 3_600
+COLLECTED = entry(3_900, detail(2_600, ref="invoice-1"), detail(1_300, ref="invoice-2"), day="2024-05-21")
+RETURNED = returned(day="2024-05-24")
+
+
+async def invoiced(town, folder):
+    """Give ann and bob invoices of 26 and 13 euros, of which 20 and 10 are for the ledger."""
+    days = {"issued_on": date(2024, 5, 6), "due_on": date(2024, 5, 21), "first": date(2024, 4, 1)}
+    sample = msgspec.structs.replace(await sample_invoice(folder), **days)
+    for number, (home, *amounts) in enumerate((("ann", 2_600, 2_000), ("bob", 1_300, 1_000)), start=1):
+        issue(town.path / "invoices", sample, number, home, *amounts, organisation="town")
+    async with opened(town) as market:
+        await write_bank_files(town.path / "invoices", market.member("bank"))
+
+
+def open_office(stack, folder, monkeypatch):
+    town = make_town(folder / "town")
+    (town.path / "customers.yaml").write_text(UTILITY)
+    with ThreadPoolExecutor(1) as thread:  # Playwright may have this thread's event loop
+        thread.submit(asyncio.run, invoiced(town, folder)).result()
+    databases = (town.records(), open_views(town), Accounts(town.accounts_url))
+    records, views, accounts = (stack.enter_context(closing(each)) for each in databases)
+    records.put_customers({home: CUSTOMERS[home] for home in ("ann", "bob")})
+    portal = stack.enter_context(
+        with_ledger(Portal(town, records, Views(views), accounts, lambda: NOW_S, None))
+    )
+    monkeypatch.setattr("market.commands.bank.endpoint_of", lambda _: portal.ledger())
+    monkeypatch.setattr("market.commands.bank.market_today", lambda *_: FIRST)
+    monkeypatch.setattr("market.service.office.bank_files.PATIENCE_S", 30.0)
+    return SimpleNamespace(town=town, portal=portal, app=create_app(portal))
+
+
+@pytest.fixture
+def office(tmp_path, monkeypatch):
+    with ExitStack() as stack:
+        yield open_office(stack, tmp_path, monkeypatch)
+
+
+@pytest.fixture
+def rules_1(monkeypatch):
+    monkeypatch.setattr("market.service.town.create_ledger", partial(create_ledger, rules_version=1))
+    monkeypatch.setattr("market.service.ledger.SoloEngine.take_up_rules", lambda _: "")
+
+
+def signed_in(office, role, home=""):
+    accounts, browser = office.portal.accounts, office.app.test_client()
+    accounts.accept(accounts.invite(role, home, now_s=0), role.value, PASSWORD, now_s=0)
+    browser.post("/sign-in", data={"name": role.value, "password": PASSWORD})
+    return browser
+
+
+def on_ledger(office, act):
+    with ThreadPoolExecutor(1) as thread:
+        return thread.submit(as_bank, office.town, office.portal.ledger(), act).result()
+
+
+def balances(office):
+    accounts = on_ledger(office, lambda bank: read_accounts(bank, ["town.ann", "town.bob"]))
+    return [each.balance_nano / 10**9 for each in accounts.values()]
+
+
+def confirmed(browser, path, **form):
+    """Send a form, and confirm its preview; return both pages' text."""
+    preview = browser.post(f"/office/bank/{path}", data=form)
+    assert preview.status_code == 200, preview.text
+    return preview.text, browser.post(
+        f"/office/bank/{path}", data=hidden_fields(preview) | {"confirmed": 1}
+    ).text
+
+
+def upload(*entries):
+    return io.BytesIO(document(*entries, day="2024-05-31")), "may.xml"
+
+
+def run(office, command, *arguments):
+    with ThreadPoolExecutor(1) as thread:
+        words = [command, str(office.town.path), *map(str, arguments)]
+        return thread.submit(CliRunner().invoke, commands, words).result()
+
+
+def test_a_clerk_books_statements_and_collects_again_and_the_family_sees_it(office):
+    staff, ann = signed_in(office, Role.STAFF), signed_in(office, Role.HOME, "ann")
+    assert "Direct debit of €26.00 on 21 May 2024" in ann.get("/money").text
+    assert (
+        "This would be booked" in staff.post("/office/bank/statement", data={"file": upload(COLLECTED)}).text
+    )
+    assert balances(office) == [0, 0]
+    confirmed(staff, "statement", file=upload(COLLECTED))
+    assert (balances(office), ann.get("/money.json").json["invoices"][0]["payment"]["state"]) == (
+        [20, 10],
+        "paid",
+    )
+
+    stranger = transfer(500, "<b>thanks</b>", name="<i>Eve</i>", day="2024-05-27")
+    preview, booked = confirmed(staff, "statement", file=upload(COLLECTED, RETURNED, stranger))
+    assert "The account lacks the money. (AM04) The bank&#39;s fee is €3.00." in preview
+    assert ("the ledger has counted it" in booked, balances(office)) == (True, [0, 10])
+    assert (
+        "Ihre Bank hat die Lastschrift zurückgegeben"
+        in ann.get("/money", headers={"Accept-Language": "de"}).text
+    )
+    page = staff.get("/office/bank")
+    assert "&lt;b&gt;thanks" in page.text
+    assert "<i>" not in page.text
+
+    confirmed(staff, "assign", movement=hidden_fields(page)["movement"], invoice="1")
+    assert "again-1.xml" in confirmed(staff, "collect-again", invoice="1")[1]
+    assert b">21.00</InstdAmt>" in staff.get("/office/bank-files/again-1.xml").data
+    assert "Direct debit of €21.00 on 17 Jun 2024" in ann.get("/money").text
+    with office.app.test_request_context():
+        notices = [each.subject for each in FINDERS[Topic.INVOICE](office.portal, "ann", NOW_S)]
+    assert "We collect your invoice for April 2024 again" in notices
+    refused = staff.post("/office/bank/collect-again", data={"invoice": "1", "confirmed": 1})
+    assert (refused.status_code, "is in again-1.xml" in refused.text) == (422, True)
+    assert staff.get("/office/bank/movements.json?q=1").json["found"] == 3
+    with zipfile.ZipFile(io.BytesIO(ann.post("/home/data.zip", data={"password": PASSWORD}).data)) as export:
+        assert [each["cents"] for each in json.loads(export.read("bank.json"))] == [2_600, -2_900, 500]
+
+    auditor = signed_in(office, Role.AUDITOR)
+    for browser, status in ((auditor, 403), (ann, 404)):
+        assert browser.get("/office/bank.json").status_code == status
+        assert browser.post("/office/bank/mark-paid", data={"invoice": 1, "note": "x"}).status_code == status
+
+
+def test_commands_preview_book_and_refund_and_change_nothing_without_the_ledger(
+    office, tmp_path, monkeypatch
+):
+    twice = transfer(1_300, "Invoice 2", name="Bob Müller", day="2024-05-22")
+    (file := tmp_path / "may.xml").write_bytes(document(COLLECTED, RETURNED, twice))
+    with closing(socket.socket()) as deaf, monkeypatch.context() as away:
+        deaf.bind(("127.0.0.1", 0))
+        nowhere = replace(office.portal.ledger(), addresses=[f"127.0.0.1:{deaf.getsockname()[1]}"])
+        away.setattr("market.commands.bank.endpoint_of", lambda _: nowhere)
+        away.setattr("market.service.office.bank_files.PATIENCE_S", 0.1)
+        assert "to book: 4 matched, 0 in doubt" in run(office, "statement", file).stdout
+        refused = run(office, "statement", file, "--book")
+        assert (refused.exit_code, "nothing is changed" in refused.stderr) == (1, True)
+        assert "may be missing" in run(office, "arrears").stderr
+    assert "booked: 4 matched" in run(office, "statement", file, "--book").stdout
+    assert json.loads(run(office, "statement", file, "--book", "--json").stdout)["known"] == 4
+    assert "overdue: 26.00 (up to 30 days 26.00," in run(office, "arrears").stdout
+    assert "refund-1.xml" in run(office, "refund", 2, "--write").stdout
+    assert run(office, "mark-paid", 1, "--note", "cash", "--book").exit_code == 0
+    assert (json.loads(run(office, "arrears", "--json").stdout)["overdue"], balances(office)) == (
+        [],
+        [20, 10],
+    )
+
+
+@pytest.mark.usefixtures("rules_1")
+def test_rules_1_take_back_a_return_from_the_homes_own_money(request, tmp_path):
+    office = request.getfixturevalue("office")
+    owed = Collection(reference="invoices-1-2", owed_nano={"town.ann": 20 * 10**9, "town.bob": 10 * 10**9})
+
+    async def receive(bank):
+        assert (await bank.describe()).rules_version == 1
+        await record_received(bank, owed)
+        await record_received(bank, Collection(reference="a-later-block", owed_nano={"town.bob": 10**9}))
+
+    on_ledger(office, receive)
+    assert json.loads(run(office, "arrears", "--json").stdout)["overdue"] == []
+    (file := tmp_path / "may.xml").write_bytes(document(RETURNED))
+    assert (run(office, "statement", file, "--book").exit_code, balances(office)) == (0, [0, 11])
