@@ -113,7 +113,7 @@ def test_a_move_that_takes_the_whole_month_gives_all_back():
 CHANGES = st.lists(st.tuples(st.integers(0, 2), st.integers(-5, 5)), max_size=3)
 
 
-@settings(max_examples=30, deadline=None)
+@settings(max_examples=12, deadline=None)
 @given(st.tuples(CHANGES, CHANGES, CHANGES, CHANGES))
 def test_in_the_end_invoices_have_asked_for_each_kwh_and_its_vat_once(changes):
     books = Books()

@@ -2,6 +2,7 @@ import asyncio
 import gc
 import re
 import shutil
+import socket
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AsyncExitStack, contextmanager
 from dataclasses import replace
@@ -76,15 +77,18 @@ def portal(town, tmp_path, monkeypatch):
     monkeypatch.setattr("market.portal.signing.PATIENCE_S", 0.2)
     records, views = town.records(), open_views(town)
     accounts = Accounts(f"sqlite:///{tmp_path / 'accounts.db'}")
+    away = socket.socket()  # bound, and not listening: no other program can answer there
+    away.bind(("127.0.0.1", 0))
+    address = f"127.0.0.1:{away.getsockname()[1]}"
     yield Portal(
         town=town,
         records=records,
         views=Views(views),
         accounts=accounts,
         now_s=lambda: records.last_entry().at_s,
-        ledger=lambda: Endpoint(["127.0.0.1:9"], (town.ledger().tls_path / "tls-ca.pem").read_bytes()),
+        ledger=lambda: Endpoint([address], (town.ledger().tls_path / "tls-ca.pem").read_bytes()),
     )
-    for each in (records, views, accounts):
+    for each in (records, views, accounts, away):
         each.close()
 
 
