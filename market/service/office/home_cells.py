@@ -1,6 +1,7 @@
 """A home from the cells of a row, and back. A blank cell leaves its field as it is."""
 
 import re
+from collections.abc import Callable
 from contextlib import suppress
 from datetime import date, timedelta
 from typing import Any
@@ -22,7 +23,7 @@ def household_from(cells: Cells, name: str, before: Household | None, *, today: 
     """
     fields: dict[str, Any] = {}
     known, slips = home_cells(before) if before else {}, list[Slip]()
-    readers = {
+    readers: dict[str, Callable[[str, str], object]] = {
         "meter": read_id,
         "feed_in_meter": read_id,
         "connection_kw": _connection_kw,
