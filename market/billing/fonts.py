@@ -4,6 +4,7 @@ DejaVu has the Latin, Greek, Cyrillic, Armenian, Georgian, Arabic and Hebrew let
 """
 
 import os
+import re
 import unicodedata
 from collections import defaultdict
 from dataclasses import dataclass
@@ -19,6 +20,9 @@ REMEDY: Final = "install the Noto fonts (Debian and Ubuntu: apt install fonts-no
 
 JOINERS: Final = frozenset("\N{ZERO WIDTH JOINER}\N{ZERO WIDTH NON-JOINER}")
 """Invisible, but part of the spelling in Persian and Indic scripts."""
+
+VARIANTS: Final = re.compile("[\ufe00-\ufe0f\U000e0100-\U000e01ef]")
+"""Variation selectors, as in Japanese names; the letter before one prints in its usual form."""
 
 SPLITTING: Final = range(0x0900, 0x1D00)
 """Scripts of South and Southeast Asia. Shaping splits some of their letters into others of the same block."""
@@ -41,7 +45,7 @@ class Font(NamedTuple):
     def cut(self, letters: frozenset[str], *, shaped: bool) -> bytes:
         """Return a font of these letters alone, which loads many times faster than the whole."""
         wanted = hb.SubsetInput()
-        wanted.unicode_set.update(map(ord, letters))
+        wanted.unicode_set.update(map(ord, {*letters, " "}))  # shaping puts a space for what is invisible
         for block in {ord(each) & ~0x7F for each in letters if ord(each) in SPLITTING}:
             wanted.unicode_set.add_range(block, block + 0x7F)
         wanted.flags = hb.SubsetFlags.NO_HINTING | hb.SubsetFlags.NOTDEF_OUTLINE | hb.SubsetFlags.GLYPH_NAMES
@@ -69,7 +73,8 @@ def printable(text: str) -> str:
     """Return a text in composed form, without signs that break lines or turn the direction of others."""
     if text.isascii() and text.isprintable():
         return text
-    kinds = ((each, unicodedata.category(each)) for each in unicodedata.normalize("NFC", text))
+    composed = unicodedata.normalize("NFC", VARIANTS.sub("", text))
+    kinds = ((each, unicodedata.category(each)) for each in composed)
     return "".join(
         " " if kind in ("Cc", "Zl", "Zp") else each for each, kind in kinds if kind != "Cf" or each in JOINERS
     )

@@ -69,6 +69,9 @@ class Paper(FPDF):
         return self
 
     def __exit__(self, *_: object) -> None:
+        for font in self.fonts.values():
+            if isinstance(font, TTFFont):
+                font.close()
         self._folder.cleanup()
 
     def put(

@@ -101,3 +101,9 @@ def test_an_invoice_is_drawn_again_once_its_font_is_there(tmp_path, monkeypatch)
     assert pdf.read_bytes() == b"as sent"
     assert draw().exit_code == 0
     assert re.search("Li ?王", read_pdf(pdf.read_bytes()))
+
+
+def test_rare_characters_and_invisible_signs_do_not_stop_an_invoice(tmp_path):
+    issued = named(tmp_path, "\U00020bb7田葛\U000e0100", "\u180b", "\N{ZERO WIDTH SPACE}")
+    assert missing_fonts([issued]) == ""
+    assert "\U00020bb7田葛" in printed(issued)
