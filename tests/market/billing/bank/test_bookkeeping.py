@@ -1,0 +1,134 @@
+"""February is invoiced in March and corrected in April; Ann's debit comes back."""
+
+import csv
+import dataclasses
+import shutil
+from datetime import date
+from decimal import Decimal
+
+import pytest
+from msgspec.structs import replace
+
+from chaincode.accounts.records import Amount
+from chaincode.api.records import encode
+from identity import files
+from market.billing.bank.bookkeeping import make_export
+from market.billing.bank.files import write_bank_files
+from market.billing.bank.items import Books
+from market.billing.documents import read_issued
+from market.service.office.bank import BankDesk
+from market.service.office.bookkeeping import ask_ledger, tables_of
+from tests.market.billing.bank.statements import detail, document, entry, transfer
+from tests.market.billing.hamlet import BANK, CUSTOMERS, HOMES, TODAY, Hamlet
+
+MARCH, APRIL = date(2026, 3, 1), date(2026, 4, 1)
+FORMULA = '=HYPERLINK("x");+1,@a'
+
+
+class Months:
+    def __init__(self, hamlet, desk):
+        self.hamlet, self.desk, self.folder = hamlet, desk, desk.folder
+
+    async def invoice(self, today):
+        homes = CUSTOMERS.homes | {"ann": replace(CUSTOMERS.homes["ann"], name=FORMULA)}
+        customers = replace(CUSTOMERS, homes=homes)
+        made = await self.hamlet.month(read_issued(self.folder), customers=customers, today=today)
+        for each in (new.issued for new in made.new):
+            files.replace(self.folder / "issued" / f"{each.number}.json", encode(each), mode=files.PRIVATE)
+        await write_bank_files(self.folder, self.hamlet.bank)
+
+    async def book(self, *entries, **more):
+        await self.desk.statement([("file", document(*entries, **more))], book=True)
+
+    async def export(self, first):
+        issued, books = read_issued(self.folder), Books(self.folder)
+        ledger, problems = await ask_ledger(issued, books, self.hamlet.bank)
+        export = make_export(first, issued, books, ledger)
+        return replace(export, problems=export.problems + problems)
+
+
+@pytest.fixture
+async def months(tmp_path, town_and_records):
+    hamlet = Hamlet(tmp_path)
+    hamlet.metered_wh[2] = -300
+    await hamlet.settle()
+    it = Months(hamlet, BankDesk(*town_and_records, hamlet.bank, TODAY))
+    shutil.rmtree(it.folder, ignore_errors=True)
+    await it.invoice(TODAY)
+    return it
+
+
+def rows_of(export, table):
+    return list(csv.DictReader(tables_of(export)[table].decode("utf-8-sig").splitlines()))
+
+
+def total(rows, *columns):
+    return int(100 * sum(Decimal(row[column]) for row in rows for column in columns))
+
+
+def sums_of(export, check):
+    return {each.item: each.cents for each in export.sums if each.check == check}
+
+
+async def test_invoices_bank_ledger_and_open_amounts_agree_month_by_month(months):
+    ann, bob, sun = (each.invoice.total_cents for each in read_issued(months.folder))
+    await months.book(
+        entry(ann + bob, detail(ann, ref="invoice-1"), detail(bob, ref="invoice-2")),
+        entry(sun, detail(ref="invoice-3"), family="ICDT"),
+        transfer(777, "=1+1"),
+    )
+    months.hamlet.metered_wh[0, 3] += 2_000
+    await months.hamlet.settle([3])
+    await months.invoice(date(2026, 4, 2))
+    back = entry(-ann - 300, detail(ref="invoice-1", reason="AM04"), day="2026-04-09")
+    await months.book(back, name="S-2", opening=ann + bob + sun + 777, day="2026-04-09")
+    march, april = await months.export(MARCH), await months.export(APRIL)
+    assert march.problems == april.problems == []
+
+    rows, corrected = rows_of(march, "invoices"), read_issued(months.folder)[3]
+    assert total(rows, "net", "vat", "income", "self_billed_vat") == total(rows, "gross") == ann + bob + sun
+    assert sums_of(march, "invoices")["VAT"] == sum(
+        each.invoice.vat_cents for each in read_issued(months.folder)[:3]
+    )
+    assert total(rows_of(march, "bank"), "amount") == sums_of(march, "bank")["moved"] == ann + bob + sun + 777
+    assert sums_of(march, "open")["open at the end"] == sums_of(april, "open")["open at the start"] == 0
+
+    rows = rows_of(april, "invoices")
+    assert (rows[0]["kind"], rows[0]["corrects"], rows[0]["month"]) == ("correction", "1", "2026-02")
+    assert total(rows[:1], "gross") == corrected.invoice.total_cents - ann > 0
+    [row] = rows_of(april, "bank")
+    assert (row["kind"], row["home"], row["fee"], total([row], "paid")) == ("return", "ann", "3.00", -ann)
+    assert sums_of(april, "open")["open today"] == ann + total(rows, "due")
+
+
+async def test_cash_and_a_return_without_its_debit_keep_the_sums_in_agreement(months):
+    ann, bob, _ = (each.invoice.total_cents for each in read_issued(months.folder))
+    await months.book(entry(-ann, detail(ref="invoice-1", reason="AM04")))
+    await months.desk.settle([2], "cash", book=True)
+    export = await months.export(MARCH)
+    found = sums_of(export, "open")
+    assert (export.problems, found["settled by hand"], found["paid without a statement"]) == ([], -bob, -ann)
+    assert sums_of(export, "bank")["moved"] == -ann
+
+
+async def test_a_cent_that_only_the_ledger_or_only_an_invoice_has_is_reported(months):
+    cent = Amount(party_id=HOMES[0], amount_nano=10**7, reference="invoices-1-3")
+    months.hamlet.market.ledger.submit(BANK, "accounts:mint", cent)
+    bob = read_issued(months.folder)[1]
+    changed = replace(bob, invoice=dataclasses.replace(bob.invoice, vat_cents=bob.invoice.vat_cents + 1))
+    (months.folder / "issued" / "2.json").write_bytes(encode(changed))
+    problems = (await months.export(MARCH)).problems
+    assert problems[:2] == [
+        "invoices: the control sum differs by 0.01",
+        "ledger: the control sum differs by -0.01",
+    ]
+    assert "invoice 1 " in problems[2]
+
+
+async def test_text_is_no_formula_and_amounts_are_numbers(months):
+    export = await months.export(MARCH)
+    ann, _, sun = rows_of(export, "invoices")
+    assert ann["name"] == "'=HYPERLINK(\"x\");'+1,'@a"
+    german = tables_of(export, semicolons=True)["invoices"].decode("utf-8-sig").splitlines()[3]
+    assert Decimal(sun["gross"]) < 0
+    assert german.endswith(f";{sun['gross'].replace('.', ',')}")

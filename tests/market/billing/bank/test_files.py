@@ -1,0 +1,237 @@
+"""A faulty payment waits and holds up no other; every payment stands in exactly one file."""
+
+import shutil
+from datetime import date
+from itertools import count
+
+import pytest
+from msgspec.structs import replace
+
+from identity import files
+from market.billing.bank.files import write_bank_files
+from market.billing.bank.orders import read_orders
+from market.billing.bank.planning import preview
+from market.billing.bank.waiting import doubt_waiting, waiting_numbers
+from market.billing.key import BillingError
+from market.service.office import bank_files
+from market.service.office.customers import customers_of
+from tests.market.billing.bank.office import AMOUNTS, CUSTOMERS, Office, collected, issue
+from tests.market.billing.bank.statements import detail, entry, transfer
+from tests.market.billing.bank.test_checks import TURKISH, mandate
+from tests.market.billing.hamlet import TODAY
+
+LATE = date(2026, 3, 20)
+"""Two days after the invoices were due, and two weeks before Good Friday."""
+
+ALL = {1: 2_600, 2: 1_300, 3: -1_700, 5: 240}
+
+
+class Clerk(Office):
+    """The office before its first bank files."""
+
+    def begin(self, sample, **changes):
+        shutil.rmtree(self.folder, ignore_errors=True)
+        self.change(**changes)
+        for number, (home, amounts) in enumerate(AMOUNTS.items(), start=1):
+            issue(self.folder, sample, number, home, *amounts)
+        return self
+
+    def change(self, **changes):
+        """Mend all customers, and change some."""
+        self.records.put_customers(
+            {home: replace(it, **changes.get(home, {})) for home, it in CUSTOMERS.items()}
+        )
+
+    async def write(self, today=TODAY):
+        return await bank_files.write_ready(self.town, self.records, self.client, today)
+
+    def renew(self, name="debits-1-5.xml", *, write=True):
+        return bank_files.renew(self.town, self.records, name, LATE, write=write)
+
+    def state(self, today=TODAY):
+        return bank_files.state_of(self.town, self.records, today)
+
+    def waiting(self):
+        return {each.number: [field for field, _ in each.faults] for each in self.state().waiting}
+
+    def ordered(self):
+        orders = read_orders(self.folder)
+        assert len({each.number for each in orders}) == len(orders)
+        return {each.number: each.cents for each in orders}
+
+
+@pytest.fixture
+def clerk(town_and_records, sample):
+    return Clerk(*town_and_records).begin(sample)
+
+
+async def test_faulty_payments_wait_with_their_money_and_go_once_when_mended(clerk):
+    clerk.change(ann=mandate("2026-03-19"), sun={"iban": TURKISH})
+    assert clerk.waiting() == {1: ["mandate.signed_on"], 3: ["iban"]}  # before anything is written
+    assert await clerk.write() == ["debits-1-5.xml"]
+    assert (clerk.ordered(), waiting_numbers(clerk.folder), clerk.balance("sun")) == (
+        {2: 1_300, 5: 240},
+        {1, 3},
+        2_000,
+    )
+    assert await clerk.bill_received() == ["community.bob", "community.tom"]
+    assert await clerk.write() == []
+    clerk.change()
+    assert await clerk.write() == ["debits-1-1-2.xml", "payouts-3-3-2.xml"]
+    assert (await clerk.write(), clerk.ordered(), clerk.balance("sun"), clerk.waiting()) == ([], ALL, 0, {})
+    assert clerk.order("invoice-1").day == date(2026, 3, 18)
+    assert await clerk.bill_received() == ["community.ann"]
+
+
+async def test_a_preview_names_the_faults_of_invoices_that_are_not_written(clerk, sample):
+    shutil.rmtree(clerk.folder)
+    clerk.change(ann={"iban": TURKISH})
+    plan = preview(clerk.folder, today=TODAY, customers=customers_of(clerk.town, clerk.records), new=[sample])
+    assert list(map(str, plan.waiting)) == [
+        "ann: the payment of invoice 1 waits: iban: TR is outside SEPA; name an account in SEPA, or none"
+    ]
+    assert not clerk.folder.exists()
+
+
+async def test_a_file_that_cannot_be_built_takes_nothing_off_the_ledger(clerk):
+    customers = customers_of(clerk.town, clerk.records)
+    broken = replace(customers, homes=customers.homes | {"sun": replace(CUSTOMERS["sun"], bic="no bic")})
+    with pytest.raises(BillingError, match="BICFI"):
+        await write_bank_files(clerk.folder, clerk.client, today=TODAY, customers=broken)
+    assert (clerk.balance("sun"), clerk.ordered()) == (2_000, {})
+
+
+async def test_a_debit_that_misses_its_day_or_has_a_new_mandate_gets_a_new_notice(clerk):
+    clerk.change(ann={"iban": TURKISH}, bob=mandate("2026-03-01", "M-new"))
+    await clerk.write(date(2026, 3, 16))
+    clerk.change()
+    await clerk.write(LATE)
+    days = {each.number: str(each.day) for each in read_orders(clerk.folder)}
+    assert days == {1: "2026-04-07", 2: "2026-03-30", 3: "2026-03-18", 5: "2026-03-18"}
+    assert [notice.number for each in clerk.state(LATE).files for notice in each.notices] == [1, 2]
+
+
+async def test_a_reference_that_is_used_twice_stays_with_the_account_that_has_used_it(clerk, sample):
+    clerk.change(bob=mandate("2024-01-05", "M-ANN"))
+    assert clerk.waiting() == {1: ["mandate.reference"], 2: ["mandate.reference"]}
+    clerk.change()
+    await clerk.write()
+    clerk.change(bob=mandate("2024-01-05", "M-ANN"))
+    for number, home in ((6, "ann"), (7, "bob")):
+        issue(clerk.folder, sample, number, home, 100, 0)
+    assert clerk.waiting() == {7: ["mandate.reference"]}
+
+
+async def test_the_next_tenant_is_not_debited_for_the_last_one(clerk):
+    clerk.change(ann={"name": "Next Tenant", "since": TODAY, "iban": CUSTOMERS["tom"].iban})
+    await clerk.write()
+    assert clerk.order("invoice-1").iban == CUSTOMERS["ann"].iban
+
+
+async def test_what_is_transferred_while_a_debit_waits_is_not_collected(clerk):
+    clerk.change(ann={"mandate": None}, bob={"mandate": None})
+    await clerk.write()
+    bob = CUSTOMERS["bob"].iban
+    await clerk.book(transfer(2_600, "invoice-1"), transfer(300, "invoice-2", iban=bob))
+    clerk.change()
+    await clerk.write(LATE)
+    assert (clerk.ordered(), clerk.waiting()) == ({2: 1_000, 3: -1_700, 5: 240}, {})
+
+
+async def test_a_payout_waits_while_the_home_has_spent_it(clerk):
+    clerk.bill("sun", 500)
+    assert (await clerk.write(), clerk.waiting()) == (["debits-1-5.xml"], {3: ["account"]})
+    clerk.bill("sun", -500)
+    assert (await clerk.write(), clerk.ordered(), clerk.balance("sun")) == (["payouts-3-3-2.xml"], ALL, 0)
+
+
+class Crash(Exception):
+    pass
+
+
+async def test_after_a_crash_at_any_step_each_payment_stands_in_one_file(
+    town_and_records, sample, monkeypatch
+):
+    whole = files.replace
+
+    def crashing(*words, **more):
+        if next(steps) == last:
+            raise Crash
+        whole(*words, **more)
+
+    monkeypatch.setattr(files, "replace", crashing)
+    for last in count():
+        clerk, steps, crashes = Clerk(*town_and_records).begin(sample), count(), 0
+        for changes in ({"ann": {"iban": TURKISH}}, {}):
+            clerk.change(**changes)
+            try:
+                await clerk.write()
+            except Crash:
+                crashes += 1
+                handed_in = {each: each.read_bytes() for each in clerk.folder.glob("bank/*.xml")}
+                await clerk.write()
+                assert handed_in == {each: each.read_bytes() for each in handed_in}
+        assert (clerk.ordered(), clerk.balance("sun"), clerk.waiting()) == (ALL, 0, {})
+        assert len(await clerk.bill_received()) == 3
+        if not crashes:
+            break
+    assert last >= 6
+
+
+async def test_after_a_restore_a_waiting_payment_needs_the_clerks_word(clerk):
+    clerk.change(ann={"iban": TURKISH})
+    await clerk.write()
+    doubt_waiting(clerk.folder)
+    clerk.change()
+    assert (await clerk.write(), clerk.waiting()) == ([], {1: ["restore"]})
+    with pytest.raises(BillingError, match="invoice 2: its payment is not held"):
+        bank_files.release(clerk.town, [1, 2])
+    bank_files.release(clerk.town, [1])
+    assert (await clerk.write(), clerk.ordered()) == (["debits-1-1-2.xml"], ALL)
+
+
+async def test_a_file_that_was_never_handed_in_gets_new_dates_under_the_same_identifiers(clerk):
+    await clerk.write()
+    before = read_orders(clerk.folder)
+    assert [each.number for each in clerk.renew(write=False).payments] == [1, 2, 5]
+    assert read_orders(clerk.folder) == before
+    for name in ("debits-1-5.xml", "payouts-1-5.xml"):
+        clerk.renew(name)
+    after = read_orders(clerk.folder)
+    assert [str(each.day) for each in after] == ["2026-04-07", "2026-04-07", "2026-03-20", "2026-04-07"]
+    kept = [[(each.end_to_end_id, each.cents, each.message_id) for each in it] for it in (before, after)]
+    assert (kept[0], clerk.balance("sun")) == (kept[1], 0)
+
+
+async def test_a_renewed_file_leaves_out_what_is_paid_or_faulty(clerk):
+    await clerk.write()
+    await clerk.desk().settle([5], "cash", book=True)
+    clerk.change(ann={"iban": TURKISH}, sun={"iban": TURKISH})
+    assert (clerk.renew().paid, clerk.renew("payouts-1-5.xml").payments) == ([5], [])
+    assert (clerk.ordered(), clerk.waiting()) == ({2: 1_300}, {1: ["iban"], 3: ["iban"]})
+    assert "community.ann" not in await clerk.bill_received()
+    clerk.change()
+    await clerk.write(LATE)
+    assert (clerk.ordered(), clerk.balance("sun")) == ({1: 2_600, 2: 1_300, 3: -1_700}, 0)
+
+
+@pytest.mark.parametrize("sign", ["details", "return", "lump", "bill received"])
+async def test_a_file_of_which_the_bank_has_shown_anything_is_not_renewed(clerk, sign):
+    await clerk.write()
+    lump = entry(4_000, batch=clerk.order("invoice-1").batch_id)
+    entries = {
+        "details": collected(),
+        "return": entry(-1_300, detail(ref="invoice-2", reason="AM04")),
+        "lump": lump,
+    }
+    if sign in entries:
+        await clerk.book(entries[sign])
+    else:
+        await clerk.bill_received()
+    with pytest.raises(BillingError, match="would pay twice"):
+        clerk.renew()
+
+
+def test_only_a_file_of_the_folder_is_renewed(clerk):
+    with pytest.raises(BillingError, match="is none of the files"):
+        clerk.renew("../issued/1.json")
