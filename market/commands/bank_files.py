@@ -1,15 +1,16 @@
 """`wattloom market bank-files` and `bookkeeping`."""
 
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import closing
 from datetime import datetime
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import TYPE_CHECKING, Annotated, TypeVar
 
 import msgspec
 import typer
 
 from identity import files
+from market.endpoint import LedgerClient
 from market.service.office.today import market_today
 from market.service.town import Town
 from market.tariffs.commands import money
@@ -18,6 +19,8 @@ from wattloom.terminal import AsJson, fail, require_folder, show_table, warn
 
 if TYPE_CHECKING:
     from market.service.office.bank_files import BankFilesState, Payment, Renewed, WaitingPayment
+
+T = TypeVar("T")
 
 Folder = Annotated[Path, typer.Argument(help="Folder of the market, such as town.")]
 
@@ -64,21 +67,26 @@ def bank_files(
     if renew is not None and (write or release):
         fail("--renew goes with neither --write nor --release; confirm it with --not-handed-in")
     town, written = Town(folder), list[str]()
+
+    def on_ledger(act: Callable[[LedgerClient], Awaitable[T]]) -> T:
+        try:
+            return office.as_bank(town, endpoint_of(town), act)
+        except ClientError as error:
+            fail(f"no file is written, because the ledger fails: {error}; start the market", exit_code=1)
+
     with closing(town.records()) as records:
         today = market_today(town, records)
         if renew is not None:
-            renewed = office.renew(town, records, Path(renew).name, today, write=not_handed_in)
+            name = Path(renew).name
+            renewed = on_ledger(
+                lambda bank: office.renew(town, records, bank, name, today, write=not_handed_in)
+            )
             (_print_json if as_json else _show_renewed)(renewed)
             raise typer.Exit(1 if renewed.waiting else 0)
         if release:
             office.release(town, release)
-        try:
-            if write:
-                written = office.as_bank(
-                    town, endpoint_of(town), lambda client: office.write_ready(town, records, client, today)
-                )
-        except ClientError as error:
-            fail(f"no file is written, because the ledger fails: {error}; start the market", exit_code=1)
+        if write:
+            written = on_ledger(lambda bank: office.write_ready(town, records, bank, today))
         state = office.state_of(town, records, today)
     if as_json:
         _print_json(msgspec.to_builtins(state) | {"written": written})

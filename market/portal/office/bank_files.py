@@ -61,7 +61,13 @@ def renew(name: str) -> ResponseReturnValue:
     portal, is_sent = the_portal(), request.method == "POST"
     if is_sent and not request.form.get("not_handed_in"):
         raise Problem(gettext("Confirm that the bank does not have this file."))
-    renewed = office.renew(portal.town, portal.records, f"{name}.xml", _today(), write=is_sent)
+    renewed = office.as_bank(
+        portal.town,
+        portal.ledger(),
+        lambda client: office.renew(
+            portal.town, portal.records, client, f"{name}.xml", _today(), write=is_sent
+        ),
+    )
     if is_sent:
         return redirect(url_for(".show", written=[renewed.name]), 303)
     return render_template("bank_file_renewal.html", renewed=renewed, remedies=_remedies())

@@ -7,8 +7,9 @@ from typing import Final, TypeVar
 
 import msgspec
 
-from market.billing.bank import renewing, waiting
+from market.billing.bank import counting, renewing, waiting
 from market.billing.bank.files import write_bank_files
+from market.billing.bank.items import Books
 from market.billing.bank.pain import Instruction
 from market.billing.bank.planning import Plan, Waiting, preview, unbanked
 from market.billing.bank.renewing import BankFile
@@ -101,11 +102,15 @@ def release(town: Town, numbers: Iterable[int]) -> None:
         waiting.release(folder, set(numbers))
 
 
-def renew(town: Town, records: Records, name: str, today: date, *, write: bool) -> Renewed:
-    """Show or write a file that the bank never got, with new dates; raise `BillingError`."""
+async def renew(
+    town: Town, records: Records, client: LedgerClient, name: str, today: date, *, write: bool
+) -> Renewed:
+    """Show or write a file that the bank never got, with new dates; it raises as `write_ready` does."""
     folder, customers = town.path / "invoices", customers_of(town, records)
     with writing(folder, patience_s=PATIENCE_S):
         require_resumed(folder)
+        if write:  # `wattloom bill received` tells the ledger alone that the bank has collected
+            await counting.learn(Books(folder), client, today)
         renewal = renewing.plan_renewal(folder, name, today=today, customers=customers)
         if write:
             renewing.renew(folder, renewal)

@@ -4,8 +4,6 @@ import re
 from datetime import date, timedelta
 
 import pytest
-from hypothesis import given, settings
-from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from market.billing.bank import rules
@@ -39,12 +37,11 @@ def test_names_are_spelled_in_latin_letters(text, spelled):
     assert rules.sepa_text(text, 70) == spelled
 
 
-@settings(max_examples=60)
-@given(st.text(max_size=70))
-def test_any_text_fits_characters_and_length(text):
-    spelled = rules.sepa_text(text, 35)
-    assert re.fullmatch(LATIN, spelled)
-    assert spelled == spelled.strip()[:35]
+def test_text_of_any_script_fits_characters_and_length():
+    for first in range(0, 0x20000, 16):
+        spelled = rules.sepa_text("".join(map(chr, range(first, first + 16))), 35)
+        assert re.fullmatch(LATIN, spelled)
+        assert spelled == spelled.strip()[:35]
 
 
 def test_target_is_closed_on_weekends_and_six_holidays():

@@ -45,8 +45,8 @@ class Clerk(Office):
     async def write(self, today=TODAY):
         return await bank_files.write_ready(self.town, self.records, self.client, today)
 
-    def renew(self, name="debits-1-5.xml", *, write=True):
-        return bank_files.renew(self.town, self.records, name, LATE, write=write)
+    async def renew(self, name="debits-1-5.xml", *, write=True):
+        return await bank_files.renew(self.town, self.records, self.client, name, LATE, write=write)
 
     def state(self, today=TODAY):
         return bank_files.state_of(self.town, self.records, today)
@@ -193,10 +193,10 @@ async def test_after_a_restore_a_waiting_payment_needs_the_clerks_word(clerk):
 async def test_a_file_that_was_never_handed_in_gets_new_dates_under_the_same_identifiers(clerk):
     await clerk.write()
     before = read_orders(clerk.folder)
-    assert [each.number for each in clerk.renew(write=False).payments] == [1, 2, 5]
+    assert [each.number for each in (await clerk.renew(write=False)).payments] == [1, 2, 5]
     assert read_orders(clerk.folder) == before
     for name in ("debits-1-5.xml", "payouts-1-5.xml"):
-        clerk.renew(name)
+        await clerk.renew(name)
     after = read_orders(clerk.folder)
     assert [str(each.day) for each in after] == ["2026-04-07", "2026-04-07", "2026-03-20", "2026-04-07"]
     kept = [[(each.end_to_end_id, each.cents, each.message_id) for each in it] for it in (before, after)]
@@ -207,7 +207,8 @@ async def test_a_renewed_file_leaves_out_what_is_paid_or_faulty(clerk):
     await clerk.write()
     await clerk.desk().settle([5], "cash", book=True)
     clerk.change(ann={"iban": TURKISH}, sun={"iban": TURKISH})
-    assert (clerk.renew().paid, clerk.renew("payouts-1-5.xml").payments) == ([5], [])
+    assert (await clerk.renew()).paid == [5]
+    assert (await clerk.renew("payouts-1-5.xml")).payments == []
     assert (clerk.ordered(), clerk.waiting()) == ({2: 1_300}, {1: ["iban"], 3: ["iban"]})
     assert "community.ann" not in await clerk.bill_received()
     clerk.change()
@@ -229,9 +230,9 @@ async def test_a_file_of_which_the_bank_has_shown_anything_is_not_renewed(clerk,
     else:
         await clerk.bill_received()
     with pytest.raises(BillingError, match="would pay twice"):
-        clerk.renew()
+        await clerk.renew()
 
 
-def test_only_a_file_of_the_folder_is_renewed(clerk):
+async def test_only_a_file_of_the_folder_is_renewed(clerk):
     with pytest.raises(BillingError, match="is none of the files"):
-        clerk.renew("../issued/1.json")
+        await clerk.renew("../issued/1.json")
