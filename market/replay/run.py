@@ -31,7 +31,9 @@ class Simulation:
     _beat: Heartbeat
     _keeper: Keeper
 
-    async def run_until(self, until_s: int, told: Told = lambda *_: None) -> None:
+    async def run_until(
+        self, until_s: int, told: Told, *, only: Callable[[Event], bool] | None = None
+    ) -> None:
         """Do all duties up to a time, and wait until the read model has their results."""
         clock = self.market.clock
         is_ours = isinstance(clock, ReplayClock)
@@ -41,7 +43,7 @@ class Simulation:
             told(event, note)
 
         from_s = self._start_s if is_ours else None  # it may have jumped already
-        await run(self.market, from_s=from_s, until_s=until_s, told=tell)
+        await run(self.market, from_s=from_s, until_s=until_s, told=tell, only=only)
         await self._keeper.caught_up()
 
 

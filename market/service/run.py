@@ -44,13 +44,19 @@ Told = Callable[[Event, str], None]
 
 
 async def run(
-    market: Market, *, from_s: int | None = None, until_s: int | None = None, told: Told = lambda *_: None
+    market: Market,
+    *,
+    from_s: int | None = None,
+    until_s: int | None = None,
+    told: Told = lambda *_: None,
+    only: Callable[[Event], bool] | None = None,
 ) -> None:
     """Do all duties at their times, until one would be due after `until_s`.
 
     What was missed is made up for while it is not too late, and else skipped, which the journal says. A duty
     that fails, such as for a mistake in a file, holds up no other. With an empty journal the agenda begins
-    after `from_s`, or now. If the records are away this raises, and can be called again.
+    after `from_s`, or now. If the records are away this raises, and can be called again. A simulation may
+    do `only` some events.
     """
     last = market.records.last_entry()
     await prepare(market)
@@ -60,7 +66,7 @@ async def run(
     after = (from_s or int(market.clock.seconds()), max(Duty)) if last is None else (last.at_s, last.duty)
     log.info("duties begin", after_s=after[0])
     gate_s = 60 * market.settings.trading.gate_closure_minutes - 1
-    for event in agenda(market.settings, after=after):
+    for event in filter(only, agenda(market.settings, after=after)):
         if until_s is not None and event.at_s > until_s:
             return
         await market.clock.wait_until(event.at_s - gate_s)  # a clock that jumps must close books first

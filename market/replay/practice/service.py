@@ -10,7 +10,7 @@ from market.replay.practice import meters
 from market.replay.practice.customers import FIRST_DAY
 from market.replay.practice.town import DAY, LOOK_S, OPENS, Practice, Wish
 from market.replay.run import Simulation, simulating
-from market.service.agenda import Event
+from market.service.agenda import Duty, Event
 from market.service.hosting import SilentHouses
 
 
@@ -51,10 +51,18 @@ async def _go_on(practice: Practice, simulation: Simulation, wish: Wish) -> None
     def told(event: Event, _: str) -> None:
         send(market.day(event.at_s))
 
+    def matters(event: Event) -> bool:
+        """Leave out most slots: these homes have no devices, and each jump of the clock takes blocks."""
+        day = market.day(event.at_s)
+        return event.duty is not Duty.SLOT or event.at_s in (
+            market.slots_of(day).start,
+            practice.morning_s(day),
+        )
+
     if wish.is_stopped:
         await market.clock.wait_until(until_s)
     send(market.day(int(market.clock.seconds())))
-    await simulation.run_until(until_s, told)
+    await simulation.run_until(until_s, told, only=matters)
 
 
 async def _next_wish(practice: Practice) -> Wish:
