@@ -59,7 +59,7 @@ class Paper(FPDF):
             self._add(font, family, "", own)
         if self._printed != self._latin:
             self.set_fallback_fonts(["sans", *others], exact_match=False)
-        self.alias_nb_pages(None)  # or {nb} in a name would become the number of pages
+        self.alias_nb_pages("")  # or {nb} in a name would become the number of pages
         self.set_lang(language)
         self.c_margin = 0
         self.set_margins(LEFT, 18, 210 - RIGHT)
@@ -140,7 +140,7 @@ class Paper(FPDF):
                 self.put(text, size=9, width=width, bold=bold, colour=colour, align=align)
             self.ln(ROW if at == lines - 1 else 4.2)
 
-    def table(self, rows: Sequence[Sequence[str]], widths: Sequence[float], aligns: str) -> None:
+    def rows(self, rows: Sequence[Sequence[str]], widths: Sequence[float], aligns: str) -> None:
         """Write a row of column names, and the other rows between rules."""
         for at, cells in enumerate(rows):
             self.row(cells, widths, aligns, colour=INK if at else PALE, ruled=at > 0)

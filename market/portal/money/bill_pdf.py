@@ -46,11 +46,11 @@ def day_as_pdf(day: str) -> Response:
         paper.paragraph(title, size=16)
         for note in notes:
             paper.paragraph(note)
-        paper.table(lines, *TABLE)
+        paper.rows(lines, *TABLE)
         paper.heading(gettext("Proof"))
         paper.paragraph(proof, size=8)
         paper.heading(gettext("Through the day"))
-        paper.table(slots, *TABLE)
+        paper.rows(slots, *TABLE)
         return download(bytes(paper.output()), f"bill-{day}.pdf", "application/pdf")
 
 

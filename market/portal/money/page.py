@@ -62,6 +62,7 @@ class Invoice(msgspec.Struct, frozen=True, kw_only=True):
     due_cents: int
     due_on: date
     is_correction: bool
+    is_self_billed: bool = False
     payment: OpenItem
     differences_cents: int = 0
 
@@ -338,6 +339,7 @@ def _invoices(home: str) -> list[Invoice]:
             due_cents=each.payment.due_cents,
             due_on=each.due_on,
             is_correction=each.corrects is not None,
+            is_self_billed=each.invoice.self_billed,
             payment=items[each.number],
             differences_cents=sum(one.total_cents for one in each.differences),
         )
