@@ -23,11 +23,13 @@ class Fault(NamedTuple):
 
 
 class PostalAddress(NamedTuple):
-    """A hybrid address: the town in a field of its own, and at most two free lines."""
+    """A structured address, or a hybrid one, which has two free `lines` in place of street and number."""
 
     postcode: str
     town: str
-    lines: tuple[str, ...]
+    street: str = ""
+    number: str = ""
+    lines: tuple[str, ...] = ()
 
 
 def country_of(iban: str) -> str:
@@ -57,8 +59,10 @@ def postal_address(party: Utility | Customer) -> PostalAddress | None:
         postcode, town, lines = last[1], sepa_text(last[2], 35), lines[:-1]
     if not (town and lines):
         return None
-    first = [sepa_text(", ".join(lines[:-1]), 70)] if lines[:-1] else []
-    return PostalAddress(postcode, town, (*first, lines[-1]))
+    if len(lines) > 1:  # nothing tells which of them is the street
+        return PostalAddress(postcode, town, lines=(sepa_text(", ".join(lines[:-1]), 70), lines[-1]))
+    numbered = re.fullmatch(r"(\D+) (\d\S{0,15})", lines[0])
+    return PostalAddress(postcode, town, *((numbered[1], numbered[2]) if numbered else (lines[0], "")))
 
 
 def needs_address(utility: Utility | None, customer: Customer) -> bool:

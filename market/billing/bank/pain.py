@@ -1,12 +1,12 @@
 """Checked files for the utility's bank: direct debits (pain.008.001.08) and payouts (pain.001.001.09).
 
-They keep to the subset of ISO 20022 that the EPC's guidelines and the German banks (DK, Anlage 3) allow.
+They keep to the subset of ISO 20022 that the EPC's guidelines and the German and Austrian banks allow.
 """
 
 import hashlib
 import xml.etree.ElementTree as ET
 from collections.abc import Iterable, Mapping, Sequence
-from datetime import date, datetime
+from datetime import UTC, date, datetime
 from functools import cache
 from importlib.resources import files
 from typing import TYPE_CHECKING, NamedTuple, Protocol
@@ -129,7 +129,7 @@ def draw_file(
     message = ET.SubElement(root, "CstmrDrctDbtInitn" if is_debit else "CstmrCdtTrfInitn")
     header = ET.SubElement(message, "GrpHdr")
     _add(header, "MsgId", message_id or _identifier(utility, instructions))
-    _add(header, "CreDtTm", f"{today}T{datetime.now().astimezone():%H:%M:%S}")
+    _add(header, "CreDtTm", f"{today}T{datetime.now(UTC):%H:%M:%S}Z")
     _add_sums(header, instructions)
     _add(header, "InitgPty/Nm", rules.sepa_text(utility.name, 70))
     for day in sorted({each.day for each in instructions}):
@@ -184,7 +184,8 @@ def _add_payouts(batch: ET.Element, utility: Utility, chosen: list[Instruction])
     _add(batch, "PmtTpInf/SvcLvl/Cd", "SEPA")
     _add(batch, "ReqdExctnDt/Dt", str(chosen[0].day))
     is_abroad = any(checks.needs_address(utility, each.customer) for each in chosen)
-    _add_party(batch, "Dbtr", utility, utility, has_address=is_abroad)
+    is_austrian = checks.country_of(utility.iban) == "AT"  # their schema has no place for the payer's address
+    _add_party(batch, "Dbtr", utility, utility, has_address=is_abroad and not is_austrian)
     _add_account(batch, "Dbtr", utility)
     _add_bank(batch, "Dbtr", utility)
     _add(batch, "ChrgBr", "SLEV")
@@ -207,7 +208,8 @@ def _add_party(
     _add(node, "Nm", name)
     if has_address and (address := checks.postal_address(party)):
         country = party.country or utility.country or checks.country_of(utility.iban)
-        fields = [("PstCd", address.postcode), ("TwnNm", address.town), ("Ctry", country)]
+        fields = [("StrtNm", address.street), ("BldgNb", address.number), ("PstCd", address.postcode)]
+        fields += [("TwnNm", address.town), ("Ctry", country)]
         postal = ET.SubElement(node, "PstlAdr")
         for tag, text in (*fields, *(("AdrLine", line) for line in address.lines)):
             if text:

@@ -110,13 +110,16 @@ def test_a_utility_outside_the_eea_needs_its_bic_and_all_addresses():
     assert [each.field for each in faults] == ["address", "utility.address"]
 
 
-def test_a_long_address_becomes_a_town_and_two_lines():
-    address = ("c/o Bär", "Top 4", "Gartenweg 2", "CH-8001 Zürich")
-    assert postal_address(replace(ANN, address=address)) == (
-        "8001",
-        "Zuerich",
-        ("c/o Baer, Top 4", "Gartenweg 2"),
-    )
+@pytest.mark.parametrize(
+    ("lines", "parts"),
+    [
+        (["Am Hof 2a/3"], ("Am Hof", "2a/3", ())),
+        (["10 High Street"], ("10 High Street", "", ())),
+        (["c/o Bär", "Top 4", "Gartenweg 2"], ("", "", ("c/o Baer, Top 4", "Gartenweg 2"))),
+    ],
+)
+def test_an_address_is_structured_unless_it_has_several_lines_before_the_town(lines, parts):
+    assert postal_address(replace(ANN, address=(*lines, "CH-8001 Zürich"))) == ("8001", "Zuerich", *parts)
 
 
 def test_two_homes_share_a_reference_only_under_one_mandate():

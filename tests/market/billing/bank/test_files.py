@@ -160,7 +160,7 @@ async def test_after_a_crash_at_any_step_each_payment_stands_in_one_file(
         whole(*words, **more)
 
     monkeypatch.setattr(files, "replace", crashing)
-    for last in count():
+    for last in count():  # noqa: B007 - `crashing` reads it
         clerk, steps, crashes = Clerk(*town_and_records).begin(sample), count(), 0
         for changes in ({"ann": {"iban": TURKISH}}, {}):
             clerk.change(**changes)

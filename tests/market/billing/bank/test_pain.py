@@ -1,4 +1,4 @@
-"""The rules in which the EPC's and the German banks' schemas are stricter than ISO's."""
+"""The rules in which the EPC's, the German and the Austrian banks' schemas are stricter than ISO's."""
 
 import re
 import xml.etree.ElementTree as ET
@@ -47,6 +47,7 @@ def test_no_element_is_empty_and_all_text_is_latin_and_short(debits, payouts):
         assert all(text.strip() and re.fullmatch(LATIN, text) for text in leaves)
         assert max(map(len, texts(root, "Nm"))) in (69, 70)
         assert texts(root, "InitgPty/Nm") == ["Strom + Gas 'Sued'"]
+        assert re.fullmatch(r"2026-03-04T[\d:]{8}Z", *texts(root, "CreDtTm"))
 
 
 def test_counts_and_sums_are_stated_for_the_file_and_for_each_day(debits, payouts):
@@ -71,10 +72,14 @@ def test_debits_have_a_compact_creditor_id_and_tell_of_a_mandates_new_account(de
     assert (texts(debits, "AmdmntInd"), texts(debits, "OrgnlDbtrAcct/Id/Othr/Id")) == (["true"], ["SMNDA"])
 
 
-def test_only_payments_outside_the_eea_have_addresses_and_these_are_hybrid(debits, payouts):
-    home, utility = (["1010", "Smalltown", "AT", street] for street in ("Garden Road 2", "Main Street 1"))
-    assert (texts(debits, "Dbtr/PstlAdr/*"), texts(debits, "TwnNm")) == (home, ["Smalltown"])
-    assert (texts(payouts, "Dbtr/PstlAdr/*"), texts(payouts, "Cdtr/PstlAdr/*")) == (utility, home)
+def test_only_payments_outside_the_eea_have_addresses(sample, debits, payouts):
+    home = ["Garden Road", "2", "1010", "Smalltown", "AT"]
+    assert texts(debits, "PstlAdr/*") == texts(payouts, "PstlAdr/*") == home
+    swiss = replace(BOB, address=("c/o Ann", "Weg 1", "8001 Bern"), country="CH", **SWISS)
+    payment = Instruction(sample, swiss, -1, "invoice-1", DUE)
+    german = ET.fromstring(checked_file(replace(UTILITY, iban=BOB.iban), [payment], today=TODAY))
+    assert texts(german, "Dbtr/PstlAdr/*") == ["Main Street", "1", "1010", "Smalltown", "DE"]
+    assert texts(german, "Cdtr/PstlAdr/*") == ["8001", "Bern", "CH", "c/o Ann", "Weg 1"]
 
 
 @pytest.mark.parametrize(
