@@ -55,6 +55,7 @@ nav:
       - how-to/utility/invoices.md
       - how-to/utility/invoice-contents.md
       - how-to/utility/bank-files.md
+      - how-to/utility/bank.md
       - how-to/utility/portal.md
       - how-to/utility/console.md
       - how-to/utility/monitoring.md

@@ -34,7 +34,7 @@ class Plan:
 def plan_statements(books: Books, statements: Sequence[Statement], today: date) -> Plan:
     """Return what statements add, and leave the books as they would be then."""
     before, repeats, batches = books.journal, Repeats(books.journal), _batches(books)
-    new, twins, unsure, lumps, known = list[Movement](), dict[str, str](), set[str](), set[str](), 0
+    new, twins, lumps, known = dict[Movement, list[Movement]](), dict[str, str](), set[str](), 0
     for movement in (each for statement in statements for each in identified(statement, batches)):
         if repeats.is_known(movement):
             known += 1
@@ -44,10 +44,13 @@ def plan_statements(books: Books, statements: Sequence[Statement], today: date) 
             if (lump := repeats.take_lump(movement)) is not None:
                 twins[movement.movement_id] = lump.movement_id
                 lumps.add(lump.movement_id)
-            if repeats.may_be_known(movement):
-                unsure.add(movement.movement_id)
+            new[movement] = repeats.lookalikes(movement)
             repeats.add(movement)
-            new.append(movement)
+    unsure = {
+        movement.movement_id
+        for movement, lookalikes in new.items()
+        if not repeats.has_twin(movement) and not all(map(repeats.has_twin, lookalikes))
+    }
     summaries = dict.fromkeys(each.summary for each in statements if each.summary not in before.statements)
     step = Step(
         booked_on=today,

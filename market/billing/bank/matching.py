@@ -39,6 +39,7 @@ class Matcher:
 
     def __init__(self, books: Books) -> None:
         self._books = books
+        self._batches = {each.batch_id for each in books.orders.values()} - {""}
         self._by_iban: dict[str, list[int]] = defaultdict(list)
         for number, head in books.heads.items():
             if head.customer.iban:
@@ -53,8 +54,7 @@ class Matcher:
         numbers = numbers_in(f"{movement.text} ; {movement.end_to_end_id}")
         named = [self._books.claims[each] for each in numbers if each in self._books.claims]
         if not named:
-            is_ours = any(movement.batch_id == each.batch_id for each in self._books.orders.values())
-            doubt = Doubt.OTHER_AMOUNT if is_ours else Doubt.NO_DETAILS
+            doubt = Doubt.OTHER_AMOUNT if movement.batch_id in self._batches else Doubt.NO_DETAILS
             return self._in_doubt(movement, doubt if movement.is_lump else Doubt.NO_INVOICE)
         if len(named) == len(numbers) and self._is_sure(movement, named):
             return share_out(movement, named)

@@ -97,12 +97,13 @@ class Repeats:
                 self._detailed.add(entry)
         return lump
 
-    def may_be_known(self, movement: Movement) -> bool:
-        """Tell whether the other kind of document has a payment that nothing tells apart from this one."""
-        return any(
-            not _differ(movement.iban, each.iban) and not _differ(movement.end_to_end_id, each.end_to_end_id)
-            for each in self._alike(movement)
-        )
+    def lookalikes(self, movement: Movement) -> list[Movement]:
+        """Return the other kind's movements that a new one may repeat, though nothing proves it."""
+        return [each for each in self._alike(movement) if _may_be_same(movement, each)]
+
+    def has_twin(self, movement: Movement) -> bool:
+        """Tell whether both kinds of document have shown a known movement."""
+        return movement.movement_id in self._paired
 
     def _alike(self, movement: Movement) -> list[Movement]:
         """Return the other kind's movements of this amount that have no twin yet, the likeliest first."""
@@ -127,9 +128,18 @@ class Repeats:
 
 def _are_same(one: Movement, other: Movement) -> bool:
     if _content(one) == _content(other):
-        return one.day == other.day or one.entry_ref == other.entry_ref != "" or bool(one.end_to_end_id)
+        is_same_order = bool(one.end_to_end_id) and one.is_transfer == other.is_transfer
+        return one.day == other.day or one.entry_ref == other.entry_ref != "" or is_same_order
     is_same_entry = one.entry_ref == other.entry_ref != "" and one.cents == one.entry_cents
     return is_same_entry and not one.is_lump and not other.is_lump
+
+
+def _may_be_same(one: Movement, other: Movement) -> bool:
+    if one.day == other.day:
+        return not _differ(one.iban, other.iban) and not _differ(one.end_to_end_id, other.end_to_end_id)
+    # An instant payment may be notified on Saturday, and stand in Monday's statement.
+    is_notified_first = (one.day < other.day) == (one.source is Source.NOTIFICATION)
+    return is_notified_first and _content(one) == _content(other) and one.is_transfer == other.is_transfer
 
 
 def _differ(one: str, other: str) -> bool:

@@ -68,6 +68,15 @@ async def test_a_payment_that_the_two_kinds_word_differently_is_not_counted_agai
     assert (line.doubt, line.suggested, office.item(4).paid_cents) == ("maybe-twice", (4,), 1_300)
 
 
+async def test_a_payment_notified_on_saturday_is_doubted_in_mondays_statement_unless_that_has_both(office):
+    def paid(cents, day):
+        return transfer(cents, "Invoice 4", day=f"2026-03-{day}", **TOM)
+
+    await office.book(paid(100, 21), paid(200, 21), kind=54)
+    outcome = await office.book(paid(100, 23), paid(200, 23), paid(200, 21))
+    assert [(each.cents, each.doubt) for each in outcome.lines] == [(100, "maybe-twice"), (200, None)]
+
+
 async def test_a_return_takes_back_what_was_counted_from_the_homes_credit(office):
     await office.book(collected())
     office.bill("ann", 500)
