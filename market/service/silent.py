@@ -20,7 +20,7 @@ class SilentMeter(msgspec.Struct, frozen=True, kw_only=True):
     Fields
     ------
     meters : those that it has on these days
-    missing, estimated : days that wait for readings, and days with the market's estimate
+    missing, estimated : days that wait for readings, and days with an estimate, whoever has made it
     next_estimate : the morning on which the first missing day is estimated; None if none will be
     """
 
@@ -37,13 +37,14 @@ def silent_meters(town: Town, records: Records, today: date) -> list[SilentMeter
     found: dict[str, tuple[list[date], list[date]]] = {}
     for day in _open_days(town, today):
         start_s = settings.slots_of(day).start
-        # Only a day that still waits can lack the readings of a home with a statement.
-        billed = records.billed_homes(start_s) if estimated_on(settings, day) <= today else set()
-        doubted = [each for name, each in homes.items() if name not in billed and each.takes_part(day)]
-        for each in readings_of(town, records, day, homes=doubted).missing:
+        told = records.statements(start_s, start_s + 1) if estimated_on(settings, day) <= today else []
+        read = {each.home for each in told if not each.estimated}  # a day that still waits may lose readings
+        doubted = [each for name, each in homes.items() if name not in read and each.takes_part(day)]
+        known, lacking = readings_of(town, records, day, homes=doubted)
+        for each in lacking:
             found.setdefault(each.home, ([], []))[0].append(day)
-    for home, days in estimated_days(town, records, today).items():
-        found.setdefault(home, ([], []))[1].extend(days)
+        for name in (name for name, reading in known.items() if reading.is_estimated):
+            found.setdefault(name, ([], []))[1].append(day)
     silent = []
     for home, (missing, estimated) in sorted(found.items(), key=lambda both: (min(chain(*both[1])), both[0])):
         days = sorted([*missing, *estimated])

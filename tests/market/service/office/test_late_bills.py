@@ -4,6 +4,7 @@ from datetime import date, datetime, timedelta
 from fractions import Fraction
 
 import pytest
+from msgspec.structs import replace
 
 from chaincode.accounts.records import Account, Party
 from chaincode.auction.messages import PlaceOrder
@@ -15,7 +16,8 @@ from market.billing.statement import audit
 from market.service.office.moves import MeterChange, Move, change_meter, move
 from market.service.opening import gather
 from network.client import Refused
-from tests.market.service.by_hand import Hour
+from tests.market.service.by_hand import Hour, invoice_cents
+from tests.market.service.test_invoices import CUSTOMERS, invoices_of
 from tests.market.service.town import FIRST, ZONE, bill_of, make_town, morning_after, opened, start_s
 
 DAYS = [FIRST + timedelta(days=number) for number in range(9)]
@@ -56,18 +58,18 @@ def report(market, home, **told):
     move(market.town, market.records, Move(home=home, **told), today=market.day(int(market.clock.seconds())))
 
 
-def by_hand_nano(energy_wh):
-    """Return what a day costs each home that has these hours."""
-    hours = [
+def hours_of(energy_wh):
+    """Return a day on which homes have these hours."""
+    return [
         Hour(
-            Fraction(35 if 16 <= hour < 21 else 20),
-            Fraction(6),
-            Fraction(0),
-            None,
-            [Fraction(wh, 1_000) for wh in row],
+            Fraction(35 if 16 <= hour < 21 else 20), Fraction(6), 0, None, [Fraction(wh, 1_000) for wh in row]
         )
-        for hour, row in enumerate(zip(*energy_wh.values(), strict=True))
+        for hour, row in enumerate(zip(*energy_wh, strict=True))
     ]
+
+
+def by_hand_nano(energy_wh):
+    hours = hours_of(energy_wh.values())
     return {
         home: float(sum(hour.cost(at) for hour in hours) * NANO_PER_CENT) for at, home in enumerate(energy_wh)
     }
@@ -130,6 +132,26 @@ async def test_bills_follow_a_late_move_and_its_corrections(tmp_path):
         await check(market, DAYS[8], ann="AT1", cleo=None, sun="AT3")
         await market.agent("ann").submit("auction:place_order", order(Side.BUY, DAYS[8] + timedelta(days=2)))
         assert market.records.due_days().keys() <= {start_s(DAYS[8] + timedelta(days=1))}
+
+
+@pytest.mark.long
+async def test_a_move_that_is_reported_after_the_invoices_corrects_them(tmp_path):
+    town = make_town(tmp_path / "town", [replace(each, until=DAYS[1]) for each in HOMES])
+    (town.path / "customers.yaml").write_text(
+        f"{CUSTOMERS}  sun: {{name: Sam Sun}}\n  cleo: {{name: Cleo Berg}}\n"
+    )
+    first, second = (hours_of([counted_wh(each.meter, day) for each in HOMES]) for day in DAYS[:2])
+    async with opened(town) as market:
+        await live(market, DAYS[:2])
+        _, before = await invoices_of(market, date(2024, 7, 5))
+        report(market, "ann", last_day=DAYS[0], next_home="cleo")
+        report(market, "cleo", last_day=DAYS[1])
+        await morning_after(market, date(2024, 7, 5))
+        _, issued = await invoices_of(market, date(2024, 8, 5))
+    assert {each.home: (each.invoice.total_cents, each.corrects) for each in issued[len(before) :]} == {
+        "ann": (invoice_cents(first, 0, fixed_cents=0, vat_percent=20), before[0].number),
+        "cleo": (invoice_cents(second, 0, fixed_cents=0, vat_percent=20), None),
+    }
 
 
 def order(side, day):
