@@ -153,7 +153,7 @@ def _opened(closed: Sequence[date], today: date) -> Check:
         return DAYS.ok("the market is open tomorrow, and has missed no day")
     if closed[-1] > today:
         return DAYS.failing(f"the market is not open on {some_of(closed)}")
-    remedy = f"Import their readings: invoices bill them by the tariff. This warning ends {OPEN_DAYS} days after the last."
+    remedy = f"Invoices bill their readings by the tariff. This warning ends {OPEN_DAYS} days after the last."
     return DAYS.warning(f"the market was closed on {some_of(closed)}", remedy=remedy)
 
 

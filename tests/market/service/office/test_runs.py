@@ -1,11 +1,9 @@
-"""Runs of invoices on a town: every day is billed once, held invoices follow, and a preview changes nothing.
-
-Each home draws half a kWh in each hour, which costs 2.775 EUR a day, and 3.33 EUR with VAT.
-"""
+"""Runs of invoices on a town: every day is billed once, held invoices follow, and a preview changes nothing."""
 
 import asyncio
 import io
 import json
+import re
 import zipfile
 from contextlib import AsyncExitStack, closing
 from datetime import date
@@ -47,8 +45,12 @@ from tests.market.service.town import morning_after, opened, start_s, write_read
 
 pytestmark = pytest.mark.long
 
-DAY_CENTS = 333
 JULY_5 = date(2024, 7, 5)
+
+
+def gross(days):
+    """Return the cents of half a kWh in each hour: 277.5 a day and a fifth of that, each rounded half up."""
+    return int(277.5 * days + 0.5) + int(55.5 * days + 0.5)
 
 
 def with_setting(town, before, after):
@@ -100,7 +102,7 @@ async def test_days_of_a_stop_are_billed_by_a_run_that_was_previewed_refused_and
         await market.clock.wait_until(start_s(date(2024, 7, 2)))
         town, office = market.town, office_of(market)
         preview = await preview_run(office)
-        assert [(each.asked_cents, each.tariff_days) for each in preview.invoices] == [(5 * DAY_CENTS, 3)] * 2
+        assert [(each.asked_cents, each.tariff_days) for each in preview.invoices] == [(gross(5), 3)] * 2
         assert not folder_of(town).exists()
         with writing(folder_of(town)), pytest.raises(InvoicesBusy):
             await write_run(office)
@@ -131,7 +133,7 @@ async def test_days_that_an_earlier_release_left_to_the_clerk_are_not_charged_ag
     ) as market:
         await stop_over(market, 8, 9, 10, 11, 12)
         _, issued = await invoices_of(market, JULY_5)
-        assert [each.invoice.total_cents for each in issued] == [2 * DAY_CENTS] * 2
+        assert [each.invoice.total_cents for each in issued] == [gross(2)] * 2
         for each in issued:
             (folder_of(town) / f"issued/{each.number}.json").write_bytes(encode(replace(each, format=2)))
         upgraded = with_setting(town, "bill_closed_days_from = 2024-07-01", "")
@@ -141,7 +143,7 @@ async def test_days_that_an_earlier_release_left_to_the_clerk_are_not_charged_ag
             Office(upgraded, market.records, market.utility, market.member("bank"), start_s(date(2024, 7, 7)))
         )
     assert [(each.home, each.asked_cents, each.tariff_days) for each in run.invoices] == [
-        ("ann", DAY_CENTS, 0)
+        ("ann", gross(3) - gross(2), 0)
     ]
     assert run.notes == ["2024-06-09 to 2024-06-11: left out: an earlier release had them billed by hand"]
 
@@ -154,7 +156,7 @@ async def test_invoices_of_two_months_are_held_and_each_is_written_on_the_mornin
         await morning_after(market, june(31))
         await monthly_duty(market, JULY_5)
         note, _ = await monthly_duty(market, date(2024, 8, 5))
-        assert [each.split(":")[0] for each in note.split("; ")[:3]] == [
+        assert re.findall(r"2024-0., \w+", note) == [
             "2024-06, bob",
             "2024-07, ann",
             "2024-07, bob",
@@ -172,7 +174,7 @@ async def test_invoices_of_two_months_are_held_and_each_is_written_on_the_mornin
             "2024-06",
             "bob",
             [june(30)],
-            DAY_CENTS,
+            gross(1),
         )
         assert market.records.last_of(Duty.INVOICES).outcome == "done"
         assert last_run(town).open_months == []
@@ -186,18 +188,18 @@ async def test_a_small_correction_waits_and_a_late_move_is_paid_back_on_the_next
         await monthly_duty(market, JULY_5)
         write_readings(town.inbox / "better.csv", june(30), meters=["AT1"], kwh="0.55")
         assert await morning(market, JULY_5) == []
-        assert [(each.home, each.cents) for each in last_run(town).small] == [("ann", 33)]
+        assert [(each.home, each.cents) for each in last_run(town).small] == [("ann", gross(1.1) - gross(1))]
         market.records.change_household("bob", since=june(31))
         market.records.make_due(start_s(june(30)))
         assert [each.home for each in (await preview_run(office_of(market))).held] == ["bob"]
         [back] = await morning(market, date(2024, 7, 6))
-        assert (back.home, back.days, back.asked_cents) == ("bob", (), -DAY_CENTS)
+        assert (back.home, back.days, back.asked_cents) == ("bob", (), -gross(1))
         _, issued = await monthly_duty(market, date(2024, 8, 5))
     assert {
         home: sum(each.asked_cents for each in issued if each.home == home) for home in ("ann", "bob")
     } == {
-        "ann": 2 * DAY_CENTS + 33,
-        "bob": DAY_CENTS,
+        "ann": gross(1.1) + gross(1),
+        "bob": gross(1),
     }
     assert [len(each.differences) for each in issued if each.home == "ann"] == [0, 1]
 
@@ -256,10 +258,10 @@ def clerks_steps(portal):
     told = command()
     assert told.exit_code == 1
     assert f"2024-06, bob: held back: 2024-06-10: {NO_READINGS}" in told.stdout
-    assert "1 invoices: 16.65 to collect, 0.00 to pay out; nothing is written without --write" in told.stdout
+    assert "1 invoices: 16.66 to collect, 0.00 to pay out; nothing is written without --write" in told.stdout
     assert clerk.post("/office/invoices", data={"write": "yes"}).status_code == 409
     page = clerk.post("/office/invoices", follow_redirects=True).text
-    assert all(each in page for each in ("16.65", "Readings are missing", "days without sharing: 3"))
+    assert all(each in page for each in ("16.66", "Readings are missing", "days without sharing: 3"))
     assert not stored(town)
     page = clerk.post("/office/invoices", data={"write": "yes"}, follow_redirects=True).text
     assert all(each in page for each in ("Last run", "debits-1-1.xml", "Ann &lt;b&gt;Miller"))
