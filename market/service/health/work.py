@@ -48,7 +48,7 @@ READINGS: Final = Concern(
 BILLS: Final = Concern(
     Part.MARKET,
     "bills",
-    "The homes without a bill: their invoice is held back. After 60 days the ledger takes the bill no more.",
+    "The homes without a bill: their invoice is held back. After 60 days it bills the tariff, without sharing.",
     "Deliver missing readings, and see the journal for refusals. Open days are billed again each morning.",
 )
 INVOICES: Final = Concern(

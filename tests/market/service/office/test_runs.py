@@ -1,4 +1,4 @@
-"""Runs of invoices on a town: every day is billed once, held invoices follow, and a preview changes nothing."""
+"""Runs of invoices on a town: each day is billed once, held invoices follow, a preview changes nothing."""
 
 import asyncio
 import io
