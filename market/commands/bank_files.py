@@ -136,8 +136,8 @@ def bookkeeping(
     if as_json:
         _print_json(export)
     else:
-        rows = [(each.check, each.item, money(each.cents)) for each in export.sums]
-        show_table(("check", "item", "amount"), rows)
+        rows = [(it.check, it.item, it.vat_percent or "", money(it.cents)) for it in export.sums]
+        show_table(("check", "item", "VAT, %", "amount"), rows)
         for file in written:
             typer.echo(file)
     for problem in export.problems:
@@ -171,8 +171,8 @@ def _show_state(state: "BankFilesState") -> None:
 
 def _show_renewed(renewed: "Renewed") -> None:
     _show_payments(renewed.payments)
-    if renewed.paid:
-        typer.echo(f"left out, because they are paid: invoices {', '.join(map(str, renewed.paid))}")
+    if renewed.left_out:
+        typer.echo(f"left out, as paid or in a later file: invoices {', '.join(map(str, renewed.left_out))}")
     _show_waiting(renewed.waiting)
     if not renewed.is_written:
         typer.echo(f"nothing is written; if the bank does not have {renewed.name}, add --not-handed-in")

@@ -58,12 +58,12 @@ class BankFile(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Renewal(NamedTuple):
-    """A file with new dates: its payments, those that must wait, and invoices that were paid meanwhile."""
+    """A file with new dates: its payments, those that must wait, and invoices paid or ordered again since."""
 
     name: str
     ready: list[Instruction]
     waiting: list[Waiting]
-    paid: list[int]
+    left_out: list[int]
     content: bytes
 
 
@@ -105,11 +105,11 @@ def plan_renewal(folder: Path, name: str, *, today: date, customers: Customers) 
     checker, renewal = Checker(folder, customers, today), Renewal(name, [], [], [], b"")
     checker.earlier = last_collections(each for each in checker.orders if each.file != name)
     for invoice in read_invoices(folder, orders):
-        order, unpaid_cents = orders[invoice.number], books.claims[invoice.number].unpaid_cents
-        if unpaid_cents * order.cents <= 0:
-            renewal.paid.append(invoice.number)
+        order, claim = orders[invoice.number], books.claims[invoice.number]
+        if claim.unpaid_cents * order.cents <= 0 or order != claim.orders[-1]:
+            renewal.left_out.append(invoice.number)
             continue
-        it = checker.instruction(invoice, min(order.cents, unpaid_cents, key=abs), order.end_to_end_id)
+        it = checker.instruction(invoice, min(order.cents, claim.unpaid_cents, key=abs), order.end_to_end_id)
         if not name.startswith(("debits", "payouts")) and it.cents > 0:  # its invoice announces nothing
             it = it._replace(day=rules.after_notice(customers.utility, today))
         if faults := checker.faults(it):

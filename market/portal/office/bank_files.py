@@ -1,11 +1,12 @@
 """Bank files: download them, see which payments wait and why, and renew a file that the bank never got."""
 
 import re
-from datetime import date
+from datetime import date, timedelta
 
 from flask import Blueprint, Response, redirect, render_template, request, url_for
 from flask.typing import ResponseReturnValue
 
+from market.billing.bank.bookkeeping import Export
 from market.billing.bank.orders import FILE
 from market.billing.numbering import BANK
 from market.portal import answers
@@ -74,16 +75,25 @@ def renew(name: str) -> ResponseReturnValue:
 
 
 @bp.get("/office/bookkeeping")
-def bookkeeping() -> ResponseReturnValue:
-    """Show the control sums of a `month`, or return one `table` of its export as CSV."""
-    portal, month = the_portal(), request.args.get("month", "").strip()
+@bp.get("/office/bookkeeping.json", endpoint="bookkeeping_as_json")
+def bookkeeping() -> Answer[Export]:
+    """Show the export of a `month` for bookkeeping, such as 2026-05; without one, of the month before."""
+    return answers.show("bookkeeping.html", _export())
+
+
+@bp.get("/office/bookkeeping/<any(invoices, bank, sums):table>.csv")
+def bookkeeping_as_csv(table: str) -> Response:
+    """Return one table of a `month`'s export."""
+    export = _export()
+    content = tables_of(export, semicolons=language() == "de")[table]
+    return download(content, f"{export.month}-{table}.csv", "text/csv")
+
+
+def _export() -> Export:
+    month = request.args.get("month", f"{_today().replace(day=1) - timedelta(days=1):%Y-%m}").strip()
     if not re.fullmatch(r"[12]\d{3}-(0[1-9]|1[0-2])", month, re.ASCII):
         raise Problem(gettext("Write the month as 2026-05."))
-    export = export_month(portal.town, portal.ledger(), date.fromisoformat(f"{month}-01"))
-    tables = tables_of(export, semicolons=language() == "de")
-    if (table := request.args.get("table", "")) in tables:
-        return download(tables[table], f"{month}-{table}.csv", "text/csv")
-    return render_template("bookkeeping.html", export=export)
+    return export_month(the_portal().town, the_portal().ledger(), date.fromisoformat(f"{month}-01"))
 
 
 def _today() -> date:

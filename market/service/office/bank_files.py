@@ -59,13 +59,13 @@ class BankFilesState(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Renewed(msgspec.Struct, frozen=True, kw_only=True):
-    """A file with new dates; it leaves out the invoices that were `paid` meanwhile."""
+    """A file with new dates; invoices that are paid, or in a later file, are `left_out`."""
 
     name: str
     is_written: bool
     payments: list[Payment]
     waiting: list[WaitingPayment]
-    paid: list[int]
+    left_out: list[int]
 
 
 def state_of(town: Town, records: Records, today: date) -> BankFilesState:
@@ -119,7 +119,7 @@ async def renew(
         is_written=write,
         payments=_payments(renewal.ready),
         waiting=_waiting(renewal.waiting),
-        paid=renewal.paid,
+        left_out=renewal.left_out,
     )
 
 

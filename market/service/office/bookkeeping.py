@@ -15,7 +15,6 @@ from market.billing.bank.waiting import waiting_numbers
 from market.billing.collection import find_payments
 from market.billing.documents import read_issued
 from market.billing.issued import IssuedInvoice
-from market.billing.key import BillingError
 from market.billing.numbering import issued_numbers, last_banked, writing
 from market.endpoint import Endpoint, LedgerClient
 from market.service.office.bank_files import PATIENCE_S, as_bank
@@ -29,11 +28,11 @@ def export_month(town: Town, endpoint: Endpoint, first: date) -> Export:
 
     Raises
     ------
-    BillingError : there is no invoice yet, a file is damaged, or a writer of the invoices is at work
+    BillingError : a file is damaged, or a writer of the invoices is at work
     """
     folder = town.path / "invoices"
     if not issued_numbers(folder):
-        raise BillingError("there is nothing to export yet; write invoices first")
+        return make_export(first, [], Books(folder), None)
     with writing(folder, patience_s=PATIENCE_S):  # so that all figures are of one moment
         issued, books = read_issued(folder), Books(folder)
         try:
@@ -62,8 +61,8 @@ async def ask_ledger(
         if each.reference in taken_nano or (each.number <= banked and each.number not in waiting)
     ]
     problems = [
-        f"ledger: has counted another amount for invoice {each.claims[0].head.number} than is paid; see "
-        "`wattloom market arrears`"
+        f"ledger: has counted another amount for invoice {each.claims[0].head.number} than is paid; the "
+        "service brings them in step each morning"
         for each in debts
         if each.wanted_nano != each.tally.counted_nano
     ]

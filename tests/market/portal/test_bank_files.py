@@ -99,10 +99,11 @@ def test_page_and_command_export_the_same_month(town, sign_in, tmp_path):
     staff, export = sign_in("", Role.STAFF), "/office/bookkeeping?month=2024-07"
     found = ask("market bookkeeping --month 2024-07 --to", tmp_path / "books", town.path)
     assert ([each["number"] for each in found["invoices"]], found["problems"]) == ([1, 2], [])
+    assert staff.get("/office/bookkeeping.json?month=2024-07").json == found
     assert "agree to the cent" in staff.get(export).text
     for table in ("invoices", "bank", "sums"):
         assert (
-            staff.get(f"{export}&table={table}").data
+            staff.get(f"/office/bookkeeping/{table}.csv?month=2024-07").data
             == (tmp_path / f"books/2024-07-{table}.csv").read_bytes()
         )
     assert staff.get("/office/bookkeeping?month=2024-13").status_code == 400

@@ -190,6 +190,21 @@ async def test_after_a_restore_a_waiting_payment_needs_the_clerks_word(clerk):
     assert (await clerk.write(), clerk.ordered()) == (["debits-1-1-2.xml"], ALL)
 
 
+async def test_after_a_restore_a_statement_settles_what_the_lost_machine_has_ordered(clerk):
+    clerk.change(ann={"iban": TURKISH}, sun={"iban": TURKISH})
+    await clerk.write()
+    doubt_waiting(clerk.folder)
+    clerk.change()
+    booked = await clerk.book(
+        entry(2_600, detail(ref="invoice-1")), entry(-1_700, detail(ref="invoice-3"), family="ICDT")
+    )
+    for line in booked.lines:
+        if line.doubt:
+            await clerk.desk().assign(line.movement_id, [1 if line.cents > 0 else 3], book=True)
+    assert (await clerk.write(), clerk.waiting()) == ([], {})
+    assert (clerk.balance("ann"), clerk.balance("sun")) == (0, 0)
+
+
 async def test_a_file_that_was_never_handed_in_gets_new_dates_under_the_same_identifiers(clerk):
     await clerk.write()
     before = read_orders(clerk.folder)
@@ -207,13 +222,22 @@ async def test_a_renewed_file_leaves_out_what_is_paid_or_faulty(clerk):
     await clerk.write()
     await clerk.desk().settle([5], "cash", book=True)
     clerk.change(ann={"iban": TURKISH}, sun={"iban": TURKISH})
-    assert (await clerk.renew()).paid == [5]
+    assert (await clerk.renew()).left_out == [5]
     assert (await clerk.renew("payouts-1-5.xml")).payments == []
     assert (clerk.ordered(), clerk.waiting()) == ({2: 1_300}, {1: ["iban"], 3: ["iban"]})
     assert "community.ann" not in await clerk.bill_received()
     clerk.change()
     await clerk.write(LATE)
     assert (clerk.ordered(), clerk.balance("sun")) == ({1: 2_600, 2: 1_300, 3: -1_700}, 0)
+
+
+async def test_a_renewed_file_leaves_out_what_has_been_collected_again(clerk):
+    await clerk.write()
+    await clerk.desk(date(2026, 3, 30)).order([1], is_debit=True, anyway=True, write=True)
+    assert (await clerk.renew()).left_out == [1]
+    assert (clerk.ordered(), clerk.order("invoice-1-2").file) == (ALL, "again-1.xml")
+    await clerk.renew("again-1.xml")
+    assert (clerk.ordered(), clerk.order("invoice-1-2").day) == (ALL, date(2026, 4, 7))
 
 
 @pytest.mark.parametrize("sign", ["details", "return", "lump", "bill received"])
