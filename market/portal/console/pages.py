@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from flask import Blueprint, current_app, jsonify, render_template, request
+from flask import Blueprint, jsonify, render_template, request
 from flask.typing import ResponseReturnValue
 
 from market.portal.console import explorer, grid, members, network, overview, proposals, words
@@ -25,7 +25,7 @@ for word in words.WORDS:
 @bp.app_template_global()
 def console_navigation() -> list[tuple[str, str]]:
     """Return endpoint and name of the pages that each page of the console leads to."""
-    pages = [
+    return [
         ("console.overview.show", gettext("Overview")),
         ("console.network.show", gettext("Network")),
         ("console.explorer.show", gettext("Explorer")),
@@ -38,7 +38,6 @@ def console_navigation() -> list[tuple[str, str]]:
         ("office.bank.show", gettext("Bank")),
         ("account.show", gettext("Account")),
     ]
-    return [each for each in pages if each[0] in current_app.view_functions]
 
 
 @bp.errorhandler(ClientError)

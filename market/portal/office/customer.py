@@ -3,7 +3,7 @@
 from datetime import date
 
 import msgspec
-from flask import Blueprint, abort, current_app, redirect, render_template, request, url_for
+from flask import Blueprint, abort, redirect, render_template, request, url_for
 from flask.typing import ResponseReturnValue
 
 from market.agents.household import FormerMeter, Household
@@ -55,7 +55,7 @@ class CustomerPage(msgspec.Struct, frozen=True, kw_only=True):
 def customer(name: str) -> Answer[CustomerPage]:
     """Show a home's customer; the home sees this as a visit."""
     figures = _figures(_opened(name))
-    return show("customer.html", figures, cells=_form_of(figures.customer), pages=current_app.view_functions)
+    return show("customer.html", figures, cells=_form_of(figures.customer))
 
 
 @bp.post("/office/homes/<name>")
