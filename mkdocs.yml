@@ -37,6 +37,7 @@ nav:
   - install.md
   - Tutorials:
       - tutorials/running-market.md
+      - tutorials/clerks-month.md
       - tutorials/agent-at-home.md
       - tutorials/market-day.md
       - tutorials/auction.md

@@ -88,7 +88,7 @@ def advance(
     typer.echo(f"it is {day:%A, %d %B %Y}, 09:00")
     with closing(found.town.records()) as records:
         for duty, name in ((Duty.BILL, "last bills"), (Duty.INVOICES, "last invoices")):
-            if (entry := records.last_of(duty)) is not None:
+            if (entry := records.last_of(duty)) is not None and not entry.note.startswith("no invoices"):
                 typer.echo(f"{name}: {entry.note}")
     for sentence in told:
         typer.echo(sentence)

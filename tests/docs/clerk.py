@@ -1,0 +1,109 @@
+"""Follows a tutorial whose steps are in a browser, as its reader would: by the page's own words.
+
+A step is an item of a numbered list. In it a verb says what to do with each bold word, and the browser must
+then show each text in italics.
+"""
+
+import re
+import shlex
+import subprocess
+import sys
+import time
+from contextlib import chdir
+from pathlib import Path
+
+from playwright.sync_api import expect
+from typer.testing import CliRunner
+
+from wattloom.cli import app
+from wattloom.ports import free_ports
+
+PATIENCE_MS = 600_000
+
+PART = re.compile(
+    r"^```(?P<language>\w+)\n(?P<block>.*?)^```$|^\d+\. (?P<step>[^\n]+)", re.MULTILINE | re.DOTALL
+)
+WORD = re.compile(
+    r"\*\*(?P<bold>.+?)\*\*|\*(?P<shown>.+?)\*|`(?P<typed>.+?)`"
+    r"|\b(?P<verb>go to|open|press|enter|choose|tick|download)\b",
+    re.IGNORECASE,
+)
+
+
+class Clerk:
+    """A reader with a folder, two terminals and a browser's tab."""
+
+    def __init__(self, tab, folder):
+        self.tab, self.folder, self.said = tab, folder, ""
+        self.log, self.server = folder / "practice.log", None
+        [self.port] = free_ports(1)
+        tab.set_default_timeout(PATIENCE_MS)
+
+    def follow(self, text):
+        for part in PART.finditer(text):
+            if part["step"]:
+                self.do(part["step"])
+            elif part["language"] == "sh":
+                self.said = "".join(self.run(shlex.split(line)) for line in part["block"].splitlines())
+            elif part["language"] == "output":
+                self.read(part["block"].splitlines())
+
+    def run(self, words):
+        assert words[0] == "wattloom"
+        if words[1:3] == ["market", "practice"]:
+            return self.start([*words[1:], "--address", f"127.0.0.1:{self.port}"])
+        with chdir(self.folder):  # a new process for each would load all libraries again
+            result = CliRunner().invoke(app, words[1:], catch_exceptions=False)
+        assert result.exit_code == 0, result.output + self.log.read_text("utf-8")
+        return result.output
+
+    def start(self, words):
+        with self.log.open("w") as log:
+            command = [Path(sys.executable).with_name("wattloom"), *words]
+            self.server = subprocess.Popen(command, cwd=self.folder, stdout=log, stderr=subprocess.STDOUT)
+        while "sign in as" not in (said := self.log.read_text("utf-8")):
+            assert self.server.poll() is None, said
+            time.sleep(0.1)
+        return said
+
+    def close(self):
+        if self.server is not None:
+            self.server.terminate()
+            self.server.wait()
+
+    def read(self, lines):
+        position = 0
+        for line in lines:
+            position = self.said.find(line, position)
+            assert position >= 0, f"{line!r} was not printed (in this order); instead:\n{self.said}"
+
+    def do(self, step):
+        verb, typed = "", ""
+        for word in WORD.finditer(step):
+            verb, typed = (word["verb"] or verb).lower(), word["typed"] or typed
+            if word["typed"] and verb == "go to":
+                self.tab.goto(typed.replace("8470", str(self.port)))
+            elif word["bold"]:
+                self.use(verb, word["bold"], typed)
+            elif word["shown"]:
+                self.see(word["shown"])
+
+    def use(self, verb, name, typed):
+        if verb in ("open", "press"):
+            self.tab.get_by_role("link" if verb == "open" else "button", name=name, exact=True).first.click()
+            self.tab.wait_for_load_state()
+        elif verb == "download":
+            with self.tab.expect_download() as coming:
+                self.tab.get_by_role("link", name=name, exact=True).first.click()
+            coming.value.save_as(self.folder / typed / coming.value.suggested_filename)
+        elif verb == "tick":
+            self.tab.get_by_label(name, exact=True).check()
+        elif verb == "choose":
+            self.tab.get_by_label(name, exact=True).set_input_files(self.folder / typed)
+        else:
+            assert verb == "enter", f"the page does not say what to do with {name!r}"
+            field = self.tab.get_by_label(name, exact=True)
+            field.fill(typed.replace(" ", "T") if field.get_attribute("type") == "datetime-local" else typed)
+
+    def see(self, text):
+        expect(self.tab.locator("main")).to_contain_text(text, use_inner_text=True, timeout=PATIENCE_MS)

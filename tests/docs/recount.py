@@ -1,0 +1,160 @@
+"""The clerk's month, counted again from the files that went in and came out. It imports nothing of Wattloom.
+
+The rules are those of the manual: sharing by use at the middle price, estimates by like days, and rounding.
+"""
+
+import csv
+import json
+import re
+from collections import Counter, defaultdict
+from datetime import datetime, timedelta
+from decimal import Decimal
+from math import floor
+from typing import NamedTuple
+from xml.etree import ElementTree
+
+import numpy as np
+import yaml
+
+
+def days(first, last):
+    return [first + timedelta(more) for more in range((last - first).days + 1)]
+
+
+def read_meters(files, home_of):
+    """Return import less export by day and home, (24,) Wh; `home_of` takes a meter ID and a day."""
+    found = defaultdict(lambda: defaultdict(lambda: np.zeros(24, dtype=int)))
+    for file in files:
+        for row in csv.DictReader(file.read_text("utf-8").splitlines()):
+            start = datetime.fromisoformat(row["interval_start"])
+            net_wh = int(1000 * (Decimal(row["import_kwh"]) - Decimal(row["export_kwh"])))
+            found[start.date()][home_of(row["meter_id"], start.date())][start.hour] = net_wh
+    return {day: dict(homes) for day, homes in found.items()}
+
+
+def with_estimates(measured, home):
+    """Give a home's silent days the mean of its last four measured workdays, or days of weekends."""
+    known = {}
+    for day, homes in measured.items():
+        alike = [
+            measured[each][home]
+            for each in sorted(measured)
+            if each < day and home in measured[each] and (each.weekday() < 5) == (day.weekday() < 5)
+        ]
+        known[day] = homes if home in homes else homes | {home: np.round(np.mean(alike[-4:], axis=0))}
+    return known
+
+
+class Prices(NamedTuple):
+    """In cents per Wh, but for the last two."""
+
+    utility: float
+    fee: float
+    feed_in: float
+    fixed_cents: float
+    vat: float
+
+    @classmethod
+    def read(cls, file):
+        tariff = yaml.safe_load(file.read_text("utf-8"))
+        utility, fee = (
+            sum(each["cents_per_kwh"] for each in tariff["charges"] if each["energy_from"] == source) / 1000
+            for source in ("utility", "neighbours")
+        )
+        [feed_in], [fixed] = tariff["feed_in"], tariff["fixed"]
+        return cls(
+            utility,
+            fee,
+            feed_in["cents_per_kwh"] / 1000,
+            100 * fixed["per_month"],
+            tariff["vat_percent"] / 100,
+        )
+
+
+def costs_of_day(prices, homes, *, is_shared):
+    """Return by home what it pays for energy and what it earns, in cents without VAT."""
+    net_wh = np.array(list(homes.values()))
+    drawn_wh, fed_wh = np.maximum(net_wh, 0), np.maximum(-net_wh, 0)
+    shared_wh = np.minimum(drawn_wh.sum(0), fed_wh.sum(0)) * is_shared
+    bought_wh, sold_wh = (wh * shared_wh / np.maximum(wh.sum(0), 1) for wh in (drawn_wh, fed_wh))
+    inside = (prices.utility - prices.fee + prices.feed_in) / 2
+    pays = (drawn_wh - bought_wh) * prices.utility + bought_wh * (inside + prices.fee)
+    earns = (fed_wh - sold_wh) * prices.feed_in + sold_wh * inside
+    return dict(zip(homes, zip(pays.sum(1), earns.sum(1), strict=True), strict=True))
+
+
+def ledger_cents(prices, readings, billed):
+    """Return by home what the ledger takes for some days."""
+    found = Counter()
+    for day in billed:
+        for home, (pays, earns) in costs_of_day(prices, readings[day], is_shared=True).items():
+            found[home] += pays - earns
+    return found
+
+
+def invoice_cents(prices, readings, month, closed):
+    """Return by home the total of a month's invoice; on closed days nobody shares."""
+    net, income = Counter(), Counter()
+    for day in month:
+        for home, (pays, earns) in costs_of_day(prices, readings[day], is_shared=day not in closed).items():
+            net[home] += pays + prices.fixed_cents / len(month)
+            income[home] -= earns
+    return {
+        home: sum(floor(part + 0.5) for part in (net[home], net[home] * prices.vat, income[home]))
+        for home in net
+    }
+
+
+class Invoice(NamedTuple):
+    home: str
+    total_cents: int
+    due_cents: int
+
+
+def read_invoices(folder):
+    """Return the invoices by number, in order."""
+    found = {}
+    for issued in (json.loads(file.read_bytes()) for file in folder.glob("*.json")):
+        total = sum(issued["invoice"][part] for part in ("net_cents", "vat_cents", "income_cents"))
+        found[issued["number"]] = Invoice(
+            issued["party_id"].split(".")[1], total, issued["payment"]["due_cents"]
+        )
+    return dict(sorted(found.items()))
+
+
+def _cents(text):
+    return int(100 * Decimal(text))
+
+
+def _invoice_in(text):
+    return int(re.search(r"invoice-(\d+)", text)[1])
+
+
+def read_orders(files):
+    """Return invoice, IBAN and cents of each debit (positive) and payout in SEPA files."""
+    return [
+        (
+            _invoice_in(each.findtext(".//{*}EndToEndId")),
+            each.findtext(".//{*}IBAN"),
+            sign * _cents(each.findtext(".//{*}InstdAmt")),
+        )
+        for file in files
+        for sign, name in ((1, "DrctDbtTxInf"), (-1, "CdtTrfTxInf"))
+        for each in ElementTree.parse(file).iterfind(f".//{{*}}{name}")
+    ]
+
+
+def _signed(element):
+    return _cents(element.findtext("{*}Amt")) * (1 if element.findtext("{*}CdtDbtInd") == "CRDT" else -1)
+
+
+def read_statements(files):
+    """Return invoice and cents of each movement, and by how much the balance has grown."""
+    documents = [ElementTree.parse(file) for file in sorted(files)]
+    moved = [
+        (_invoice_in(" ".join(each.itertext())), _signed(each))
+        for document in documents
+        for each in document.iterfind(".//{*}TxDtls")
+    ]
+    balances = [_signed(each) for document in documents for each in document.iterfind(".//{*}Bal")]
+    return moved, balances[-1] - balances[0]

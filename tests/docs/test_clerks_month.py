@@ -1,0 +1,96 @@
+"""The tutorial of a clerk's month in a real browser. Then ledger, invoices and bank must agree to the cent."""
+
+import asyncio
+import csv
+from collections import Counter
+from contextlib import closing
+from datetime import date
+
+import pytest
+
+from chaincode.accounts.records import Account, Party
+from market.service.ledger import endpoint_of
+from market.service.town import Town
+from tests.docs import recount
+from tests.docs.clerk import Clerk
+from tests.docs.pages import ROOT, Page
+from tests.market.portal.browsers import DESKTOP, running_chromium
+
+APRIL = recount.days(date(2026, 4, 1), date(2026, 4, 30))
+CLOSED = recount.days(date(2026, 4, 21), date(2026, 4, 24))
+MAY_PAID = recount.days(date(2026, 5, 1), date(2026, 5, 14))
+"""The tutorial ends on 18 May, and the ledger moves a day's money three days after its end."""
+
+MOVED_OUT, MOVED_IN, MOVED_ON = "home0003", "home0201", date(2026, 4, 4)
+SILENT, RETURNED = "home0006", "home0007"
+BY_TRANSFER = {"home0008", MOVED_IN}
+
+NANO_PER_CENT = 10**7
+
+
+@pytest.mark.long
+@pytest.mark.timeout(2_400)
+def test_after_a_clerks_month_ledger_invoices_and_bank_agree_to_the_cent(tmp_path):
+    with running_chromium() as browser, closing(Clerk(browser.new_page(**DESKTOP), tmp_path)) as clerk:
+        clerk.follow(Page(ROOT / "docs" / "tutorials" / "clerks-month.md").text)
+        check_books(tmp_path)
+    assert "error" not in clerk.log.read_text("utf-8")
+
+
+def check_books(folder):
+    town, desk = folder / "town", folder / "town-desk"
+    customers = list(csv.DictReader((desk / "customers.csv").read_text("utf-8").splitlines()))
+    homes = {each["meter"]: each["home"] for each in customers} | {"AT0020004": "home0004"}
+
+    def home_of(meter, day):
+        return MOVED_IN if homes[meter] == MOVED_OUT and day >= MOVED_ON else homes[meter]
+
+    prices, daily = recount.Prices.read(town / "tariff.yaml"), sorted(town.glob("readings/done/grid-*.csv"))
+    estimated = recount.with_estimates(recount.read_meters(daily, home_of), SILENT)
+    measured = recount.read_meters([*daily, desk / "late-readings.csv"], home_of)
+
+    # Invoices: one for each home by the estimate, and one correction; all other differences are small.
+    first, final = (recount.invoice_cents(prices, each, APRIL, CLOSED) for each in (estimated, measured))
+    invoices = recount.read_invoices(town / "invoices" / "issued")
+    assert list(invoices) == list(range(1, len(customers) + 3))
+    assert list(invoices.values()) == [
+        *((home, cents, cents) for home, cents in sorted(first.items())),
+        (SILENT, final[SILENT], final[SILENT] - first[SILENT]),
+    ]
+    owed = first | {SILENT: final[SILENT]}
+    assert 0 < max(abs(final[home] - owed[home]) for home in owed) < 100
+
+    # Bank files: each invoice once, at its customer's account; the returned debit twice.
+    ibans = {each["home"]: each["iban"] for each in customers}
+    once = [
+        (number, ibans[each.home], each.due_cents)
+        for number, each in invoices.items()
+        if each.home not in BY_TRANSFER and each.due_cents
+    ]
+    again = [each for each in once if each[1] == ibans[RETURNED]]
+    assert sorted(recount.read_orders(desk.glob("to-bank/*/*.xml"))) == sorted(once + again)
+
+    # Statements: each home has paid, or was paid, what it owes.
+    (moved, growth_cents), paid = recount.read_statements(desk.glob("statement-*.xml")), Counter()
+    for number, cents in moved:
+        paid[invoices[number].home] += cents
+    assert paid == Counter(owed)
+    assert growth_cents == sum(owed.values())
+
+    # Ledger: April's payments have evened its bills out; what is left is May, and the small differences.
+    april = [day for day in APRIL if day not in CLOSED]
+    billed = recount.ledger_cents(prices, measured, april + MAY_PAID)
+    repaid = recount.ledger_cents(prices, estimated, april)
+    repaid[SILENT] = recount.ledger_cents(prices, measured, april)[SILENT]
+    left = {home: repaid[home] - billed[home] for home in owed}
+    assert asyncio.run(balances_in_cents(Town(town), owed)) == pytest.approx(left, abs=0.001)
+    assert left[MOVED_OUT] == 0
+
+
+async def balances_in_cents(town, homes):
+    async with endpoint_of(town).client(town.member("auditor")) as client:
+        accounts = {
+            home: await client.evaluate("accounts:statement", Party(party_id=town.party(home)), Account)
+            for home in homes
+        }
+    return {home: each.balance_nano / NANO_PER_CENT for home, each in accounts.items()}
