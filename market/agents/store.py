@@ -197,7 +197,8 @@ def metered(
     second = whole_day(fed_in.get(household.home), len(slots))
     is_there = [any(each.start_s <= at_s < each.end_s for each in periods) for at_s in slots]
     quality = [mark if has else Quality.MEASURED for mark, has in zip(second.quality, is_there, strict=True)]
-    return _sum(first, Reading(net_wh=second.net_wh, quality=quality))
+    net_wh = [wh * has for wh, has in zip(second.net_wh, is_there, strict=True)]
+    return _sum(first, Reading(net_wh=net_wh, quality=quality))
 
 
 def whole_day(reading: Reading | None, slots: int) -> Reading:

@@ -89,7 +89,9 @@ async def test_unbilled_days_and_held_back_invoices_fail_until_their_readings_co
         Household(home=home, meter=meter, since=last, until=last)
         for home, meter in (("ann", "AT1"), ("bob", "AT2"))
     ]
-    town = make_town(tmp_path / "town", homes, chain_id=SIMULATED)
+    settings = make_town(tmp_path / "town", homes, chain_id=SIMULATED).path / "market.toml"
+    settings.write_text(settings.read_text().replace("estimate = true", "estimate = false"))
+    town = Town(settings.parent)
     (town.path / "customers.yaml").write_text(CUSTOMERS)
     async with opened(town) as market, keeping_views(market) as keeper:
 
@@ -177,3 +179,21 @@ def test_identity_service_and_hold_node_join_the_list(town, tmp_path):
     assert {
         found[f"{part}.{name}"] for part in ("identity", "holds") for name in ("service", "database")
     } == {"ok"}
+
+
+async def test_the_status_names_meters_that_are_estimated_before_the_invoices(tmp_path):
+    last = FIRST.replace(day=30)
+    town = make_town(
+        tmp_path / "town", [Household(home="ann", meter="AT1", since=last, until=last)], chain_id=SIMULATED
+    )
+    settings = town.path / "market.toml"
+    settings.write_text(settings.read_text().replace("estimate_after_days = 3", "estimate_after_days = 20"))
+    async with opened(Town(town.path)) as market, keeping_views(market) as keeper:
+        await morning_after(market, last - 3 * DAY)
+        assert "by estimates" not in await morning_after(market, last + 3 * DAY)
+        assert f"{last}: 1 homes billed, 1 by estimates" in await morning_after(market, last + 4 * DAY)
+        bills = next(each for each in events_of(market.settings, last + 5 * DAY) if each.duty is Duty.BILL)
+        market.records.note(bills, "done")
+        await keeper.caught_up()
+        found = (await asyncio.to_thread(checks_of, town))["market.readings"]
+    assert (found.state, found.sentence) == ("warning", f"AT1 estimated on {last}")
