@@ -18,8 +18,8 @@ from market.billing.months import months_later
 from market.billing.numbering import BANK, ISSUED, Gap
 from market.local_time import local_time
 from market.service.agenda import INCOMPLETE, WAITS, Duty, agenda
+from market.service.office.run_plan import MONTHS
 from market.service.office.run_report import last_run
-from market.service.office.runs import MONTHS
 from market.service.town import Town
 
 

@@ -7,8 +7,9 @@ from market.service.agenda import INCOMPLETE, Duty, Event, Incomplete
 from market.service.market import Market
 from market.service.office.customers import CUSTOMERS
 from market.service.office.run_months import Office
+from market.service.office.run_plan import MONTHS
 from market.service.office.run_report import invoiced_through, last_change, last_run
-from market.service.office.runs import MONTHS, note_run, write_run
+from market.service.office.runs import note_run, write_run
 from wattloom.errors import WattloomError
 from wattloom.logs import log
 

@@ -48,7 +48,7 @@ READINGS: Final = Concern(
 BILLS: Final = Concern(
     Part.MARKET,
     "bills",
-    "The homes without a bill: their invoice is held back. After 60 days it bills the tariff, without sharing.",
+    "The homes without a bill: their invoice is held back. After 60 days the day has no sharing.",
     "Deliver missing readings, and see the journal for refusals. Open days are billed again each morning.",
 )
 INVOICES: Final = Concern(

@@ -113,7 +113,9 @@ def lost_zeros(text: str, known: str, column: str) -> Slip:
 def read_day(cell: str, column: str) -> date | None:
     """Return a day, None for a blank cell or for 31.12.9999, which means "no end"; raise `Slip`."""
     text = re.sub(r"(?<=\d\.) +", "", cell.strip())
-    if read_text(text, column, longest=64).lower() in GAPS or re.fullmatch(r"31.12.[29]999|[29]999-12-31( .*)?", text):
+    if read_text(text, column, longest=64).lower() in GAPS or re.fullmatch(
+        r"31.12.[29]999|[29]999-12-31( .*)?", text
+    ):
         return None
     try:
         if not text.isdecimal() or is_day_number(text):

@@ -17,8 +17,9 @@ from msgspec.structs import replace
 from identity import files
 from market.billing.numbering import InvoicesBusy, last_number
 from market.endpoint import Endpoint
+from market.service.office.run_plan import Progress
 from market.service.office.run_report import Run, folder_of
-from market.service.office.runs import Progress, clerks_run
+from market.service.office.runs import clerks_run
 from market.service.records import Records
 from market.service.town import Town
 from network.client import ClientError

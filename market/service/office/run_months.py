@@ -82,7 +82,7 @@ def first_closed_day(town: Town) -> date:
 
 async def read_known_accounts(office: Office, homes: Iterable[str]) -> dict[str, Account]:
     """Return homes' accounts by party id; a home that the ledger has never billed may have none."""
-    found = {}
+    found: dict[str, Account] = {}
     for party_id in map(office.town.party, homes):
         try:
             found |= await read_accounts(office.bank, [party_id])
