@@ -11,7 +11,7 @@ import typer
 
 from identity import files
 from market.endpoint import LedgerClient
-from market.service.office.today import market_today
+from market.service.office.today import bank_today
 from market.service.town import Town
 from market.tariffs.commands import money
 from network.client import ClientError
@@ -75,7 +75,7 @@ def bank_files(
             fail(f"no file is written, because the ledger fails: {error}; start the market", exit_code=1)
 
     with closing(town.records()) as records:
-        today = market_today(town, records)
+        today = bank_today(town, records, endpoint_of(town).clock)
         if renew is not None:
             name = Path(renew).name
             renewed = on_ledger(
