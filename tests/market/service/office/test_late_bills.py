@@ -13,12 +13,14 @@ from chaincode.metering.records import HomePeriod, Quality, Trades
 from chaincode.registry.records import Home, HomeId
 from market.agents.household import Household
 from market.billing.statement import audit
+from market.service.clock import ReplayClock
 from market.service.office.moves import MeterChange, Move, change_meter, move
 from market.service.opening import gather
 from network.client import Refused
+from tests.market.backup.towns import connected, town_on_a_network
 from tests.market.service.by_hand import Hour, invoice_cents
 from tests.market.service.test_invoices import CUSTOMERS, invoices_of
-from tests.market.service.town import FIRST, ZONE, bill_of, make_town, morning_after, opened, start_s
+from tests.market.service.town import FIRST, OPENS, ZONE, bill_of, make_town, morning_after, opened, start_s
 
 DAYS = [FIRST + timedelta(days=number) for number in range(9)]
 HOMES = [
@@ -152,6 +154,23 @@ async def test_a_move_that_is_reported_after_the_invoices_corrects_them(tmp_path
         "ann": (invoice_cents(first, 0, fixed_cents=0, vat_percent=20), before[0].number),
         "cleo": (invoice_cents(second, 0, fixed_cents=0, vat_percent=20), None),
     }
+
+
+@pytest.mark.long
+async def test_under_rules_1_a_late_move_is_billed_and_a_closed_home_holds_up_no_other(tmp_path):
+    clock = ReplayClock(start_s(OPENS) + 3_600)
+    with town_on_a_network(tmp_path, clock, HOMES, rules_version=1) as (town, engine):
+        await clock.drive(engine)
+        async with connected(town, clock) as market:
+            await live(market, DAYS[:2])
+            report(market, "ann", last_day=DAYS[0])
+            await live(market, DAYS[2:3])
+            assert (await bill_of(market, "ann", DAYS[1])).amount_nano == 0
+            report(market, "ann", stays=True)
+            note = await live(market, DAYS[3:5])
+            assert note.startswith("2 homes billed")
+            assert "the ledger has closed ann for good" in note
+            assert (await bill_of(market, "ann", DAYS[1])).amount_nano > 0
 
 
 def order(side, day):
