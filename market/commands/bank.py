@@ -38,7 +38,8 @@ Anyway = Annotated[
 def statement(
     folder: Folder,
     files: Annotated[
-        list[Path], typer.Argument(help="camt.053 or camt.054 files, as XML or ZIP, such as statement.xml.")
+        list[Path],
+        typer.Argument(help="Statement files (camt.053 or camt.054), as XML or ZIP, such as statement.xml."),
     ],
     book: Book = False,
     as_json: AsJson = False,
@@ -84,7 +85,7 @@ def set_aside(
 def mark_paid(
     folder: Folder,
     invoices: Numbers,
-    note: Annotated[str, typer.Option(help="How they were settled, such as 'cash' or 'written off'.")],
+    note: Annotated[str, typer.Option(help="Note for the journal, such as 'cash' or 'written off'.")],
     book: Book = False,
     as_json: AsJson = False,
 ) -> None:

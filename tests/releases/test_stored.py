@@ -12,10 +12,18 @@ import pytest
 from alembic.autogenerate import compare_metadata
 from alembic.runtime.migration import MigrationContext
 
+from chaincode.api.records import decode
 from chaincode.api.versions import NEWEST_RULES
+from market.billing.bank.items import open_items
+from market.billing.collection import Collection, record_received
 from market.holds.wallet import WALLET_FORMAT
 from market.meter.store import METER_FORMAT
 from market.meter.vouching import WITNESS_FORMAT
+from market.service.clock import ReplayClock
+from market.service.ledger import running_ledger
+from market.service.market import Market, SilentHouses
+from market.service.run import run as run_service
+from market.service.town import Town
 from network.application.application import Application
 from network.cometbft.snapshot_folder import SnapshotFolder
 from network.cometbft.snapshots import OfferAnswer, Snapshots
@@ -80,6 +88,25 @@ def go_on_with_town(seen):
 
 def test_a_town_shows_the_same_bills_and_invoices(opened):
     assert list(looks.differences(opened("town"), looks.town())) == []
+
+
+@pytest.mark.long
+async def test_invoices_that_bill_received_has_settled_are_paid_once_the_service_starts(opened):
+    opened("town")
+    run("identity renew-tls town/ledger/tls --authority town/ledger/tls")
+    town, folder = Town(Path("town")), Path("town/invoices")
+    [owed] = (folder / "bank").glob("owed-*.json")
+    assert any(each.open_cents for each in open_items(folder))
+    with closing(town.records()) as records:
+        clock = ReplayClock(now_s := records.last_entry().at_s)
+        async with running_ledger(town, clock) as endpoint:
+            market = Market(town, records, endpoint, clock, SilentHouses())
+            try:
+                assert await record_received(market.member("bank"), decode(owed.read_bytes(), Collection))
+                await run_service(market, until_s=now_s)
+            finally:
+                await market.close()
+    assert [each.open_cents for each in open_items(folder)] == [0, 0, 0]
 
 
 @pytest.mark.long

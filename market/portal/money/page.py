@@ -63,7 +63,7 @@ class Invoice(msgspec.Struct, frozen=True, kw_only=True):
     due_on: date
     is_correction: bool
     is_self_billed: bool = False
-    payment: OpenItem
+    payment: OpenItem | None = None
     differences_cents: int = 0
 
 
