@@ -108,6 +108,8 @@ def arrears(
     found, problem = _at_desk(folder, BankDesk.arrears)
     if problem:
         warn(f"payments that only the ledger knows may be missing: {problem}")
+    for each in found.after_gap[-3:]:
+        warn(f"a statement may be missing before {each.statement_id}, so arrears may be false")
     if found.uncounted:
         warn(f"the ledger still lacks payments or returns of invoices {_listed(found.uncounted)}")
     if as_json:

@@ -7,7 +7,7 @@ import msgspec
 
 from market.billing.bank.counting import uncounted
 from market.billing.bank.items import Books, Claim, OpenItem, State
-from market.billing.bank.journal import Decision, Doubt, Movement
+from market.billing.bank.journal import Decision, Doubt, Movement, Summary
 
 STATEMENT_DAYS: Final = 7
 """So long after its day a direct debit may be without a statement; banks return one within five of theirs."""
@@ -47,6 +47,7 @@ class Arrears(msgspec.Struct, frozen=True, kw_only=True):
     Fields
     ------
     statements_until : the last day that a statement covers
+    after_gap : statements before which one may be missing; then arrears may be false
     by_age_cents : what is overdue for up to 30, 60 and 90 days, and for longer
     refunds : what the utility owes, and has put into no bank file
     expected_cents : open, but not due yet, or in a bank file that no statement can have shown
@@ -55,6 +56,7 @@ class Arrears(msgspec.Struct, frozen=True, kw_only=True):
 
     today: date
     statements_until: date | None
+    after_gap: list[Summary]
     overdue: list[Arrear]
     by_age_cents: list[int]
     refunds: list[Arrear]
@@ -110,6 +112,7 @@ def find_arrears(books: Books, today: date) -> Arrears:
     return Arrears(
         today=today,
         statements_until=books.journal.last_day,
+        after_gap=books.journal.after_gaps(),
         overdue=overdue,
         by_age_cents=by_age_cents,
         refunds=refunds,

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from market.billing.bank.camt import Statement
 from market.billing.bank.items import Books, Claim
-from market.billing.bank.journal import Decision, Doubt, Journal, Movement, Source, Step, Summary
+from market.billing.bank.journal import Decision, Doubt, Movement, Source, Step, Summary
 from market.billing.bank.matching import Matcher, share_out
 from market.billing.bank.orders import Order
 from market.billing.bank.repeats import Repeats, identified
@@ -63,7 +63,7 @@ def plan_statements(books: Books, statements: Sequence[Statement], today: date) 
     decided = _decide(books, [each for each in new if each.movement_id not in lumps], unsure)
     step = replace(step, decisions=(*step.decisions, *decided))
     books.follow(before.after(step))
-    return Plan(step, known, [each for each in summaries if _follows_gap(each, books.journal)])
+    return Plan(step, known, [each for each in books.journal.after_gaps() if each in summaries])
 
 
 def _batches(books: Books) -> dict[str, list[Order]]:
@@ -85,19 +85,6 @@ def _decide(books: Books, movements: Sequence[Movement], unsure: set[str]) -> It
             )
         books.book(decision, movement)
         yield decision
-
-
-def _follows_gap(statement: Summary, journal: Journal) -> bool:
-    if statement.opening_cents is None or statement.last_day is None:
-        return False
-    others = [
-        each
-        for each in journal.statements
-        if each.iban == statement.iban and each.closing_cents is not None and each != statement
-    ]
-    if not any((each.last_day or date.max) < statement.last_day for each in others):
-        return False
-    return not any(statement.opening_cents in {each.closing_cents, each.opening_cents} for each in others)
 
 
 def plan_setting_aside(books: Books, movement_ids: Sequence[str], today: date) -> Step:

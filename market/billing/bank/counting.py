@@ -21,6 +21,7 @@ from chaincode.api.records import split_party
 from identity import files
 from market.billing.bank.items import Books, Claim, State
 from market.billing.bank.journal import Received, Step, append
+from market.billing.bank.waiting import waiting_numbers
 from market.billing.collection import find_payments
 from market.billing.numbering import BANK, state_format
 from market.endpoint import LedgerClient
@@ -67,7 +68,7 @@ class Debt:
     @property
     def wanted_nano(self) -> int:
         """What it should have counted by now: of each invoice the part that is paid."""
-        return sum(map(_paid_nano, self.claims))
+        return _wanted_nano(self.claims)
 
     @property
     def is_due(self) -> bool:
@@ -92,6 +93,12 @@ class Debt:
         self.tally.is_taken_back = amount_nano < 0
 
 
+def _wanted_nano(claims: Sequence[Claim]) -> int:
+    """Return nothing before the first payment: a set-off alone would use up `bill received`'s reference."""
+    asked = [each for each in claims if each.head.payment.due_cents > 0]
+    return 0 if asked and all(each.paid_cents <= 0 for each in asked) else sum(map(_paid_nano, claims))
+
+
 def _paid_nano(claim: Claim) -> int:
     due_cents, ledger_nano = claim.head.payment.due_cents, claim.head.payment.ledger_nano
     if due_cents <= 0:  # no money will come: the invoice sets it off
@@ -107,15 +114,15 @@ async def learn(books: Books, client: LedgerClient, today: date) -> None:
     changed = await _read_ledger(client, asked)
     quiet = [each for each in changed if not each.is_due and not each.is_returning]
     received = [each for debt in changed for each in _received(debt)]
-    received += _collected_beside(books, {each.number for each in received})
     if received:
+        received += list(_received_beside(books, debts, {each.number for each in received}))
         state_format(books.folder)
         append(books.folder, step := Step(booked_on=today, received=tuple(received)))
         books.follow(books.journal.after(step))
     for debt in changed:
         debt.tally.wanted_nano = debt.tally.counted_nano
     for debt in quiet:  # the ledger may know more than a restored journal: leave it until that has news
-        debt.tally.wanted_nano = sum(_paid_nano(books.claims[each.head.number]) for each in debt.claims)
+        debt.tally.wanted_nano = _wanted_nano([books.claims[each.head.number] for each in debt.claims])
     if changed:
         _write_tallies(books.folder, tallies)
 
@@ -213,24 +220,37 @@ def _received(debt: Debt) -> Iterator[Received]:
                 yield Received(number=claim.head.number, cents=due_cents * counted_nano // debt.whole_nano)
 
 
-def _collected_beside(books: Books, received: set[int]) -> Iterator[Received]:
-    """Yield the debits of a received file that have no part on the ledger, such as fixed charges alone."""
-    paid = {each.file for each in books.orders.values() if each.number in received and each.attempt == 1}
+def _received_beside(books: Books, debts: Sequence[Debt], received: set[int]) -> Iterator[Received]:
+    """Yield the invoices of a received run that have no part on the ledger, such as fixed charges alone.
+
+    They leave no trace of their own. A direct debit counts with the others of its file, and a transfer only
+    if the whole run was received.
+    """
+    paid_files = {each.file for each in books.orders.values() if each.number in received}
+    runs = {debt.reference for debt in debts if any(each.head.number in received for each in debt.claims)}
+    runs -= {debt.reference for debt in debts if debt.tally.counted_nano < debt.whole_nano}
+    whole = {number for each in runs for number in _numbers(each)} - waiting_numbers(books.folder)
     for number, claim in books.claims.items():
-        is_off_ledger = claim.head.payment.ledger_nano <= 0 and claim.item().state is State.COLLECTING
-        if is_off_ledger and claim.orders[-1].file in paid:
-            yield Received(number=number, cents=claim.head.payment.due_cents)
+        if claim.head.payment.ledger_nano <= 0:
+            state = claim.item().state
+            is_collected = state is State.COLLECTING and claim.orders[-1].file in paid_files
+            if is_collected or (state is State.OPEN and number in whole):
+                yield Received(number=number, cents=claim.head.payment.due_cents)
+
+
+def _numbers(reference: str) -> range:
+    first, last = map(int, reference.split("-")[1:3])
+    return range(first, last + 1)
 
 
 def _debts(books: Books, tallies: dict[str, Tally]) -> Iterator[Debt]:
     for file in sorted((books.folder / BANK).glob("owed-*.json")):
-        first, last = map(int, file.stem.split("-")[1:3])
+        reference = file.stem.replace("owed", "invoices")
         by_home: dict[str, list[Claim]] = {}
-        for claim in filter(None, map(books.claims.get, range(first, last + 1))):
+        for claim in filter(None, map(books.claims.get, _numbers(reference))):
             if claim.head.payment.ledger_nano > 0:
                 by_home.setdefault(claim.head.party_id, []).append(claim)
         for party_id, claims in by_home.items():
-            reference = f"invoices-{first}-{last}"
             yield Debt(party_id, reference, claims, tallies.setdefault(f"{party_id}/{reference}", Tally()))
 
 

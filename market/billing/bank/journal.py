@@ -177,6 +177,20 @@ class Journal:
             if (decision := self.decisions[movement.movement_id]).shares:
                 yield Booking(movement, decision.shares, decision.fee_cents)
 
+    def after_gaps(self) -> list[Summary]:
+        """Return the statements before which one is missing: they open with a balance that no other has."""
+        balanced = [each for each in self.statements if None not in {each.opening_cents, each.closing_cents}]
+        seen = {
+            (each.iban, each.closing_cents) for each in balanced if each.opening_cents != each.closing_cents
+        }
+        found, ibans = [], set[str]()
+        for each in sorted(balanced, key=lambda each: each.last_day or date.min):
+            if each.iban in ibans and (each.iban, each.opening_cents) not in seen:
+                found.append(each)
+            ibans.add(each.iban)
+            seen.add((each.iban, each.opening_cents))
+        return found
+
     @property
     def last_day(self) -> date | None:
         """The last day that any statement covers."""

@@ -114,8 +114,8 @@ class Office:
     async def book(self, *entries, client=None, **more):
         return await self.desk(client=client).statement([("file", document(*entries, **more))], book=True)
 
-    async def bill_received(self):
-        owed = decode((self.folder / "bank" / "owed-1-5.json").read_bytes(), Collection)
+    async def bill_received(self, numbers="1-5"):
+        owed = decode((self.folder / "bank" / f"owed-{numbers}.json").read_bytes(), Collection)
         return await record_received(self.client, owed)
 
     def balance(self, home):

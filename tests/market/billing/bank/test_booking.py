@@ -171,6 +171,9 @@ async def test_a_missing_statement_shows_in_the_balances(office):
     await office.book(collected())
     assert (await office.book(name="S-2", opening=4_140, day="2026-03-19")).after_gap == []
     assert len((await office.book(name="S-4", opening=1_240, day="2026-03-23")).after_gap) == 1
+    assert [each.statement_id for each in (await office.desk().arrears())[0].after_gap] == ["S-4"]
+    await office.book(returned(), name="S-3", opening=4_140, day="2026-03-20")
+    assert (await office.desk().arrears())[0].after_gap == []
 
 
 async def test_a_journal_that_lacks_a_file_is_refused(office):

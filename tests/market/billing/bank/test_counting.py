@@ -5,12 +5,13 @@ import shutil
 import pytest
 
 from market.billing.bank.counting import COUNTED
+from market.billing.bank.files import write_bank_files
 from market.billing.bank.planning import read_invoices
 from market.billing.collection import take_out
 from market.billing.numbering import Gap, InvoicesHeld, write_gap
 from market.service.office.bank import catch_up
 from network.client import ClientError
-from tests.market.billing.bank.office import TODAY, collected, returned
+from tests.market.billing.bank.office import TODAY, collected, issue, returned
 from tests.market.billing.bank.statements import transfer
 
 
@@ -46,6 +47,16 @@ async def test_a_statement_and_bill_received_count_a_payment_once(office, is_by_
     await office.book(collected(), transfer(5_200, "Invoice 4"))
     assert await office.bill_received() == []
     assert [office.standing(number) for number in (1, 2, 4, 5)] == [("paid", 0, 0)] * 4
+
+
+async def test_a_set_off_does_not_use_up_the_reference_of_bill_received(office, sample):
+    issue(office.folder, sample, 6, "tom", 0, 30)
+    issue(office.folder, sample, 7, "tom", 130, 100)
+    await write_bank_files(office.folder, office.client)
+    await catch_up(office.folder, office.client, TODAY)
+    await office.bill_received("6-7")
+    await catch_up(office.folder, office.client, TODAY)
+    assert office.standing(7) == ("paid", 0, -3_870)
 
 
 async def test_a_return_takes_back_what_bill_received_has_counted(office):
