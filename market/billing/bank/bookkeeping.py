@@ -14,7 +14,7 @@ import msgspec
 
 from chaincode.api.records import split_party
 from market.billing.bank.items import Books
-from market.billing.bank.journal import Decision, Movement, Source
+from market.billing.bank.journal import Decision, Journal, Movement, Source
 from market.billing.corrections import changes_of
 from market.billing.issued import Difference, IssuedInvoice
 from market.tariffs.invoice import to_cents
@@ -125,7 +125,17 @@ def make_export(
         for each in sums
         if each.item == DIFFERENCE and each.cents
     ]
+    problems += _gaps(month, books.journal)
     return Export(month=month, invoices=invoices, bank=bank, sums=sums, problems=problems)
+
+
+def _gaps(month: str, journal: Journal) -> Iterator[str]:
+    """Say where a statement with days of the month is missing; no sum could show that."""
+    days = [each.last_day for each in journal.statements if each.last_day]
+    for day in (each.last_day for each in journal.after_gaps() if each.last_day):
+        before = max((each for each in days if each < day), default=day)
+        if f"{before:%Y-%m}" <= month <= f"{day:%Y-%m}":
+            yield f"bank: a statement is missing between those of {before} and {day}; hand it in"
 
 
 def _invoice_rows(issued: IssuedInvoice, changes: Sequence[Difference]) -> Iterator[InvoiceRow]:

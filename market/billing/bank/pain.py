@@ -71,7 +71,7 @@ def faults_of(utility: Utility, it: Instruction, *, today: date, earlier: Earlie
     if not customer.iban:
         faults.append(Fault("iban", "is missing; enter the customer's account"))
     elif is_debit and customer.mandate is None:
-        faults.append(Fault("mandate", "is missing; enter the mandate that the customer has signed"))
+        faults.append(Fault("mandate", "is missing; enter a signed one, or ask for a transfer"))
     elif is_debit and customer.mandate is not None:
         last = earlier.get(customer.mandate.reference.upper())
         used_on = None if last is None else last.day

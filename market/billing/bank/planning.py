@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 import stdnum.iban
+from msgspec.structs import replace
 
 from chaincode.api.records import MalformedRecord, decode
 from market.billing import sepa
@@ -95,10 +96,14 @@ class Checker:
         return found
 
     def _customer(self, invoice: IssuedInvoice) -> Customer:
-        """Return the invoice's customer with today's bank data; never a later tenant of the same home."""
-        found = self.customers.homes.get(invoice.home, invoice.customer)
-        is_later = found.since is not None and found.since > invoice.last
-        return invoice.customer if is_later and found.name != invoice.customer.name else found
+        """Return the invoice's customer with today's bank data; never a later tenant of the same home.
+
+        One who is no longer kept has no mandate: it may have been withdrawn since the invoice.
+        """
+        found, then = self.customers.homes.get(invoice.home), invoice.customer
+        if found is None or ((found.since or date.min) > invoice.last and found.name != then.name):
+            return replace(then, mandate=None)
+        return found
 
 
 def preview(folder: Path, *, today: date, customers: Customers, new: Sequence[IssuedInvoice] = ()) -> Plan:

@@ -13,7 +13,6 @@ from typing import NamedTuple
 import msgspec
 from msgspec.structs import replace
 
-from chaincode.api.records import split_party
 from identity import files
 from market.billing.bank import rules
 from market.billing.bank.files import update_owed
@@ -28,13 +27,17 @@ from market.billing.numbering import BANK
 
 
 class Notice(msgspec.Struct, frozen=True, kw_only=True):
-    """A coming debit on another day than its invoice announces; the clerk must tell the customer."""
+    """A coming debit whose day or mandate its invoice does not announce; the clerk must tell the customer."""
 
     home: str
     number: int
     cents: int
     day: date
     mandate: str
+
+    def __str__(self) -> str:
+        debit = f"invoice {self.number} is collected on {self.day} under mandate {self.mandate}"
+        return f"{self.home}: tell the customer that {debit}"
 
 
 class BankFile(msgspec.Struct, frozen=True, kw_only=True):
@@ -83,10 +86,15 @@ def list_files(folder: Path, *, today: date) -> list[BankFile]:
                 day=day,
                 hand_in_by=rules.hand_in_by(day, is_debit=cents > 0),
                 is_booked=is_booked,
-                notices=[] if is_booked else _notices(books, orders, today),
+                notices=[] if is_booked else _notices(folder, orders, today),
             )
         )
     return sorted(found, key=lambda each: (each.day, each.name), reverse=True)
+
+
+def notices(folder: Path, today: date) -> list[Notice]:
+    """Return the coming debits that their invoices do not announce; raise `BillingError`."""
+    return [notice for each in list_files(folder, today=today) for notice in each.notices]
 
 
 def plan_renewal(folder: Path, name: str, *, today: date, customers: Customers) -> Renewal:
@@ -147,18 +155,19 @@ def _is_booked(books: Books, orders: Sequence[Order]) -> bool:
     return any(each.batch_id in names for each in books.journal.movements.values())
 
 
-def _notices(books: Books, orders: Sequence[Order], today: date) -> list[Notice]:
-    heads = (
-        (books.claims[each.number].head, each) for each in orders if each.cents > 0 and each.day >= today
-    )
-    return [
-        Notice(
-            home=split_party(head.party_id)[1],
-            number=head.number,
-            cents=order.cents,
-            day=order.day,
-            mandate=order.mandate,
-        )
-        for head, order in heads
-        if order.day != rules.banking_day(head.due_on)
-    ]
+def _notices(folder: Path, orders: Sequence[Order], today: date) -> list[Notice]:
+    coming = {each.number: each for each in orders if each.cents > 0 and each.day >= today}
+    found = []
+    for invoice in read_invoices(folder, coming):
+        order, mandate = coming[invoice.number], invoice.customer.mandate
+        if (order.day, order.mandate) != (rules.banking_day(invoice.due_on), mandate and mandate.reference):
+            found.append(
+                Notice(
+                    home=invoice.home,
+                    number=order.number,
+                    cents=order.cents,
+                    day=order.day,
+                    mandate=order.mandate,
+                )
+            )
+    return found

@@ -10,7 +10,7 @@ from datetime import date
 
 from msgspec.structs import replace
 
-from market.billing.bank import planning
+from market.billing.bank import planning, renewing
 from market.billing.customers import Customers
 from market.billing.issued import IssuedInvoice
 from market.billing.months import months_later
@@ -92,11 +92,17 @@ async def write_run(
             await asyncio.to_thread(write_invoice, folder, new, plan.tariffs[new.issued.first.replace(day=1)])
         later = await write_bank_files(folder, office.bank, today=office.today, customers=customers)
         lacking = f"accounts lack what these invoices have paid out: {', '.join(map(str, unbooked))}"
+        names = [file.name for file in (*earlier.written, *later.written) if file.suffix == ".xml"]
+        listed = await asyncio.to_thread(renewing.list_files, folder, today=office.today) if names else []
         run = replace(
             plan.run,
             notes=[*plan.run.notes, *([lacking] if unbooked else [])],
             payments_waiting=await _payments_waiting(office, customers, ()),
-            bank_files=[file.name for file in (*earlier.written, *later.written) if file.suffix == ".xml"],
+            bank_files=names,
+            warnings=[
+                *plan.run.warnings,
+                *(str(one) for each in listed if each.name in names for one in each.notices),
+            ],
         )
         keep_run(town, run)
         if last_change(town) == change:

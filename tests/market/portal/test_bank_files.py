@@ -80,7 +80,7 @@ def test_a_clerk_sees_the_fault_mends_it_and_gets_a_later_file(town, sign_in):
     mend(town)
     assert check_of(town).sentence == "ready for a new file: invoices 1"
     assert "Write the bank files" in staff.get(PAGE).text
-    assert "Hand it to your bank by 2024-07-17" in staff.post(PAGE, follow_redirects=True).text
+    assert "Hand it to your bank by 17 Jul 2024" in staff.post(PAGE, follow_redirects=True).text
     assert b">invoice-1<" in staff.get(f"{PAGE}/debits-1-1-2.xml").data
     assert (ask("market bank-files --write", town.path)["written"], check_of(town).state) == ([], "ok")
 

@@ -109,6 +109,10 @@ async def test_cash_and_a_return_without_its_debit_keep_the_sums_in_agreement(mo
     found = sums_of(export, "open")
     assert (export.problems, found["settled by hand"], found["paid without a statement"]) == ([], -bob, -ann)
     assert sums_of(export, "bank")["moved"] == -ann
+    await months.book(name="S-3", opening=5, day="2026-03-31")
+    [gap] = (await months.export(MARCH)).problems
+    assert "a statement is missing between those of 2026-03-18 and 2026-03-31" in gap
+    assert (await months.export(APRIL)).problems == []
 
 
 async def test_a_cent_that_only_the_ledger_or_only_an_invoice_has_is_reported(months):

@@ -11,6 +11,7 @@ from identity import files
 from market.billing.bank.files import write_bank_files
 from market.billing.bank.orders import read_orders
 from market.billing.bank.planning import preview
+from market.billing.bank.renewing import notices
 from market.billing.bank.waiting import doubt_waiting, waiting_numbers
 from market.billing.key import BillingError
 from market.service.office import bank_files
@@ -125,7 +126,21 @@ async def test_a_reference_that_is_used_twice_stays_with_the_account_that_has_us
 async def test_the_next_tenant_is_not_debited_for_the_last_one(clerk):
     clerk.change(ann={"name": "Next Tenant", "since": TODAY, "iban": CUSTOMERS["tom"].iban})
     await clerk.write()
-    assert clerk.order("invoice-1").iban == CUSTOMERS["ann"].iban
+    assert (1 in clerk.ordered(), clerk.waiting()) == (False, {1: ["mandate"]})
+
+
+async def test_a_customer_who_is_no_longer_kept_is_paid_but_not_debited(clerk):
+    nobody = replace(customers_of(clerk.town, clerk.records), homes={})
+    await write_bank_files(clerk.folder, clerk.client, today=TODAY, customers=nobody)
+    assert clerk.ordered() == {3: -1_700}
+
+
+async def test_a_new_mandate_needs_a_notice_even_on_the_announced_day(clerk):
+    clerk.change(bob=mandate("2026-03-01", "M-new"))
+    await clerk.write()
+    assert list(map(str, notices(clerk.folder, TODAY))) == [
+        "bob: tell the customer that invoice 2 is collected on 2026-03-18 under mandate M-new"
+    ]
 
 
 async def test_what_is_transferred_while_a_debit_waits_is_not_collected(clerk):
