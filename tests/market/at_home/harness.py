@@ -92,7 +92,8 @@ class Program:
     """A `wattloom` command that can be killed and started again."""
 
     def __init__(self, log, *words, path=(), module="wattloom"):
-        self.log, self.process, self._words, self._path, self._module = log, None, words, path, module
+        self.log, self.process, self._words, self._path = log, None, words, path
+        self.program = ("-m", module)
 
     @property
     def is_running(self):
@@ -103,7 +104,7 @@ class Program:
         return self.log.read_text()
 
     def start(self, *more):
-        command = tied_to_this_thread(sys.executable, "-m", self._module, *map(str, (*self._words, *more)))
+        command = tied_to_this_thread(sys.executable, *self.program, *map(str, (*self._words, *more)))
         environment = os.environ | {"PYTHONPATH": os.pathsep.join(map(str, (ROOT, *self._path)))}
         with self.log.open("ab") as log:
             self.process = subprocess.Popen(command, stdout=log, stderr=log, env=environment)

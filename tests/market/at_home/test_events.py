@@ -16,6 +16,8 @@ from tests.market.at_home.test_on_network import entry_of
 from wattloom.cli import app
 
 HOUR_S, HOME = 3_600, "home0001"
+HOLD_S = 2
+"""The guard lets no set point empty a battery before it expires. The usual 30 seconds are 3 hours here."""
 PRICE, READY = 800_000, 100_000
 """Nano per Wh."""
 
@@ -26,6 +28,10 @@ def test_an_agent_in_its_own_process_promises_delivers_and_is_paid(tmp_path):
     with fast_town(tmp_path, homes=3, days=6, speed=360) as town, closing(town.town.records()) as records:
         agent = town.pair(HOME, battery=HomeBattery(capacity_kwh=13, power_kw=5))
         (agent.folder.path / COUNTED).mkdir()
+        agent.program = (
+            "-c",
+            f"import market.at_home.run as run; run.SIMULATED_HOLD_S = {HOLD_S}; import wattloom.__main__",
+        )
         agent.start()
         day = town.replayed.first + timedelta(days=4)
         midnight_s = town.town.settings.slots_of(day).start
