@@ -12,6 +12,7 @@ from market.data.layouts import described_in
 from market.data.plausibility import LARGEST_CONNECTION_KW
 from market.data.quality import Quality
 from market.data.table import DataError
+from market.service.office.moves import require_invoiced
 from market.service.office.today import market_today
 from market.service.readings import UNKNOWN, keep_layout, readings_of, take_file
 from market.service.records import Records
@@ -66,6 +67,8 @@ def change_home(
     town = Town(folder)
     records = town.records()
     last = None if until is None else until.date()
+    if last is not None and (before := records.household(name)) is not None:
+        require_invoiced(town, records, before, msgspec.structs.replace(before, until=last))
     home = town.change_home(records, name, until=last, meter=meter, today=market_today(town, records))
     if connection_kw is not None:
         records.change_household(name, connection_kw=connection_kw)

@@ -32,6 +32,10 @@ class Reason(StrEnum):
     NEXT_UNNAMED = "the next tenant has a first day but no name; give one, such as home0201"
     NO_LAST_DAY = "%(home)s: has no last day; give it, so that %(other)s can follow"
     HAS_LEFT = "%(home)s: has left on %(until)s; enter the next tenant first"
+    DAYS_IN_FILE = (
+        "%(home)s: customers.yaml says %(field)s: %(day)s, so invoices would le"
+        "ave days out; delete it there first"
+    )
     CLOCKS_CHANGE = "%(time)s: the clocks change then; give change-meter the offset, as in %(example)s"
     WITHIN_SLOT = (
         "%(time)s: meters count in slots of %(minutes)s minutes; give the start of the new meter's first "

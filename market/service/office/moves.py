@@ -2,7 +2,6 @@
 
 from collections.abc import Mapping, Sequence
 from datetime import date, datetime, timedelta
-from functools import partial
 from itertools import pairwise
 from typing import Final
 
@@ -12,6 +11,7 @@ from msgspec.structs import replace
 from chaincode.api.records import PartyId
 from market.agents.household import FormerMeter, Household
 from market.local_time import SlotCalendar, local_time
+from market.service.office.customers import customer_of
 from market.service.office.today import market_now_s
 from market.service.periods import Plan, named, own_meters, with_days
 from market.service.readings import take_again
@@ -104,7 +104,26 @@ def move(town: Town, records: Records, told: Move, *, today: date, save: bool = 
         raise ChangeRefused(Reason.NEXT_UNNAMED)
     if told.next_home:
         _require_name(town, told.next_home)
-    return _change(town, records, partial(_moved, told, town.settings.calendar), today=today, save=save)
+
+    def plan(known: Mapping[str, Household]) -> list[Household]:
+        homes = _moved(told, town.settings.calendar, known)
+        for each in homes:
+            require_invoiced(town, records, known.get(each.home), each)
+        return homes
+
+    return _change(town, records, plan, today=today, save=save)
+
+
+def require_invoiced(town: Town, records: Records, before: Household | None, after: Household) -> None:
+    """Raise `ChangeRefused` if a home gains days that its entry in `customers.yaml` keeps off invoices."""
+    customer = customer_of(town, records, after.home)
+    if customer is None or _is_taken_back(after):
+        return
+    first, last = after.since or date.min, after.until or date.max
+    if first < (customer.since or first) and (before is None or first < (before.since or date.min)):
+        raise ChangeRefused(Reason.DAYS_IN_FILE, home=after.home, field="since", day=customer.since)
+    if last > (customer.until or last) and (before is None or last > (before.until or date.max)):
+        raise ChangeRefused(Reason.DAYS_IN_FILE, home=after.home, field="until", day=customer.until)
 
 
 def change_meter(

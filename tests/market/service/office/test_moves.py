@@ -15,6 +15,7 @@ from market.service.agenda import Duty, Event
 from market.service.office.moves import MeterChange, Move, _slot_start_s, change_meter, move
 from market.service.readings import file_notes, readings_of, take_file, take_inbox
 from market.service.refusals import ChangeRefused, Reason
+from tests.market.service.test_invoices import CUSTOMERS
 from tests.market.service.town import FIRST, ZONE, make_town, start_s, write_readings
 
 DAYS = [FIRST + timedelta(days=number) for number in range(5)]
@@ -126,6 +127,15 @@ def test_a_refused_move_changes_nothing(clerk, told, reason):
     assert not (clerk.town.keys / "cleo").exists()
 
 
+def test_days_that_the_file_of_customers_would_keep_off_invoices_are_refused(clerk):
+    dated = CUSTOMERS.replace("Ann Miller,", f"Ann Miller, until: {DAYS[1]},")
+    (clerk.town.path / "customers.yaml").write_text(dated)
+    clerk.move(last_day=DAYS[1])
+    with pytest.raises(ChangeRefused, match=f"ann: customers.yaml says until: {DAYS[1]}"):
+        clerk.move(stays=True)
+    assert clerk.move(last_day=DAYS[0]).homes[0].until == DAYS[0]
+
+
 def test_a_move_may_touch_the_oldest_day_that_can_be_billed_again(read):
     read.move(last_day=FIRST, today=FIRST + timedelta(days=59))
     assert read.kept("ann") == [100, None, None, None, None]
@@ -177,7 +187,7 @@ def test_a_file_that_is_taken_again_undoes_no_later_correction(clerk):
 
 def test_what_a_home_has_handed_in_is_never_taken_again_as_the_grid_operators(clerk):
     (folder := clerk.town.inbox / "homes" / "ann").mkdir(parents=True)
-    write_readings(folder / "own.csv", meters=["AT1", "AT2", "AT3", "no home has the meter AT2; "], kwh="0")
+    write_readings(folder / "own.csv", meters=["AT1", "AT2", "AT3", "no home has the meter AT2"], kwh="0")
     take_inbox(clerk.town, clerk.records)
     assert take_inbox(clerk.town, clerk.records) == []
     assert clerk.hours("bob", FIRST) is None
