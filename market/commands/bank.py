@@ -15,7 +15,7 @@ from market.billing.bank.reasons import reason_in_words
 from market.service.ledger import endpoint_of
 from market.service.office.bank import BankDesk, LaterOrders, Outcome
 from market.service.office.bank_files import as_bank
-from market.service.office.today import market_today
+from market.service.office.today import bank_today
 from market.service.town import Town
 from market.tariffs.commands import money
 from network.client import ClientError
@@ -159,12 +159,11 @@ def add_to(app: Commands) -> None:
 
 def _at_desk(folder: Path, act: Callable[[BankDesk], Awaitable[T]]) -> T:
     town = Town(folder)
+    endpoint = endpoint_of(town)
     try:
         with closing(town.records()) as records:
-            today = market_today(town, records)
-            return as_bank(
-                town, endpoint_of(town), lambda client: act(BankDesk(town, records, client, today))
-            )
+            today = bank_today(town, records, endpoint.clock)
+            return as_bank(town, endpoint, lambda client: act(BankDesk(town, records, client, today)))
     except ClientError as error:
         fail(f"nothing is changed, because the ledger fails: {error}; see that the market runs", exit_code=1)
 

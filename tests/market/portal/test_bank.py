@@ -62,7 +62,7 @@ def open_office(stack, folder, monkeypatch):
         with_ledger(Portal(town, records, Views(views), accounts, lambda: NOW_S, None))
     )
     monkeypatch.setattr("market.commands.bank.endpoint_of", lambda _: portal.ledger())
-    monkeypatch.setattr("market.commands.bank.market_today", lambda *_: FIRST)
+    monkeypatch.setattr("market.commands.bank.bank_today", lambda *_: FIRST)  # no service has set a day
     monkeypatch.setattr("market.service.office.bank_files.PATIENCE_S", 30.0)
     return SimpleNamespace(town=town, portal=portal, app=create_app(portal))
 
