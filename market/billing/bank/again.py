@@ -16,9 +16,10 @@ from market.billing.bank.planning import Checker, read_invoices
 from market.billing.bank.reasons import PASSING, reason_in_words
 from market.billing.bank.waiting import waiting_numbers
 from market.billing.collection import take_out
-from market.billing.customers import Customer, Customers
+from market.billing.customers import Customers
 from market.billing.key import BillingError
 from market.billing.numbering import BANK, last_banked
+from market.billing.sepa import can_collect, can_pay_out
 from market.endpoint import LedgerClient
 
 
@@ -55,7 +56,7 @@ def plan_file(
         if not why and number in unordered:
             why = "waits for its first bank file; see `wattloom market bank-files`"
         why = why or "; ".join(map(str, checker.faults(it)))
-        if not why and not anyway and (why := _warning(claim, it.customer, is_in_doubt=number in in_doubt)):
+        if not why and not anyway and (why := _warning(claim, it, is_in_doubt=number in in_doubt)):
             why += ", or confirm that this is cleared (--anyway)"
         if why:
             wrong.append(f"invoice {number} of {invoice.home}: {why}")
@@ -81,11 +82,14 @@ def _hindrance(claim: Claim, today: date, *, is_debit: bool) -> str:
     return f"is in {awaited.file} for {awaited.day}; hand in the statement of that day{later}"
 
 
-def _warning(claim: Claim, customer: Customer, *, is_in_doubt: bool) -> str:
+def _warning(claim: Claim, it: pain.Instruction, *, is_in_doubt: bool) -> str:
     """Say what the clerk should clear first."""
     item, last = claim.item(), claim.orders[-1] if claim.orders else None
     if is_in_doubt:
         return "a movement in doubt may belong to it; assign that or set it aside"
+    customer, was_for_bank = it.customer, (can_collect if it.cents > 0 else can_pay_out)(it.invoice)
+    if last is None and was_for_bank:
+        return "its first bank file is not in the folder, so the bank may have paid it; put that file back"
     if last is not None and item.state is State.COLLECTING:
         return f"no statement shows its debit of {last.day}; hand that in"
     if last is None or item.state is not State.RETURNED:

@@ -95,6 +95,12 @@ async def test_nothing_is_collected_blindly(office):
     assert not list((office.folder / "bank").glob("again*"))
 
 
+async def test_a_payout_whose_file_has_left_the_folder_is_not_paid_again_blindly(office):
+    (office.folder / "bank" / "payouts-1-5.xml").unlink()
+    with pytest.raises(BillingError, match="first bank file is not in the folder"):
+        await order(office, 3, is_debit=False)
+
+
 async def test_an_overpayment_is_refunded_once(office):
     await office.book(transfer(6_000, "Invoice 4", iban=ACCOUNTS["tom"]))
     assert (await order(office, 4, is_debit=False)).cents == -800
