@@ -95,11 +95,9 @@ def write_invoice(folder: Path, new: NewInvoice, tariff: Tariff) -> Path:
 
 def remove_unsent(folder: Path) -> None:
     """Remove the PDF and table that a crash has left without their JSON: another home may get the number."""
-    last = last_number(folder)
-    for file in folder.glob("????-??/*-*.*"):
-        number = file.stem.rpartition("-")[2]
-        if file.suffix in (".pdf", ".csv") and number.isdecimal() and int(number) > last:
-            file.unlink()
+    for table in folder.glob(f"????-??/*-{last_number(folder) + 1}.csv"):  # it is written first
+        table.with_suffix(".pdf").unlink(missing_ok=True)
+        table.unlink()
 
 
 def slots_table(new: NewInvoice, tariff: Tariff) -> bytes:

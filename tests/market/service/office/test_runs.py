@@ -115,6 +115,9 @@ async def test_days_of_a_stop_are_billed_by_a_run_that_was_previewed_refused_and
         with patch.object(documents, "encode", full_disk), pytest.raises(OSError, match="No space"):
             await write_run(office)
         assert not last_run(town).is_finished
+        (folder_of(town) / "2024-06/scan-2024.pdf").write_bytes(b"the clerk's own")
+        documents.remove_unsent(folder_of(town))
+        assert sorted(file.stem for file in folder_of(town).glob("*/*.pdf")) == ["ann-1", "scan-2024"]
         assert [each.number for each in await morning(market, date(2024, 7, 1))] == [2]
         note, issued = await monthly_duty(market, JULY_5)
         accounts = await read_accounts(market.member("bank"), ["town.ann"])
