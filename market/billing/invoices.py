@@ -72,6 +72,7 @@ class Issuer:
     accounts : by party id, as they stand now; what homes have locked or spent is not paid out
     after_number : numbers up to it are taken, even if their invoices were lost
     carry_below_cents : a correction of less waits for the home's next invoice
+    pays_rest : whether a home that has left gets a correction for earnings that have become free since
     """
 
     def __init__(
@@ -83,6 +84,7 @@ class Issuer:
         today: date,
         after_number: int = 0,
         carry_below_cents: int = 0,
+        pays_rest: bool = True,
         meters_of: MetersOf | None = None,
     ) -> None:
         self.new: list[NewInvoice] = []
@@ -92,6 +94,7 @@ class Issuer:
         self._number = max([after_number, *(sent[-1].number for sent in self.sent.values())])
         self._customers, self._accounts, self._today = customers, dict(accounts), today
         self._carry_below_cents, self._meters_of = carry_below_cents, meters_of
+        self._pays_rest = pays_rest
         self._small: dict[str, list[_Small]] = defaultdict(list)
 
     def add(self, month: Month, *, without: Container[str] = ()) -> MonthOfInvoices:
@@ -148,7 +151,7 @@ class Issuer:
         is_large = is_change and abs(difference.total_cents) >= self._carry_below_cents
         # A producer's VAT needs a self-billing document of its own.
         needs_document = has_other_days or is_large or bool(difference.income_vat_cents)
-        if needs_document or self._pays_rest(home, month.first, figures):
+        if needs_document or (self._pays_rest and self._has_rest(home, month.first, figures)):
             self._issue(home, month.first, month.tariff, figures)
         elif is_change or difference.ledger_nano:
             self._small[home].append(_Small(difference, is_change, month.tariff, figures))
@@ -158,7 +161,7 @@ class Issuer:
         before = standing_of(self.sent[home], first)
         return vat_status(self._customers.homes[home], first, before.latest.customer if before else None)
 
-    def _pays_rest(self, home: str, first: date, figures: HomeMonth) -> bool:
+    def _has_rest(self, home: str, first: date, figures: HomeMonth) -> bool:
         """Tell whether a home has left by this month, and earnings that stayed in its account can be paid."""
         until = self._customers.homes[home].until
         has_left = until is not None and until < months_later(first, 1)
@@ -255,6 +258,7 @@ def make_month(
         accounts=accounts,
         today=today,
         after_number=after_number,
+        pays_rest=False,
         meters_of=meters_of,
     )
     return issuer.add(Month(first, tariff, billed, left_out=closed))
