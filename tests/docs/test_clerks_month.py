@@ -1,4 +1,4 @@
-"""The tutorial of a clerk's month in a real browser. Then ledger, invoices and bank must agree to the cent."""
+"""The tutorial of a clerk's month in a real browser; then ledger, invoices and bank must agree."""
 
 import asyncio
 import csv
