@@ -1,6 +1,5 @@
 """The tutorial of a clerk's month in a real browser; then ledger, invoices and bank must agree."""
 
-import asyncio
 import csv
 from collections import Counter
 from contextlib import closing
@@ -10,7 +9,9 @@ import pytest
 
 from chaincode.accounts.records import Account, Party
 from market.service.ledger import endpoint_of
+from market.service.office.run_report import last_run
 from market.service.town import Town
+from network.client import Client
 from tests.docs import recount
 from tests.docs.clerk import Clerk
 from tests.docs.pages import ROOT, Page
@@ -58,7 +59,9 @@ def check_books(folder):
         (SILENT, final[SILENT], final[SILENT] - first[SILENT]),
     ]
     owed = first | {SILENT: final[SILENT]}
-    assert 0 < max(abs(final[home] - owed[home]) for home in owed) < 100
+    waiting = {each.home: each.cents for each in last_run(Town(town)).small if each.cents}
+    assert waiting == {home: final[home] - cents for home, cents in owed.items() if final[home] != cents}
+    assert 0 < max(map(abs, waiting.values())) < 100
 
     # Bank files: each invoice once, at its customer's account; the returned debit twice.
     ibans = {each["home"]: each["iban"] for each in customers}
@@ -83,14 +86,17 @@ def check_books(folder):
     repaid = recount.ledger_cents(prices, estimated, april)
     repaid[SILENT] = recount.ledger_cents(prices, measured, april)[SILENT]
     left = {home: repaid[home] - billed[home] for home in owed}
-    assert asyncio.run(balances_in_cents(Town(town), owed)) == pytest.approx(left, abs=0.001)
+    assert balances_in_cents(Town(town), owed) == pytest.approx(left, abs=0.001)
     assert left[MOVED_OUT] == 0
 
 
-async def balances_in_cents(town, homes):
-    async with endpoint_of(town).client(town.member("auditor")) as client:
+def balances_in_cents(town, homes):
+    ledger, auditor = endpoint_of(town), town.member("auditor")
+    with Client(
+        ledger.addresses, ca_certificate=ledger.ca_certificate, identity=auditor, clock=ledger.clock
+    ) as client:
         accounts = {
-            home: await client.evaluate("accounts:statement", Party(party_id=town.party(home)), Account)
+            home: client.evaluate("accounts:statement", Party(party_id=town.party(home)), Account)
             for home in homes
         }
     return {home: each.balance_nano / NANO_PER_CENT for home, each in accounts.items()}

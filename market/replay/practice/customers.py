@@ -72,7 +72,7 @@ def _row(number: int) -> dict[str, object]:
         "postcode": "1010",
         "town": "Smalltown",
         "email": f"home{number:04d}@customers.example",
-        "language": "de" if number % 3 == 0 else "en",
+        "language": "de" if number % 10 == 9 else "en",
         "iban": iban_of(number),
         "mandate_reference": f"M-{number:04d}" if has_mandate else "",
         "mandate_signed_on": date(2026, 3, 2) if has_mandate else "",

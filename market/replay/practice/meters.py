@@ -3,7 +3,7 @@
 import math
 import random
 from collections.abc import Iterable, Iterator
-from datetime import date, datetime, timedelta
+from datetime import date, datetime
 from typing import Final
 
 from market.local_time import SlotCalendar, local_time
@@ -14,7 +14,7 @@ CHANGED_AT: Final = datetime.fromisoformat("2026-04-09T11:00+02:00")
 """This customer gets a new meter."""
 
 SILENT: Final = 6
-SILENT_DAYS: Final = tuple(date(2026, 4, 26) + timedelta(days=more) for more in range(10))
+SILENT_DAYS: Final = tuple(date(2026, 4, day) for day in range(27, 31))
 SILENT_FACTOR: Final = 2.0
 """This customer's meter sends nothing while guests double the use, so an estimate is well off."""
 
