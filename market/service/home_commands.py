@@ -68,7 +68,7 @@ def change_home(
     records = town.records()
     last = None if until is None else until.date()
     if last is not None and (before := records.household(name)) is not None:
-        require_invoiced(town, records, before, msgspec.structs.replace(before, until=last))
+        require_invoiced(town, before, msgspec.structs.replace(before, until=last))
     home = town.change_home(records, name, until=last, meter=meter, today=market_today(town, records))
     if connection_kw is not None:
         records.change_household(name, connection_kw=connection_kw)

@@ -33,10 +33,11 @@ class Order(NamedTuple):
     ordered_on: date
 
 
-def read_orders(folder: Path, kind: str = "*") -> list[Order]:
-    """Return the orders of a folder of invoices, or of one kind of its files, by invoice and attempt."""
-    found = (file for file in (folder / BANK).glob(f"{kind}-*.xml") if FILE.fullmatch(file.stem))
-    return sorted(order for file in found for order in _read(file, file.stat().st_mtime_ns))
+def read_orders(folder: Path, *, since: date = date.min) -> list[Order]:
+    """Return the orders of a folder of invoices, or those written since a day, by invoice and attempt."""
+    found = (file for file in (folder / BANK).glob("*.xml") if FILE.fullmatch(file.stem))
+    by_file = filter(None, (_read(file, file.stat().st_mtime_ns) for file in found))
+    return sorted(order for orders in by_file if orders[0].ordered_on >= since for order in orders)
 
 
 def end_to_end_id(number: int, attempt: int) -> str:

@@ -22,6 +22,7 @@ from market.billing.bank.pain import Instruction, draw_file, last_collections
 from market.billing.bank.planning import Checker, Waiting, read_invoices
 from market.billing.bank.waiting import read_waiting, write_waiting
 from market.billing.customers import Customers
+from market.billing.issued import IssuedInvoice
 from market.billing.key import BillingError
 from market.billing.numbering import BANK
 
@@ -92,9 +93,11 @@ def list_files(folder: Path, *, today: date) -> list[BankFile]:
     return sorted(found, key=lambda each: (each.day, each.name), reverse=True)
 
 
-def notices(folder: Path, today: date) -> list[Notice]:
-    """Return the coming debits that their invoices do not announce; raise `BillingError`."""
-    return [notice for each in list_files(folder, today=today) for notice in each.notices]
+def is_announced(debit: Order, invoice: IssuedInvoice) -> bool:
+    """Tell whether an invoice states a debit's day and mandate; an earlier release has ordered on any day."""
+    mandate = invoice.customer.mandate
+    is_same_day = rules.banking_day(debit.day) == rules.banking_day(invoice.due_on)
+    return is_same_day and mandate is not None and debit.mandate == mandate.reference
 
 
 def plan_renewal(folder: Path, name: str, *, today: date, customers: Customers) -> Renewal:
@@ -157,17 +160,9 @@ def _is_booked(books: Books, orders: Sequence[Order]) -> bool:
 
 def _notices(folder: Path, orders: Sequence[Order], today: date) -> list[Notice]:
     coming = {each.number: each for each in orders if each.cents > 0 and each.day >= today}
-    found = []
-    for invoice in read_invoices(folder, coming):
-        order, mandate = coming[invoice.number], invoice.customer.mandate
-        if (order.day, order.mandate) != (rules.banking_day(invoice.due_on), mandate and mandate.reference):
-            found.append(
-                Notice(
-                    home=invoice.home,
-                    number=order.number,
-                    cents=order.cents,
-                    day=order.day,
-                    mandate=order.mandate,
-                )
-            )
-    return found
+    both = ((coming[each.number], each) for each in read_invoices(folder, coming))
+    return [
+        Notice(home=invoice.home, number=it.number, cents=it.cents, day=it.day, mandate=it.mandate)
+        for it, invoice in both
+        if not is_announced(it, invoice)
+    ]

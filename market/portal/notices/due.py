@@ -10,6 +10,7 @@ from flask import url_for
 from market.agents.consent import Purpose
 from market.agents.store import Source
 from market.billing.bank.orders import read_orders
+from market.billing.bank.renewing import is_announced
 from market.portal.context import Portal
 from market.portal.formats import clock, weekday
 from market.portal.language import gettext
@@ -62,20 +63,20 @@ def _bills(portal: Portal, home: str, now_s: int) -> Iterator[Notice]:
             )
 
 
-def _invoices(portal: Portal, home: str, _now_s: int) -> Iterator[Notice]:
+def _invoices(portal: Portal, home: str, now_s: int) -> Iterator[Notice]:
     from market.billing.documents import invoices_of  # draws: loads slowly
 
     folder = portal.town.path / "invoices"
     issued = {each.number: each for each in invoices_of(folder, home)}
-    for order in read_orders(folder, "again"):
-        if order.number in issued:
+    for order in read_orders(folder, since=portal.local(now_s - FRESH_S - DAY_S).date()):
+        if order.cents > 0 and order.number in issued and not is_announced(order, issued[order.number]):
+            month = month_name(issued[order.number].first)
             yield Notice(
-                f"debit/{order.end_to_end_id}",
+                f"debit/{order.end_to_end_id}/{order.day}",
                 portal.slots_of(order.ordered_on).stop,
-                gettext(
-                    "We collect your invoice for %(month)s again",
-                    month=month_name(issued[order.number].first),
-                ),
+                gettext("We collect your invoice for %(month)s again", month=month)
+                if order.attempt > 1
+                else gettext("The direct debit of your invoice for %(month)s has changed", month=month),
                 gettext("See the amount and the day:"),
                 url_for("money.show"),
             )

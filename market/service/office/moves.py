@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from chaincode.api.records import PartyId
 from market.agents.household import FormerMeter, Household
 from market.local_time import SlotCalendar, local_time
-from market.service.office.customers import customer_of
+from market.service.office.customers import customers_in_file
 from market.service.office.today import market_now_s
 from market.service.periods import Plan, named, own_meters, with_days
 from market.service.readings import take_again
@@ -108,15 +108,16 @@ def move(town: Town, records: Records, told: Move, *, today: date, save: bool = 
     def plan(known: Mapping[str, Household]) -> list[Household]:
         homes = _moved(told, town.settings.calendar, known)
         for each in homes:
-            require_invoiced(town, records, known.get(each.home), each)
+            require_invoiced(town, known.get(each.home), each)
         return homes
 
     return _change(town, records, plan, today=today, save=save)
 
 
-def require_invoiced(town: Town, records: Records, before: Household | None, after: Household) -> None:
+def require_invoiced(town: Town, before: Household | None, after: Household) -> None:
     """Raise `ChangeRefused` if a home gains days that its entry in `customers.yaml` keeps off invoices."""
-    customer = customer_of(town, records, after.home)
+    written = customers_in_file(town)  # its days count even where the records have the customer
+    customer = written.homes.get(after.home) if written else None
     if customer is None or _is_taken_back(after):
         return
     first, last = after.since or date.min, after.until or date.max

@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import re
 import shutil
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
@@ -13,6 +14,8 @@ from market.backup.lost_invoices import resume
 from market.backup.taking import back_up
 from market.billing.bank.orders import read_orders
 from market.portal.app import create_app
+from market.portal.notices.due import FINDERS
+from market.portal.notices.subscriptions import Topic
 from market.portal.people.accounts import Role
 from market.service.agenda import Duty, events_of
 from market.service.health.checks import town_checks
@@ -93,6 +96,19 @@ def test_a_clerk_sees_the_fault_mends_it_and_gets_a_later_file(town, sign_in):
     auditor = sign_in("", Role.AUDITOR)
     paths = (PAGE, f"{PAGE}/payouts-1-2.xml", "/office/bookkeeping?month=2024-07")
     assert {auditor.get(each).status_code for each in paths} == {403}
+
+
+def test_a_family_hears_of_a_debit_that_its_invoice_does_not_announce(town, portal, app):
+    def subjects():
+        with app.test_request_context():
+            return [each.subject for each in FINDERS[Topic.INVOICE](portal, "ann", start_s(JULY))]
+
+    assert subjects() == ["Your invoice for June 2024 is ready"]
+    (town.path / "customers.yaml").write_text(
+        re.sub(r"reference: [\w-]+", "reference: NEW", WITH_BANKS, count=1)
+    )
+    assert ask("market bank-files --write", town.path)["written"] == ["debits-1-1-2.xml"]
+    assert "The direct debit of your invoice for June 2024 has changed" in subjects()
 
 
 def test_page_and_command_export_the_same_month(town, sign_in, tmp_path):

@@ -11,7 +11,7 @@ from identity import files
 from market.billing.bank.files import write_bank_files
 from market.billing.bank.orders import read_orders
 from market.billing.bank.planning import preview
-from market.billing.bank.renewing import notices
+from market.billing.bank.renewing import list_files
 from market.billing.bank.waiting import doubt_waiting, waiting_numbers
 from market.billing.key import BillingError
 from market.service.office import bank_files
@@ -138,7 +138,7 @@ async def test_a_customer_who_is_no_longer_kept_is_paid_but_not_debited(clerk):
 async def test_a_new_mandate_needs_a_notice_even_on_the_announced_day(clerk):
     clerk.change(bob=mandate("2026-03-01", "M-new"))
     await clerk.write()
-    assert list(map(str, notices(clerk.folder, TODAY))) == [
+    assert [str(one) for each in list_files(clerk.folder, today=TODAY) for one in each.notices] == [
         "bob: tell the customer that invoice 2 is collected on 2026-03-18 under mandate M-new"
     ]
 
