@@ -133,7 +133,9 @@ def _faults(
     month: Month, own: Sequence[BilledPeriod], by_tariff: Sequence[TariffDay], outside: Sequence[BilledPeriod]
 ) -> Iterator[str]:
     """Yield what makes a day unusable."""
-    slots_s = [(month.day(each.period.slot_start_s), each.period.slot_s) for each in own]
+    slots_s: list[tuple[date, int]] = [
+        (month.day(each.period.slot_start_s), each.period.slot_s) for each in own
+    ]
     slots_s += [(each.day, each.slots.step) for each in by_tariff]
     for day, slot_s in slots_s:
         if slot_s != slots_s[0][1]:
