@@ -68,7 +68,7 @@ def invoices(
                     clerks_run(town, records, endpoint_of(town), is_preview=not write, progress=progress)
                 )
             except ClientError as error:
-                fail(f"the ledger fails: {error}; start the market, and run this again", exit_code=1)
+                fail(f"start the market, and run this again; the ledger fails: {error}", exit_code=1)
     if as_json:
         _print_json(run)
     else:

@@ -280,11 +280,18 @@ def take_inbox(town: Town, records: Records) -> list[str]:
 
 
 def hand_in(town: Town, records: Records, name: str, content: bytes) -> Taken:
-    """Put a file into the inbox, and take it at once."""
+    """Take a file at once; one that is refused is kept only if it awaits a meter.
+
+    Its sender has the file and sees the refusal. A copy would be a warning that no page can clear.
+    """
     with _sorting(town):
         file = _free_place(town.inbox, _plain(name))
         files.replace(file, content, mode=files.PRIVATE)
-        return _take_waiting(town, records, file)
+        taken = _take_waiting(town, records, file, keeps_faulty=False)
+    taken.left_out, taken.warnings = (
+        [each.replace(str(file), _plain(name)) for each in told] for told in (taken.left_out, taken.warnings)
+    )
+    return taken
 
 
 def take_again(town: Town, records: Records, *, has_new_meters: bool = False) -> list[str]:
@@ -336,7 +343,9 @@ def _plain(name: str) -> str:
     return os.fsencode(name).decode(errors="replace").encode()[:LONGEST_NAME].decode(errors="ignore")
 
 
-def _take_waiting(town: Town, records: Records, file: Path, *, is_old: bool = False) -> Taken:
+def _take_waiting(
+    town: Town, records: Records, file: Path, *, is_old: bool = False, keeps_faulty: bool = True
+) -> Taken:
     """Take a file, and move it to those that are done or refused, with its note."""
     origin = town.inbox if is_old else file.parent
     try:
@@ -348,8 +357,10 @@ def _take_waiting(town: Town, records: Records, file: Path, *, is_old: bool = Fa
     if taken.homes:
         _move(file, town.inbox / DONE, [*taken.left_out, *taken.warnings, *again])
         log.info("readings taken", file=file.name, homes=len(taken.homes), days=len(taken.days))
-    else:
+    elif keeps_faulty or any(UNKNOWN in each for each in taken.left_out):
         _move(file, town.inbox / REFUSED, [*taken.left_out, *again])
+    else:
+        file.unlink()
     if is_old and not file.exists():
         file.with_name(f"{file.name}{NOTE}").unlink(missing_ok=True)
     return taken

@@ -16,6 +16,7 @@ from flask.typing import ResponseReturnValue
 from market.billing.bank.arrears import AGES, Arrears, Line, lines_of
 from market.billing.bank.items import Books
 from market.billing.bank.reasons import reason_in_words
+from market.billing.bank.waiting import waiting_numbers
 from market.billing.key import BillingError
 from market.portal.answers import Answer, show
 from market.portal.context import the_account, the_portal
@@ -37,10 +38,16 @@ SHOWN: Final = 200
 
 
 class Bank(msgspec.Struct, frozen=True, kw_only=True):
-    """What needs the clerk; with a `problem`, payments that only the ledger knows may be missing."""
+    """What needs the clerk; with a `problem`, payments that only the ledger knows may be missing.
+
+    Fields
+    ------
+    in_no_file : invoices whose debit or payout waits, so that their customers are not at fault
+    """
 
     arrears: Arrears
     problem: str = ""
+    in_no_file: list[int] = []
 
 
 class Movements(msgspec.Struct, frozen=True, kw_only=True):
@@ -124,7 +131,8 @@ def return_reason(code: str) -> str:
 
 def _figures() -> Bank:
     arrears, problem = _at_desk(BankDesk.arrears)
-    return Bank(arrears=arrears, problem=problem)
+    waiting = waiting_numbers(the_portal().town.path / "invoices")
+    return Bank(arrears=arrears, problem=problem, in_no_file=sorted(waiting))
 
 
 def _book(act: Callable[[BankDesk], Awaitable[Outcome]], **words: object) -> ResponseReturnValue:

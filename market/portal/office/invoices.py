@@ -8,6 +8,7 @@ import msgspec
 from flask import Blueprint, Response, redirect, request, send_file, url_for
 from flask.typing import ResponseReturnValue
 
+from market.billing.key import BillingError
 from market.billing.months import MOVE_WAITS, NO_BILL, NO_CUSTOMER
 from market.billing.numbering import InvoicesBusy, last_number
 from market.portal import answers
@@ -17,6 +18,7 @@ from market.portal.context import the_portal
 from market.portal.home.visits import CUSTOMER, note_visit
 from market.portal.language import gettext
 from market.portal.people.access import require_staff
+from market.service.office.bank_files import state_of
 from market.service.office.invoice_list import Listed, find_invoices, pack, read_listed, sent_invoices
 from market.service.office.run_job import Job, latest_job, start_job
 from market.service.office.run_months import NO_READINGS
@@ -63,7 +65,9 @@ def invoices() -> Answer[InvoicesPage]:
         pages=pages,
         listed=read_listed(town, found[(page - 1) * PAGE : page * PAGE]),
     )
-    answer = answers.show("invoices.html", figures, reason_of=_reason, most_packed=MOST_PACKED)
+    answer = answers.show(
+        "invoices.html", figures, reason_of=_reason, left_of=_left_of, most_packed=MOST_PACKED
+    )
     if figures.job is not None and figures.job.is_running:
         answer.headers["Refresh"] = "2"
     return answer
@@ -122,6 +126,17 @@ def _job() -> Job | None:
         return job
     is_today = job.preview.today >= portal.local(int(portal.now_s())).date()
     return job if is_today and job.after_number == last_number(folder_of(portal.town)) else None
+
+
+def _left_of(run: Run) -> tuple[list[str], int]:
+    """Return a run's files that the bank has not booked, and how many payments are in no file today."""
+    portal = the_portal()
+    try:
+        state = state_of(portal.town, portal.records, portal.local(int(portal.now_s())).date())
+    except BillingError:  # the page Bank files says why; invoices can still be found
+        return run.bank_files, len(run.payments_waiting)
+    booked = {each.name for each in state.files if each.is_booked}
+    return [each for each in run.bank_files if each not in booked], len(state.waiting) + len(state.ready)
 
 
 def _reason(reason: str) -> str:

@@ -2,16 +2,20 @@
 
 from typing import Final
 
-from flask import Blueprint, request
+from flask import Blueprint, g, request
 from flask.typing import ResponseReturnValue
 from werkzeug.exceptions import RequestEntityTooLarge
 
+from market.billing.key import BillingError
 from market.portal.console.ledger import unanswered
 from market.portal.console.pages import refusal
 from market.portal.console.words import Problem
+from market.portal.context import the_account, the_portal
 from market.portal.office import bank, bank_files, customer, importing, invitations, invoices, moves, readings
 from market.portal.office.uploads import LONGEST_UPLOAD, too_large
 from market.portal.people.access import require_office
+from market.portal.people.accounts import Role
+from market.service.office.customers import homes_customers
 from network.client import ClientError
 from wattloom.errors import WattloomError
 
@@ -35,6 +39,19 @@ for page in PAGES:
 @bp.before_request
 def _allow_uploads() -> None:
     request.max_content_length = request.max_form_memory_size = LONGEST_UPLOAD
+
+
+@bp.app_template_global()
+def customer_name(home: str) -> str:
+    """Return the name of a home's customer; empty if it has none, and for all but staff."""
+    if the_account().role is not Role.STAFF:
+        return ""
+    if "customers" not in g:
+        try:
+            g.customers = homes_customers(the_portal().town, the_portal().records)
+        except BillingError:  # a mistake in customers.yaml must not close pages that do without it
+            g.customers = the_portal().records.customers()
+    return str(g.customers[home].name) if home in g.customers else ""
 
 
 @bp.errorhandler(ClientError)

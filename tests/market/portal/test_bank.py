@@ -128,6 +128,8 @@ def test_a_clerk_books_statements_and_collects_again_and_the_family_sees_it(offi
         "paid",
     )
 
+    assert "None counts twice" in staff.post("/office/bank/statement", data={"file": upload(COLLECTED)}).text
+
     stranger = transfer(500, "<b>thanks</b>", name="<i>Eve</i>", day="2024-05-27")
     preview, booked = confirmed(staff, "statement", file=upload(COLLECTED, RETURNED, stranger))
     assert "The account lacks the money. (AM04) The bank&#39;s fee is €3.00." in preview

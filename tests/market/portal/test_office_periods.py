@@ -7,6 +7,7 @@ import pytest
 from msgspec.structs import replace as changed
 
 from market.agents.store import Source
+from market.billing.customers import Customer
 from market.portal.people.accounts import Role
 from tests.market.portal.conftest import copy_of, hidden_fields
 
@@ -64,6 +65,20 @@ def test_a_file_of_an_unknown_meter_counts_once_the_change_is_entered(portal, si
         each for each in staff.get("/office/readings.json").json["silent"] if each["home"] == "home0001"
     ]
     assert silent["meters"][-1] == "THIRD"
+
+
+def test_a_wrong_file_is_refused_and_leaves_no_warning_behind(portal, sign_in):
+    staff, file = sign_in("", Role.STAFF), (io.BytesIO(b"name,iban\nAnn,AT611904300234573201\n"), "wrong.csv")
+    refused = staff.post("/office/readings", data={"file": file})
+    assert refused.status_code == 422
+    assert str(portal.town.inbox) not in refused.text
+    assert not list(portal.town.inbox.rglob("wrong*"))
+
+
+def test_staff_see_whose_home_it_is_and_auditors_do_not(portal, sign_in):
+    portal.records.put_customers({"home0001": Customer(name="Ann <b>Miller")})
+    assert "Ann &lt;b&gt;Miller" in sign_in("", Role.STAFF).get(MOVE).text
+    assert "Miller" not in sign_in("", Role.AUDITOR).get(MOVE).text
 
 
 def test_a_home_sees_which_days_are_estimated(portal, sign_in, day):

@@ -264,7 +264,10 @@ def clerks_steps(portal):
     assert "1 invoices: 16.66 to collect, 0.00 to pay out; nothing is written without --write" in told.stdout
     assert clerk.post("/office/invoices", data={"write": "yes"}).status_code == 409
     page = clerk.post("/office/invoices", follow_redirects=True).text
-    assert all(each in page for each in ("16.66", "Readings are missing", "days without sharing: 3"))
+    assert all(
+        each in page
+        for each in ("16.66", "Ann &lt;b&gt;Miller", "Readings are missing", "days without sharing: 3")
+    )
     assert not stored(town)
     page = clerk.post("/office/invoices", data={"write": "yes"}, follow_redirects=True).text
     assert all(each in page for each in ("Last run", "debits-1-1.xml", "Ann &lt;b&gt;Miller"))
