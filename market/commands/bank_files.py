@@ -49,8 +49,8 @@ def bank_files(
         list[int] | None,
         typer.Option(
             metavar="NUMBER",
-            help="Invoice whose payment is held since a restore, and which the bank never got, such as 17. "
-            "Default: none.",
+            help="Invoice whose payment is held since a restore or a return, and may go to the bank, such as "
+            "17. Default: none.",
         ),
     ] = None,
     as_json: AsJson = False,

@@ -75,8 +75,10 @@ async def write_bank_files(
     waiting = uncovered | {each.invoice.number for each in plan.held}
     before = read_waiting(folder)
     update_owed(folder, before.numbers - waiting, waiting)
-    in_doubt = before.in_doubt & waiting
-    write_waiting(folder, WaitingList(numbers=waiting, uncovered=uncovered, in_doubt=in_doubt))
+    in_doubt, released = before.in_doubt & waiting, before.released & waiting
+    write_waiting(
+        folder, WaitingList(numbers=waiting, uncovered=uncovered, in_doubt=in_doubt, released=released)
+    )
     if new:
         written.append(_write_owed(folder, f"{new[0].number}-{new[-1].number}", new, waiting))
     return BankFiles(written, refused)

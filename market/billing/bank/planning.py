@@ -13,6 +13,7 @@ from chaincode.api.records import MalformedRecord, decode
 from market.billing import sepa
 from market.billing.bank import rules
 from market.billing.bank.checks import Fault, shared_mandates
+from market.billing.bank.ended import Ended
 from market.billing.bank.items import Books
 from market.billing.bank.orders import read_orders
 from market.billing.bank.pain import Instruction, faults_of, last_collections
@@ -121,7 +122,7 @@ def unbanked(folder: Path) -> list[IssuedInvoice]:
 def make_plan(folder: Path, invoices: Iterable[IssuedInvoice], checker: Checker) -> Plan:
     """Sort invoices into those that go to the bank, those that need not, and those that wait."""
     plan, waiting = Plan(), read_waiting(folder)
-    ordered = {each.number for each in checker.orders}
+    ordered, ended = {each.number for each in checker.orders}, Ended(folder, checker.orders)
     paid: Mapping[int, int] = {}
     if waiting.numbers:  # a home may have paid meanwhile
         paid = {number: each.paid_cents for number, each in Books(folder).claims.items()}
@@ -132,7 +133,12 @@ def make_plan(folder: Path, invoices: Iterable[IssuedInvoice], checker: Checker)
             plan.unordered.append(each)
         else:
             it = checker.instruction(each, cents, each.reference)
-            if faults := checker.faults(it) + [IN_DOUBT] * (each.number in waiting.in_doubt):
+            faults = checker.faults(it)
+            if each.number in waiting.in_doubt:  # one release answers one question
+                faults.append(IN_DOUBT)
+            elif each.number not in waiting.released:
+                faults += ended.faults(it)
+            if faults:
                 plan.held.append(Waiting(each, faults))
                 continue
             plan.ready.append(it)

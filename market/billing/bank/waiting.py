@@ -4,6 +4,7 @@ A payment stops waiting once a bank file holds it, whatever this list says. So p
 the only step that counts, and no crash can order a payment twice.
 """
 
+from collections.abc import Set
 from pathlib import Path
 from typing import Final
 
@@ -26,11 +27,13 @@ class WaitingList(Record, frozen=True, kw_only=True):
     ------
     uncovered : those of them whose home's account lacked the money at the last attempt
     in_doubt : those of them that a lost machine may have put into a file after its backup
+    released : those of them that the clerk lets go although an earlier payment has come back
     """
 
     numbers: frozenset[int] = frozenset()
     uncovered: frozenset[int] = frozenset()
     in_doubt: frozenset[int] = frozenset()
+    released: frozenset[int] = frozenset()
 
 
 def read_waiting(folder: Path) -> WaitingList:
@@ -68,9 +71,13 @@ def doubt_waiting(folder: Path, copy: Path | None = None) -> None:
     write_waiting(folder, replace(read_waiting(folder), numbers=numbers, in_doubt=numbers))
 
 
-def release(folder: Path, numbers: set[int]) -> None:
-    """Take the clerk's word that the bank has never got these payments; raise unless they are in doubt."""
+def release(folder: Path, numbers: set[int], *, returned: Set[int] = frozenset()) -> None:
+    """Take the clerk's word for payments; raise unless a restore holds them, or they are among `returned`."""
     waiting = read_waiting(folder)
-    if others := numbers - waiting.in_doubt:
-        raise BillingError(f"invoice {min(others)}: its payment is not held since a restore; leave it out")
+    cleared = numbers - waiting.in_doubt
+    if others := cleared - returned:
+        raise BillingError(
+            f"invoice {min(others)}: its payment is not held since a restore or a return; leave it out"
+        )
+    waiting = replace(waiting, numbers=waiting.numbers | cleared, released=waiting.released | cleared)
     write_waiting(folder, replace(waiting, in_doubt=waiting.in_doubt - numbers))

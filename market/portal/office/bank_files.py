@@ -34,7 +34,7 @@ def bank_files() -> Answer[BankFilesState]:
 
 @bp.post("/office/bank-files")
 def write() -> ResponseReturnValue:
-    """Release a payment that is held since a restore, or write files with those that are ready."""
+    """Release a payment that a restore or a return holds, or write files with those that are ready."""
     portal, today, written = the_portal(), _today(), list[str]()
     if numbers := request.form.getlist("release", type=int):
         office.release(portal.town, numbers)
@@ -109,6 +109,8 @@ def _remedies() -> dict[str, str]:
         "account_holder": gettext("Enter the account holder in Latin letters."),
         "address": gettext("Enter street and town: the bank is outside the EEA."),
         "mandate": gettext("Enter a valid mandate, or ask the customer to transfer the amount."),
+        "iban.returned": gettext("An earlier payment came back because of the account. Enter another IBAN."),
+        "mandate.returned": gettext("An earlier debit came back because of the mandate. Enter a new one."),
         "utility": gettext("Correct the utility's details in customers.yaml."),
         "amount": gettext("Settle this amount by hand."),
         "account": gettext("The home has spent this money on the ledger. It is paid out once it is back."),

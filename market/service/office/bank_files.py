@@ -2,12 +2,13 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable
+from contextlib import closing
 from datetime import date
 from typing import Final, TypeVar
 
 import msgspec
 
-from market.billing.bank import counting, renewing, waiting
+from market.billing.bank import counting, ended, renewing, waiting
 from market.billing.bank.files import write_bank_files
 from market.billing.bank.items import Books
 from market.billing.bank.pain import Instruction
@@ -16,6 +17,7 @@ from market.billing.bank.renewing import BankFile
 from market.billing.numbering import require_resumed, writing
 from market.endpoint import Endpoint, LedgerClient
 from market.service.office.customers import customers_of
+from market.service.office.today import market_today
 from market.service.records import Records
 from market.service.town import Town
 from network.client import AsyncClient
@@ -95,11 +97,14 @@ async def write_ready(town: Town, records: Records, client: LedgerClient, today:
 
 
 def release(town: Town, numbers: Iterable[int]) -> None:
-    """Let payments go into a file that are held since a restore; raise `BillingError`."""
+    """Let payments go into a file that are held since a restore or a return; raise `BillingError`."""
     folder = town.path / "invoices"
     with writing(folder, patience_s=PATIENCE_S):
         require_resumed(folder)
-        waiting.release(folder, set(numbers))
+        with closing(town.records()) as records:
+            held = state_of(town, records, market_today(town, records)).waiting
+        returned = {each.number for each in held if any(field in ended.FIELDS for field, _ in each.faults)}
+        waiting.release(folder, set(numbers), returned=returned)
 
 
 async def renew(

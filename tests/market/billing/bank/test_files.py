@@ -16,8 +16,9 @@ from market.billing.bank.waiting import doubt_waiting, waiting_numbers
 from market.billing.key import BillingError
 from market.service.office import bank_files
 from market.service.office.customers import customers_of
-from tests.market.billing.bank.office import AMOUNTS, CUSTOMERS, Office, collected, issue
+from tests.market.billing.bank.office import AMOUNTS, CUSTOMERS, Office, collected, issue, returned
 from tests.market.billing.bank.statements import detail, entry, transfer
+from tests.market.billing.bank.test_again import NEW_IBAN
 from tests.market.billing.bank.test_checks import TURKISH, mandate
 from tests.market.billing.hamlet import TODAY
 
@@ -275,3 +276,43 @@ async def test_a_file_of_which_the_bank_has_shown_anything_is_not_renewed(clerk,
 async def test_only_a_file_of_the_folder_is_renewed(clerk):
     with pytest.raises(BillingError, match="is none of the files"):
         await clerk.renew("../issued/1.json")
+
+
+@pytest.mark.parametrize(
+    ("reason", "waiting", "with_new_mandate"),
+    [
+        ("AM04", {}, {}),
+        ("MD01", {6: ["mandate.returned"]}, {}),
+        ("AC04", {6: ["iban.returned"], 7: ["iban.returned"]}, {6: ["iban.returned"], 7: ["iban.returned"]}),
+    ],
+)
+async def test_a_return_that_ends_mandate_or_account_holds_later_payments(
+    clerk, sample, reason, waiting, with_new_mandate
+):
+    await clerk.write()
+    await clerk.book(collected(), returned(reason=reason))
+    await clerk.book(transfer(2_600, "Invoice 1", iban=CUSTOMERS["ann"].iban, day="2026-03-23"))
+    issue(clerk.folder, sample, 6, "ann", 500, 400)
+    issue(clerk.folder, sample, 7, "ann", -500, 0)
+    await clerk.write()
+    assert (clerk.waiting(), clerk.ordered().keys() & {6, 7}) == (waiting, {6, 7} - waiting.keys())
+    clerk.change(ann=mandate("2026-03-01", "M-new"))
+    assert clerk.waiting() == with_new_mandate
+    clerk.change(ann={"iban": NEW_IBAN})
+    await clerk.write()
+    assert clerk.ordered() == ALL | {6: 500, 7: -500}
+
+
+async def test_a_released_payment_goes_once_and_its_success_ends_the_hold(clerk, sample):
+    await clerk.write()
+    await clerk.book(collected(), returned(reason="MD01"))
+    issue(clerk.folder, sample, 6, "ann", 500, 400)
+    await clerk.write(LATE)
+    with pytest.raises(BillingError, match="invoice 2: its payment is not held"):
+        bank_files.release(clerk.town, [6, 2])
+    bank_files.release(clerk.town, [6])
+    assert (await clerk.write(LATE), await clerk.write(LATE)) == (["debits-6-6-2.xml"], [])
+    issue(clerk.folder, sample, 7, "ann", 700, 600)
+    assert clerk.waiting() == {7: ["mandate.returned"]}
+    await clerk.book(entry(500, detail(ref="invoice-6"), day=str(clerk.order("invoice-6").day)))
+    assert clerk.waiting() == {}

@@ -1,0 +1,55 @@
+"""Accounts and mandates that a return has ended: another order would come back too, and cost a fee."""
+
+from collections import defaultdict
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Final
+
+import stdnum.iban
+
+from market.billing.bank.checks import Fault
+from market.billing.bank.journal import read_journal
+from market.billing.bank.orders import Order
+from market.billing.bank.pain import Instruction
+from market.billing.bank.reasons import ENDS_ACCOUNT, ENDS_MANDATE, reason_in_words
+
+FIELDS: Final = ("iban.returned", "mandate.returned")
+"""Of the faults that the clerk may release."""
+
+
+class Ended:
+    """The returns that hold later payments, until a statement shows that such a payment has gone through."""
+
+    def __init__(self, folder: Path, orders: Sequence[Order]) -> None:
+        journal, by_id = read_journal(folder), {each.end_to_end_id: each for each in orders}
+        shown = [each for each in journal.decisions.values() if each.order in by_id]
+        undone = {each.order for each in shown if each.is_return}
+        self._returns: dict[str, list[tuple[Order, str]]] = defaultdict(list)
+        for each in sorted(shown, key=lambda each: journal.movements[each.movement_id].day):
+            order, movement = by_id[each.order], journal.movements[each.movement_id]
+            returns = self._returns[order.iban]
+            if each.is_return and movement.reason in ENDS_ACCOUNT | ENDS_MANDATE:
+                returns.append((order, movement.reason))
+            elif each.order not in undone:
+                returns[:] = [
+                    (back, reason)
+                    for back, reason in returns
+                    if back.day >= order.day or not _stops(back, reason, order.mandate)
+                ]
+
+    def faults(self, it: Instruction) -> list[Fault]:
+        """Return the last return that speaks against a payment, if there is one."""
+        mandate = it.customer.mandate.reference if it.customer.mandate and it.cents > 0 else ""
+        for order, reason in reversed(self._returns.get(stdnum.iban.compact(it.customer.iban), [])):
+            if _stops(order, reason, mandate):
+                field, needed = (FIELDS[0], "account") if reason in ENDS_ACCOUNT else (FIELDS[1], "mandate")
+                what = (
+                    f"the payment of invoice {order.number} came back ({reason}). {reason_in_words(reason)}"
+                )
+                return [Fault(field, f"{what} Enter a new {needed}, or release the payment")]
+        return []
+
+
+def _stops(returned: Order, reason: str, mandate: str) -> bool:
+    """Tell whether a return concerns another order for its account; a payout has no mandate."""
+    return reason in ENDS_ACCOUNT or (bool(mandate) and mandate.upper() == returned.mandate.upper())
