@@ -80,10 +80,13 @@ def test_a_clerk_sees_the_fault_mends_it_and_gets_a_later_file(town, sign_in):
     assert "market.bank_files" in {each.key for each in town_checks(town) if each.state == "warning"}
     assert "Tragen Sie ein gültiges Mandat ein" in staff.get(PAGE, headers={"Accept-Language": "de"}).text
     assert attempt("market bank-files", town.path).exit_code == 1
+    assert staff.get("/office/bank.json").json["in_no_file"] == [1]
+    assert "in no bank file yet: 1" in staff.get("/office/invoices").text
     mend(town)
     assert check_of(town).sentence == "ready for a new file: invoices 1"
     assert "Write the bank files" in staff.get(PAGE).text
     assert "Hand it to your bank by 17 Jul 2024" in staff.post(PAGE, follow_redirects=True).text
+    assert "in no bank file yet" not in staff.get("/office/invoices").text
     assert b">invoice-1<" in staff.get(f"{PAGE}/debits-1-1-2.xml").data
     assert (ask("market bank-files --write", town.path)["written"], check_of(town).state) == ([], "ok")
 
