@@ -25,6 +25,7 @@ from market.portal.notices.due import FINDERS
 from market.portal.notices.subscriptions import Topic
 from market.portal.people.accounts import Accounts, Role
 from market.service.office.bank_files import as_bank
+from market.service.office.run_report import Run, keep_run
 from market.service.views import open_views
 from market.store.views import Views
 from network.solo.start import create_ledger
@@ -122,7 +123,10 @@ def test_a_clerk_books_statements_and_collects_again_and_the_family_sees_it(offi
         "This would be booked" in staff.post("/office/bank/statement", data={"file": upload(COLLECTED)}).text
     )
     assert balances(office) == [0, 0]
+    keep_run(office.town, Run(today=FIRST, through=date(2024, 4, 1), bank_files=["debits-1-2.xml"]))
+    assert "debits-1-2.xml" in staff.get("/office/invoices").text
     confirmed(staff, "statement", file=upload(COLLECTED))
+    assert "debits-1-2.xml" not in staff.get("/office/invoices").text  # nobody is to hand it in twice
     assert (balances(office), ann.get("/money.json").json["invoices"][0]["payment"]["state"]) == (
         [20, 10],
         "paid",
