@@ -6,6 +6,7 @@ so do the meter files, which hold many homes. Source: GDPR, articles 17(1) and 1
 
 import re
 import shutil
+from collections.abc import Iterator
 from datetime import date, timedelta
 from pathlib import Path
 
@@ -13,9 +14,12 @@ import yaml
 
 from identity import files
 from market.agents.household import Household
+from market.billing.bank.items import open_items
+from market.billing.bank.waiting import waiting_numbers
 from market.billing.customers import MAX_CUSTOMERS_BYTES, read_customers
 from market.service.invoices import MONTHS
 from market.service.office.customers import CUSTOMERS
+from market.service.office.run_report import folder_of, last_run
 from market.service.private_trades import declared_trades
 from market.service.readings import HOMES
 from market.service.records import Records
@@ -42,17 +46,37 @@ def ask_for_erasure(records: Records, household: Household, today: date) -> None
 
 
 def erase_due(town: Town, records: Records, today: date) -> list[str]:
-    """Erase the homes whose day has come; say what came of it. A failure is tried again the next day."""
+    """Erase the homes whose day has come; say what came of it. What waits or fails is tried each day."""
     notes = []
     for each in records.households():
         if each.wants_erasure and each.until is not None and erasure_day(each.until) <= today:
             try:
+                if unsettled := "; ".join(_unsettled(town, each.home, each.until)):
+                    notes.append(f"{each.home} is not erased yet: {unsettled}")
+                    continue
                 _erase(town, records, each.home)
             except (OSError, WattloomError) as error:
                 notes.append(f"{each.home} is not erased yet: {error}")
             else:
                 notes.append(f"{each.home} is erased")
     return notes
+
+
+def _unsettled(town: Town, home: str, until: date) -> Iterator[str]:
+    """Yield what still needs a home's readings, address or bank account, with the remedy."""
+    if (run := last_run(town)) is not None:
+        if not run.is_finished or run.through < until.replace(day=1):
+            yield "its last invoices are not written; run `wattloom market invoices`"
+        for held in (each for each in run.held if each.home == home):
+            yield f"its invoice for {held.month:%Y-%m} is held back: {held.reasons[0]}"
+        if any(each.home == home for each in run.unpaid):
+            yield "its earnings are not paid out; enter its IBAN, and run `wattloom market invoices`"
+    waiting = waiting_numbers(folder_of(town))
+    for item in open_items(folder_of(town), home):
+        if item.open_cents and item.number in waiting:
+            yield f"the payment of invoice {item.number} waits; see `wattloom market bank-files`"
+        elif item.open_cents < 0:
+            yield f"it is owed money of invoice {item.number}; pay it with `wattloom market refund`"
 
 
 def _erase(town: Town, records: Records, home: str) -> None:

@@ -1,0 +1,52 @@
+"""Erasure waits for what still needs a home's readings or bank account."""
+
+from contextlib import closing
+from datetime import date
+
+import pytest
+
+from market.agents.household import Household
+from market.billing.bank.waiting import WaitingList, write_waiting
+from market.service.erasure import erase_due
+from market.service.office.run_report import Held, Pending, Run, keep_run
+from tests.market.billing.bank.office import UTILITY, Office
+from tests.market.billing.bank.statements import detail, entry
+from tests.market.service.town import make_town
+
+MARCH, JULY = date(2026, 3, 1), date(2026, 7, 1)
+
+
+@pytest.fixture
+async def leaving(tmp_path, sample):
+    """The office of a town that sun has left in March."""
+    town = make_town(tmp_path / "town", [Household(home="sun", meter="AT1")])
+    with closing(town.records()) as records:
+        records.change_household("sun", until=MARCH, wants_erasure=True)
+        yield await Office(town, records).open(sample)
+
+
+def erase(office, **run):
+    keep_run(office.town, Run(**{"today": JULY, "through": MARCH} | run))
+    [note] = erase_due(office.town, office.records, JULY)
+    assert (office.records.household("sun") is None) == (note == "sun is erased")
+    return note
+
+
+async def test_erasure_waits_for_invoices_and_earnings_of_this_home_alone(leaving):
+    def held(home):
+        return [Held(home=home, month=MARCH, reasons=["no readings"])]
+
+    assert erase(leaving, held=held("sun")).endswith("its invoice for 2026-03 is held back: no readings")
+    assert "earnings are not paid out" in erase(leaving, unpaid=[Pending(home="sun", month=MARCH, cents=-5)])
+    assert "last invoices are not written" in erase(leaving, through=date(2026, 2, 1))
+    assert "last invoices are not written" in erase(leaving, is_finished=False)
+    assert erase(leaving, held=held("ann")) == "sun is erased"
+
+
+async def test_erasure_waits_for_a_payout_that_has_come_back_or_is_in_no_file(leaving):
+    (leaving.town.path / "customers.yaml").write_text(UTILITY)
+    await leaving.book(entry(1_700, detail(ref="invoice-3", reason="AC04")))
+    assert "it is owed money of invoice 3" in erase(leaving)
+    (leaving.folder / "bank" / "payouts-1-5.xml").unlink()
+    write_waiting(leaving.folder, WaitingList(numbers=frozenset({3})))
+    assert "the payment of invoice 3 waits" in erase(leaving)
