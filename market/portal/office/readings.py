@@ -7,8 +7,9 @@ from flask import Blueprint, render_template
 from flask.typing import ResponseReturnValue
 
 from market.portal.answers import Answer, show
-from market.portal.context import the_portal
+from market.portal.context import the_account, the_portal
 from market.portal.office.uploads import LARGEST_MB, uploaded
+from market.portal.people.accounts import Role
 from market.service.readings import file_notes, hand_in
 from market.service.silent import SilentMeter, silent_meters
 
@@ -18,7 +19,7 @@ SHOWN_NOTES: Final = 20
 
 
 class NotedFile(msgspec.Struct, frozen=True, kw_only=True):
-    """A meter file that was refused, used in part, or has warnings."""
+    """A meter file that was refused, used in part, or has warnings; only staff get its sentences."""
 
     name: str
     is_refused: bool
@@ -60,10 +61,13 @@ def take() -> ResponseReturnValue:
 def _figures() -> ReadingsPage:
     portal = the_portal()
     (notes, noted), rules = file_notes(portal.town, SHOWN_NOTES), portal.town.settings.readings
+    is_staff = the_account().role is Role.STAFF  # a note may quote a home's values; the overview names files
     return ReadingsPage(
         silent=silent_meters(portal.town, portal.records, portal.local(int(portal.now_s())).date()),
         files=[
-            NotedFile(name=each.path.stem, is_refused=each.is_refused, sentences=each.sentences)
+            NotedFile(
+                name=each.path.stem, is_refused=each.is_refused, sentences=each.sentences if is_staff else []
+            )
             for each in notes
         ],
         files_with_notes=noted,

@@ -53,6 +53,10 @@ def test_a_file_of_an_unknown_meter_counts_once_the_change_is_entered(portal, si
     refused = staff.post("/office/readings", data={"file": file})
     assert refused.status_code == 422
     assert "no home has the meter &lt;NEW&gt;" in refused.text
+    auditor = sign_in("", Role.AUDITOR)
+    for page in ("/office/readings", "/office/readings.json"):
+        seen = ["no home has the meter" in each.get(page).text for each in (staff, auditor)]
+        assert (seen, "new.csv" in auditor.get(page).text) == ([True, False], True)
     assert "Write the time as" in staff.post(METER, data={"meter": "<NEW>", "at": "noon"}).text
     saved = staff.post(METER, data={"meter": "<NEW>", "at": f"{day}T11:00", "save": 1})
     assert "imported again: new.csv" in saved.text
