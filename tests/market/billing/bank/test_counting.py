@@ -1,5 +1,6 @@
 """The ledger counts each payment once: beside `bill received`, across crashes, and after a restore."""
 
+import json
 import shutil
 
 import pytest
@@ -7,11 +8,11 @@ import pytest
 from market.billing.bank.counting import COUNTED
 from market.billing.bank.files import write_bank_files
 from market.billing.bank.planning import read_invoices
-from market.billing.collection import take_out
+from market.billing.collection import Collection, record_received, take_out
 from market.billing.numbering import Gap, InvoicesHeld, write_gap
 from market.service.office.bank import catch_up
 from network.client import ClientError
-from tests.market.billing.bank.office import TODAY, collected, issue, returned
+from tests.market.billing.bank.office import ACCOUNTS, TODAY, collected, issue, returned
 from tests.market.billing.bank.statements import transfer
 
 
@@ -142,3 +143,16 @@ async def test_nothing_is_booked_while_a_restore_holds_the_invoices(office):
 async def test_a_payout_that_left_the_ledger_before_a_crash_is_not_taken_for_spent(office):
     payouts = read_invoices(office.folder, [3])
     assert (await take_out(office.client, payouts), office.balance("sun")) == (payouts, 0)
+
+
+async def test_invoices_that_a_restore_leaves_without_bank_files_are_counted_as_the_guide_says(office):
+    shutil.rmtree(office.folder / "bank")
+    write_gap(office.folder, Gap(last_number=5))
+    await office.book(transfer(5_200, "Invoice 4", iban=ACCOUNTS["tom"]))
+    assert office.standing(4) == ("paid", 0, -4_000)
+    issued = json.loads((office.folder / "issued" / "4.json").read_text())
+    owed = Collection(
+        reference="invoices-1-5", owed_nano={issued["party_id"]: issued["payment"]["ledger_nano"]}
+    )
+    assert [await record_received(office.client, owed) for _ in range(2)] == [["community.tom"], []]
+    assert office.standing(4) == ("paid", 0, 0)
