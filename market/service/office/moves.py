@@ -13,10 +13,10 @@ from market.agents.household import FormerMeter, Household
 from market.local_time import SlotCalendar, local_time
 from market.service.office.customers import customers_in_file
 from market.service.office.today import market_now_s
-from market.service.periods import Plan, named, own_meters, with_days
+from market.service.periods import Plan, earliest_day, named, own_meters, with_days
 from market.service.readings import take_again
 from market.service.records import Records
-from market.service.refusals import ChangeRefused, NameTaken, Reason
+from market.service.refusals import ChangeRefused, NameTaken, Reason, TooLate
 from market.service.town import Town
 
 DAY: Final = timedelta(days=1)
@@ -107,7 +107,10 @@ def move(town: Town, records: Records, told: Move, *, today: date, save: bool = 
 
     def plan(known: Mapping[str, Household]) -> list[Household]:
         homes = _moved(told, town.settings.calendar, known)
+        earliest, opened = earliest_day(today), min(town.tariffs.first_days(), default=today)
         for each in homes:
+            if each.home not in known and max(each.since or date.min, opened) < earliest:
+                raise TooLate(home=each.home, earliest=earliest)
             require_invoiced(town, known.get(each.home), each)
         return homes
 

@@ -138,6 +138,14 @@ def test_days_that_the_file_of_customers_would_keep_off_invoices_are_refused(cle
     assert clerk.move(last_day=DAYS[0]).homes[0].until == DAYS[0]
 
 
+def test_a_next_tenant_who_is_entered_afterwards_begins_on_a_day_that_can_be_billed(clerk):
+    clerk.move(last_day=FIRST)
+    late = DAYS[1] + timedelta(days=59)
+    with pytest.raises(ChangeRefused, match=f"cleo: bills of days before {DAYS[2]} cannot be corrected"):
+        clerk.move(next_home="cleo", today=late)
+    assert clerk.move(next_home="cleo", next_first_day=DAYS[2], today=late).new_homes == ["cleo"]
+
+
 def test_a_move_may_touch_the_oldest_day_that_can_be_billed_again(read):
     read.move(last_day=FIRST, today=FIRST + timedelta(days=59))
     assert read.kept("ann") == [100, None, None, None, None]
