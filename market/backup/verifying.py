@@ -8,6 +8,8 @@ from identity.certificates import Authority
 from identity.tls import TlsIdentity
 from market.backup import archive, databases
 from market.backup.archive import BackupError, Facts
+from market.billing.bank.journal import read_journal
+from market.billing.bank.waiting import read_waiting
 from market.billing.documents import read_issued
 from market.billing.numbering import read_gap
 from market.service.town import OFFICERS, Town
@@ -93,3 +95,5 @@ def _check_tariffs(folder: Path) -> None:
 def _check_invoices(folder: Path) -> None:
     read_issued(folder / "invoices")
     read_gap(folder / "invoices")
+    read_journal(folder / "invoices")
+    read_waiting(folder / "invoices")
