@@ -1,4 +1,6 @@
+import asyncio
 import shutil
+from contextlib import asynccontextmanager
 from datetime import date
 from decimal import Decimal
 from xml.etree import ElementTree
@@ -6,8 +8,11 @@ from xml.etree import ElementTree
 import pytest
 from typer.testing import CliRunner
 
+from market.agents.household import Household
 from market.replay.practice import PRACTICE, bank
-from market.replay.practice.town import Practice
+from market.replay.practice.service import serve
+from market.replay.practice.town import OPENS, Practice
+from market.service.settings import SettingsError
 from market.service.town import SETTINGS, SIMULATED
 from tests.market.service.town import make_town
 from wattloom.cli import app
@@ -45,6 +50,42 @@ def test_a_new_market_does_not_take_over_an_old_desk(tmp_path):
     (tmp_path / "town-desk").mkdir()
     assert "town-desk: is there already" in refusal("practice", tmp_path / "town")
     assert not (tmp_path / "town").exists()
+
+
+@asynccontextmanager
+async def serving(practice):
+    rests = asyncio.Event()
+    with practice.town.take_duties(print):
+        async with asyncio.TaskGroup() as group:
+            task = group.create_task(serve(practice, rests.set))
+            await rests.wait()
+            yield
+            task.cancel()
+
+
+@pytest.mark.long
+async def test_an_interrupted_advance_goes_on_at_the_next_start_and_loses_no_meter_file(tmp_path):
+    practice = Practice.create(tmp_path / "town", customers=10)
+    homes = [Household(home=f"home{number}", meter=f"AT001000{number}") for number in (1, 5)]
+    practice.town.add_homes(homes, now_s=practice.morning_s(OPENS) - 3_600)
+    first, last = date(2026, 4, 1), date(2026, 4, 12)
+
+    def advance(day, show=lambda _: None):
+        return list(practice.advance(day, is_stopped=False, show=show))
+
+    def press_ctrl_c(reached):
+        if reached > first:
+            raise InterruptedError
+
+    async with serving(practice):
+        with pytest.raises(InterruptedError):
+            await asyncio.to_thread(advance, last, press_ctrl_c)
+    async with serving(practice):
+        assert practice.today() == last
+        with pytest.raises(SettingsError, match="only goes forward"):
+            await asyncio.to_thread(advance, first)
+    sent = {each.name[5:15] for each in practice.town.inbox.glob("done/*.csv")}
+    assert sent == {str(first.replace(day=day)) for day in range(1, last.day)}
 
 
 def debits(name, day):

@@ -30,7 +30,9 @@ async def test_homes_trade_by_their_meters_and_no_battery_is_planned_that_nobody
         sold, bought = await market.plans(FIRST)
         assert bought.tolist() == (-sold).tolist()
         assert bought.min() >= 298
-        assert market.records.plans()["ann"].actions == []
+        plans = market.records.plans()
+        assert (plans["ann"].actions, len(plans["ann"].net_wh)) == ([], 24)
+        assert (plans["bob"].from_s, plans["bob"].net_wh) == (plans["ann"].from_s, []), "nothing to plan"
 
 
 def test_no_neighbour_no_own_file_and_no_single_live_slot_changes_a_forecast(tmp_path):
