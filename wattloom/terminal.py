@@ -225,6 +225,13 @@ def show_table(columns: Sequence[str], rows: Iterable[Sequence[object]], *, titl
     show(table)
 
 
+def show_json(value: object) -> None:
+    """Print records, or lists and mappings of them, as JSON."""
+    import msgspec  # most commands print none
+
+    typer.echo(msgspec.json.format(msgspec.json.encode(value)).decode())
+
+
 def show_facts(facts: Mapping[str, object], *, as_json: bool) -> None:
     """Print names and values, a line each, or one JSON object."""
     if as_json:

@@ -5,7 +5,6 @@ from contextlib import closing
 from pathlib import Path
 from typing import Annotated, TypeVar
 
-import msgspec
 import typer
 
 from market.billing.bank.arrears import AGES, Arrear, Line, lines_of
@@ -19,7 +18,7 @@ from market.service.office.today import bank_today
 from market.service.town import Town
 from market.tariffs.commands import money
 from network.client import ClientError
-from wattloom.terminal import AsJson, Commands, fail, show_table, tell, warn
+from wattloom.terminal import AsJson, Commands, fail, show_json, show_table, tell, warn
 
 T = TypeVar("T")
 
@@ -103,7 +102,7 @@ def arrears(
     """Show overdue invoices with their age, refunds that are due, and movements that wait for a decision."""
     if movements:
         lines = lines_of(Books(Town(folder).path / "invoices"))
-        (_print_json if as_json else _show_lines)(lines)
+        (show_json if as_json else _show_lines)(lines)
         return
     found, problem = _at_desk(folder, BankDesk.arrears)
     if problem:
@@ -113,7 +112,7 @@ def arrears(
     if found.uncounted:
         warn(f"the ledger still lacks payments or returns of invoices {_listed(found.uncounted)}")
     if as_json:
-        _print_json(found)
+        show_json(found)
         return
     typer.echo(f"{found.today}: statements reach to {found.statements_until or 'no day yet'}")
     for title, rows in (("overdue", found.overdue), ("refunds due", found.refunds)):
@@ -170,7 +169,7 @@ def _at_desk(folder: Path, act: Callable[[BankDesk], Awaitable[T]]) -> T:
 
 def _show_outcome(found: Outcome, *, as_json: bool) -> None:
     if as_json:
-        _print_json(found)
+        show_json(found)
     else:
         _show_lines(found.lines)
         if left := [each for each in found.items if each.state is not State.PAID]:
@@ -215,7 +214,7 @@ def _meaning(line: Line) -> str:
 
 def _show_orders(folder: Path, found: LaterOrders, *, as_json: bool) -> None:
     if as_json:
-        _print_json(found)
+        show_json(found)
         return
     rows = [(e.number, e.name, e.email, e.iban, e.mandate, money(abs(e.cents)), e.day) for e in found.orders]
     show_table(("invoice", "name", "e-mail", "IBAN", "mandate", "amount", "day"), rows)
@@ -236,7 +235,3 @@ def _row(each: Arrear) -> tuple[object, ...]:
 
 def _listed(numbers: Sequence[int]) -> str:
     return ", ".join(map(str, numbers))
-
-
-def _print_json(value: object) -> None:
-    typer.echo(msgspec.json.format(msgspec.json.encode(value)))

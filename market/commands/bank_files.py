@@ -15,7 +15,7 @@ from market.service.office.today import bank_today
 from market.service.town import Town
 from market.tariffs.commands import money
 from network.client import ClientError
-from wattloom.terminal import AsJson, fail, require_folder, show_table, warn
+from wattloom.terminal import AsJson, fail, require_folder, show_json, show_table, warn
 
 if TYPE_CHECKING:
     from market.service.office.bank_files import BankFilesState, Payment, Renewed, WaitingPayment
@@ -81,7 +81,7 @@ def bank_files(
             renewed = on_ledger(
                 lambda bank: office.renew(town, records, bank, name, today, write=not_handed_in)
             )
-            (_print_json if as_json else _show_renewed)(renewed)
+            (show_json if as_json else _show_renewed)(renewed)
             raise typer.Exit(1 if renewed.waiting else 0)
         if release:
             office.release(town, release)
@@ -89,7 +89,7 @@ def bank_files(
             written = on_ledger(lambda bank: office.write_ready(town, records, bank, today))
         state = office.state_of(town, records, today)
     if as_json:
-        _print_json(msgspec.to_builtins(state) | {"written": written})
+        show_json(msgspec.to_builtins(state) | {"written": written})
     else:
         _show_state(state)
         for name in written:
@@ -134,7 +134,7 @@ def bookkeeping(
             written.append(to / f"{export.month}-{name}.csv")
             files.replace(written[-1], content, mode=files.PRIVATE)
     if as_json:
-        _print_json(export)
+        show_json(export)
     else:
         rows = [(it.check, it.item, it.vat_percent or "", money(it.cents)) for it in export.sums]
         show_table(("check", "item", "VAT, %", "amount"), rows)
@@ -191,7 +191,3 @@ def _show_waiting(waiting: Sequence["WaitingPayment"]) -> None:
     for each in waiting:
         for field, what in each.faults:
             typer.echo(f"{each.home}: invoice {each.number} waits: {field}: {what}")
-
-
-def _print_json(value: object) -> None:
-    typer.echo(msgspec.json.format(msgspec.json.encode(value)).decode())

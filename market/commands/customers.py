@@ -20,7 +20,7 @@ from market.service.office.homes import HomeState, find_homes
 from market.service.office.importing import ImportResult, Remark
 from market.service.office.today import market_now_s, market_today
 from market.service.town import Town
-from wattloom.terminal import AsJson, Commands, fail, show_progress, show_table, tell, warn
+from wattloom.terminal import AsJson, Commands, fail, show_json, show_progress, show_table, tell, warn
 
 Folder = Annotated[Path, typer.Argument(help="Folder of the market, such as town.")]
 Apply = Annotated[bool, typer.Option("--apply", help="Make the changes, instead of only showing them.")]
@@ -97,7 +97,10 @@ def export_homes(
         else:
             data = importing.export_homes(town, records, separator=separator)
     files.write_new(file, data, mode=files.PRIVATE)
-    typer.echo(_json({"file": str(file), "homes": count}) if as_json else f"{file}: {count} homes")
+    if as_json:
+        show_json({"file": str(file), "homes": count})
+    else:
+        typer.echo(f"{file}: {count} homes")
 
 
 def homes(
@@ -120,7 +123,7 @@ def homes(
     for problem in found.problems:
         warn(problem)
     if as_json:
-        typer.echo(_json([each.pop("household") | each for each in msgspec.to_builtins(found.homes)]))
+        show_json([each.pop("household") | each for each in msgspec.to_builtins(found.homes)])
         return
     rows = (
         (
@@ -173,7 +176,7 @@ def customer(
         facts = home_cells(household) | cells_of(customer_of(town, records, home))
     invoices = open_items(folder / "invoices", home)
     if as_json:
-        typer.echo(_json(facts | {"invoices": invoices}))
+        show_json(facts | {"invoices": invoices})
         return
     show_table(("column", "value"), ((name, _line(text)) for name, text in facts.items() if text))
     if invoices:
@@ -250,7 +253,7 @@ def invite_homes(
             with show_progress() as shown:
                 mailed = inviting.send_mails(told=lambda count: shown.show(f"{count} e-mails sent"))
     if as_json:
-        typer.echo(_json({"url": url, "ways": inviting.ways, "mailed": mailed, "letters": written}))
+        show_json({"url": url, "ways": inviting.ways, "mailed": mailed, "letters": written})
     elif apply:
         typer.echo(
             f"{len(mailed.sent)} e-mails sent, {len(written)} letters{f' in {letters}' * bool(written)}"
@@ -268,7 +271,7 @@ def invite_homes(
 
 def _report(result: ImportResult, file: Path | None, *, as_json: bool, summary: str) -> None:
     if as_json:
-        typer.echo(_json(result))
+        show_json(result)
         return
     for each in result.new:
         told = {field.column: field.after for field in each.fields}
@@ -302,7 +305,3 @@ def _line(text: str) -> str:
 
 def _amount(cents: int) -> str:
     return f"{cents / 100:.2f}"
-
-
-def _json(record: object) -> str:
-    return msgspec.json.format(msgspec.json.encode(record)).decode()

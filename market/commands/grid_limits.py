@@ -15,7 +15,7 @@ from market.service.town import SETTINGS
 from market.units import WH_PER_KWH
 from network.client import AsyncClient
 from network.ledger_options import LedgerOptions
-from wattloom.terminal import AsJson, fail, show_table, warn
+from wattloom.terminal import AsJson, fail, show_json, show_table, warn
 from wattloom.toml_form import parse_form
 
 GroupName = Annotated[
@@ -133,7 +133,7 @@ def show_limits(
 
     shown, groups = desk.run(read)
     if as_json:
-        typer.echo(msgspec.json.format(msgspec.json.encode(groups)).decode())
+        show_json(groups)
     elif not groups:
         typer.echo(f"{shown} has no limits and no plan; state a limit with wattloom grid limit")
     for each in [] if as_json else groups:

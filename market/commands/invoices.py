@@ -6,13 +6,12 @@ from contextlib import closing
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
-import msgspec
 import typer
 
 from market.service.town import Town
 from market.tariffs.commands import money
 from network.client import ClientError
-from wattloom.terminal import AsJson, fail, show_progress, show_table, warn
+from wattloom.terminal import AsJson, fail, show_json, show_progress, show_table, warn
 
 if TYPE_CHECKING:
     from market.service.office.run_report import Document, Run
@@ -50,7 +49,7 @@ def invoices(
         if is_list or search:
             listed = read_listed(town, find_invoices(town, records, search or ""))
             if as_json:
-                _print_json(listed)
+                show_json(listed)
             elif listed:
                 rows = [(*_row(each), folder / "invoices" / each.file) for each in listed]
                 show_table((*COLUMNS, "file"), rows)
@@ -70,7 +69,7 @@ def invoices(
             except ClientError as error:
                 fail(f"start the market, and run this again; the ledger fails: {error}", exit_code=1)
     if as_json:
-        _print_json(run)
+        show_json(run)
     else:
         _show_run(run, folder)
     raise typer.Exit(1 if run.held else 0)
@@ -122,7 +121,3 @@ def _sentences(run: "Run") -> Sequence[str]:
 def _row(each: "Document") -> tuple[object, ...]:
     amounts = money(each.asked_cents), money(each.due_cents)
     return each.number, each.home, f"{each.month:%Y-%m}", each.corrects or "", *amounts, each.due_on
-
-
-def _print_json(value: object) -> None:
-    typer.echo(msgspec.json.format(msgspec.json.encode(value)).decode())
