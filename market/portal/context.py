@@ -65,7 +65,7 @@ class Portal:
 
     def tariff_name(self) -> str:
         """Return what today's tariff is called; `tariff` has the next one's name a week early."""
-        tomorrow = self.local(int(self.now_s())).date() + timedelta(days=1)
+        tomorrow = self.today() + timedelta(days=1)
         will_change = any(first >= tomorrow for first in self.town.tariffs.first_days())
         return (self.town.tariff(before=tomorrow) if will_change else self.tariff).name
 
@@ -97,6 +97,10 @@ class Portal:
     def local(self, at_s: int) -> datetime:
         """Return a time in the community's time zone."""
         return local_time(at_s, self.zone)
+
+    def today(self) -> date:
+        """Return the local day by the portal's clock."""
+        return self.local(int(self.now_s())).date()
 
     def slots_of(self, day: date) -> range:
         """Return when each slot of a local day begins."""

@@ -86,9 +86,7 @@ def overview() -> Answer[Overview]:
 def day_as_csv() -> Response:
     """Return the community's energy and prices in each slot of today, or of `day`."""
     portal = the_portal()
-    day = market_day(
-        portal, day_of_text(request.args.get("day", "")) or portal.local(int(portal.now_s())).date()
-    )
+    day = market_day(portal, day_of_text(request.args.get("day", "")) or portal.today())
     session = day.sessions[0].session
     columns = {
         "homes_reporting": day.energy.reporting,

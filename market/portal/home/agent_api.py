@@ -211,7 +211,7 @@ def _refuse(status: int, sentence: str) -> NoReturn:
 
 def _facts(portal: Portal, household: Household) -> MarketFacts:
     settings, endpoint, tariff = portal.town.settings, portal.ledger(), portal.tariff
-    today, spot = portal.local(int(portal.now_s())).date(), {}
+    today, spot = portal.today(), {}
     if tariff.spot is not None:
         for day in (today + timedelta(days=more) for more in SPOT_DAYS):
             if (prices := portal.town.spot_prices.expected(day)) is not None:

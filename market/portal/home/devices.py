@@ -134,7 +134,7 @@ def _number(name: str, units: Units, low: float, high: float, problem: str) -> f
 
 def _devices() -> Devices:
     portal, household = the_portal(), own_household()
-    slots = portal.slots_of(portal.local(int(portal.now_s())).date())
+    slots = portal.slots_of(portal.today())
     prices, times, from_s = portal.prices(slots), [], slots.start
     for (asked, paid), same in groupby(zip(prices.utility.tolist(), prices.feed_in.tolist(), strict=True)):
         until_s = from_s + slots.step * len(list(same))

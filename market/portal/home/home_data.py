@@ -86,7 +86,7 @@ def erase() -> ResponseReturnValue:
     if request.form.get("home", "").strip().casefold() != household.home.casefold():
         problem = gettext("Type %(name)s to show that you mean it", name=household.home)
         return render_template("erasure.html", figures=figures, problem=problem), 422
-    ask_for_erasure(portal.records, household, _today(portal))
+    ask_for_erasure(portal.records, household, portal.today())
     portal.accounts.erase(household.home)
     session.clear()
     g.account = None
@@ -95,12 +95,8 @@ def erase() -> ResponseReturnValue:
     return answer
 
 
-def _today(portal: Portal) -> date:
-    return portal.local(int(portal.now_s())).date()
-
-
 def _erasure(portal: Portal, household: Household) -> Erasure:
-    today = _today(portal)
+    today = portal.today()
     last = last_day(household, today)
     people = [each.name for each in portal.accounts.of_home(household.home)]
     erased_on = max(erasure_day(last), today + timedelta(days=1))
@@ -134,7 +130,7 @@ def _of_home(portal: Portal, household: Household) -> dict[str, object]:
 
 def _day_plans(portal: Portal, name: str) -> dict[date, list[int]]:
     """Return what a hosted home has planned to get from neighbours, on the days that are still kept."""
-    days = (_today(portal) + timedelta(days=number) for number in range(-DAY_PLANS_KEPT_S // DAY_S - 1, 2))
+    days = (portal.today() + timedelta(days=number) for number in range(-DAY_PLANS_KEPT_S // DAY_S - 1, 2))
     found = {day: portal.records.day_plans(portal.slots_of(day).start).get(name) for day in days}
     return {day: plan for day, plan in found.items() if plan is not None}
 
@@ -142,7 +138,7 @@ def _day_plans(portal: Portal, name: str) -> dict[date, list[int]]:
 def _trades(portal: Portal, party: str, since_s: int) -> dict[date, HomeTrades]:
     """Return a home's trades of each day up to tomorrow."""
     first = portal.local(since_s).date()
-    days = (first + timedelta(days=number) for number in range((_today(portal) - first).days + 2))
+    days = (first + timedelta(days=number) for number in range((portal.today() - first).days + 2))
     return {day: portal.views.trades(party, portal.slots_of(day)) for day in days}
 
 

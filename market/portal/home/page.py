@@ -42,7 +42,7 @@ def home() -> Answer[HomeSettings]:
 @bp.post("/home/away")
 def go_away() -> ResponseReturnValue:
     """Let the agent pause until a day; without one, let it trade again."""
-    household, today = own_household(), _today(the_portal())
+    household, today = own_household(), the_portal().today()
     if "back" in request.form:
         return _keep(household, trades_from=None)
     try:
@@ -76,15 +76,11 @@ def tariff_name() -> str:
 def _settings(portal: Portal, household: Household) -> HomeSettings:
     people = [each.name for each in portal.accounts.of_home(household.home)]
     return HomeSettings(
-        today=_today(portal),
+        today=portal.today(),
         household=household,
         people=people,
         has_order_books=bool(portal.town.settings.trading.market),
     )
-
-
-def _today(portal: Portal) -> date:
-    return portal.local(int(portal.now_s())).date()
 
 
 def _keep(household: Household, **fields: object) -> ResponseReturnValue:

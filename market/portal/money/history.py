@@ -68,7 +68,7 @@ def history() -> Answer[History]:
     A period ends after a year at the latest.
     """
     portal, household = the_portal(), own_household()
-    today = portal.local(int(portal.now_s())).date()
+    today = portal.today()
     known = month_bills(portal, household, today - timedelta(days=SHOWN_DAYS), month_end(today))
     last = known[-1].days[-1].day if known else today - timedelta(days=1)
     months = [each.month for each in reversed(known)]

@@ -160,7 +160,7 @@ def _refused(error: BillingError) -> ResponseReturnValue:
 
 def _at_desk(act: Callable[[BankDesk], Awaitable[T]]) -> T:
     portal = the_portal()
-    town, today, by = portal.town, portal.local(int(portal.now_s())).date(), the_account().name
+    town, today, by = portal.town, portal.today(), the_account().name
     return as_bank(town, portal.ledger(), lambda bank: act(BankDesk(town, portal.records, bank, today, by)))
 
 

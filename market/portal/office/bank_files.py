@@ -28,14 +28,14 @@ bp.before_request(require_staff)
 def bank_files() -> Answer[BankFilesState]:
     """Show the files for the bank, and the payments that are in none."""
     portal = the_portal()
-    figures = office.state_of(portal.town, portal.records, _today())
+    figures = office.state_of(portal.town, portal.records, portal.today())
     return answers.show("bank_files.html", figures, remedies=_remedies())
 
 
 @bp.post("/office/bank-files")
 def write() -> ResponseReturnValue:
     """Release a payment that a restore or a return holds, or write files with those that are ready."""
-    portal, today, written = the_portal(), _today(), list[str]()
+    portal, today, written = the_portal(), the_portal().today(), list[str]()
     if numbers := request.form.getlist("release", type=int):
         office.release(portal.town, numbers)
     else:
@@ -66,7 +66,7 @@ def renew(name: str) -> ResponseReturnValue:
         portal.town,
         portal.ledger(),
         lambda client: office.renew(
-            portal.town, portal.records, client, f"{name}.xml", _today(), write=is_sent
+            portal.town, portal.records, client, f"{name}.xml", portal.today(), write=is_sent
         ),
     )
     if is_sent:
@@ -90,15 +90,12 @@ def bookkeeping_as_csv(table: str) -> Response:
 
 
 def _export() -> Export:
-    month = request.args.get("month", f"{_today().replace(day=1) - timedelta(days=1):%Y-%m}").strip()
+    month = request.args.get(
+        "month", f"{the_portal().today().replace(day=1) - timedelta(days=1):%Y-%m}"
+    ).strip()
     if not re.fullmatch(r"[12]\d{3}-(0[1-9]|1[0-2])", month, re.ASCII):
         raise Problem(gettext("Write the month as 2026-05."))
     return export_month(the_portal().town, the_portal().ledger(), date.fromisoformat(f"{month}-01"))
-
-
-def _today() -> date:
-    portal = the_portal()
-    return portal.local(int(portal.now_s())).date()
 
 
 def _remedies() -> dict[str, str]:

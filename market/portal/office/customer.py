@@ -97,7 +97,7 @@ def _figures(home: Household) -> CustomerPage:
     return CustomerPage(
         home=name,
         customer=customer_of(portal.town, portal.records, name),
-        state=state_of(home, portal.local(int(portal.now_s())).date()),
+        state=state_of(home, portal.today()),
         since=home.since,
         until=home.until,
         meter=home.meter,

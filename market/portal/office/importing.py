@@ -77,7 +77,7 @@ def preview_or_apply(table: HomeTable) -> ImportResult:
         portal.town,
         portal.records,
         table,
-        today=portal.local(int(portal.now_s())).date(),
+        today=portal.today(),
         now_s=market_now_s(portal.town, portal.records),
         apply="digest" in request.form,
         skip_bad_rows="skip_bad_rows" in request.form,

@@ -66,7 +66,7 @@ def _inviting() -> Inviting:
         portal.records,
         portal.accounts,
         url=request.url_root,
-        today=portal.local(int(portal.now_s())).date(),
+        today=portal.today(),
         now_s=now_s,
         again_before_s=min(request.args.get("again", 0, type=int), now_s),
         only=request.args.getlist("home"),

@@ -124,7 +124,7 @@ def _job() -> Job | None:
     job = latest_job(portal.town)
     if job is None or job.preview is None:
         return job
-    is_today = job.preview.today >= portal.local(int(portal.now_s())).date()
+    is_today = job.preview.today >= portal.today()
     return job if is_today and job.after_number == last_number(folder_of(portal.town)) else None
 
 
@@ -132,7 +132,7 @@ def _left_of(run: Run) -> tuple[list[str], int]:
     """Return a run's files that the bank has not booked, and how many payments are in no file today."""
     portal = the_portal()
     try:
-        state = state_of(portal.town, portal.records, portal.local(int(portal.now_s())).date())
+        state = state_of(portal.town, portal.records, portal.today())
     except BillingError:  # the page Bank files says why; invoices can still be found
         return run.bank_files, len(run.payments_waiting)
     booked = {each.name for each in state.files if each.is_booked}

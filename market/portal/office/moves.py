@@ -60,7 +60,7 @@ def enter_move(name: str) -> ResponseReturnValue:
             next_home=form.get("next_home", "").strip(),
             next_first_day=next_first_day,
         )
-        return moves.move(portal.town, portal.records, told, today=_today(), save=save)
+        return moves.move(portal.town, portal.records, told, today=portal.today(), save=save)
 
     return _answer("move.html", name, enter)
 
@@ -83,7 +83,7 @@ def enter_meter(name: str) -> ResponseReturnValue:
         except ValueError:
             raise Problem(gettext("Write the time as 2026-05-04 11:00.")) from None
         told = MeterChange(home=name, meter=form.get("meter", ""), at=at, feed_in="feed_in" in form)
-        return moves.change_meter(portal.town, portal.records, told, today=_today(), save=save)
+        return moves.change_meter(portal.town, portal.records, told, today=portal.today(), save=save)
 
     return _answer("change_meter.html", name, enter)
 
@@ -111,10 +111,5 @@ def _figures(name: str) -> PeriodsPage:
     return PeriodsPage(
         home=tenancy_of(known[name], calendar),
         next_home=None if after is None else tenancy_of(after, calendar),
-        earliest=earliest_day(_today()),
+        earliest=earliest_day(the_portal().today()),
     )
-
-
-def _today() -> date:
-    portal = the_portal()
-    return portal.local(int(portal.now_s())).date()

@@ -63,7 +63,7 @@ def _figures() -> ReadingsPage:
     (notes, noted), rules = file_notes(portal.town, SHOWN_NOTES), portal.town.settings.readings
     is_staff = the_account().role is Role.STAFF  # a note may quote a home's values; the overview names files
     return ReadingsPage(
-        silent=silent_meters(portal.town, portal.records, portal.local(int(portal.now_s())).date()),
+        silent=silent_meters(portal.town, portal.records, portal.today()),
         files=[
             NotedFile(
                 name=each.path.stem, is_refused=each.is_refused, sentences=each.sentences if is_staff else []

@@ -74,7 +74,7 @@ def homes() -> Answer[HomesPage]:
     found = find_homes(
         portal.town,
         portal.records,
-        today=portal.local(int(portal.now_s())).date(),
+        today=portal.today(),
         search=asked.get("q", "")[:200],
         state=asked.get("state", type=HomeState),
         with_people=the_account().role is Role.STAFF,
