@@ -38,7 +38,7 @@ class Resumed(NamedTuple):
 
 def hold(town: Town, *, made_at_s: int, now_s: int, seen_number: int = 0) -> Gap:
     """Let a restored town write no invoice until `resume`; times are the market's, Unix seconds."""
-    folder = town.path / "invoices"
+    folder = town.invoices
     before = numbering.read_gap(folder)
     days = [local_time(at_s, town.settings.zone).date() for at_s in _runs(town, made_at_s, now_s)]
     gap = replace(
@@ -58,7 +58,7 @@ def resume(town: Town, last_invoice: int, *, copy: Path | None = None) -> Resume
     ------
     BackupError, BillingError : they are not held, or the number or the copy cannot be right; nothing changed
     """
-    folder = town.path / "invoices"
+    folder = town.invoices
     gap, own = numbering.read_gap(folder), numbering.last_number(folder)
     if gap.held_since_s is None:
         raise BackupError(f"{town.path}: its invoices are not held; the next one has the number {own + 1}")
@@ -123,7 +123,7 @@ def require_at_least(last_invoice: int, number: int, source: str) -> None:
 
 def _invoices_in(copy: Path, town: Town, *, after: int) -> list[IssuedInvoice]:
     """Return the new invoices of a copy; raise unless it goes on from the folder's, whole."""
-    folder = town.path / "invoices"
+    folder = town.invoices
     found = [each for each in read_issued(copy) if each.number > after]
     remedy = "name a whole copy of this market's folder invoices, or leave --copy out"
     if not numbering.issued_numbers(copy):

@@ -93,7 +93,6 @@ def _check_tariffs(folder: Path) -> None:
 
 
 def _check_invoices(folder: Path) -> None:
-    read_issued(folder / "invoices")
-    read_gap(folder / "invoices")
-    read_journal(folder / "invoices")
-    read_waiting(folder / "invoices")
+    invoices = Town(folder).invoices
+    for read in (read_issued, read_gap, read_journal, read_waiting):
+        read(invoices)

@@ -101,7 +101,7 @@ def arrears(
 ) -> None:
     """Show overdue invoices with their age, refunds that are due, and movements that wait for a decision."""
     if movements:
-        lines = lines_of(Books(Town(folder).path / "invoices"))
+        lines = lines_of(Books(Town(folder).invoices))
         (show_json if as_json else _show_lines)(lines)
         return
     found, problem = _at_desk(folder, BankDesk.arrears)
@@ -219,7 +219,7 @@ def _show_orders(folder: Path, found: LaterOrders, *, as_json: bool) -> None:
     rows = [(e.number, e.name, e.email, e.iban, e.mandate, money(abs(e.cents)), e.day) for e in found.orders]
     show_table(("invoice", "name", "e-mail", "IBAN", "mandate", "amount", "day"), rows)
     if found.is_written:
-        typer.echo(f"for the bank: {folder / 'invoices' / 'bank' / found.file}")
+        typer.echo(f"for the bank: {Town(folder).invoices / 'bank' / found.file}")
     else:
         tell("nothing is written yet; add --write")
 

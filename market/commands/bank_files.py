@@ -93,7 +93,7 @@ def bank_files(
     else:
         _show_state(state)
         for name in written:
-            typer.echo(f"for the bank: {folder / 'invoices' / 'bank' / name}")
+            typer.echo(f"for the bank: {town.invoices / 'bank' / name}")
     raise typer.Exit(1 if state.waiting else 0)
 
 

@@ -174,7 +174,7 @@ def customer(
                 tell("--apply saves it")
             return
         facts = home_cells(household) | cells_of(customer_of(town, records, home))
-    invoices = open_items(folder / "invoices", home)
+    invoices = open_items(town.invoices, home)
     if as_json:
         show_json(facts | {"invoices": invoices})
         return

@@ -51,7 +51,7 @@ def invoices(
             if as_json:
                 show_json(listed)
             elif listed:
-                rows = [(*_row(each), folder / "invoices" / each.file) for each in listed]
+                rows = [(*_row(each), town.invoices / each.file) for each in listed]
                 show_table((*COLUMNS, "file"), rows)
             else:
                 typer.echo("no invoice fits" if search else "there are no invoices yet")
@@ -71,11 +71,11 @@ def invoices(
     if as_json:
         show_json(run)
     else:
-        _show_run(run, folder)
+        _show_run(run, town)
     raise typer.Exit(1 if run.held else 0)
 
 
-def _show_run(run: "Run", folder: Path) -> None:
+def _show_run(run: "Run", town: Town) -> None:
     if run.invoices:
         show_table(COLUMNS, map(_row, run.invoices))
     for sentence in _sentences(run):
@@ -83,7 +83,7 @@ def _show_run(run: "Run", folder: Path) -> None:
     for warning in (*run.warnings, *run.payments_waiting):
         warn(warning)
     for name in run.bank_files:
-        typer.echo(f"for the bank: {folder / 'invoices' / 'bank' / name}")
+        typer.echo(f"for the bank: {town.invoices / 'bank' / name}")
     amounts = [each.due_cents for each in run.invoices]
     collected, paid = (money(sum(max(sign * each, 0) for each in amounts)) for sign in (1, -1))
     told = (

@@ -19,7 +19,7 @@ from market.billing.bank.waiting import waiting_numbers
 from market.billing.customers import MAX_CUSTOMERS_BYTES, read_customers
 from market.service.invoices import MONTHS
 from market.service.office.customers import CUSTOMERS
-from market.service.office.run_report import folder_of, last_run
+from market.service.office.run_report import last_run
 from market.service.private_trades import declared_trades
 from market.service.readings import HOMES
 from market.service.records import Records
@@ -71,8 +71,8 @@ def _unsettled(town: Town, home: str, until: date) -> Iterator[str]:
             yield f"its invoice for {held.month:%Y-%m} is held back: {held.reasons[0]}"
         if any(each.home == home for each in run.unpaid):
             yield "its earnings are not paid out; enter its IBAN, and run `wattloom market invoices`"
-    waiting = waiting_numbers(folder_of(town))
-    for item in open_items(folder_of(town), home):
+    waiting = waiting_numbers(town.invoices)
+    for item in open_items(town.invoices, home):
         if item.open_cents and item.number in waiting:
             yield f"the payment of invoice {item.number} waits; see `wattloom market bank-files`"
         elif item.open_cents < 0:

@@ -47,7 +47,7 @@ def note_backup(town: Town, *, made_at_s: int, last_invoice: int) -> None:
 def check_backup(town: Town, *, now_s: int) -> Iterator[Check]:
     """Yield the age of the last backup, and whether invoices are held since a restore."""
     yield BACKUP.judge(lambda: _age(town, now_s))
-    if (since_s := read_gap(town.path / "invoices").held_since_s) is not None:
+    if (since_s := read_gap(town.invoices).held_since_s) is not None:
         yield RESTORE.warning("invoices are held since the restore", since_s=min(since_s, now_s))
 
 
@@ -59,7 +59,7 @@ def _age(town: Town, now_s: int) -> Check:
         if now_s - founded_s < LATE_S:
             return BACKUP.ok("none yet; the market is new")
         return BACKUP.warning("no backup is known", since_s=founded_s + LATE_S)
-    age_s, newest = now_s - last.made_at_s, last_number(town.path / "invoices")
+    age_s, newest = now_s - last.made_at_s, last_number(town.invoices)
     sentence = f"the last one is {max(age_s, 0) // 3_600} hours old"
     if age_s >= TOO_LATE_S:
         return BACKUP.failing(sentence, since_s=last.made_at_s + TOO_LATE_S)

@@ -80,7 +80,7 @@ def latest_invoice(town: Town, home: str, month: date) -> Invoiced | None:
     """Return what a home's invoices of a month have asked for; None if it has none."""
     from market.billing.documents import invoices_of  # draws: loads slowly
 
-    standing = standing_of(invoices_of(town.path / "invoices", home), month.replace(day=1))
+    standing = standing_of(invoices_of(town.invoices, home), month.replace(day=1))
     if standing is None or not standing.days:
         return None
     last = standing.latest

@@ -155,7 +155,7 @@ async def _count_payments(market: Market) -> None:
     """Bring bank journal and ledger in step. A failure waits for the next morning; a check shows it."""
     today = market.day(int(market.clock.seconds()))
     try:
-        await catch_up(market.town.path / "invoices", market.member("bank"), today)
+        await catch_up(market.town.invoices, market.member("bank"), today)
     except (WattloomError, OSError) as error:
         log.warning("payments are not counted", reason=reason_of(error))
 

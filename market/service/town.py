@@ -140,6 +140,11 @@ class Town:
         """The inbox folder for meter files."""
         return self.path / "readings"
 
+    @property
+    def invoices(self) -> Path:
+        """The folder of invoices, with the bank's files and its journal."""
+        return self.path / "invoices"
+
     def ledger(self) -> LedgerFolder:
         """Return the town's own ledger."""
         return LedgerFolder(self.path / "ledger")

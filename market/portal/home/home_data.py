@@ -64,7 +64,7 @@ def export() -> Response:
         archive.writestr("README.txt", _explanation())
         for title, record in data.items():
             archive.writestr(f"{title}.json", msgspec.json.format(msgspec.json.encode(record, enc_hook=list)))
-        for file in (portal.town.path / "invoices").glob(f"????-??/{name}-*.*"):
+        for file in portal.town.invoices.glob(f"????-??/{name}-*.*"):
             if file.stem.removeprefix(f"{name}-").isdecimal():  # else it is of another home
                 archive.write(file, f"invoices/{file.name}")
     return download(packed.getvalue(), f"{name}.zip", "application/zip")
@@ -143,7 +143,7 @@ def _trades(portal: Portal, party: str, since_s: int) -> dict[date, HomeTrades]:
 
 
 def _of_people(portal: Portal, home: str) -> dict[str, object]:
-    books = Books(portal.town.path / "invoices", home)
+    books = Books(portal.town.invoices, home)
     return {
         "customer": customer_of(portal.town, portal.records, home),
         "bank": [

@@ -322,7 +322,7 @@ def _saved_in(month: date) -> Saved | None:
 
 
 def _folder() -> Path:
-    return the_portal().town.path / "invoices"
+    return the_portal().town.invoices
 
 
 def _invoices(home: str) -> list[Invoice]:

@@ -66,7 +66,7 @@ def _bills(portal: Portal, home: str, now_s: int) -> Iterator[Notice]:
 def _invoices(portal: Portal, home: str, now_s: int) -> Iterator[Notice]:
     from market.billing.documents import invoices_of  # draws: loads slowly
 
-    folder = portal.town.path / "invoices"
+    folder = portal.town.invoices
     issued = {each.number: each for each in invoices_of(folder, home)}
     for order in read_orders(folder, since=portal.local(now_s - FRESH_S - DAY_S).date()):
         if order.cents > 0 and order.number in issued and not is_announced(order, issued[order.number]):

@@ -69,7 +69,7 @@ def bank() -> Answer[Bank]:
 def movements() -> Answer[Movements]:
     """Show the movements of all statements, or those with a name, a text or an invoice number."""
     sought = request.args.get("q", "").strip().casefold()[:140]
-    found = [each for each in lines_of(Books(the_portal().town.path / "invoices")) if _fits(each, sought)]
+    found = [each for each in lines_of(Books(the_portal().town.invoices)) if _fits(each, sought)]
     return show("bank_movements.html", Movements(lines=found[::-1][:SHOWN], found=len(found)))
 
 
@@ -131,7 +131,7 @@ def return_reason(code: str) -> str:
 
 def _figures() -> Bank:
     arrears, problem = _at_desk(BankDesk.arrears)
-    waiting = waiting_numbers(the_portal().town.path / "invoices")
+    waiting = waiting_numbers(the_portal().town.invoices)
     return Bank(arrears=arrears, problem=problem, in_no_file=sorted(waiting))
 
 

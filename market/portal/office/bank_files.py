@@ -50,7 +50,7 @@ def write() -> ResponseReturnValue:
 @bp.get("/office/bank-files/<name>.xml")
 def file(name: str) -> Response:
     """Return a file for the bank."""
-    path = the_portal().town.path / "invoices" / BANK / f"{name}.xml"
+    path = the_portal().town.invoices / BANK / f"{name}.xml"
     if not (FILE.fullmatch(name) and path.is_file()):
         raise Problem(gettext("There is no such bank file."), 404)
     return download(path.read_bytes(), path.name, "application/xml")

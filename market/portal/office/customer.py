@@ -89,7 +89,7 @@ def _form_of(customer: Customer | None) -> dict[str, str]:
 
 def _figures(home: Household) -> CustomerPage:
     portal, name = the_portal(), home.home
-    invoices = open_items(portal.town.path / "invoices", name)
+    invoices = open_items(portal.town.invoices, name)
 
     def day_of(at_s: int | None) -> date | None:
         return None if at_s is None else local_time(at_s, portal.zone).date()

@@ -22,7 +22,7 @@ from market.service.office.bank_files import state_of
 from market.service.office.invoice_list import Listed, find_invoices, pack, read_listed, sent_invoices
 from market.service.office.run_job import Job, latest_job, start_job
 from market.service.office.run_months import NO_READINGS
-from market.service.office.run_report import Run, folder_of, last_run
+from market.service.office.run_report import Run, last_run
 
 bp = Blueprint("invoices", __name__)
 bp.before_request(require_staff)
@@ -107,7 +107,7 @@ def packed() -> Response:
             gettext("Search for 1 to %(most)s invoices, such as those of one month.", most=MOST_PACKED)
         )
     with ExitStack() as stack:
-        archive = stack.enter_context(tempfile.TemporaryFile(dir=folder_of(the_portal().town)))
+        archive = stack.enter_context(tempfile.TemporaryFile(dir=the_portal().town.invoices))
         pack(found, archive)
         archive.seek(0)
         answer = send_file(archive, "application/zip", as_attachment=True, download_name="invoices.zip")
@@ -125,7 +125,7 @@ def _job() -> Job | None:
     if job is None or job.preview is None:
         return job
     is_today = job.preview.today >= portal.today()
-    return job if is_today and job.after_number == last_number(folder_of(portal.town)) else None
+    return job if is_today and job.after_number == last_number(portal.town.invoices) else None
 
 
 def _left_of(run: Run) -> tuple[list[str], int]:

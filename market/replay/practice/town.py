@@ -175,7 +175,7 @@ class Practice:
             yield f"the grid operator sends {late}"
         sent = (each.stem.removeprefix("statement-") for each in self.desk.glob("statement-????-??-??.xml"))
         first = max(map(date.fromisoformat, sent), default=FIRST_DAY)
-        booked = bank.bookings(self.counter, read_issued(self.town.path / "invoices"))
+        booked = bank.bookings(self.counter, read_issued(self.town.invoices))
         if any(first <= each.day < today for each in booked):
             file = self.desk / f"statement-{today}.xml"
             files.replace(file, bank.statement(booked, first, today - DAY), mode=files.PUBLIC)

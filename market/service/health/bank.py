@@ -23,7 +23,7 @@ STATEMENTS: Final = Concern(
 
 def check_bank(moment: Moment) -> Iterator[Check]:
     """Yield whether statements are overdue; nothing before the first bank files."""
-    folder = moment.town.path / "invoices"
+    folder = moment.town.invoices
     if (folder / BANK).is_dir() and (moment.last or not moment.town.is_simulated):  # else no day is known
         parts = (folder / name for name in (BANK, ISSUED, COUNTED))
         changed_ns = tuple(each.stat().st_mtime_ns for each in parts if each.exists())

@@ -58,7 +58,7 @@ METER_FILES: Final = Concern(
 def check_files(moment: Moment) -> Iterator[Check]:
     """Yield the checks that need no database and no ledger."""
     town = moment.town
-    folders = (town.path, town.path / "ledger", town.path / "invoices", town.inbox)
+    folders = (town.path, town.path / "ledger", town.invoices, town.inbox)
     yield check_disks(Part.MARKET, filter(Path.is_dir, folders))  # each may be a disk of its own
     yield KEYS.judge(partial(_keys, moment))
     if not town.is_simulated:

@@ -26,7 +26,7 @@ PAYMENTS: Final = Concern(
 
 def check_payments(moment: Moment, records: Records) -> Iterator[Check]:
     """Yield which payments wait, and why; nothing before the first bank files."""
-    folder = moment.town.path / "invoices"
+    folder = moment.town.invoices
 
     def probe() -> Check:
         if not (folder / BANK / WAITING).exists():

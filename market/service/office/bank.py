@@ -97,7 +97,7 @@ class BankDesk:
     @property
     def folder(self) -> Path:
         """The folder of invoices."""
-        return self.town.path / "invoices"
+        return self.town.invoices
 
     async def statement(self, files: list[tuple[str, bytes]], *, book: bool) -> Outcome:
         """Show or book the bank's files, given by name and content."""

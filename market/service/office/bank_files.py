@@ -72,7 +72,7 @@ class Renewed(msgspec.Struct, frozen=True, kw_only=True):
 
 def state_of(town: Town, records: Records, today: date) -> BankFilesState:
     """Return the files and the waiting payments; this needs no ledger. Raises `BillingError`."""
-    folder = town.path / "invoices"
+    folder = town.invoices
     plan = preview(folder, today=today, customers=customers_of(town, records)) if unbanked(folder) else Plan()
     return BankFilesState(
         today=today,
@@ -89,7 +89,7 @@ async def write_ready(town: Town, records: Records, client: LedgerClient, today:
     ------
     BillingError, ClientError : a restore holds the invoices, another writer is at work, or the ledger is away
     """
-    folder, customers = town.path / "invoices", customers_of(town, records)
+    folder, customers = town.invoices, customers_of(town, records)
     with writing(folder, patience_s=PATIENCE_S):
         require_resumed(folder)
         written, _ = await write_bank_files(folder, client, today=today, customers=customers)
@@ -98,7 +98,7 @@ async def write_ready(town: Town, records: Records, client: LedgerClient, today:
 
 def release(town: Town, numbers: Iterable[int]) -> None:
     """Let payments go into a file that are held since a restore or a return; raise `BillingError`."""
-    folder = town.path / "invoices"
+    folder = town.invoices
     with writing(folder, patience_s=PATIENCE_S):
         require_resumed(folder)
         with closing(town.records()) as records:
@@ -111,7 +111,7 @@ async def renew(
     town: Town, records: Records, client: LedgerClient, name: str, today: date, *, write: bool
 ) -> Renewed:
     """Show or write a file that the bank never got, with new dates; it raises as `write_ready` does."""
-    folder, customers = town.path / "invoices", customers_of(town, records)
+    folder, customers = town.invoices, customers_of(town, records)
     with writing(folder, patience_s=PATIENCE_S):
         require_resumed(folder)
         if write:  # `wattloom bill received` tells the ledger alone that the bank has collected

@@ -30,7 +30,7 @@ def export_month(town: Town, endpoint: Endpoint, first: date) -> Export:
     ------
     BillingError : a file is damaged, or a writer of the invoices is at work
     """
-    folder = town.path / "invoices"
+    folder = town.invoices
     if not issued_numbers(folder):
         return make_export(first, [], Books(folder), None)
     with writing(folder, patience_s=PATIENCE_S):  # so that all figures are of one moment

@@ -76,7 +76,7 @@ def find_homes(
         problems.append(str(error))
         customers = records.customers()
     try:
-        owed: dict[str, int] | None = _open_cents(town.path / "invoices")
+        owed: dict[str, int] | None = _open_cents(town.invoices)
     except BillingError as error:
         problems.append(str(error))
         owed = None

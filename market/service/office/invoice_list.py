@@ -9,7 +9,7 @@ from typing import IO, Final, NamedTuple
 from market.billing.bank.planning import read_invoices
 from market.billing.numbering import INVOICES_FOLDER, issued_numbers
 from market.service.office.customers import homes_customers
-from market.service.office.run_report import Document, folder_of
+from market.service.office.run_report import Document
 from market.service.records import Records
 from market.service.town import Town
 
@@ -33,7 +33,7 @@ class Listed(Document, frozen=True, kw_only=True):
 
 def sent_invoices(town: Town) -> list[Sent]:
     """Return all invoices, the newest first."""
-    folder = folder_of(town)
+    folder = town.invoices
     INVOICES_FOLDER.require(folder)
     numbers, named = (
         issued_numbers(folder),
@@ -60,7 +60,7 @@ def read_listed(town: Town, found: Iterable[Sent]) -> list[Listed]:
     """Return what some invoices say; raise `BillingError` for a damaged one."""
     listed = []
     for each in found:
-        [issued] = read_invoices(folder_of(town), [each.number])
+        [issued] = read_invoices(town.invoices, [each.number])
         short = Document.of(issued)
         fields = {name: getattr(short, name) for name in short.__struct_fields__}
         listed.append(Listed(**fields, name=issued.customer.name, file=f"{issued.month}/{each.pdf.name}"))

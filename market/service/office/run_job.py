@@ -18,7 +18,7 @@ from identity import files
 from market.billing.numbering import InvoicesBusy, last_number
 from market.endpoint import Endpoint
 from market.service.office.run_plan import Progress
-from market.service.office.run_report import Run, folder_of
+from market.service.office.run_report import Run
 from market.service.office.runs import clerks_run
 from market.service.records import Records
 from market.service.town import Town
@@ -57,7 +57,7 @@ class Job(msgspec.Struct, frozen=True, kw_only=True):
 
 def start_job(town: Town, records: Records, ledger: Endpoint, *, is_preview: bool) -> threading.Thread:
     """Start a job; raise `InvoicesBusy` while another runs."""
-    job = Job(is_preview=is_preview, after_number=last_number(folder_of(town)))
+    job = Job(is_preview=is_preview, after_number=last_number(town.invoices))
     lock = _take_lock(town, TRIES)
     if lock is None:
         raise InvoicesBusy

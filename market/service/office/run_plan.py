@@ -27,7 +27,6 @@ from market.service.office.run_report import (
     Held,
     Pending,
     Run,
-    folder_of,
     last_run,
 )
 from market.service.town import SETTINGS
@@ -57,7 +56,7 @@ async def make_plan(office: Office, customers: Customers, through: date, progres
     """Make what is new up to the month that begins on `through`; raise `InvoicesHeld` after a restore."""
     from market.billing.documents import read_issued  # draws: loads slowly
 
-    town, folder, last = office.town, folder_of(office.town), last_run(office.town)
+    town, folder, last = office.town, office.town.invoices, last_run(office.town)
     through = through if last is None else max(through, last.through)
     gap, issued = require_resumed(folder), await asyncio.to_thread(read_issued, folder)
     homes = {each.home: each for each in office.records.households()}

@@ -4,7 +4,6 @@ import secrets
 from collections import Counter
 from contextlib import suppress
 from datetime import date
-from pathlib import Path
 from typing import Final
 
 import msgspec
@@ -128,14 +127,9 @@ class Run(msgspec.Struct, frozen=True, kw_only=True):
         return Incomplete(words) if self.held else words
 
 
-def folder_of(town: Town) -> Path:
-    """Return a town's folder of invoices."""
-    return town.path / "invoices"
-
-
 def last_run(town: Town) -> Run | None:
     """Return the last run that has written, or begun to; raise `BillingError` if its file is damaged."""
-    file = folder_of(town) / LAST_RUN
+    file = town.invoices / LAST_RUN
     try:
         return msgspec.json.decode(file.read_bytes(), type=Run)
     except FileNotFoundError:
@@ -146,8 +140,8 @@ def last_run(town: Town) -> Run | None:
 
 def keep_run(town: Town, run: Run) -> None:
     """Keep a run in the place of the last; the caller holds `writing`."""
-    state_format(folder_of(town))
-    files.replace(folder_of(town) / LAST_RUN, msgspec.json.encode(run), mode=files.PRIVATE)
+    state_format(town.invoices)
+    files.replace(town.invoices / LAST_RUN, msgspec.json.encode(run), mode=files.PRIVATE)
 
 
 def invoiced_through(town: Town, records: Records) -> date | None:
@@ -162,13 +156,13 @@ def note_change(town: Town, records: Records, day: date) -> None:
     through = None
     with suppress(BillingError):  # the next run says so; bills go on
         through = invoiced_through(town, records)
-    if through is not None and day < months_later(through, 1) and folder_of(town).is_dir():
-        files.replace(folder_of(town) / CHANGED, secrets.token_hex(8).encode(), mode=files.PRIVATE)
+    if through is not None and day < months_later(through, 1) and town.invoices.is_dir():
+        files.replace(town.invoices / CHANGED, secrets.token_hex(8).encode(), mode=files.PRIVATE)
 
 
 def last_change(town: Town) -> bytes | None:
     """Return a mark of the newest change that no run has seen; None if there is none."""
     try:
-        return (folder_of(town) / CHANGED).read_bytes()
+        return (town.invoices / CHANGED).read_bytes()
     except FileNotFoundError:
         return None

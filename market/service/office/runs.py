@@ -25,7 +25,6 @@ from market.service.office.run_plan import Progress, make_plan
 from market.service.office.run_report import (
     CHANGED,
     Run,
-    folder_of,
     keep_run,
     last_change,
 )
@@ -71,7 +70,7 @@ async def write_run(
     from market.billing.bank.files import book_payouts, write_bank_files
     from market.billing.documents import remove_unsent, write_invoice
 
-    town, folder = office.town, folder_of(office.town)
+    town, folder = office.town, office.town.invoices
     customers = await asyncio.to_thread(customers_of, town, office.records)
     with writing(folder):
         require_resumed(folder)
@@ -122,6 +121,6 @@ def _last_month(office: Office) -> date:
 
 
 async def _payments_waiting(office: Office, customers: Customers, new: Sequence[IssuedInvoice]) -> list[str]:
-    folder, today = folder_of(office.town), office.today
+    folder, today = office.town.invoices, office.today
     plan = await asyncio.to_thread(planning.preview, folder, today=today, customers=customers, new=new)
     return [str(each) for each in plan.waiting]

@@ -29,7 +29,7 @@ from market.service.ledger import running_ledger
 from market.service.market import Market, SilentHouses
 from market.service.office.run_job import latest_job
 from market.service.office.run_months import NO_READINGS, Office
-from market.service.office.run_report import folder_of, last_run
+from market.service.office.run_report import last_run
 from market.service.office.runs import preview_run, write_run
 from market.service.opening import prepare
 from market.service.town import SETTINGS, Town
@@ -83,17 +83,17 @@ async def monthly_duty(market, day):
 
 async def morning(market, yesterday):
     """Do a morning's duty; return the invoices that it has written."""
-    before = read_issued(folder_of(market.town))
+    before = read_issued(market.town.invoices)
     await morning_after(market, yesterday)
     today = market.day(int(market.clock.seconds()))
     await write_held_back(
         market, next(each for each in events_of(market.settings, today) if each.duty is Duty.BILL)
     )
-    return read_issued(folder_of(market.town))[len(before) :]
+    return read_issued(market.town.invoices)[len(before) :]
 
 
 def stored(town):
-    return {file: file.read_bytes() for file in folder_of(town).rglob("*") if file.is_file()}
+    return {file: file.read_bytes() for file in town.invoices.rglob("*") if file.is_file()}
 
 
 async def test_days_of_a_stop_are_billed_by_a_run_that_was_previewed_refused_and_interrupted(tmp_path):
@@ -103,8 +103,8 @@ async def test_days_of_a_stop_are_billed_by_a_run_that_was_previewed_refused_and
         town, office = market.town, office_of(market)
         preview = await preview_run(office)
         assert [(each.asked_cents, each.tariff_days) for each in preview.invoices] == [(gross(5), 3)] * 2
-        assert not folder_of(town).exists()
-        with writing(folder_of(town)), pytest.raises(InvoicesBusy):
+        assert not town.invoices.exists()
+        with writing(town.invoices), pytest.raises(InvoicesBusy):
             await write_run(office)
 
         def full_disk(issued):
@@ -115,9 +115,9 @@ async def test_days_of_a_stop_are_billed_by_a_run_that_was_previewed_refused_and
         with patch.object(documents, "encode", full_disk), pytest.raises(OSError, match="No space"):
             await write_run(office)
         assert not last_run(town).is_finished
-        (folder_of(town) / "2024-06/scan-2024.pdf").write_bytes(b"the clerk's own")
-        documents.remove_unsent(folder_of(town))
-        assert sorted(file.stem for file in folder_of(town).glob("*/*.pdf")) == ["ann-1", "scan-2024"]
+        (town.invoices / "2024-06/scan-2024.pdf").write_bytes(b"the clerk's own")
+        documents.remove_unsent(town.invoices)
+        assert sorted(file.stem for file in town.invoices.glob("*/*.pdf")) == ["ann-1", "scan-2024"]
         assert [each.number for each in await morning(market, date(2024, 7, 1))] == [2]
         note, issued = await monthly_duty(market, JULY_5)
         accounts = await read_accounts(market.member("bank"), ["town.ann"])
@@ -125,8 +125,8 @@ async def test_days_of_a_stop_are_billed_by_a_run_that_was_previewed_refused_and
     assert [each.payment.due_cents for each in issued] == [each.due_cents for each in preview.invoices]
     assert issued[0].tariff_days == [june(9), june(10), june(11)]
     assert issued[0].payment.ledger_nano == -accounts["town.ann"].balance_nano == 2 * 2_775_000_000
-    assert [file.name for file in folder_of(town).glob("bank/*.xml")] == ["debits-1-1.xml"]
-    assert "without sharing" in read_pdf((folder_of(town) / "2024-06/ann-1.pdf").read_bytes())
+    assert [file.name for file in town.invoices.glob("bank/*.xml")] == ["debits-1-1.xml"]
+    assert "without sharing" in read_pdf((town.invoices / "2024-06/ann-1.pdf").read_bytes())
 
 
 async def test_days_that_an_earlier_release_left_to_the_clerk_are_not_charged_again(tmp_path):
@@ -138,7 +138,7 @@ async def test_days_that_an_earlier_release_left_to_the_clerk_are_not_charged_ag
         _, issued = await invoices_of(market, JULY_5)
         assert [each.invoice.total_cents for each in issued] == [gross(2)] * 2
         for each in issued:
-            (folder_of(town) / f"issued/{each.number}.json").write_bytes(encode(replace(each, format=2)))
+            (town.invoices / f"issued/{each.number}.json").write_bytes(encode(replace(each, format=2)))
         upgraded = with_setting(town, "bill_closed_days_from = 2024-07-01", "")
         write_readings(town.inbox / "better.csv", june(8), meters=["AT1"], kwh="1.0")
         await morning_after(market, JULY_5)
