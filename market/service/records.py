@@ -304,10 +304,6 @@ class Records:
         rows = self._database.rows(select(customers) if home is None else _CUSTOMER, home=home)
         return {row.home: msgspec.json.decode(row.customer, type=Customer) for row in rows}
 
-    def put_customers(self, by_home: Mapping[str, Customer]) -> None:
-        """Add customers, or change them."""
-        self.put_households((), customers=by_home)
-
     def change_household(self, home: str, **fields: object) -> Household:
         """Change some fields of a home, and none that somebody else changes at the same time."""
         with self._database.writing() as connection:

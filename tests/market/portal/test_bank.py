@@ -58,7 +58,7 @@ def open_office(stack, folder, monkeypatch):
         thread.submit(asyncio.run, invoiced(town, folder)).result()
     databases = (town.records(), open_views(town), Accounts(town.accounts_url))
     records, views, accounts = (stack.enter_context(closing(each)) for each in databases)
-    records.put_customers({home: CUSTOMERS[home] for home in ("ann", "bob")})
+    records.put_households((), customers={home: CUSTOMERS[home] for home in ("ann", "bob")})
     portal = stack.enter_context(
         with_ledger(Portal(town, records, Views(views), accounts, lambda: NOW_S, None))
     )

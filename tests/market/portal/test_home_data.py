@@ -64,7 +64,7 @@ def test_the_export_has_trades_and_people_but_no_secrets(sign_in):
 
 
 def test_the_export_has_the_customer_as_staff_have_changed_it(sign_in, portal):
-    portal.records.put_customers({"home0001": Customer(name="New Name")})
+    portal.records.put_households((), customers={"home0001": Customer(name="New Name")})
     assert json.loads(exported(sign_in("home0001"))["customer.json"])["name"] == "New Name"
 
 

@@ -80,7 +80,7 @@ def test_a_wrong_file_is_refused_and_leaves_no_warning_behind(portal, sign_in):
 
 
 def test_staff_see_whose_home_it_is_and_auditors_do_not(portal, sign_in):
-    portal.records.put_customers({"home0001": Customer(name="Ann <b>Miller")})
+    portal.records.put_households((), customers={"home0001": Customer(name="Ann <b>Miller")})
     assert "Ann &lt;b&gt;Miller" in sign_in("", Role.STAFF).get(MOVE).text
     assert "Miller" not in sign_in("", Role.AUDITOR).get(MOVE).text
 

@@ -93,7 +93,7 @@ class Office:
 
     async def open(self, sample):
         shutil.rmtree(self.folder, ignore_errors=True)
-        self.records.put_customers(CUSTOMERS)
+        self.records.put_households((), customers=CUSTOMERS)
         for number, (home, amounts) in enumerate(AMOUNTS.items(), start=1):
             issue(self.folder, sample, number, home, *amounts)
         await write_bank_files(self.folder, self.client)

@@ -79,7 +79,7 @@ async def test_a_debit_that_would_fail_again_needs_new_data_or_the_clerks_word(o
     await office.book(returned(reason=reason))
     with pytest.raises(BillingError, match=words):
         await order(office, 1)
-    office.records.put_customers({"ann": replace(CUSTOMERS["ann"], **change or {})})
+    office.records.put_households((), customers={"ann": replace(CUSTOMERS["ann"], **change or {})})
     await order(office, 1, anyway=change is None)
     assert office.order("invoice-1-2").iban == (change or {}).get("iban", ACCOUNTS["ann"])
 
@@ -118,7 +118,7 @@ async def test_a_returned_payout_is_owed_until_it_reaches_another_account(office
     assert (office.standing(3), office.item(3).fee_cents) == (("returned", -1_700, 0), 200)
     with pytest.raises(BillingError, match="Enter a new account"):
         await order(office, 3, is_debit=False)
-    office.records.put_customers({"sun": replace(CUSTOMERS["sun"], iban=NEW_IBAN)})
+    office.records.put_households((), customers={"sun": replace(CUSTOMERS["sun"], iban=NEW_IBAN)})
     await order(office, 3, is_debit=False)
     await office.book(entry(-1_700, detail(ref="invoice-3-2"), day="2026-03-25"))
     assert office.standing(3) == ("paid", 0, 0)

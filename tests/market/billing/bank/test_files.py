@@ -40,8 +40,8 @@ class Clerk(Office):
 
     def change(self, **changes):
         """Mend all customers, and change some."""
-        self.records.put_customers(
-            {home: replace(it, **changes.get(home, {})) for home, it in CUSTOMERS.items()}
+        self.records.put_households(
+            (), customers={home: replace(it, **changes.get(home, {})) for home, it in CUSTOMERS.items()}
         )
 
     async def write(self, today=TODAY):

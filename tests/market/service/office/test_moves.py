@@ -132,7 +132,7 @@ def test_days_that_the_file_of_customers_would_keep_off_invoices_are_refused(cle
     dated = CUSTOMERS.replace("Ann Miller,", f"Ann Miller, until: {DAYS[1]},")
     (clerk.town.path / "customers.yaml").write_text(dated)
     clerk.move(last_day=DAYS[1])
-    clerk.records.put_customers({"ann": Customer(name="Ann Edited")})
+    clerk.records.put_households((), customers={"ann": Customer(name="Ann Edited")})
     with pytest.raises(ChangeRefused, match=f"ann: customers.yaml says until: {DAYS[1]}"):
         clerk.move(stays=True)
     assert clerk.move(last_day=DAYS[0]).homes[0].until == DAYS[0]
