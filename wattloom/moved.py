@@ -16,6 +16,10 @@ MOVED: dict[str, str] = {
     "market.portal.example": "market.commands.example",
     "market.service.commands": "market.commands.town",
     "market.service.home_commands:homes": "market.commands.customers",
+    "market.service.readings:DayReadings": "market.service.day_readings",
+    "market.service.readings:FEW": "market.service.day_readings",
+    "market.service.readings:metered": "market.agents.store",
+    "market.service.readings:readings_of": "market.service.day_readings",
     # Offered by a6a5cb2, where all packages stood below `wattloom`
     "wattloom.chaincode": "chaincode",
     "wattloom.identity": "identity",

@@ -23,6 +23,7 @@ from market.billing.statement import Statement
 from market.data.quality import Quality
 from market.holds.declarations import PrivateTrade
 from market.service.agenda import Event, Incomplete
+from market.service.day_readings import readings_of
 from market.service.erasure import erase_due
 from market.service.estimates import estimate_day, estimated_on
 from market.service.grid_services import serve_grid
@@ -31,7 +32,7 @@ from market.service.office.run_report import note_change
 from market.service.opening import AHEAD, admit_late
 from market.service.periods import LATE_DAYS
 from market.service.private_trades import billed_otherwise, declared_trades, trades_of_day
-from market.service.readings import readings_of, take_inbox
+from market.service.readings import take_inbox
 from market.units import NANO
 from network.client import Refused, list_all_async
 from wattloom import DAY_S

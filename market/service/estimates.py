@@ -16,7 +16,7 @@ from market.agents.household import Household
 from market.agents.store import Reading, Source
 from market.data.quality import Quality
 from market.local_time import SlotCalendar, local_time
-from market.service.readings import readings_of
+from market.service.day_readings import readings_of
 from market.service.records import Records
 from market.service.settings import MarketSettings
 from market.service.town import Town

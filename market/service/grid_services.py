@@ -23,8 +23,8 @@ from market.grid.operator import GridError, list_events, list_promises, read_boa
 from market.grid.proofs import make_proof
 from market.local_time import local_time
 from market.service.agenda import Incomplete
+from market.service.day_readings import readings_of
 from market.service.market import Market
-from market.service.readings import readings_of
 from market.service.records import Records
 from market.service.settings import MarketSettings
 from market.units import NANO, WH_PER_KWH

@@ -12,9 +12,10 @@ from market.data.layouts import described_in
 from market.data.plausibility import LARGEST_CONNECTION_KW
 from market.data.quality import Quality
 from market.data.table import DataError
+from market.service.day_readings import readings_of
 from market.service.office.moves import require_invoiced
 from market.service.office.today import market_today
-from market.service.readings import UNKNOWN, keep_layout, readings_of, take_file
+from market.service.readings import UNKNOWN, keep_layout, take_file
 from market.service.records import Records
 from market.service.silent import SilentMeter, silent_meters
 from market.service.town import Town

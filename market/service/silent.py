@@ -7,9 +7,9 @@ from itertools import chain
 import msgspec
 
 from market.agents.store import Source
+from market.service.day_readings import readings_of
 from market.service.estimates import estimated_on
 from market.service.periods import LATE_DAYS
-from market.service.readings import readings_of
 from market.service.records import Records
 from market.service.town import Town
 

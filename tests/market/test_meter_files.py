@@ -14,7 +14,8 @@ from market.agents.household import Household
 from market.billing import commands as bill
 from market.commands import town as market
 from market.data import commands as readings
-from market.service.readings import readings_of, take_inbox
+from market.service.day_readings import readings_of
+from market.service.readings import take_inbox
 from market.tariffs import commands as tariffs
 from tests.market.billing.samples import write_tariff
 from tests.market.data.standards import END, day, feed, nem12, series, stream, usage_point

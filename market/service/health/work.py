@@ -6,8 +6,8 @@ from typing import Final, NamedTuple
 
 from market.agents.household import Household
 from market.service.agenda import INCOMPLETE, TOO_LATE, WAITS, Duty, moment_s
+from market.service.day_readings import readings_of
 from market.service.health.moment import Moment, some_of
-from market.service.readings import readings_of
 from market.service.records import Entry, Records
 from market.service.silent import estimated_days
 from market.service.town import Town

@@ -19,7 +19,7 @@ from market.billing.other_days import TariffDay
 from market.billing.services import read_served
 from market.endpoint import LedgerClient
 from market.local_time import Ints
-from market.service.readings import readings_of
+from market.service.day_readings import readings_of
 from market.service.records import Records
 from market.service.town import Town
 from market.tariffs.errors import NoPrice

@@ -5,8 +5,9 @@ from market.agents.household import Household
 from market.agents.store import Reading
 from market.data.quality import Quality
 from market.local_time import SlotCalendar, time_zone
+from market.service.day_readings import readings_of
 from market.service.estimates import estimate_day, estimated_on, mean_of_like_days, usual_use
-from market.service.readings import readings_of, take_inbox
+from market.service.readings import take_inbox
 from market.service.silent import SilentMeter, silent_meters
 from tests.market.service.town import ZONE, make_town, write_readings
 

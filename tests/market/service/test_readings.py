@@ -12,7 +12,8 @@ from market.commands.town import app
 from market.data.quality import Quality
 from market.data.table import DataError
 from market.service.agenda import Duty, Event
-from market.service.readings import readings_of, take_file, take_inbox
+from market.service.day_readings import readings_of
+from market.service.readings import take_file, take_inbox
 from market.service.settings import SettingsError
 from market.service.town import Town
 from tests.market.service.town import FIRST, make_town, start_s, write_readings

@@ -11,7 +11,7 @@ from market.agents.ports import DeviceError
 from market.agents.simulated import SimulatedDevices, Surroundings
 from market.agents.store import Source
 from market.service.agenda import Duty, Event
-from market.service.readings import readings_of
+from market.service.day_readings import readings_of
 from market.service.slots import live_slot
 from tests.market.service.town import FIRST, ZONE, make_town, morning_after, opened, start_s, write_readings
 

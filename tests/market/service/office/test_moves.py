@@ -13,8 +13,9 @@ from market.billing.customers import Customer
 from market.commands.town import app
 from market.local_time import SlotCalendar, time_zone
 from market.service.agenda import Duty, Event
+from market.service.day_readings import readings_of
 from market.service.office.moves import MeterChange, Move, _slot_start_s, change_meter, move
-from market.service.readings import file_notes, readings_of, take_file, take_inbox
+from market.service.readings import file_notes, take_file, take_inbox
 from market.service.refusals import ChangeRefused, Reason
 from tests.market.service.test_invoices import CUSTOMERS
 from tests.market.service.town import FIRST, ZONE, make_town, start_s, write_readings
