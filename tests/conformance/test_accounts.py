@@ -9,6 +9,9 @@ from chaincode.accounts.records import (
     Issuer,
     PageOfOrganisations,
     Party,
+    PaymentRef,
+    PaymentRefs,
+    Payments,
     Supply,
     Transfer,
     Transferred,
@@ -31,6 +34,15 @@ def test_money_that_was_paid_in_is_transferred_and_paid_out(town):
     assert (event.tx_id, event.height) == (sent.tx_id, sent.height)
     expected = Transferred(payer=anna.party_id, payee=bert.party_id, amount_nano=300)
     assert event.read(Transferred) == expected
+
+
+def test_a_deposit_that_the_bank_returns_is_taken_back_once(town):
+    [anna], bank = town.homes(1, money_nano=1_000), town.member("teller", "settlement-agent")
+    returned = Amount(party_id=anna.party_id, amount_nano=400, reference="returned")
+    assert bank.submit("accounts:take_back", returned, Account).result.free_nano == 600
+    assert bank.refusal("accounts:take_back", returned).code == "ALREADY_EXISTS"
+    asked = [PaymentRef(party_id=anna.party_id, reference=each) for each in ("returned", "other")]
+    assert bank.query("accounts:find_payments", PaymentRefs(payments=asked), Payments).payments == [returned]
 
 
 def test_the_supply_is_what_was_minted_less_what_was_burned(town):

@@ -31,6 +31,7 @@ from chaincode.metering.records import (
     SumsRef,
     Trades,
     Vouched,
+    WithdrawReadings,
 )
 from chaincode.transactive.masked_records import JoinMasked, MaskedView, OpenMasked, SubmitMasked
 from chaincode.transactive.messages import Voided
@@ -117,6 +118,9 @@ def test_a_home_is_billed_for_what_its_meter_shows_and_corrections_move_the_diff
         slot_start_s=period.slot_start_s, readings=[replace(vouched, signature=bytes(64))]
     )
     assert home.refusal("metering:commit_readings", forged).code == "NOT_FOUND"  # it has no meter
+    withdrawn = WithdrawReadings(slot_start_s=period.slot_start_s, homes=[home.party_id])
+    agent.submit("metering:withdraw_readings", withdrawn)
+    assert billed(desk, home, period, 900).quality == "stated"
 
 
 def test_what_a_home_cannot_pay_stays_due(town, period, desk):

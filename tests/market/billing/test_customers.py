@@ -55,7 +55,7 @@ def test_erasing_a_home_leaves_the_others_as_they_were_in_any_layout(tmp_path, l
         ),
         ("language: fr", "line 8, homes.ann.language: 'fr' is unknown; write one of de, en"),
         ("bank: x", "line 8, homes.ann.bank: is unknown; write one of name, address"),
-        ("bic: RLNWATWW", "line 8, homes.ann.bic: is unknown here; write it under utility"),
+        ("contact: x", "line 8, homes.ann.contact: is unknown here; write it under utility"),
         ("address: Hill Road 2", r"line 8, homes.ann.address: is 'Hill Road 2'; write a list, in \[ \]"),
         ("address:\n    - Flat #3", "line 9: '#3' after 'Flat' would be lost as a comment; put the whole"),
         ("address:\n    - c/o: Bob", r"line 9, homes.ann.address\[0\]: is a mapping; .*in quotes"),
