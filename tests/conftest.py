@@ -13,9 +13,13 @@ end_children_with_this_process()  # a test run that is killed leaves no node run
 
 LONG = (
     "tests/loadtest/test_locust.py",
+    "tests/market/agents/test_session.py",
     "tests/market/auction/",
     "tests/market/backup/",
+    "tests/market/coordination/test_coordinator.py",
     "tests/market/coordination/test_homes.py",
+    "tests/market/data/test_layouts_by_chance.py",
+    "tests/market/data/test_standards_by_chance.py",
     "tests/market/day/",
     "tests/market/holds/",
     "tests/market/homes/test_exchange.py",
@@ -37,6 +41,7 @@ LONG = (
     "tests/market/portal/test_unsent.py",
     "tests/market/replay/test_replay.py",
     "tests/market/service/test_masked_session.py",
+    "tests/market/service/test_own_keys.py",
     "tests/market/studies/",
     "tests/market/transactive/test_agent.py",
     "tests/market/transactive/test_privacy.py",

@@ -99,7 +99,7 @@ def test_extras_name_the_packages_that_commands_may_lack():
     declared = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["optional-dependencies"]
     for package, extra in EXTRAS.items():
         pattern = rf"(python-)?{package.replace('_', '-')}(2|istogram)?\b"
-        assert any(re.match(pattern, needed) for needed in declared[extra]), package
+        assert any(re.match(pattern, needed, re.IGNORECASE) for needed in declared[extra]), package
 
 
 @pytest.mark.parametrize(
