@@ -1,6 +1,6 @@
 """A town's customers, in one place: the records, and `customers.yaml` for the homes that the records lack.
 
-The file also names the utility. Imports and edits go to the records alone, so nothing rewrites the file.
+The file also names the utility. Imports and edits go to the records alone, so the file keeps its comments.
 """
 
 import hashlib
