@@ -16,6 +16,7 @@ from chaincode.services.messages import Announce, CallReserve, SetPromise
 from chaincode.services.programmes import load_book, load_programme, remove_member, require_buyer
 from chaincode.services.records import (
     BASELINE_AGE_S,
+    CALL_LEAD_S,
     DAY_S,
     HOUR_S,
     MAX_EVENTS,
@@ -276,7 +277,7 @@ def call(ctx: Context, request: CallReserve) -> GridEvent:
     NotFound : no such event
     Forbidden : the caller is not its buyer
     AlreadyExists : it has this call already
-    EventTooLate : the slot has begun, or the event has none left
+    EventTooLate : the slot begins within 30 seconds, or the event has none left
     OutsideTerms : it is no reserve, or its gate is open; or the call is too long, or not whole slots of it
     EventOverlaps : it has been called; or it has been tested, and this is a test or follows without a pause
     """
@@ -300,7 +301,8 @@ def call(ctx: Context, request: CallReserve) -> GridEvent:
 def _call_of(ctx: Context, event: GridEvent, request: CallReserve) -> Call:
     """Return a call with the start and length that its request leaves open."""
     slot_s = event.slot_s
-    next_s = event.start_s + max((ctx.block_time_s - event.start_s) // slot_s + 1, 0) * slot_s
+    heard_s = ctx.block_time_s + CALL_LEAD_S
+    next_s = event.start_s + max((heard_s - event.start_s) // slot_s + 1, 0) * slot_s
     start_s = request.start_s or next_s
     longest_s = (
         slot_s if request.is_test else min(event.terms.call_s // slot_s * slot_s, event.end_s - start_s)
@@ -312,9 +314,9 @@ def _check_call(ctx: Context, event: GridEvent, made: Call) -> None:
     slot_s, duration_s = event.slot_s, made.end_s - made.start_s
     if ctx.block_time_s < event.gate_s:  # else homes could skip the events in which they are called
         raise OutsideTerms(reason="reserve is called once its promises are firm")
-    if ctx.block_time_s >= min(made.start_s, event.end_s - slot_s):
-        until_s = min(made.start_s, event.end_s - slot_s)
-        raise EventTooLate(reason="a call is made before its first slot begins", until_s=until_s)
+    if ctx.block_time_s >= (until_s := min(made.start_s, event.end_s - slot_s) - CALL_LEAD_S):
+        reason = f"a call is made over {CALL_LEAD_S} seconds before its first slot begins"
+        raise EventTooLate(reason=reason, until_s=until_s)
     if not event.start_s <= made.start_s < made.end_s <= event.end_s:
         raise OutsideTerms(reason="a call lies within its event")
     if (made.start_s - event.start_s) % slot_s or duration_s % slot_s:

@@ -28,6 +28,9 @@ BASELINE_AGE_S: Final = 7 * DAY_S
 READINGS_S: Final = 4 * DAY_S
 """So long after an event its homes' readings are awaited."""
 
+CALL_LEAD_S: Final = 30
+"""A call comes so long before its first slot. Agents look once, as a slot begins, and block times lag."""
+
 PROOF_S: Final = 14 * DAY_S
 """An event without proof is void so long after its end."""
 

@@ -4,7 +4,7 @@ from typing import Final
 
 import msgspec
 
-from chaincode.services.records import Board, GridEvent, Phase, Programme, Service
+from chaincode.services.records import CALL_LEAD_S, Board, GridEvent, Phase, Programme, Service
 from market.endpoint import LedgerClient
 from market.grid.operator import GridError, list_events, read_board
 from wattloom import DAY_S
@@ -70,7 +70,7 @@ def _offer(programme: Programme, events: list[GridEvent]) -> Offer:
 def can_be_called(event: GridEvent, at_s: int) -> bool:
     """Tell whether an event is firm reserve with a promise, a slot left, and no call but a test."""
     is_ready = event.terms.service is Service.RESERVE and event.phase in (Phase.ANNOUNCED, Phase.FIRM)
-    is_time = event.gate_s <= at_s < event.end_s - event.slot_s
+    is_time = event.gate_s <= at_s < event.end_s - event.slot_s - CALL_LEAD_S
     return is_ready and is_time and event.promised_w > 0 and all(each.is_test for each in event.calls)
 
 

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 import msgspec
 
-from chaincode.services.records import PROOF_S, EventRef, GridEvent, Phase, Programme, Service
+from chaincode.services.records import CALL_LEAD_S, PROOF_S, EventRef, GridEvent, Phase, Programme, Service
 from chaincode.transactive.grid_records import ALL, Group, StateLimits, Window
 from market.endpoint import LedgerClient
 from market.grid import asking, operator
@@ -155,7 +155,7 @@ class Follower:
         if is_made or now_s < event.gate_s:
             return
         slots = range(event.start_s, event.end_s, event.slot_s)
-        starts = [at_s for at_s in slots if max(asked.start_s, now_s + 1) <= at_s < asked.end_s]
+        starts = [at_s for at_s in slots if max(asked.start_s, now_s + CALL_LEAD_S + 1) <= at_s < asked.end_s]
         if not starts:
             self._refuse(event_id, "no slot begins within the rest of this call")
             return

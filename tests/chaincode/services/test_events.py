@@ -242,6 +242,17 @@ def test_reserve_is_called_from_the_next_slot_after_one_test_at_most():
         feeder.call_reserve(event, start_s=feeder.at(21))
 
 
+@pytest.mark.parametrize(("early_s", "hour"), [(35, 17), (25, 18)])
+def test_a_call_in_the_last_seconds_of_a_slot_is_for_the_slot_after_next(early_s, hour):
+    feeder = ready(1, RESERVE)
+    event = feeder.announce(hour=16, hours=4)
+    feeder.advance_to(feeder.at(17) - early_s)
+    if hour == 18:  # agents may have planned the next slot already, and would fail their promise
+        with pytest.raises(EventTooLate, match="30 seconds"):
+            feeder.call_reserve(event, start_s=feeder.at(17))
+    assert feeder.call_reserve(event).calls[0].start_s == feeder.at(hour)
+
+
 def test_demand_response_is_not_called():
     feeder = ready(1)
     event = feeder.announce()

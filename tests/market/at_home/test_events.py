@@ -59,7 +59,7 @@ def test_an_agent_in_its_own_process_promises_delivers_and_is_paid(tmp_path):
 
         with build_opener(ProxyHandler({})).open(until_hour(12).page_url) as page:
             assert "Draw less when asked" in page.read().decode()
-        until_hour(21)
+        until_hour(21.25)  # block times lag by a second, which is six minutes here
         grid("call standby --minutes 60")
         entry_of(town, records, Duty.BILL, day)
 
