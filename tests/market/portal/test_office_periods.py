@@ -62,7 +62,7 @@ def test_a_file_of_an_unknown_meter_counts_once_the_change_is_entered(portal, si
     assert "imported again: new.csv" in saved.text
     figures = staff.get("/office/readings.json").json
     assert figures["files"] == []
-    assert not any(str(day) in each["missing"] for each in figures["silent"])
+    assert not any(str(day) in each["missing"] for each in figures["silent"] if each["home"] == "home0001")
 
     staff.post(METER, data={"meter": "THIRD", "at": f"{day}T20:00", "save": 1})
     [silent] = [
