@@ -10,6 +10,8 @@ MOVED: dict[str, str] = {
     "market.billing.documents:book_payouts": "market.billing.bank.files",
     "market.billing.documents:collection_of": "market.billing.bank.files",
     "market.billing.documents:write_bank_files": "market.billing.bank.files",
+    "market.billing.invoice_pdf:INK": "market.billing.paper",
+    "market.billing.invoice_pdf:MOST_DAYS": "market.billing.invoice_sentences",
     "market.data.meter_file": "market.data.plausibility",
     "market.data.meter_file:HOME_KW": "market.data.plausibility:HOUSE_KW",
     "market.portal.commands": "market.commands.portal",
@@ -17,7 +19,6 @@ MOVED: dict[str, str] = {
     "market.service.commands": "market.commands.town",
     "market.service.home_commands:homes": "market.commands.customers",
     "market.service.readings:DayReadings": "market.service.day_readings",
-    "market.service.readings:FEW": "market.service.day_readings",
     "market.service.readings:metered": "market.agents.store",
     "market.service.readings:readings_of": "market.service.day_readings",
     # Offered by a6a5cb2, where all packages stood below `wattloom`

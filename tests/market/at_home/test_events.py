@@ -16,7 +16,7 @@ from tests.market.at_home.test_on_network import entry_of
 from wattloom.cli import app
 
 HOUR_S, HOME = 3_600, "home0001"
-HOLD_S = 2
+HOLD_S = 4
 """The guard lets no set point empty a battery before it expires. The usual 30 seconds are 3 hours here."""
 PRICE, READY = 800_000, 100_000
 """Nano per Wh."""
@@ -47,7 +47,8 @@ def test_an_agent_in_its_own_process_promises_delivers_and_is_paid(tmp_path):
         assert CliRunner().invoke(app, ["grid", "enrol", str(town.town.path)]).exit_code == 0
         grid("fund 100 --reference first")
         grid("open evening --service demand-response --price 0.80")
-        grid("open standby --service reserve --price 0.80 --ready-price 0.10")
+        # Firm before the evening's event: on this clock, weighing takes a good part of a slot.
+        grid("open standby --service reserve --price 0.80 --ready-price 0.10 --gate-minutes 180")
         for hour in range(-108, -23, 12):  # baselines need three measured days
             until_hour(hour)
         entry_of(town, records, Duty.BILL, day - timedelta(days=2))
