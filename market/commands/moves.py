@@ -1,12 +1,10 @@
 """`wattloom market move` and `change-meter`: tenants and meters change, and are often reported late."""
 
-import json
 from contextlib import closing
 from datetime import date, datetime
 from pathlib import Path
 from typing import Annotated
 
-import msgspec
 import typer
 
 from market.local_time import local_time
@@ -14,7 +12,7 @@ from market.service.office import moves
 from market.service.office.moves import MeterChange, MeterTime, Move, Outcome
 from market.service.office.today import market_today
 from market.service.town import Town
-from wattloom.terminal import AsJson, fail
+from wattloom.terminal import AsJson, fail, show_json
 
 Folder = Annotated[Path, typer.Argument(help="Folder of the market, such as town.")]
 Name = Annotated[str, typer.Argument(help="Name of the home on the ledger, such as home0001.")]
@@ -112,7 +110,7 @@ def change_meter(
 
 def _show(town: Town, outcome: Outcome, *, as_json: bool) -> None:
     if as_json:
-        typer.echo(json.dumps(msgspec.to_builtins(outcome), indent=2))
+        show_json(outcome)
         return
     for each in outcome.homes:
         if each.is_taken_back:
