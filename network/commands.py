@@ -85,18 +85,25 @@ def serve(
     open_reading: Annotated[
         bool, typer.Option("--open-reading", help="Let non-members read blocks, events and proofs too.")
     ] = False,
+    heartbeat_s: Annotated[
+        int | None,
+        typer.Option(
+            min=1, max=3_600, help="Seconds between the empty blocks of a ledger at rest. Default: 300."
+        ),
+    ] = None,
 ) -> None:
     """Run the ledger and its gateway until interrupted."""
     import asyncio
 
     from identity.tls import TlsFolder
+    from network.engine import HEARTBEAT_S
     from network.gateway import serve_gateway
     from network.solo.folder import LedgerFolder
     from network.solo.sequencer import SoloEngine
 
     logs.configure("info")
     ledger = LedgerFolder(folder)
-    with SoloEngine(ledger) as engine:
+    with SoloEngine(ledger, heartbeat_s=heartbeat_s or HEARTBEAT_S) as engine:
         tls = TlsFolder(ledger.tls_path)
         if newer := engine.newer_rules:
             command = f"wattloom ledger upgrade {quote(str(folder))}"

@@ -26,6 +26,9 @@ from network.transactions import SignedTransaction
 from network.wire import gateway_pb2, ledger_pb2
 from wattloom.errors import WattloomError
 
+HEARTBEAT_S = 300
+"""A ledger at rest makes an empty block so often: it shows that the validators are still there."""
+
 
 class Busy(Exception):
     """The engine's queue is full. Nothing was taken, and sending again later is safe."""
@@ -170,6 +173,13 @@ class Engine(ABC):
         """Return height and block time (s) of the last committed block; height 0 before the first."""
         info = self._application.info()
         return info.height, info.block_time_s
+
+    def time_s(self) -> int:
+        """Return the ledger's time, which goes on while it rests; see `Application.time_s`."""
+        return self._application.time_s()
+
+    def notice_time(self) -> None:  # noqa: B027
+        """Make blocks up to the present soon, although there is no work."""
 
     def node(self) -> gateway_pb2.Node:
         """Describe this node to a member."""

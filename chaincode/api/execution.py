@@ -47,6 +47,15 @@ def due_timers(overlay: Overlay, *, time_s: int) -> list[tuple[str, Scheduled]]:
     return [(key, decode(value, Scheduled)) for _, _, key, value in sorted(turns)[:TIMERS_PER_BLOCK]]
 
 
+def earliest_timer_s(overlay: Overlay) -> int | None:
+    """Return the smallest `at_s` of all timers; None if there is none."""
+    firsts = (
+        next(overlay.scan(LEDGER, *keys.prefix_range("timer", contract)))
+        for contract in _contracts_with_timers(overlay)
+    )
+    return min((int(key.split(keys.SEPARATOR)[2]) for key, _ in firsts), default=None)
+
+
 def _contracts_with_timers(overlay: Overlay) -> Iterator[str]:
     start, stop = keys.prefix_range("timer")
     while (first := next(overlay.scan(LEDGER, start, stop), None)) is not None:

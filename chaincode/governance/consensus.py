@@ -109,6 +109,11 @@ def rules_at(reader: Reader, height: int) -> Rules:
     return rules.rules_in_force(seats.governance_of(reader), height)
 
 
+def awaits_rules(reader: Reader, height: int) -> bool:
+    """Tell whether other rules are planned for a height after this one."""
+    return rules.planned_rules(seats.governance_of(reader), height) is not None
+
+
 def take_up_rules(overlay: Overlay, version: int, *, height: int) -> None:
     """Let later rules judge the block of a height and all after it; the validator of a solo ledger may.
 

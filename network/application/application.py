@@ -9,7 +9,7 @@ from functools import partial
 from chaincode.api.context import Block, Caller, MarketClock, Position
 from chaincode.api.contract import Contract, Kind
 from chaincode.api.errors import ChaincodeError, InvalidArgument
-from chaincode.api.execution import LEDGER, apply, resolve
+from chaincode.api.execution import LEDGER, apply, earliest_timer_s, resolve
 from chaincode.api.records import decode, encode
 from chaincode.api.state import Overlay, Reader
 from chaincode.genesis import CLOCK, GenesisState, write_genesis
@@ -46,18 +46,25 @@ from network.transactions import (
 
 MAX_BLOCK_BYTES = 4 << 20
 
+PLANNED_BLOCK_S = 2
+"""Rules are planned by height. Until they begin the ledger does not rest, so that height tells the time."""
+
 BLOCK_TIME = b"application/block_time_s"
 """Where the store keeps the last block's time: beside the state, which an empty block leaves as it is."""
 
 
 @dataclass(frozen=True, slots=True)
 class _CommittedFacts:
-    """What the application needs of the committed state at every call; the rules are the next block's."""
+    """What the application needs of the committed state at every call; the rules are the next block's.
+
+    `due_s` is what `Application.due_s` returns.
+    """
 
     chain_id: str
     block_time_s: int
     rules: Rules
     clock: MarketClock | None
+    due_s: int | None = None
 
     def time_of(self, time_s: int) -> int:
         """Return what contracts take for a block's time."""
@@ -84,7 +91,7 @@ class Application:
     """Contracts over versioned state.
 
     The engine calls `finalize` and then `commit` from one thread; `check`, `query` and `prove` may come from
-    any thread at any time and see committed state.
+    any thread at any time and see committed state. An engine that rests sets `rested_until_s`; see `time_s`.
 
     Raises
     ------
@@ -100,6 +107,23 @@ class Application:
         self._admitted = AdmittedTransactions()
         self._pending: _Pending | None = None
         self._facts = self._read_facts()
+        self.rested_until_s: Callable[[], int] = lambda: 0
+
+    def due_s(self) -> int | None:
+        """Return the block time from which a block has work without a transaction; None if it never has."""
+        return self._facts.due_s
+
+    def time_s(self) -> int:
+        """Return the ledger's time: the last block's, or the latest until which no other had work.
+
+        It runs with the clock while the ledger rests, and stands still while the ledger owes a block. On a
+        network this is one node's belief, so nothing that is refused for good goes by it.
+        """
+        rested_s = self.rested_until_s()  # first: a block that comes in between may bring a timer
+        facts = self._facts
+        if not facts.block_time_s:
+            return 0
+        return max(facts.block_time_s, rested_s if facts.due_s is None else min(rested_s, facts.due_s - 1))
 
     def info(self) -> Info:
         """Return where the application stands (ABCI Info)."""
@@ -118,6 +142,7 @@ class Application:
             write_genesis(overlay, app_state)
             overlay.put(LEDGER, "facts", encode(LedgerFacts(chain_id=chain_id)))
             rules, clock = self.rules.at(overlay, 1), _clock(overlay)
+            facts = _CommittedFacts(chain_id, time_s, rules, clock, _due_s(overlay, 0, time_s, clock))
         prepared = self._world.prepare(overlay.changes, height=0, contracts=self.rules.stores_of(rules))
         executed = BlockResult(
             tx_ids=[],
@@ -127,7 +152,7 @@ class Application:
             rules_version=rules.version,
             time_s=time_s,
         )
-        self._pending = _Pending(_CommittedFacts(chain_id, time_s, rules, clock), prepared, executed)
+        self._pending = _Pending(facts, prepared, executed)
         return self.commit(batch)
 
     def check(self, raw: bytes) -> SignedTransaction:
@@ -138,7 +163,7 @@ class Application:
         ChaincodeError : refused, with the code that a block would give it
         """
         tx = self._admission.read(raw)
-        version, time_s = self._admitted.version, self._facts.block_time_s
+        version, time_s = self._admitted.version, self._time_for(tx)
         if self._admitted.holds(tx, time_s=time_s):
             return tx
         with self._store.snapshot() as snapshot:
@@ -246,7 +271,8 @@ class Application:
                 validator_updates=_updates(seats, consensus.active_validators(overlay)),
                 limits=limits_after if limits_after != limits else None,
             )
-            facts = _CommittedFacts(chain_id, block.time_s, rules_after, clock)
+            due_s = _due_s(overlay, block.height, block.time_s, clock)
+            facts = _CommittedFacts(chain_id, block.time_s, rules_after, clock, due_s)
             self._pending = _Pending(facts, prepared, executed, REGISTRY in overlay.changes)
         return executed
 
@@ -310,7 +336,7 @@ class Application:
         """Find out which member signed a query, without running it; raise its refusal."""
         tx = self._admission.read(raw)
         with self._committed() as overlay:
-            caller = self._judge(overlay, tx, kind=Kind.QUERY, time_s=self._facts.block_time_s).caller()
+            caller = self._judge(overlay, tx, kind=Kind.QUERY, time_s=self.time_s()).caller()
         return Question(tx.creator, partial(self._answer, tx, caller, overlay.changes))
 
     def _answer(self, tx: SignedTransaction, caller: Caller, introduced: Changes) -> tuple[bytes, int]:
@@ -346,7 +372,7 @@ class Application:
     def require_member(self, tx: SignedTransaction) -> None:
         """Raise a `MembershipRefusal` if who signed is no member any more."""
         with self._committed() as overlay:
-            admit(overlay, tx.creator, tx.certificates, at_s=self._facts.block_time_s)
+            admit(overlay, tx.creator, tx.certificates, at_s=self.time_s())
 
     def prove(self, contract: str, key: str, *, height: int) -> StateProof:
         """Return a value of the state at a height with its proof up to that height's root."""
@@ -388,10 +414,16 @@ class Application:
     def _read_facts(self) -> _CommittedFacts:
         with self._store.snapshot() as snapshot:
             reader = self._world.reader(snapshot)
-            value, time_s = reader.get(LEDGER, "facts"), snapshot.get(META, BLOCK_TIME)
+            value, stored = reader.get(LEDGER, "facts"), snapshot.get(META, BLOCK_TIME)
+            time_s = 0 if stored is None else decode(stored, int)
             rules, clock = self.rules.at(reader, self._world.height + 1), _clock(reader)
+            due_s = _due_s(Overlay(reader), self._world.height, time_s, clock)
         chain_id = "" if value is None else decode(value, LedgerFacts).chain_id
-        return _CommittedFacts(chain_id, 0 if time_s is None else decode(time_s, int), rules, clock)
+        return _CommittedFacts(chain_id, time_s, rules, clock, due_s)
+
+    def _time_for(self, tx: SignedTransaction) -> int:
+        """Return the time at which to check a transaction: only a block may find that it has expired."""
+        return max(self._facts.block_time_s, min(self.time_s(), tx.valid_until_s))
 
     def _judge(self, overlay: Overlay, tx: SignedTransaction, *, kind: Kind, time_s: int) -> Client:
         """Return who calls; raise every refusal that can be told before the call runs."""
@@ -406,10 +438,10 @@ class Application:
 
     def _judge_question(self, overlay: Overlay, tx: SignedTransaction) -> Client:
         """Judge what is never ordered: members also ask a ledger whose time has stood still for long."""
-        facts = self._facts
-        latest_s = max(facts.block_time_s, int(time.time())) + MAX_VALIDITY_S
+        time_s = self.time_s()
+        latest_s = max(time_s, int(time.time())) + MAX_VALIDITY_S
         return self._admission.judge(
-            overlay, tx, chain_id=facts.chain_id, time_s=facts.block_time_s, latest_s=latest_s
+            overlay, tx, chain_id=self._facts.chain_id, time_s=time_s, latest_s=latest_s
         )
 
     def _propose(
@@ -435,6 +467,15 @@ class Application:
 def _clock(reader: Reader) -> MarketClock | None:
     value = reader.get(LEDGER, CLOCK)
     return None if value is None else decode(value, MarketClock)
+
+
+def _due_s(overlay: Overlay, height: int, time_s: int, clock: MarketClock | None) -> int | None:
+    """Return the block time from which there is work after the block of a height and time."""
+    at_s = earliest_timer_s(overlay)
+    times_s = [] if at_s is None else [(at_s if clock is None else clock.machine_s(at_s)) + 1]
+    if consensus.awaits_rules(overlay, height):
+        times_s.append(time_s + PLANNED_BLOCK_S)
+    return min(times_s, default=None)
 
 
 def _updates(before: Mapping[bytes, int], after: Mapping[bytes, int]) -> dict[bytes, int]:

@@ -118,6 +118,9 @@ class Description:
 
     Attributes
     ----------
+    block_time_s : the ledger's time, before which all timers have run; it goes on with the clock while the
+        ledger rests, and stands still while the ledger owes a block
+    newest_block_s : the time of the block at `height`
     contracts : the contracts' metadata with JSON schemas, by the rules of the next block
     rules_version : version of the rules that the next block is executed under
     known_rules : every version that the gateway's software can execute, oldest first
@@ -138,6 +141,7 @@ class Description:
     known_rules: tuple[int, ...]
     plugins: Mapping[tuple[str, int], str]
     market_clock: MarketClock | None = None
+    newest_block_s: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -234,6 +238,7 @@ def read_description(response: wire.DescribeResponse) -> Description:
         known_rules=tuple(response.known_rules),
         plugins={(each.name, each.version): each.digest for each in response.plugins},
         market_clock=_read_clock(response.market_clock) if response.HasField("market_clock") else None,
+        newest_block_s=response.newest_block_s or response.block_time_s,
     )
 
 

@@ -271,6 +271,13 @@ class ClientSteps:
                 raise NotSubmitted(f"no block holds {unknown.tx_id}, and none will: its validity has passed")
             if wait_s == 0.0:
                 raise unknown
+            if self._clock() > unknown.valid_until_s + 1:
+                yield from self._wake()
+
+    def _wake(self) -> Steps[None]:
+        """Ask once for a block of the present: a ledger at rest would make it only with its heartbeat."""
+        request = wire.DescribeRequest(reader=(yield from self.reader()), wake=True)
+        yield Call("Describe", request, self.budget().attempt_s())
 
     def describe(self) -> Steps[Description]:
         """Ask what ledger this is."""

@@ -220,12 +220,16 @@ class GatewayService:
         """Describe the ledger; to a member who signs, also the node."""
         if request.reader:
             self._count_question(self._reader(request.reader).caller)
-        height, block_time_s = self._engine.latest()
+        time_s, (height, newest_s) = self._engine.time_s(), self._engine.latest()
+        if request.reader and request.wake and newest_s < time_s - 1:
+            self._engine.notice_time()
         clock, (rules, known) = self._engine.market_clock(), self._engine.rules()
+        shown = int if clock is None else clock.market_s
         return wire.DescribeResponse(
             chain_id=self._engine.chain_id,
             height=height,
-            block_time_s=block_time_s if clock is None else clock.market_s(block_time_s),
+            block_time_s=shown(max(time_s, newest_s)),
+            newest_block_s=shown(newest_s),
             engine=self._engine.name,
             version=version("wattloom"),
             genesis_hash=self._engine.genesis_hash,

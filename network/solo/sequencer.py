@@ -16,7 +16,7 @@ from network.chain.encoding import Timestamp
 from network.chain.header import BlockID
 from network.chain.validators import Commit, vote_time
 from network.chain.verify import make_block, next_time
-from network.engine import Busy, Engine, EngineStopped, NewBlock, ProofUnavailable
+from network.engine import HEARTBEAT_S, Busy, Engine, EngineStopped, NewBlock, ProofUnavailable
 from network.pause import Pause
 from network.solo.folder import LedgerFolder
 from network.solo.start import record_results_hash, resume, with_rules
@@ -24,11 +24,13 @@ from network.transactions import SignedTransaction
 from network.wire import ledger_pb2
 from wattloom.logs import log
 
-HEARTBEAT_S = 1.0
-"""An idle ledger makes an empty block this often: the staleness of every deadline is at most twice this."""
+NS = 1_000_000_000
 
-STALE_AFTER_HEARTBEATS = 3
-"""Block time lags one to two heartbeats behind when all is well; further behind, empty blocks come first."""
+OLDEST_S = 2
+"""Work goes into no block whose time is so far behind the clock: an empty block comes first."""
+
+LOOK_AGAIN_S = 1.0
+"""A ledger at rest looks at the clock so often, for that may be set, or the machine may sleep."""
 
 PROOF_BLOCK_AFTER_S = 0.05
 """After a block that changed the state, an idle ledger makes the block whose header holds the new root."""
@@ -53,6 +55,7 @@ class SoloEngine(Engine):
 
     One thread makes blocks; every other call may come from any thread. `clock` returns Unix nanoseconds; a
     simulated day may move it forward. `resumed_at_s` is the time of the first block after this start.
+    A block is made for a transaction, a due timer, the proof of a change, and after `heartbeat_s` of rest.
     """
 
     name = "solo"
@@ -83,6 +86,8 @@ class SoloEngine(Engine):
         self._queue: OrderedDict[bytes, SignedTransaction] = OrderedDict()
         self._wake = threading.Condition()
         self._stopping = self._moved = False
+        self._held_s: int | None = 0  # where the ledger's time stands while a block is owed; None at rest
+        application.rested_until_s = self._rested_until_s
         self._failure: BaseException | None = None
         self._ready = threading.Event()
         self._thread = threading.Thread(target=self._run, name="solo-sequencer", daemon=True)
@@ -118,6 +123,7 @@ class SoloEngine(Engine):
             if len(self._queue) >= QUEUE_LIMIT:
                 raise Busy(f"{QUEUE_LIMIT} transactions are waiting")
             if not self._queue:
+                self._end_rest()
                 self._wake.notify()
             self._queue.setdefault(transaction.tx_id, transaction)
             self._pause.note_arrival(transaction)
@@ -145,7 +151,7 @@ class SoloEngine(Engine):
         return f"rules {version} judge the ledger from block {height} on; earlier blocks keep rules {before}"
 
     def notice_time(self) -> None:
-        """Make blocks up to the present at once, because the clock was moved."""
+        """Make blocks up to the present at once, such as after the clock was moved."""
         with self._wake:
             self._moved = True
             self._wake.notify()
@@ -163,10 +169,17 @@ class SoloEngine(Engine):
 
     def _run(self) -> None:
         try:
-            self._catch_up_with_time()
+            if self._now_s() - self._tip.last_time.seconds >= OLDEST_S:
+                self._make_block([])
+                self._make_block([])
+            with self._wake:
+                self._held_s = self._now_s()
             self._ready.set()
             while (taken := self._await_work()) is not None:
-                self._catch_up_with_time()
+                with self._wake:
+                    is_moved, self._moved = self._moved, False
+                if (taken or is_moved) and self._is_stale():
+                    self._make_block([])
                 self._make_block(taken)
         except BaseException as error:
             log.critical("the ledger stops", height=self._tip.height, exc_info=error)
@@ -176,17 +189,43 @@ class SoloEngine(Engine):
             self._ready.set()
         self._followers.stop()
 
-    def _catch_up_with_time(self) -> None:
-        """Make empty blocks until block time is the present: after a start, or when the machine slept."""
-        while self._clock() - self._tip.last_time.ns > STALE_AFTER_HEARTBEATS * self._heartbeat_s * 1e9:
-            self._make_block([])
+    def _is_stale(self) -> bool:
+        """Tell whether the next block's time, which is that of the last vote, is too old for transactions.
+
+        It must not precede a time that was told at rest: a gate may have closed in between.
+        """
+        earliest_s = max(self._held_s or 0, self._now_s() - OLDEST_S + 1)
+        return next_time(self._tip, self._last_commit).seconds < earliest_s
+
+    def _now_s(self) -> int:
+        return self._clock() // NS
+
+    def _rested_until_s(self) -> int:
+        with self._wake:
+            return self._now_s() if self._held_s is None else self._held_s
+
+    def _end_rest(self) -> None:
+        if self._held_s is None:
+            self._held_s = self._now_s()
+
+    def _rest(self) -> None:
+        """Wait, with the lock held, until there is a reason for a block."""
+        ends_s = time.monotonic() + (PROOF_BLOCK_AFTER_S if self._owes_proof else self._heartbeat_s)
+        due_s = self._application.due_s()
+        while not (self._queue or self._stopping or self._moved):
+            self._held_s = None
+            left_s = ends_s - time.monotonic()
+            if due_s is not None:
+                left_s = min(left_s, due_s - self._clock() / NS)
+            if left_s <= 0:
+                break
+            self._wake.wait(min(left_s, LOOK_AGAIN_S))
+        self._end_rest()
 
     def _await_work(self) -> list[SignedTransaction] | None:
         """Return the next block's transactions, an empty list if an empty block is due, or None to stop."""
-        due = PROOF_BLOCK_AFTER_S if self._owes_proof else self._heartbeat_s
         with self._wake:
-            self._wake.wait_for(lambda: self._queue or self._stopping or self._moved, timeout=due)
-            self._moved = False
+            self._rest()
         if self._under_load:
             time.sleep(GATHER_S)  # not on the condition: a wake-up per transaction costs more than it gains
             if 0 < len(self._queue) < MAX_BLOCK_TRANSACTIONS:
@@ -253,9 +292,6 @@ class SoloEngine(Engine):
             self._pause.note_commit(tx_ids)
             for transaction in islice(self._queue.values(), MAX_BLOCK_TRANSACTIONS):
                 self._pause.note_arrival(transaction)
-
-
-NS = 1_000_000_000
 
 
 class SteppedEngine(SoloEngine):

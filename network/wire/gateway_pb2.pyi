@@ -619,16 +619,20 @@ class DescribeRequest(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
     READER_FIELD_NUMBER: _builtins.int
+    WAKE_FIELD_NUMBER: _builtins.int
     reader: _builtins.bytes
     """optional; a member who signs, as for blocks, is told of the node too"""
+    wake: _builtins.bool
+    """with a reader: a ledger at rest is to make a block of the present soon"""
     def __init__(
         self,
         *,
         reader: _builtins.bytes = ...,
+        wake: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["reader", b"reader"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["reader", b"reader", "wake", b"wake"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -650,9 +654,13 @@ class DescribeResponse(_message.Message):
     PLUGINS_FIELD_NUMBER: _builtins.int
     MARKET_CLOCK_FIELD_NUMBER: _builtins.int
     NODE_FIELD_NUMBER: _builtins.int
+    NEWEST_BLOCK_S_FIELD_NUMBER: _builtins.int
     chain_id: _builtins.str
     height: _builtins.int
     block_time_s: _builtins.int
+    """The ledger's time: all timers before it have run. It goes on with the clock while the ledger rests, and
+    stands still while the ledger owes a block.
+    """
     engine: _builtins.str
     """solo, cometbft"""
     version: _builtins.str
@@ -661,6 +669,8 @@ class DescribeResponse(_message.Message):
     """every contract's functions with their JSON schemas"""
     rules_version: _builtins.int
     """version of Wattloom's contracts that the next block is executed under"""
+    newest_block_s: _builtins.int
+    """the time of the block at `height`"""
     @_builtins.property
     def known_rules(self) -> _containers.RepeatedScalarFieldContainer[_builtins.int]:
         """every version that this node's software can execute, oldest first"""
@@ -692,10 +702,11 @@ class DescribeResponse(_message.Message):
         plugins: _abc.Iterable[Global___Plugin] | None = ...,
         market_clock: Global___MarketClock | None = ...,
         node: Global___Node | None = ...,
+        newest_block_s: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["market_clock", b"market_clock", "node", b"node"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["block_time_s", b"block_time_s", "chain_id", b"chain_id", "contracts_json", b"contracts_json", "engine", b"engine", "genesis_hash", b"genesis_hash", "height", b"height", "known_rules", b"known_rules", "market_clock", b"market_clock", "node", b"node", "plugins", b"plugins", "rules_version", b"rules_version", "version", b"version"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["block_time_s", b"block_time_s", "chain_id", b"chain_id", "contracts_json", b"contracts_json", "engine", b"engine", "genesis_hash", b"genesis_hash", "height", b"height", "known_rules", b"known_rules", "market_clock", b"market_clock", "newest_block_s", b"newest_block_s", "node", b"node", "plugins", b"plugins", "rules_version", b"rules_version", "version", b"version"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
