@@ -32,6 +32,7 @@ from benchmarks import (
     spb,
     state_cost,
     storage,
+    town,
 )
 from loadtest.runs.trades import PUBLISHED, TRADES, compare_trades
 from market.day.ledgers import EngineName
@@ -71,6 +72,7 @@ MEASUREMENTS: dict[str, tuple[str, Measurement]] = {
     "portal": ("Today of 1,000 homes with a year of data, and 1,000 open pages", portal.run),
     "explorer": ("the explorer's search in a million transactions", explorer.run),
     "at_home": ("`wattloom home run` beside Home Assistant: memory and CPU time", agent_at_home.run),
+    "town": ("a replayed day in quarter hours: CPU by duty, memory, and the ledger's growth", town.run),
     "network": ("signed transfers on a network of validators on this machine", network.run),
 }
 """File below `build/`, title, and what measures."""
@@ -89,6 +91,7 @@ USUAL = [
         "portal",
         "session",
         "simulation",
+        "town",
         "trades",
     )
 ]
