@@ -84,7 +84,7 @@ class MarketLink:
         """Look at the ledger's time; in a replay, whose clock it is, at each block until the ledger goes."""
         height = await self.ask_ledger()
         if self.clock.is_replayed:
-            async for block in self.client.blocks(height):
+            async for block in self.client.blocks(height, lets_rest=True):
                 self.clock.see_block(block.block_time_s)
 
     async def _take(self, facts: MarketFacts) -> None:

@@ -140,7 +140,7 @@ class MonitoringSettings(_Section, frozen=True, kw_only=True):
     Fields
     ------
     identity_port, hold_node_port : the `--metrics-port` of these servers on this machine; None: not checked
-    block_age_s : if the newest block is older, the ledger stands still or a clock is wrong
+    block_age_s : if the ledger's time is further behind, it stands still or a clock is wrong
     """
 
     identity_port: Port | None = None
@@ -279,7 +279,7 @@ estimate_after_days = 3       # when their readings are so late, and in any case
 # [monitoring]                # see docs/how-to/utility/monitoring.md
 # identity_port = 9470        # the --metrics-port of your identity service: its checks join the market's
 # hold_node_port = 9490       # the same of your hold node
-# block_age_s = 30            # an older newest block is a fault; at least three heartbeats of the network
+# block_age_s = 30            # a ledger that has owed a block for longer has stalled
 
 # [mail]                      # lets people choose notices in the portal; see docs/how-to/utility/portal.md
 # host = "smtp.example.org"   # on port 587, with STARTTLS

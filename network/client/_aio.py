@@ -149,10 +149,12 @@ class AsyncClient:
         async for event in self._follow(cursor):
             yield event
 
-    async def blocks(self, from_height: int = 0, *, to_height: int = 0) -> AsyncIterator[LedgerBlock]:
+    async def blocks(
+        self, from_height: int = 0, *, to_height: int = 0, lets_rest: bool = False
+    ) -> AsyncIterator[LedgerBlock]:
         """Stream blocks, up to a height or indefinitely; see `Client.blocks`."""
         from_height = from_height or await self._run(self._steps.next_height())
-        async for block in self._follow(BlockCursor(from_height, to_height=to_height)):
+        async for block in self._follow(BlockCursor(from_height, to_height=to_height, lets_rest=lets_rest)):
             yield block
 
     async def _run(self, steps: Steps[T]) -> T:

@@ -69,12 +69,14 @@ class BlockCursor:
 
     method = "Blocks"
 
-    def __init__(self, from_height: int, *, to_height: int) -> None:
+    def __init__(self, from_height: int, *, to_height: int, lets_rest: bool = False) -> None:
         self._next = from_height
-        self._to_height = to_height
+        self._to_height, self._lets_rest = to_height, lets_rest
 
     def request(self, reader: bytes) -> wire.BlocksRequest:
-        return wire.BlocksRequest(from_height=self._next, to_height=self._to_height, reader=reader)
+        return wire.BlocksRequest(
+            from_height=self._next, to_height=self._to_height, reader=reader, lets_rest=self._lets_rest
+        )
 
     def accept(self, message: wire.BlocksResponse) -> LedgerBlock | None:
         block = records.read_block(message)

@@ -181,10 +181,16 @@ class Client:
         from_height = from_height or self._run(self._steps.next_height())
         yield from self._follow(EventCursor(from_height, to_height=to_height, contract=contract, name=name))
 
-    def blocks(self, from_height: int = 0, *, to_height: int = 0) -> Iterator[LedgerBlock]:
-        """Stream blocks, in the same way as `events`."""
+    def blocks(
+        self, from_height: int = 0, *, to_height: int = 0, lets_rest: bool = False
+    ) -> Iterator[LedgerBlock]:
+        """Stream blocks, in the same way as `events`.
+
+        While a member waits for the next block, the ledger makes one every second, work or not. A program
+        that follows the ledger for long says `lets_rest`.
+        """
         from_height = from_height or self._run(self._steps.next_height())
-        yield from self._follow(BlockCursor(from_height, to_height=to_height))
+        yield from self._follow(BlockCursor(from_height, to_height=to_height, lets_rest=lets_rest))
 
     def _run(self, steps: Steps[T]) -> T:
         answer: object = None

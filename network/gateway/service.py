@@ -20,6 +20,9 @@ from network.wire.ledger_pb2 import BlockRecord
 from wattloom.rpc.border import Receive, Send
 from wattloom.rpc.calls import CALL, AnswerUnread, Turns
 
+AWAITED_S = 1.0
+"""After so long a ledger at rest makes the block that a member waits for."""
+
 
 class BlockFeed:
     """The one follower of the engine, and where streams wait for heights.
@@ -52,17 +55,17 @@ class BlockFeed:
         self._end()
 
     async def blocks(
-        self, from_height: int, to_height: int, turns: Turns
+        self, from_height: int, to_height: int, turns: Turns, *, wakes: bool = False
     ) -> AsyncIterator[tuple[int, BlockRecord]]:
         """Yield heights and blocks with their commits; from 0 is the next block, to 0 is without end.
 
-        What comes from storage is read in the caller's `turns`.
+        What comes from storage is read in the caller's `turns`. With `wakes`, waiting ends the ledger's rest.
 
         Raises
         ------
         BadRequest, HeightNotKept, Stopping
         """
-        async for height in self._heights(from_height, to_height):
+        async for height in self._heights(from_height, to_height, wakes=wakes):
             record = self._in_hand(height)
             if record is None or not record.commit:
                 async with turns.next():
@@ -84,7 +87,7 @@ class BlockFeed:
                 raise HeightNotKept(height=height)
             yield height, record
 
-    async def _heights(self, from_height: int, to_height: int) -> AsyncIterator[int]:
+    async def _heights(self, from_height: int, to_height: int, *, wakes: bool = False) -> AsyncIterator[int]:
         """Yield heights, each once its block is durable."""
         if from_height < 0 or (to_height and to_height < from_height):
             raise BadRequest(field="from_height", reason="is negative, or above to_height")
@@ -93,7 +96,11 @@ class BlockFeed:
             while self.height < height or self._stopping:
                 if self._stopping:
                     raise Stopping
-                await self._changed.wait()
+                try:
+                    async with asyncio.timeout(AWAITED_S if wakes else None):
+                        await self._changed.wait()
+                except TimeoutError:
+                    self._engine.notice_time()
             yield height
             height += 1
 
@@ -193,8 +200,9 @@ class GatewayService:
     async def Blocks(self, request: wire.BlocksRequest, send: Send) -> None:  # noqa: N802
         """Send every block of a range of heights."""
         reader = self._count_stream(request.reader)
-        turns = reader.caller.turns
-        async for height, record in self.feed.blocks(request.from_height, request.to_height, turns):
+        turns, wakes = reader.caller.turns, bool(request.reader) and not request.lets_rest
+        blocks = self.feed.blocks(request.from_height, request.to_height, turns, wakes=wakes)
+        async for height, record in blocks:
             reader.check()
             await self._send(send, _block(height, record), height)
 

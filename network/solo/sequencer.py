@@ -178,7 +178,8 @@ class SoloEngine(Engine):
             while (taken := self._await_work()) is not None:
                 with self._wake:
                     is_moved, self._moved = self._moved, False
-                if (taken or is_moved) and self._is_stale():
+                # No transaction may get a time before one that was told at rest: a gate may have closed.
+                if (taken or is_moved) and self._is_stale(told_s=self._held_s if taken else None):
                     self._make_block([])
                 self._make_block(taken)
         except BaseException as error:
@@ -189,12 +190,9 @@ class SoloEngine(Engine):
             self._ready.set()
         self._followers.stop()
 
-    def _is_stale(self) -> bool:
-        """Tell whether the next block's time, which is that of the last vote, is too old for transactions.
-
-        It must not precede a time that was told at rest: a gate may have closed in between.
-        """
-        earliest_s = max(self._held_s or 0, self._now_s() - OLDEST_S + 1)
+    def _is_stale(self, *, told_s: int | None) -> bool:
+        """Tell whether the next block's time, which is that of the last vote, is old or before `told_s`."""
+        earliest_s = max(told_s or 0, self._now_s() - OLDEST_S + 1)
         return next_time(self._tip, self._last_commit).seconds < earliest_s
 
     def _now_s(self) -> int:

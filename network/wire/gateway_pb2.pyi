@@ -420,22 +420,26 @@ class BlocksRequest(_message.Message):
     FROM_HEIGHT_FIELD_NUMBER: _builtins.int
     TO_HEIGHT_FIELD_NUMBER: _builtins.int
     READER_FIELD_NUMBER: _builtins.int
+    LETS_REST_FIELD_NUMBER: _builtins.int
     from_height: _builtins.int
     """0: from the next block on"""
     to_height: _builtins.int
     """0: go on with the blocks to come"""
     reader: _builtins.bytes
     """who reads, signed: see the service"""
+    lets_rest: _builtins.bool
+    """else a ledger at rest makes a block every second for a member who waits for one"""
     def __init__(
         self,
         *,
         from_height: _builtins.int = ...,
         to_height: _builtins.int = ...,
         reader: _builtins.bytes = ...,
+        lets_rest: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["from_height", b"from_height", "reader", b"reader", "to_height", b"to_height"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["from_height", b"from_height", "lets_rest", b"lets_rest", "reader", b"reader", "to_height", b"to_height"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -44,7 +44,7 @@ LIMITS = {
     "a caller that reads nothing is disconnected after": [int(load.DEFAULT_LIMITS.stall_s)],
     "waiting in `CommitStatus`": [load.MAX_WAIT_MS],
     "heights whose state can be read and proven": [world.HISTORY_HEIGHTS],
-    "lag of block time behind the clock": [int(2 * sequencer.HEARTBEAT_S)],
+    "lag of block time behind the clock": [sequencer.OLDEST_S],
 }
 
 

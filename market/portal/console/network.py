@@ -165,7 +165,7 @@ def _chain(client: Client) -> Chain:
         engine=ledger.engine,
         genesis_hash=ledger.genesis_hash.hex(),
         height=ledger.height,
-        block_time_s=ledger.block_time_s,
+        block_time_s=ledger.newest_block_s,
         rules=client.evaluate("governance:read_upgrade", None, UpgradeView),
         validators=validator_rows(client, seats, ledger.height) if seats and ledger.height else [],
         misbehaviour=list(list_all(client, "governance:list_misbehaviour", PageRequest(limit=50), Incident)),

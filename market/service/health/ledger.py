@@ -7,7 +7,7 @@ import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import Final
 from urllib.parse import urlsplit
@@ -25,10 +25,10 @@ from wattloom.health import GB, Check, Concern, Part, State, check_certificates,
 
 PATIENCE_S: Final = 3.0
 NEXT_BLOCK_S, LOOK_AGAIN_S = 4.0, 0.25
-"""So long a ledger that seems to stand still is watched for a new block."""
+"""So long a ledger that seems to stand still is watched for its time to go on."""
 
 AHEAD_S: Final = 15
-"""A block's time is in the past. If it is so far in the future, this machine's clock is behind."""
+"""The ledger's time is in the past. If it is so far in the future, this machine's clock is behind."""
 
 BLOCKS: Final = 8
 """A late vote is missing from one block; a validator that is missing from so many in a row is down."""
@@ -80,7 +80,7 @@ TLS: Final = Concern(
 
 @dataclass(frozen=True, slots=True)
 class Gateway:
-    """What one gateway has answered; `lag_s` is how old its newest block was then."""
+    """What one gateway has answered; `lag_s` is how far the ledger's time was behind then."""
 
     address: str
     certificate_ends_s: int | None = None
@@ -160,9 +160,14 @@ def _certificate_ends_s(gateway: str) -> int | None:
 
 
 def _lag_s(found: Description) -> float:
-    """Return how old the newest block is by this machine's clock."""
+    """Return how far the ledger's time is behind this machine's clock; it goes on at rest."""
     clock = found.market_clock
     return time.time() - (found.block_time_s if clock is None else clock.machine_s(found.block_time_s))
+
+
+def _age_s(found: Description) -> float:
+    """Return how old the newest block is by this machine's clock."""
+    return _lag_s(replace(found, block_time_s=found.newest_block_s))
 
 
 def _reach(gateways: list[Gateway], *, is_own: bool) -> Check:
@@ -188,9 +193,9 @@ def _disks(nodes: list[NodeDescription]) -> Check:
 
 
 def _time(client: Client, found: Description, lag_s: float, block_age_s: int) -> Iterator[Check]:
-    """Tell an old block from a wrong clock: only a ledger that stands still makes no new one."""
+    """Tell a stall from a wrong clock: the ledger's time stands still only while it owes a block."""
     if lag_s > block_age_s:
-        later = _next_block(client, found)
+        later = _gone_on(client, found)
         if later is None:
             since_s = int(time.time() - lag_s)
             yield PROGRESS.failing(f"no block after number {found.height}", since_s=since_s)
@@ -200,7 +205,8 @@ def _time(client: Client, found: Description, lag_s: float, block_age_s: int) ->
             yield PROGRESS.warning(f"the gateway catches up, {caught_up_s:.0f} s just now", remedy=remedy)
             return
         found, lag_s = later, _lag_s(later)
-    yield PROGRESS.ok(f"the newest block is number {found.height}")
+    rests = ", and the ledger rests" if lag_s + NEXT_BLOCK_S < _age_s(found) else ""
+    yield PROGRESS.ok(f"the newest block is number {found.height}{rests}")
     if -AHEAD_S <= lag_s <= block_age_s:
         yield CLOCK.ok("agrees with the ledger's")
     else:
@@ -208,12 +214,13 @@ def _time(client: Client, found: Description, lag_s: float, block_age_s: int) ->
         yield CLOCK.failing(f"this machine's clock is about {abs(lag_s):.0f} s {way} the ledger's")
 
 
-def _next_block(client: Client, before: Description) -> Description | None:
+def _gone_on(client: Client, before: Description) -> Description | None:
     until_s = time.monotonic() + NEXT_BLOCK_S
     with suppress(ClientError):
         while time.monotonic() < until_s:
             threading.Event().wait(LOOK_AGAIN_S)
-            if (found := client.describe()).height > before.height:
+            found = client.describe()
+            if found.height > before.height or found.block_time_s > before.block_time_s:
                 return found
     return None
 

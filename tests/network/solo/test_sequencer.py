@@ -133,7 +133,7 @@ def test_an_id_whose_validity_has_passed_stays_refused(engine, follower, communi
 
 
 @contextmanager
-def held(engine):
+def held(engine, wake=lambda: None):
     """Keep the sequencer where it is, after a block, until the end of the `with`."""
     here, goes_on = threading.Event(), threading.Event()
 
@@ -142,6 +142,7 @@ def held(engine):
         goes_on.wait(10)
 
     end = engine.follow(hold)
+    wake()
     assert here.wait(10)
     yield
     goes_on.set()
