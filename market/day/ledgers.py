@@ -169,5 +169,5 @@ class BlockClock:
     async def wait_until(self, time_s: int, /) -> None:
         """Return once block time has reached `time_s`."""
         self._clock.move_to(time_s)
-        while (await self._client.describe()).block_time_s < time_s:
+        while (await self._client.describe()).newest_block_s < time_s:
             await asyncio.sleep(POLL_S)
