@@ -5,6 +5,7 @@ It has the real home's use, sun and forecasts. Its devices go on from its own la
 
 from collections.abc import Sequence
 from datetime import date, timedelta
+from itertools import product
 
 from market.agents.agent import Agent
 from market.agents.batch import close_slots, live_through, observe, plan_slot
@@ -13,6 +14,7 @@ from market.agents.forecasts import HISTORY_DAYS
 from market.agents.history import state_before
 from market.agents.household import Household
 from market.agents.ledger import Alone
+from market.agents.outlook import TOGETHER
 from market.agents.saving import day_of
 from market.agents.simulated import SimulatedDevices, Surroundings
 from market.agents.store import MemoryStore, Source, Store
@@ -23,16 +25,21 @@ def relive_alone(homes: Sequence[Household], ledger: Alone, store: Store, day: d
 
     Homes with nothing to steer are left out, and so are those whose devices have not told the whole day.
     """
-    calendar, flexible = ledger.calendar, [each for each in homes if each.is_flexible]
+    flexible = [each for each in homes if each.is_flexible]
+    for first in range(0, len(flexible), TOGETHER):
+        _relive(flexible[first : first + TOGETHER], ledger, store, day)
+
+
+def _relive(homes: Sequence[Household], ledger: Alone, store: Store, day: date) -> None:
+    calendar = ledger.calendar
     slots = calendar.slots_of(day)
-    lived = {each.home: told for each in flexible if (told := day_of(each, store, slots, Source.LIVE))}
+    lived = {each.home: told for each in homes if (told := day_of(each, store, slots, Source.LIVE))}
     if not lived:
         return
-    memory = MemoryStore(each for each in flexible if each.home in lived)
+    memory = MemoryStore(each for each in homes if each.home in lived)
     first_s = calendar.slots_of(day - timedelta(days=HISTORY_DAYS)).start
-    only = next(iter(lived)) if len(lived) == 1 else None
-    for source in (Source.LIVE, Source.METER, Source.FEED_IN_METER):
-        for start_s, known in store.readings(first_s, slots.start, source=source, home=only).items():
+    for name, source in product(lived, (Source.LIVE, Source.METER, Source.FEED_IN_METER)):
+        for start_s, known in store.readings(first_s, slots.start, source=source, home=name).items():
             memory.put_readings(start_s, known, source=source)
     agents = []
     for home in memory.households.values():
@@ -45,7 +52,7 @@ def relive_alone(homes: Sequence[Household], ledger: Alone, store: Store, day: d
         )
     observe(agents, slots.start)
     for start_s in slots:
-        plan_slot(agents, start_s)
+        plan_slot(agents, start_s, are_shown=False)
         live_through(agents, start_s)
         close_slots(agents, start_s + slots.step)
     found = memory.readings(slots.start, slots.start + 1, source=Source.LIVE)

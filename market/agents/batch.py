@@ -1,12 +1,12 @@
 """The loop of agents that share a ledger and a store, and are solved together; one at home is a batch too.
 
-Each tick they read their devices and steer them. Each slot they close the one that is over, forecast, plan a
-day ahead, and keep the plan. To do any of it again changes nothing, so a host may be killed at any instant.
+Each tick they read their devices and steer them. Each slot they close the one that is over, forecast, and
+keep or renew their plans for a day ahead. To do any of it again changes nothing, so a host may be killed at
+any instant.
 """
 
 import asyncio
-from collections.abc import Callable, Sequence
-from functools import partial
+from collections.abc import Callable, Iterator, Sequence
 from itertools import pairwise
 from typing import Final
 
@@ -15,18 +15,15 @@ from msgspec.structs import replace
 
 from market.agents.agent import Agent
 from market.agents.balance import Balance, Signal
-from market.agents.course import course_of
 from market.agents.envelopes import Envelopes
-from market.agents.history import recent_days, seen_in, state_before
+from market.agents.history import recent_days, state_before
 from market.agents.ledger import Exchange, exchange_over, planned_over
-from market.agents.outlook import Foreseen, foresee
-from market.agents.planning import Planned, plan_on
-from market.agents.pledges import Duty, Pledge, duty_of
+from market.agents.outlook import TOGETHER
+from market.agents.pledges import Pledge
 from market.agents.promising import known_pledges, pledges_of
+from market.agents.slot_plans import Slot, no_plan, plain_plans, plans_of
 from market.agents.store import Fault, Plan, Reading, Source
 from market.agents.tally import with_slot
-from market.local_time import Ints
-from market.units import WH_PER_KWH
 from wattloom import DAY_S
 from wattloom.errors import WattloomError
 from wattloom.logs import log
@@ -36,6 +33,9 @@ AHEAD_S: Final = DAY_S
 
 TICKS: Final = 2
 """Of a simulated slot. Use and sun are constant in it, so more of them change little."""
+
+PLAIN_TOGETHER: Final = 2_048
+"""So many homes with nothing to plan are stored at once."""
 
 LEDGER_WITHIN_S: Final = 20
 """So long `step` waits for the ledger before homes plan without it; set points must not expire meanwhile."""
@@ -79,10 +79,10 @@ async def _plan_safely(agents: Sequence[Agent], start_s: int) -> None:
         [known_pledges(each, start_s) for each in agents] if faults else await pledges_of(agents, start_s)
     )
     try:
-        plan_slot(agents, start_s, exchange, faults=faults, pledges=pledges)
+        await _plan_in_turns(_slot(agents, start_s, exchange, faults, pledges))
     except WattloomError as error:  # such as a tariff that has ended
         log.warning("homes have no plan", reason=str(error))
-        empty = Plan(from_s=start_s, net_wh=[], stored_wh=[], faults=[_no_plan(str(error))])
+        empty = Plan(from_s=start_s, net_wh=[], stored_wh=[], faults=[no_plan(str(error))])
         _keep(agents, start_s, [replace(empty, pledges=each) for each in pledges])
 
 
@@ -99,7 +99,8 @@ async def begin_slot(agents: Sequence[Agent], start_s: int) -> None:
     if idle := [each for each in agents if is_idle[each]]:
         _keep(idle, start_s, [Plan(from_s=start_s, net_wh=[], stored_wh=[])] * len(idle))
     if busy := [each for each in agents if not is_idle[each]]:
-        plan_slot(busy, start_s, await _exchange(busy, start_s), pledges=[pledges[each] for each in busy])
+        exchange = await _exchange(busy, start_s)
+        await _plan_in_turns(_slot(busy, start_s, exchange, (), [pledges[each] for each in busy]))
 
 
 def _has_work(agent: Agent) -> bool:
@@ -186,6 +187,7 @@ def plan_slot(
     *,
     faults: Sequence[Fault] = (),
     pledges: Sequence[list[Pledge]] = (),
+    are_shown: bool = True,
 ) -> None:
     """Plan a day from the slot that begins at a time, and keep the plans; raise `TariffError`.
 
@@ -196,99 +198,54 @@ def plan_slot(
     exchange : what the homes get from neighbours in the plan's slots; None: nothing
     faults : that each plan is to name
     pledges : each home's parts in the grid operator's events; empty: none has any
+    are_shown : False if nobody reads the plans, so that only their courses count
     """
-    ledger = agents[0].ledger
+    for some, plans in _planned(_slot(agents, start_s, exchange, faults, pledges), are_shown=are_shown):
+        _keep(some, start_s, plans)
+
+
+async def _plan_in_turns(slot: Slot) -> None:
+    """Plan as `plan_slot`, and let other tasks run after each chunk of homes."""
+    for some, plans in _planned(slot, are_shown=True):
+        _keep(some, slot.starts.start, plans)
+        await asyncio.sleep(0)
+
+
+def _slot(
+    agents: Sequence[Agent],
+    start_s: int,
+    exchange: Exchange | None,
+    faults: Sequence[Fault],
+    pledges: Sequence[list[Pledge]],
+) -> Slot:
     starts = _ahead(agents, start_s)
-    ahead = foresee(agents, starts)
-    nothing = np.zeros(ahead.load_kwh.shape, dtype=np.int64)
+    tariffs = agents[0].ledger.tariffs([each.household for each in agents], starts)
+    nothing = np.zeros((len(agents), len(starts)), dtype=np.int64)
     exchange = exchange or Exchange(nothing, nothing)
-    aims_wh, tariffs = exchange.aims_wh, ledger.tariffs(ahead.homes, starts)
     envelopes = exchange.envelopes or Envelopes.wide(len(agents), len(starts))
-    pledges = pledges or [[] for _ in agents]
-    duties = _duties(agents, pledges, ahead, starts)
-    found = plan_on(
-        ahead.homes,
-        tariffs,
-        ahead.outlooks,
-        load_kwh=ahead.load_kwh,
-        sun_kwh=ahead.sun_kwh,
-        trades_wh=aims_wh,
-        states=ahead.states,
-        resale=ledger.resale,
-        envelopes=envelopes,
-        duties=duties,
-    )
-    plans = []
-    for row, (agent, planned) in enumerate(zip(agents, found, strict=True)):
-        plan = _plan_of(agent, planned, start_s, unbound_wh=aims_wh[row] - exchange.trades_wh[row])
-        course = None
-        if agent.telemetry is not None and not planned.failure:
-            course = course_of(
-                ahead.homes[row],
-                planned,
-                tariffs[row],
-                starts,
-                net_kwh=ahead.load_kwh[row] - ahead.sun_kwh[row],
-                aims_wh=aims_wh[row],
-                trades_wh=exchange.trades_wh[row],
-                shared_per_kwh=exchange.shared_per_kwh,
-                may_resell=ledger.resale,
-                envelope=envelopes.of(row),
-                duty=duties[row],
-            )
-        failed = [_no_plan(planned.failure)] if planned.failure else []
-        named = [*agent.device_faults, *faults, *failed]
-        order_wh = 0 if faults else plan.order_wh
-        plans.append(replace(plan, course=course, faults=named, order_wh=order_wh, pledges=pledges[row]))
-    _keep(agents, start_s, plans)
+    return Slot(agents, starts, tariffs, exchange, envelopes, pledges or [[] for _ in agents], faults)
 
 
-def _duties(
-    agents: Sequence[Agent], pledges: Sequence[list[Pledge]], ahead: Foreseen, starts: range
-) -> list[Duty | None]:
-    """Return what each home's promises ask of it, given what its devices have told of calls so far."""
-    if not any(pledges):
-        return [None] * len(agents)
-    calendar, net_wh = agents[0].ledger.calendar, WH_PER_KWH * (ahead.load_kwh - ahead.sun_kwh)
-    known = recent_days(calendar, agents[0].store, ahead.homes, starts.start)
-
-    def metered_wh(row: int, start_s: int) -> int | None:
-        midnight, place = calendar.place(start_s)
-        return None if seen_in(known[row], midnight, place) is None else known[row][midnight].net_wh[place]
-
-    return [
-        duty_of(pledges[row], starts, home.battery, net_wh[row], partial(metered_wh, row))
-        for row, home in enumerate(ahead.homes)
-    ]
-
-
-def _plan_of(agent: Agent, planned: Planned, start_s: int, *, unbound_wh: Ints) -> Plan:
-    """Return a plan as it is kept; `unbound_wh` (H,) is what it expects of neighbours without a trade."""
-    home, net_wh = agent.household, (planned.beyond_wh + unbound_wh).tolist()
-    order_wh = round(home.boldness.share * net_wh[1]) if home.agent_orders else 0
-    if agent.plan is not None and agent.plan.from_s == start_s:  # other terms would make a second order
-        order_wh = agent.plan.order_wh or order_wh
-    return Plan(
-        from_s=start_s,
-        net_wh=net_wh,
-        stored_wh=planned.stored_wh,
-        car_wh=planned.car_wh,
-        indoor_c=planned.indoor_c,
-        steered_wh=planned.steered_wh,
-        heat_pump_wh=planned.heat_pump_wh,
-        actions=planned.actions,
-        order_wh=order_wh,
-    )
+def _planned(slot: Slot, *, are_shown: bool) -> Iterator[tuple[Sequence[Agent], list[Plan]]]:
+    """Yield chunks of agents with their plans."""
+    plain: list[int] = []
+    others: list[int] = []
+    for row, (agent, pledges) in enumerate(zip(slot.agents, slot.pledges, strict=True)):
+        (others if pledges or agent.household.is_flexible or agent.household.agent_orders else plain).append(
+            row
+        )
+    for first in range(0, len(others), TOGETHER):
+        some = slot.of(others[first : first + TOGETHER])
+        yield some.agents, plans_of(some, are_shown=are_shown)
+    for first in range(0, len(plain), PLAIN_TOGETHER):
+        some = slot.of(plain[first : first + PLAIN_TOGETHER], slots=1)
+        yield some.agents, plain_plans(some)
 
 
 def _keep(agents: Sequence[Agent], start_s: int, plans: Sequence[Plan]) -> None:
     agents[0].store.put_plans({agent.household.home: plan for agent, plan in zip(agents, plans, strict=True)})
     for agent, plan in zip(agents, plans, strict=True):
         agent.plan, agent.planned_for = plan, agent.circumstances(start_s)
-
-
-def _no_plan(cause: str) -> Fault:
-    return Fault("plan", f"No plan was found, so devices stay in their normal mode: {cause}")
 
 
 def _ahead(agents: Sequence[Agent], start_s: int) -> range:

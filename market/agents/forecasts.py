@@ -8,7 +8,7 @@ People follow a change of clocks, and the sun does not. So use goes by the local
 """
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import tzinfo
 from functools import lru_cache
 from typing import Final
@@ -58,6 +58,11 @@ class Profile:
     clear_kwh: FloatArray | None = None
     unusual: FloatArray | float = 0.0
     last_s: int = 0
+
+    def of(self, rows: list[int]) -> "Profile":
+        """Return the profile of some of the homes."""
+        names = "load_kwh", "sun_kwh", "weekend_kwh", "clear_kwh", "unusual"
+        return replace(self, **{name: each[rows] for name in names if np.ndim(each := getattr(self, name))})
 
     def at(self, starts: range) -> tuple[FloatArray, FloatArray]:
         """Return load and sun (N, H) of the slots that begin at these Unix seconds."""

@@ -16,6 +16,12 @@ SPREAD_PER_KWH = 0.001
 """Kept between the two prices of a slot, so that both flows at once lose."""
 
 
+def is_usual(tariff: SlotTariff, slots: int) -> bool:
+    """Tell whether feeding in never costs money, and never earns more than use costs."""
+    sell = tariff.feed_in_prices(slots)
+    return bool(sell.min() >= 0 and (sell <= tariff.energy_prices(slots)).all())
+
+
 def at_one_meter(tariff: SlotTariff, *, net_kwh: FloatArray, steered_kwh: float) -> SlotTariff | None:
     """Return the prices to plan with while all sun is used or fed in; None if the tariff's own will do.
 
@@ -30,10 +36,10 @@ def at_one_meter(tariff: SlotTariff, *, net_kwh: FloatArray, steered_kwh: float)
     steered_kwh : the most that battery, car and heat pump take in a slot
     """
     slots = net_kwh.size
+    if is_usual(tariff, slots):
+        return None
     buy, sell = tariff.energy_prices(slots), tariff.feed_in_prices(slots)
     inverted = sell > buy
-    if not inverted.any() and sell.min() >= 0:
-        return None
     draws = net_kwh + steered_kwh / 2 > 0
     return replace(
         tariff,

@@ -1,14 +1,14 @@
 """What agents plan from: which devices, in what state, and the forecasts of use, sun and weather."""
 
 from collections.abc import Sequence
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 import numpy as np
 from msgspec.structs import replace
 
 from market.agents.agent import Agent, Learned
 from market.agents.devices import DeviceState, Outlook
-from market.agents.forecasts import with_surprise
+from market.agents.forecasts import Profile, with_surprise
 from market.agents.history import Days, expected_of, outdoor_over, recent_days, seen_in, state_before
 from market.agents.household import Household, home_over
 from market.agents.ports import DeviceError
@@ -16,6 +16,9 @@ from market.agents.weather import outdoor_with, sun_with
 from market.homes.checks import FloatArray
 from market.homes.home import Home
 from market.units import WH_PER_KWH
+
+TOGETHER: Final = 256
+"""So many homes learn and plan at once: fewer cost more CPU, and more hold memory and the event loop."""
 
 
 class Foreseen(NamedTuple):
@@ -46,7 +49,9 @@ def foresee(agents: Sequence[Agent], starts: range) -> Foreseen:
             load_kwh[rows], sun_kwh[rows], (used, shone), slot_h=slot_s / 3600
         )
     for row, agent in enumerate(agents):
-        sun_kwh[row, 1:] = _sun(agent, learned[row], sun_kwh[row, 1:], starts, seen_s=starts.start - slot_s)
+        if agent.weather is not None:
+            own_kwh = sun_kwh[row, 1:]
+            own_kwh[:] = _sun(agent, learned[row], own_kwh, starts, seen_s=starts.start - slot_s)
     return Foreseen(
         homes=[
             _unanswered(each) if agent.telemetry is None else agent.answering()
@@ -102,22 +107,23 @@ def _learn(agents: Sequence[Agent], at_s: int) -> list[Learned]:
         or (agent.learned.day, agent.learned.household) != (day, agent.household)
         or agent.household.home in agent.learned.expected.silent  # meter files may come at any time
     ]
-    if stale:
-        expected = expected_of(calendar, agents[0].store, [each.household for each in stale], day)
-        for row, agent in enumerate(stale):
+    for first in range(0, len(stale), TOGETHER):
+        some = stale[first : first + TOGETHER]
+        expected = expected_of(calendar, agents[0].store, [each.household for each in some], day)
+        for row, agent in enumerate(some):
             agent.learned = Learned(day, agent.household, expected, row)
     return [each.learned for each in agents if each.learned is not None]
 
 
 def _usual(learned: Sequence[Learned], starts: range) -> tuple[FloatArray, FloatArray]:
     """Return the usual load and sun of homes in slots, (N, H) kWh each; zero for a home without history."""
-    profiles = {each.expected.profile for each in learned}
-    energy = {profile: profile.at(starts) for profile in profiles if profile is not None}
-    load_kwh, sun_kwh = np.zeros((2, len(learned), len(starts)))
+    rows_of: dict[Profile, list[int]] = {}
     for row, each in enumerate(learned):
         if each.expected.profile is not None:
-            load, sun = energy[each.expected.profile]
-            load_kwh[row], sun_kwh[row] = load[each.row], sun[each.row]
+            rows_of.setdefault(each.expected.profile, []).append(row)
+    load_kwh, sun_kwh = np.zeros((2, len(learned), len(starts)))
+    for profile, rows in rows_of.items():
+        load_kwh[rows], sun_kwh[rows] = profile.of([learned[row].row for row in rows]).at(starts)
     return load_kwh, sun_kwh
 
 
@@ -127,7 +133,9 @@ def _sun(agent: Agent, learned: Learned, sun_kwh: FloatArray, starts: range, *, 
     if agent.weather is None or profile is None or agent.household.home in silent:
         return sun_kwh
     try:
-        told_kwh = sun_with(agent.weather, sun_kwh, profile.clear(starts)[learned.row], starts, seen_s=seen_s)
+        told_kwh = sun_with(
+            agent.weather, sun_kwh, profile.of([learned.row]).clear(starts)[0], starts, seen_s=seen_s
+        )
     except DeviceError as error:
         agent.weather_fault = str(error)
         return sun_kwh

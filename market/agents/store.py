@@ -84,6 +84,26 @@ class Fault(msgspec.Struct, frozen=True):
     sentence: str
 
 
+class Basis(msgspec.Struct, frozen=True, kw_only=True):
+    """What a plan assumes; see `market.agents.keeping`.
+
+    Fields
+    ------
+    made_s : when the slot began in which it was solved
+    start : the devices as its first slot begins
+    need_wh, outdoor_c : the forecasts of use less sun, and of the weather for a heat pump
+    digest, next_digest : checksums of devices, wishes, prices, exchange and envelope: in all slots but the
+        last, and in all but the first
+    """
+
+    made_s: int
+    start: DeviceState
+    need_wh: list[int]
+    outdoor_c: list[float]
+    digest: int
+    next_digest: int
+
+
 class Plan(msgspec.Struct, frozen=True, kw_only=True):
     """What a home means to do from a time on, per slot, whole Wh, as of its last planning.
 
@@ -97,6 +117,7 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
     course : what it leaves to the control within its first slot; None: devices stay in their normal mode
     faults : why it is only a safe plan; empty if nothing was wrong
     pledges : its parts in the grid operator's events that are not over
+    basis : what it assumes; None: it is not kept beyond its first slot
     """
 
     from_s: int
@@ -111,6 +132,7 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
     course: Course | None = None
     faults: list[Fault] = []
     pledges: list[Pledge] = []
+    basis: Basis | None = None
 
     def state_at(self, at_s: int, slot_s: int) -> DeviceState:
         """Return the home's devices at the end of a slot; beyond the plan nothing is known of them."""
