@@ -21,6 +21,9 @@ from chaincode.metering.prices import prices_of as prices_of
 from chaincode.metering.records import Missed, Period, Sums, Trades
 from chaincode.metering.sharing import NANO_KWH_PER_WH
 
+NO_TRADE = Trade(0, 0)
+"""Most slots have none; one object for all keeps a city's day small in memory."""
+
 
 class HomeEnergy(NamedTuple):
     """A home's energy in each slot of a period.
@@ -47,7 +50,8 @@ class HomeEnergy(NamedTuple):
     @classmethod
     def of(cls, party_id: str, metered_wh: Sequence[int], trades: Trades) -> "HomeEnergy":
         """Return a home's energy with its trades as the ledger tells them."""
-        firm = list(map(Trade, trades.energy_wh, trades.paid_nano))
+        rows = zip(trades.energy_wh, trades.paid_nano, strict=False)
+        firm = [Trade(wh, nano) if wh or nano else NO_TRADE for wh, nano in rows]
         prepaid = list(map(Prepaid, trades.grid_wh or (), trades.prepaid_nano or ()))
         return cls(party_id, metered_wh, firm, prepaid=prepaid)
 
@@ -72,15 +76,15 @@ def sums_of(period: Period, homes: Sequence[HomeEnergy], others: Missed | None =
     if not period.by_meter:
         return sharing.sum_up([_deviations(home) for home in homes], parts, rules)
     prices = prices_of(period)
-    untraded = [_untraded(home, prices) for home in homes]
     metered_wh, agreed_wh = [home.metered_wh for home in homes], [_agreed(home) for home in homes]
+    untraded = [_untraded(*home, prices) for home in zip(metered_wh, agreed_wh, strict=True)]
     across = sum_up_across(metered_wh, agreed_wh, others)
     agreed = sum_up_agreed(metered_wh, agreed_wh, across)
     sums = sharing.sum_up(untraded, parts, rules, agreed if any(agreed.unmatched_wh) else UNSET)
     sums = replace(sums, across=across if any(across.agreed_wh) else UNSET)
     if not period.has_community_price:
         return sums
-    drawn_wh = (sum(max(energy, 0) for energy in slot) for slot in zip(*untraded, strict=True))
+    drawn_wh = (sum(energy for energy in slot if energy > 0) for slot in zip(*untraded, strict=True))
     return replace(sums, shortfall_wh=Int64Array(drawn_wh))
 
 
@@ -92,48 +96,76 @@ def counted_as_missed(sums: Sums) -> Missed | None:
     return Missed(purchases_wh=purchases, sales_wh=sales)
 
 
-def leave_out(sums: Sums, home: HomeEnergy, period: Period | None = None) -> bool:
-    """Tell whether sums, by which a surplus is shared, cannot have counted what a home had to spare.
+class Billing:
+    """The bills of a period by one version of its sums; what all homes have in common is computed once."""
 
-    Without its period, the home is taken to be billed under rules 1.
-    """
-    spare = zip(
-        _deviations(home) if period is None else _to_share(period, home), sums.surplus_wh, strict=True
-    )
-    return bool(sums.rounds) and any(-energy_wh > all_wh for energy_wh, all_wh in spare)
+    def __init__(self, period: Period, sums: Sums) -> None:
+        self.period, self.sums = period, sums
+        self.prices = prices_of(period, sums if period.by_meter else None)
+        self._parts = _parts(period)
+        self._allocation = sharing.Allocation(sums, period.sharing.rounds) if period.sharing else None
+        self._shortages = [Shortage()] * period.slots
+        if agreed := sums.agreed:
+            rows = agreed.unmatched_wh, agreed.kept_wh, agreed.missed_wh, sharing.covered_nano_kwh(sums)
+            self._shortages = list(map(Shortage, *rows))
+
+    def leaves_out(self, home: HomeEnergy) -> bool:
+        """Tell whether a surplus is shared by sums that cannot have counted what a home had to spare."""
+        return _lack(self.sums, self._to_share(home))
+
+    def shares(self, home: HomeEnergy) -> list[int]:
+        """Return what a home gets from neighbours (positive) or sells to them in each slot, 1e-9 kWh."""
+        beyond = self._to_share(home)
+        if home.official_nano_kwh is not None:
+            return list(map(_limited, home.official_nano_kwh, beyond))
+        if self._allocation is None:
+            return [0] * self.period.slots
+        return self._allocation.shares(beyond, self._parts.get(home.party_id, 0))
+
+    def costs(self, home: HomeEnergy) -> list[int]:
+        """Return what a home pays in each slot beyond its trades' money, nano; negative: is paid to it."""
+        if not self.period.by_meter:
+            return costs(_deviations(home), home.trades, self.shares(home), self.prices)
+        bills = self.slots(home)
+        return [bill.total_nano - trade.paid_nano for bill, trade in zip(bills, home.trades, strict=True)]
+
+    def slots(self, home: HomeEnergy) -> list[SlotBill]:
+        """Return a home's energy and money in each slot of a period that is billed by the meter."""
+        private: Sequence[Trade] = [NO_TRADE] * len(home.metered_wh)
+        if any(home.private_wh) or any(home.private_nano):
+            private = list(map(Trade, _private(home), purses_nano(home, self.prices)))
+        rows = (home.metered_wh, home.with_neighbours(), private, self.shares(home), self._shortages)
+        return [
+            bill_slot(metered_wh, trade, in_private, shared_nano_kwh=shared, short=short, price=price)
+            for metered_wh, trade, in_private, shared, short, price in zip(*rows, self.prices, strict=True)
+        ]
+
+    def _to_share(self, home: HomeEnergy) -> list[int]:
+        if not self.period.by_meter:
+            return _deviations(home)
+        return _untraded(home.metered_wh, _agreed(home), self.prices)
+
+
+def leave_out(sums: Sums, home: HomeEnergy, period: Period | None = None) -> bool:
+    """Return `Billing.leaves_out` of one home; without its period, it is taken to be billed under rules 1."""
+    if period is None or not period.by_meter:
+        return _lack(sums, _deviations(home))
+    return _lack(sums, _untraded(home.metered_wh, _agreed(home), prices_of(period)))
 
 
 def shares_of(period: Period, sums: Sums, home: HomeEnergy) -> list[int]:
-    """Return what a home gets from neighbours (positive) or sells to them in each slot, 1e-9 kWh."""
-    beyond = _to_share(period, home)
-    if home.official_nano_kwh is not None:
-        return list(map(_limited, home.official_nano_kwh, beyond))
-    if period.sharing is None:
-        return [0] * period.slots
-    return sharing.shares(beyond, _parts(period).get(home.party_id, 0), sums, period.sharing.rounds)
+    """Return `Billing.shares` of one home."""
+    return Billing(period, sums).shares(home)
 
 
 def costs_of(period: Period, sums: Sums, home: HomeEnergy) -> list[int]:
-    """Return what a home pays in each slot beyond its trades' money, nano; a negative cost is paid to it."""
-    if not period.by_meter:
-        return costs(_deviations(home), home.trades, shares_of(period, sums, home), prices_of(period))
-    bills = settle_slots(period, sums, home)
-    return [bill.total_nano - trade.paid_nano for bill, trade in zip(bills, home.trades, strict=True)]
+    """Return `Billing.costs` of one home."""
+    return Billing(period, sums).costs(home)
 
 
 def settle_slots(period: Period, sums: Sums, home: HomeEnergy) -> list[SlotBill]:
-    """Return a home's energy and money in each slot of a period that is billed by the meter."""
-    shortages = [Shortage()] * period.slots
-    if agreed := sums.agreed:
-        covered = sharing.covered_nano_kwh(sums)
-        shortages = list(map(Shortage, agreed.unmatched_wh, agreed.kept_wh, agreed.missed_wh, covered))
-    prices = prices_of(period, sums)
-    private = map(Trade, _private(home), purses_nano(home, prices))
-    rows = (home.metered_wh, home.with_neighbours(), private, shares_of(period, sums, home))
-    return [
-        bill_slot(metered_wh, trade, in_private, shared_nano_kwh=shared, short=short, price=price)
-        for metered_wh, trade, in_private, shared, short, price in zip(*rows, shortages, prices, strict=True)
-    ]
+    """Return `Billing.slots` of one home."""
+    return Billing(period, sums).slots(home)
 
 
 def purses_nano(home: HomeEnergy, prices: Sequence[Prices]) -> Sequence[int]:
@@ -161,15 +193,16 @@ def _agreed(home: HomeEnergy) -> list[int]:
     return [trade.energy_wh + wh for trade, wh in zip(home.with_neighbours(), _private(home), strict=True)]
 
 
-def _to_share(period: Period, home: HomeEnergy) -> list[int]:
-    return _untraded(home, prices_of(period)) if period.by_meter else _deviations(home)
+def _lack(sums: Sums, to_share_wh: Sequence[int]) -> bool:
+    spare = zip(to_share_wh, sums.surplus_wh, strict=True)
+    return bool(sums.rounds) and any(-energy_wh > all_wh for energy_wh, all_wh in spare)
 
 
-def _untraded(home: HomeEnergy, prices: Sequence[Prices]) -> list[int]:
+def _untraded(metered_wh: Sequence[int], agreed_wh: Sequence[int], prices: Sequence[Prices]) -> list[int]:
     """Return the metered energy that no trade has priced, in the slots in which sharing is worth anything."""
     return [
-        metered_wh - kept_wh(metered_wh, agreed_wh) if price.is_worth_sharing else 0
-        for metered_wh, agreed_wh, price in zip(home.metered_wh, _agreed(home), prices, strict=True)
+        metered - kept_wh(metered, agreed) if price.is_worth_sharing else 0
+        for metered, agreed, price in zip(metered_wh, agreed_wh, prices, strict=True)
     ]
 
 

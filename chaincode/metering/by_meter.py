@@ -58,7 +58,9 @@ class Shortage(NamedTuple):
 
 def kept_wh(metered_wh: int, agreed_wh: int) -> int:
     """Return the part of a trade that the home's own meter shows."""
-    return max(min(agreed_wh, max(metered_wh, 0)), min(metered_wh, 0))
+    if metered_wh * agreed_wh <= 0:
+        return 0
+    return agreed_wh if abs(agreed_wh) < abs(metered_wh) else metered_wh
 
 
 def let_down_wh(agreed_wh: int, missed_purchases_wh: int, missed_sales_wh: int) -> int:

@@ -4,8 +4,11 @@ Every member reads periods and the community's sums; homes read their own bills.
 bills after the waiting time, and after corrections.
 """
 
-from chaincode.api import Context, Contract, Page
+from itertools import islice
+
+from chaincode.api import Context, Contract, InvalidArgument, Page
 from chaincode.api.records import organisation_of
+from chaincode.api.state import MAX_PAGE
 from chaincode.metering import across, firm_trades, keys, periods, readings, settlement
 from chaincode.metering.records import (
     Commitment,
@@ -87,6 +90,30 @@ def list_trades(ctx: Context, request: PageOfPeriod) -> Page[HomeTrades]:
     return Page(items=listed, bookmark=found.bookmark)
 
 
+def list_traded(ctx: Context, request: PageOfPeriod) -> Page[HomeTrades]:
+    """Show what `list_trades` does, but only of homes that have traded, even if they have moved out.
+
+    A page may be short, or empty, and still have a bookmark.
+
+    Raises
+    ------
+    NotFound : no such period
+    InvalidArgument : the limit is not between 1 and 1,000, or the bookmark is of another list
+    """
+    _require_utility(ctx, request.organisation)
+    slots = ctx.state.get(keys.period(request.organisation, request.slot_start_s), Period).starts()
+    start, stop = keys.of_homes("traded", request.organisation)
+    if not 1 <= request.limit <= MAX_PAGE or not start <= (request.bookmark or start) < stop:
+        raise InvalidArgument(reason=f"limit is between 1 and {MAX_PAGE}, and the bookmark of this list")
+    homes = list(islice(firm_trades.homes_in(ctx, request.bookmark or start, stop), request.limit))
+    listed = [
+        HomeTrades(party_id=party_id, trades=firm_trades.read(ctx, party_id, slots))
+        for party_id, _ in homes
+        if any(ctx.state.exists(keys.traded(party_id, day)) for day in firm_trades.days_of(slots))
+    ]
+    return Page(items=listed, bookmark=homes[-1][1] if len(homes) == request.limit else "")
+
+
 def read_commitments(ctx: Context, request: HomePeriod) -> Commitments:
     """Show the hashes that a home's meter and a metering agent vouch for, to those concerned."""
     _require_concerned(ctx, request.party_id)
@@ -146,6 +173,7 @@ metering.transaction(roles=[UTILITY])(settlement.state_sums)
 metering.transaction(roles=[UTILITY])(settlement.bill_homes)
 metering.transaction(roles=[HOME, UTILITY])(settlement.pay)
 metering.timer(settlement.reconcile)
+metering.timer(settlement.reconcile_bills, since=2)
 metering.timer(firm_trades.free_earnings)
 metering.query()(read_period)
 metering.query()(list_periods)
@@ -155,4 +183,5 @@ metering.query(roles=CONCERNED)(read_trades)
 metering.query(roles=CONCERNED)(read_commitments)
 metering.query(roles=CONCERNED)(read_bill)
 metering.query(roles=[UTILITY, AUDITOR])(list_trades)
+metering.query(roles=[UTILITY, AUDITOR], since=2)(list_traded)
 metering.query(roles=[UTILITY, AUDITOR])(list_bills)

@@ -9,7 +9,7 @@ market's `hold_s` has passed. Otherwise two homes could sell each other energy t
 bill to their utility.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from msgspec import UNSET
@@ -17,6 +17,7 @@ from msgspec.structs import replace
 
 from chaincode.accounts import issuing, transfers
 from chaincode.api import Context, Int64Array
+from chaincode.api.keys import SEPARATOR, prefix_range
 from chaincode.governance.rules import market_rules
 from chaincode.metering import keys
 from chaincode.metering.records import NOTHING, HomeDay, Traded, Trades
@@ -96,6 +97,17 @@ def read(ctx: Context, party_id: str, slots: range) -> Trades:
     """Return a home's firm trades in slots, and what of them is with its own utility."""
     found = [ctx.state.find(keys.traded(party_id, day), Traded) or Traded() for day in days_of(slots)]
     return in_days(found, slots)
+
+
+def homes_in(ctx: Context, start: str, stop: str) -> Iterator[tuple[str, str]]:
+    """Yield each party that has keys in a range (see `keys.of_homes`), and where the rest of it begins.
+
+    It reads one key of each party, however many days that has.
+    """
+    while (first := next(ctx.overlay.scan(ctx.contract, start, stop), None)) is not None:
+        kind, party_id, _ = first[0].split(SEPARATOR)
+        _, start = prefix_range(kind, party_id)
+        yield party_id, start
 
 
 def in_days(found: Sequence[Traded], slots: range) -> Trades:

@@ -19,6 +19,12 @@ def traded(party_id: str, day: int) -> str:
     return keys.join("traded", party_id, keys.number(day))
 
 
+def of_homes(kind: str, organisation: str) -> tuple[str, str]:
+    """Return the range of an organisation's keys `<kind>/<party>/<day>`."""
+    stem = keys.join(kind, organisation)
+    return stem + ".", stem + chr(ord(".") + 1)
+
+
 def promised(party_id: str, day: int) -> str:
     """`promised/<party>/<day>`, days since 1970."""
     return keys.join("promised", party_id, keys.number(day))

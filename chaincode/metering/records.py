@@ -389,7 +389,14 @@ class HomePeriod(Record, frozen=True, kw_only=True):
     slot_start_s: TimeS
 
 
-class Vouched(Record, frozen=True, kw_only=True):
+class DueBills(Record, frozen=True, kw_only=True):
+    """Bills of one period that are paid together."""
+
+    slot_start_s: TimeS
+    homes: list[PartyId]
+
+
+class Vouched(Record, frozen=True, kw_only=True, omit_defaults=True):
     """The hash of a home's reading, signed by its meter or vouched for by the caller.
 
     `signature` is over `identity.existence.receipts.reading_statement`.
@@ -429,7 +436,7 @@ class SumsRef(Record, frozen=True, kw_only=True):
     version: Annotated[int, Meta(ge=1, le=10**9)]
 
 
-class HomeAmount(Record, frozen=True, kw_only=True):
+class HomeAmount(Record, frozen=True, kw_only=True, omit_defaults=True):
     """A home's bill as its utility states it; the fields are those of `HomeBill`."""
 
     party_id: PartyId

@@ -23,6 +23,7 @@ from chaincode.metering.records import (
     BilledTogether,
     BillHomes,
     Commitment,
+    DueBills,
     HomeAmount,
     HomeBill,
     HomePeriod,
@@ -44,6 +45,9 @@ MOST_ACROSS_WH = 10**12
 
 BILL_WORK, DAY_WORK = 4, 2
 """Work of a timer that pays a bill, and of each day whose earnings it looks for."""
+
+BILLS_WORK = 5_000
+"""The most work of a timer that pays many bills: half a block's."""
 
 
 def state_sums(ctx: Context, request: StateSums) -> Summed:
@@ -101,27 +105,50 @@ def bill_homes(ctx: Context, request: BillHomes) -> BilledTogether:
         raise InvalidArgument(reason="bills are of different homes")
     written = [_bill(ctx, period, request.sums, each, highest=highest) for each in request.bills]
     # WRITE
+    unscheduled = [bill.party_id for bill in written if not _is_scheduled(ctx, bill)]
     for bill in written:
-        _save_bill(ctx, period, bill)
+        ctx.state.put(keys.bill(bill.party_id, bill.slot_start_s), bill)
+        ctx.emit("billed", bill)
+    _schedule(ctx, period, unscheduled)
     return BilledTogether(homes=len(written), amount_nano=sum(bill.amount_nano for bill in written))
 
 
-def _save_bill(ctx: Context, period: Period, bill: HomeBill) -> None:
-    """Write and announce a bill, and have the ledger settle it."""
-    key = keys.bill(bill.party_id, bill.slot_start_s)
-    before = ctx.state.find(key, HomeBill)
-    ctx.state.put(key, bill)
-    ctx.emit("billed", bill)
-    if before is None or not before.scheduled:  # else corrections could pile up timers
-        due = HomePeriod(party_id=bill.party_id, slot_start_s=bill.slot_start_s)
-        ctx.schedule(max(period.pays_s, ctx.block_time_s), "reconcile", due)
+def _is_scheduled(ctx: Context, bill: HomeBill) -> bool:
+    """Tell whether a timer waits for a bill's earlier version; else corrections could pile up timers."""
+    before = (
+        ctx.state.find(keys.bill(bill.party_id, bill.slot_start_s), HomeBill) if bill.version > 1 else None
+    )
+    return before is not None and before.scheduled
+
+
+def _schedule(ctx: Context, period: Period, homes: list[str]) -> None:
+    """Have the ledger settle homes' bills."""
+    at_s, start_s = max(period.pays_s, ctx.block_time_s), period.slot_start_s
+    if ctx.rules_version < 2:
+        for party_id in homes:
+            ctx.schedule(at_s, "reconcile", HomePeriod(party_id=party_id, slot_start_s=start_s))
+        return
+    together = BILLS_WORK // _work(period.starts())
+    for first in range(0, len(homes), together):
+        due = DueBills(slot_start_s=start_s, homes=homes[first : first + together])
+        ctx.schedule(at_s, "reconcile_bills", due)
+
+
+def _work(slots: range) -> int:
+    return BILL_WORK + DAY_WORK * len(firm_trades.days_of(slots))
 
 
 def reconcile(ctx: Context, due: HomePeriod) -> None:
     """Pay a bill after the waiting time or a correction, as far as the payer's money goes."""
-    owed = ctx.state.get(keys.bill(due.party_id, due.slot_start_s), HomeBill)
-    ctx.take_work(BILL_WORK + DAY_WORK * len(firm_trades.days_of(_whole(owed))))
-    _pay_due(ctx, replace(owed, scheduled=False))
+    reconcile_bills(ctx, DueBills(slot_start_s=due.slot_start_s, homes=[due.party_id]))
+
+
+def reconcile_bills(ctx: Context, due: DueBills) -> None:
+    """Pay bills after the waiting time or a correction, in their order and as far as payers' money goes."""
+    bills = [ctx.state.get(keys.bill(party_id, due.slot_start_s), HomeBill) for party_id in due.homes]
+    ctx.take_work(len(bills) * _work(_whole(bills[0])))
+    for owed in bills:
+        _pay_due(ctx, replace(owed, scheduled=False))
 
 
 def pay(ctx: Context, request: HomePeriod) -> HomeBill:

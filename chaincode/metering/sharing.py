@@ -83,20 +83,31 @@ def _sold(sums: Sums, given: list[int]) -> list[int]:
     ]
 
 
-def shares(deviations_wh: Sequence[int], part: int, sums: Sums, rules: Sequence[Rule]) -> list[int]:
-    """Return what a home gets from neighbours (positive) or sells to them in each slot, 1e-9 kWh.
+class Allocation:
+    """What a community's sums give to each of its homes.
 
     Without rounds in the sums nobody shares by the key, because the grid operator has said who gets what.
     """
-    if not sums.rounds:
-        return [0] * len(deviations_wh)
-    slots = zip(deviations_wh, sums.surplus_wh, offers_wh(sums), _sold(sums, _given(sums)), strict=True)
-    return [
-        -(-energy_wh * sold // spare_wh)
-        if energy_wh < 0
-        else _share(energy_wh, part, _rounds_of(sums, slot, offered_wh, rules))
-        for slot, (energy_wh, spare_wh, offered_wh, sold) in enumerate(slots)
-    ]
+
+    def __init__(self, sums: Sums, rules: Sequence[Rule]) -> None:
+        offers = enumerate(offers_wh(sums) if sums.rounds else ())
+        self._rounds = [list(_rounds_of(sums, slot, offered_wh, rules)) for slot, offered_wh in offers]
+        self._spare_wh, self._sold = sums.surplus_wh.values, _sold(sums, _given(sums))
+
+    def shares(self, deviations_wh: Sequence[int], part: int) -> list[int]:
+        """Return what a home gets from neighbours (positive) or sells to them in each slot, 1e-9 kWh."""
+        if not self._rounds:
+            return [0] * len(deviations_wh)
+        slots = zip(deviations_wh, self._spare_wh, self._sold, self._rounds, strict=True)
+        return [
+            -(-energy_wh * sold // spare_wh) if energy_wh < 0 else _share(energy_wh, part, rounds)
+            for energy_wh, spare_wh, sold, rounds in slots
+        ]
+
+
+def shares(deviations_wh: Sequence[int], part: int, sums: Sums, rules: Sequence[Rule]) -> list[int]:
+    """Return the shares of one home; see `Allocation`."""
+    return Allocation(sums, rules).shares(deviations_wh, part)
 
 
 class _Round(NamedTuple):
@@ -141,7 +152,7 @@ def _take(missing: int, part: int, asked: _Round) -> int:
     return min(missing, part * asked.offered // asked.weight)
 
 
-def _share(energy_wh: int, part: int, rounds: Iterator[_Round]) -> int:
+def _share(energy_wh: int, part: int, rounds: Sequence[_Round]) -> int:
     missing = energy_wh * NANO_KWH_PER_WH
     got = 0
     for each in rounds:

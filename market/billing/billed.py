@@ -4,6 +4,8 @@ from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
+from chaincode.api import Int64Array
+from chaincode.api.errors import UnknownFunction
 from chaincode.metering.billing import leave_out
 from chaincode.metering.records import (
     HomeBill,
@@ -20,7 +22,7 @@ from market.billing.statement import Statement
 from market.endpoint import LedgerClient
 from network.client import Refused, list_all_async
 
-PAGE_HOMES, PAGE_SLOTS = 1_000, 50_000
+PAGE_HOMES, PAGE_SLOTS = 1_000, 24_000
 """The most homes in one answer of the ledger, and slots of their trades."""
 
 
@@ -59,16 +61,42 @@ async def read_billed(client: LedgerClient, statements: Iterable[Statement]) -> 
     return [billed for ref, told in by_period.items() for billed in await _read_period(client, ref, told)]
 
 
+async def read_traded(client: LedgerClient, ref: PeriodRef, slots: int) -> dict[str, Trades]:
+    """Return the firm trades of a period by party id; homes that have none may be left out.
+
+    Under rules 1, so are homes that have moved out. Raises `Refused` if there is no such period.
+    """
+    return (await _list_trades(client, ref, slots))[0]
+
+
 async def read_trades(client: LedgerClient, period: Period, told: Sequence[Statement]) -> dict[str, Trades]:
     """Return the firm trades of a period by party id, at least those of the statements' homes."""
-    limit = min(PAGE_SLOTS // period.slots, PAGE_HOMES)
-    page = PageOfPeriod(organisation=period.organisation, slot_start_s=period.slot_start_s, limit=limit)
-    traded = list_all_async(client, "metering:list_trades", page, HomeTrades)
-    trades = {each.party_id: each.trades async for each in traded}
-    for each in told:
-        if each.party_id not in trades:  # it has moved out
-            trades[each.party_id] = await client.evaluate("metering:read_trades", each.home_period, Trades)
+    ref = PeriodRef(organisation=period.organisation, slot_start_s=period.slot_start_s)
+    trades, is_whole = await _list_trades(client, ref, period.slots)
+    none = Trades(energy_wh=Int64Array.zeros(period.slots), paid_nano=Int64Array.zeros(period.slots))
+    for each in (each for each in told if each.party_id not in trades):
+        trades[each.party_id] = (
+            none if is_whole else await client.evaluate("metering:read_trades", each.home_period, Trades)
+        )
     return trades
+
+
+async def _list_trades(client: LedgerClient, ref: PeriodRef, slots: int) -> tuple[dict[str, Trades], bool]:
+    """Return trades by party id, and whether homes that have moved out are among them."""
+    limit = min(PAGE_SLOTS // slots, PAGE_HOMES)
+    page = PageOfPeriod(organisation=ref.organisation, slot_start_s=ref.slot_start_s, limit=limit)
+
+    async def listed(function: str) -> dict[str, Trades]:
+        return {
+            each.party_id: each.trades async for each in list_all_async(client, function, page, HomeTrades)
+        }
+
+    try:
+        return await listed("metering:list_traded"), True
+    except Refused as refusal:
+        if refusal.code != UnknownFunction.code:  # else the ledger has rules 1
+            raise
+    return await listed("metering:list_trades"), False
 
 
 async def _read_period(client: LedgerClient, ref: PeriodRef, told: Sequence[Statement]) -> list[BilledPeriod]:

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from msgspec import UNSET
 
 from chaincode.api import Int64Array
-from chaincode.metering.billing import costs_of
+from chaincode.metering.billing import Billing
 from chaincode.metering.records import (
     BilledTogether,
     BillHomes,
@@ -81,13 +81,14 @@ async def settle(client: LedgerClient, statements: Sequence[Statement]) -> dict[
     sums = await compute_sums(client, period, energy)
     request = StateSums(slot_start_s=ref.slot_start_s, sums=sums)
     stated = (await client.submit("metering:state_sums", request, Summed)).result
+    billing = Billing(period, sums)
     bills = [
         HomeAmount(
             party_id=each.party_id,
             digest=each.digest,
             official_digest=each.official_digest,
             private_digest=each.private_digest,
-            amount_nano=sum(costs_of(period, sums, home)),
+            amount_nano=sum(billing.costs(home)),
         )
         for each, home in zip(statements, energy, strict=True)
     ]

@@ -4,8 +4,7 @@ from dataclasses import dataclass, fields
 
 import numpy as np
 
-from chaincode.metering.billing import HomeEnergy, costs_of, purses_nano, settle_slots, shares_of
-from chaincode.metering.prices import prices_of
+from chaincode.metering.billing import Billing, HomeEnergy, purses_nano
 from chaincode.metering.records import Period, Sums
 from chaincode.metering.sharing import NANO_KWH_PER_WH
 from market.billing.community import whole_wh
@@ -69,14 +68,15 @@ class SlotBills:
 
 def slot_bills(period: Period, sums: Sums, home: HomeEnergy) -> SlotBills:
     """Return a home's bill slot by slot, with the arithmetic of the rules that opened the period."""
-    prices = prices_of(period, sums)
+    billing = Billing(period, sums)
+    prices = billing.prices
     shortfall, surplus, inside, fee = np.array(prices, dtype=np.int64).T
     metered = np.array(home.metered_wh, dtype=np.int64)
     private = np.array(home.private_wh or [0] * period.slots, dtype=np.int64)
     agreed, paid = np.array(home.trades, dtype=np.int64).T
     if period.by_meter:
         flowed, shared, _, rebate, gain, unkept, undone, total = np.array(
-            settle_slots(period, sums, home), dtype=np.int64
+            billing.slots(home), dtype=np.int64
         ).T
         traded = np.array([trade.energy_wh for trade in home.with_neighbours()]) + private
         neighbours_wh = whole_wh((flowed + shared).tolist())
@@ -86,9 +86,9 @@ def slot_bills(period: Period, sums: Sums, home: HomeEnergy) -> SlotBills:
         private = _within(flowed_wh * private // np.where(traded == 0, 1, traded), flowed_wh)
         agreed, shared_wh, cost = flowed_wh - private, neighbours_wh - flowed_wh, total - paid
     else:
-        shared = np.array(shares_of(period, sums, home), dtype=np.int64)
+        shared = np.array(billing.shares(home), dtype=np.int64)
         rebate = _priced(np.abs(shared), np.where(shared > 0, shortfall - fee - inside, inside - surplus))
-        agreed_nano, shared_wh, cost = paid, whole_wh(shared.tolist()), np.array(costs_of(period, sums, home))
+        agreed_nano, shared_wh, cost = paid, whole_wh(shared.tolist()), np.array(billing.costs(home))
         unkept = undone = np.zeros_like(metered)
     return SlotBills(
         metered_wh=metered,
