@@ -9,6 +9,7 @@ from chaincode.api.errors import UnknownFunction
 from chaincode.metering.billing import leave_out
 from chaincode.metering.records import (
     HomeBill,
+    HomePeriod,
     HomeTrades,
     PageOfPeriod,
     Period,
@@ -71,13 +72,17 @@ async def read_traded(client: LedgerClient, ref: PeriodRef, slots: int) -> dict[
 
 async def read_trades(client: LedgerClient, period: Period, told: Sequence[Statement]) -> dict[str, Trades]:
     """Return the firm trades of a period by party id, at least those of the statements' homes."""
+    return await read_trades_of(client, period, [each.party_id for each in told])
+
+
+async def read_trades_of(client: LedgerClient, period: Period, parties: Sequence[str]) -> dict[str, Trades]:
+    """Return the firm trades of a period by party id, at least those of some parties."""
     ref = PeriodRef(organisation=period.organisation, slot_start_s=period.slot_start_s)
     trades, is_whole = await _list_trades(client, ref, period.slots)
     none = Trades(energy_wh=Int64Array.zeros(period.slots), paid_nano=Int64Array.zeros(period.slots))
-    for each in (each for each in told if each.party_id not in trades):
-        trades[each.party_id] = (
-            none if is_whole else await client.evaluate("metering:read_trades", each.home_period, Trades)
-        )
+    for party_id in (each for each in parties if each not in trades):
+        own = HomePeriod(party_id=party_id, slot_start_s=period.slot_start_s)
+        trades[party_id] = none if is_whole else await client.evaluate("metering:read_trades", own, Trades)
     return trades
 
 

@@ -1,12 +1,13 @@
 """Settle a period: a utility states its community's sums, and bills each home by hashed readings."""
 
+import asyncio
 import secrets
 from collections.abc import Iterator, Mapping, Sequence
 
 from msgspec import UNSET
 
 from chaincode.api import Int64Array
-from chaincode.metering.billing import Billing
+from chaincode.metering.billing import Billing, HomeEnergy
 from chaincode.metering.records import (
     BilledTogether,
     BillHomes,
@@ -24,7 +25,7 @@ from market.local_time import Ints
 SALT_BYTES = 16
 
 BATCH = 500
-"""Bills in one transaction, whose size is limited."""
+"""Bills in one transaction: with the longest names and all three hashes they take 215 of its 256 kB."""
 
 
 def make_statements(
@@ -81,8 +82,15 @@ async def settle(client: LedgerClient, statements: Sequence[Statement]) -> dict[
     sums = await compute_sums(client, period, energy)
     request = StateSums(slot_start_s=ref.slot_start_s, sums=sums)
     stated = (await client.submit("metering:state_sums", request, Summed)).result
-    billing = Billing(period, sums)
-    bills = [
+    bills = await asyncio.to_thread(_amounts, Billing(period, sums), statements, energy)
+    for some in _batches(bills):
+        batch = BillHomes(slot_start_s=ref.slot_start_s, sums=stated.version, bills=some)
+        await client.submit("metering:bill_homes", batch, BilledTogether)
+    return {each.party_id: each.amount_nano for each in bills}
+
+
+def _amounts(billing: Billing, told: Sequence[Statement], energy: Sequence[HomeEnergy]) -> list[HomeAmount]:
+    return [
         HomeAmount(
             party_id=each.party_id,
             digest=each.digest,
@@ -90,12 +98,8 @@ async def settle(client: LedgerClient, statements: Sequence[Statement]) -> dict[
             private_digest=each.private_digest,
             amount_nano=sum(billing.costs(home)),
         )
-        for each, home in zip(statements, energy, strict=True)
+        for each, home in zip(told, energy, strict=True)
     ]
-    for some in _batches(bills):
-        batch = BillHomes(slot_start_s=ref.slot_start_s, sums=stated.version, bills=some)
-        await client.submit("metering:bill_homes", batch, BilledTogether)
-    return {each.party_id: each.amount_nano for each in bills}
 
 
 def _batches(bills: list[HomeAmount]) -> Iterator[list[HomeAmount]]:

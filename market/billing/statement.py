@@ -5,6 +5,7 @@ a home recomputes its amount; with all statements an auditor recomputes the sums
 wrong can show it to anybody with the statement alone: the hash binds the utility to the readings in it.
 """
 
+import asyncio
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Annotated
@@ -173,11 +174,12 @@ def compare(
 
 async def compute_sums(client: LedgerClient, period: Period, homes: Sequence[HomeEnergy]) -> Sums:
     """Return the community's sums, with what other organisations have stated as missed until now."""
-    sums = sums_of(period, homes)
+    sums = await asyncio.to_thread(sums_of, period, homes)
     if not sums.across:
         return sums
     ref = PeriodRef(organisation=period.organisation, slot_start_s=period.slot_start_s)
-    return sums_of(period, homes, await client.evaluate("metering:read_missed", ref, Missed))
+    others = await client.evaluate("metering:read_missed", ref, Missed)
+    return await asyncio.to_thread(sums_of, period, homes, others)
 
 
 async def audit(client: LedgerClient, statements: Sequence[Statement]) -> list[Check]:

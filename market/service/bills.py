@@ -9,13 +9,14 @@ import numpy as np
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from chaincode.metering.records import HomeBill, HomePeriod, Missed, PageOfPeriod, PeriodRef, Trades, Vouched
+from chaincode.metering.records import HomeBill, Missed, PageOfPeriod, Period, PeriodRef, Vouched
 from chaincode.metering.records import Quality as Vouching
 from market.agents.alone import relive_alone
 from market.agents.consent import Purpose
 from market.agents.household import Household
 from market.agents.ledger import Alone
 from market.agents.store import Reading
+from market.billing.billed import read_trades_of
 from market.billing.inputs import paid_per_slot, per_slot
 from market.billing.settlement import make_statements, settle
 from market.billing.signed_readings import commit, withdraw
@@ -44,6 +45,9 @@ MARGIN_S: Final = 3_600
 
 RECENT_DAYS: Final = 3
 """On so many mornings from its wait on, a day is searched for silent meters even if all homes have bills."""
+
+MOST_NAMED: Final = 20
+"""Meters or homes that a note of the journal names."""
 
 
 async def bill_days(market: Market, event: Event) -> str:
@@ -148,16 +152,16 @@ async def bill_day(market: Market, day_start_s: int, private: Sequence[PrivateTr
         return Incomplete(f"{told}; invoices bill it by the tariff") if has_begun else told
     if market.clock.seconds() + MARGIN_S > period.closes_s:
         return Incomplete("readings came too late to correct the bills; homes without one pay the tariff")
-    known, missing = readings_of(market.town, market.records, day)
-    lacking = f"; no readings of {', '.join('/'.join(each.meters) for each in missing)}" if missing else ""
+    known, missing = await asyncio.to_thread(readings_of, market.town, market.records, day)
+    lacking = f"; no readings of {_some(['/'.join(each.meters) for each in missing])}" if missing else ""
     households, before = market.records.households(), await _bills_of(market, day)
-    absent = await _absent_but_billed(market, households, day, before)
+    absent = await _absent_but_billed(market, households, period, before)
     nothing = Reading(net_wh=[0] * len(slots), quality=[Quality.PROVISIONAL] * len(slots))
     known |= dict.fromkeys(absent, nothing)
     new = [each for each in households if each.home in known and market.town.party(each.home) not in before]
     if refused := await admit_late(market, new, day):
         known = {home: reading for home, reading in known.items() if home not in refused}
-        lacking += f"; the ledger has closed {', '.join(refused)} for good: add each under a new name"
+        lacking += f"; the ledger has closed {_some(refused)} for good: add each under a new name"
     if not known:
         return (Incomplete if lacking else str)(f"no bills: no home's readings are complete{lacking}")
     parties = [market.town.party(home) for home in known]
@@ -175,7 +179,10 @@ async def bill_day(market: Market, day_start_s: int, private: Sequence[PrivateTr
     measured = {told.party_id for told, reading in both if min(reading.quality) == Quality.MEASURED}
     await _withdraw(market, [each for each in statements if each.party_id not in measured], before)
     market.records.put_statements(statements)
-    await _vouch(market, [each for each in statements if each.party_id in measured])
+    vouched = {each.digest for each in before.values() if each.quality is Vouching.MEASURED}
+    await _vouch(
+        market, [each for each in statements if each.party_id in measured and each.digest not in vouched]
+    )
     amounts = await settle(market.utility, statements)
     counts = {
         "by their meters": len(measured),
@@ -188,23 +195,29 @@ async def bill_day(market: Market, day_start_s: int, private: Sequence[PrivateTr
 
 
 async def _absent_but_billed(
-    market: Market, households: Sequence[Household], day: date, bills: Mapping[str, HomeBill]
+    market: Market, households: Sequence[Household], period: Period, bills: Mapping[str, HomeBill]
 ) -> list[str]:
     """Return the homes that do not take part on a day, but have a bill of it, or firm trades for it.
 
     They are billed for no energy. That takes a bill back, and reverses trades as not kept: else a home that
     reports its move late would keep what its agent has sold.
     """
-    found, start_s = [], market.slots_of(day).start
-    for each in (each for each in households if not each.takes_part(day)):
-        ref = HomePeriod(party_id=market.town.party(each.home), slot_start_s=start_s)
-        if ref.party_id in bills:
-            found.append(each.home)
-        elif (day - (each.until or day)).days <= LATE_DAYS + AHEAD:
-            trades = await market.utility.evaluate("metering:read_trades", ref, Trades)
-            if any(trades.energy_wh) or any(trades.paid_nano):
-                found.append(each.home)
-    return found
+    day = market.day(period.slot_start_s)
+    absent = {market.town.party(each.home): each for each in households if not each.takes_part(day)}
+    recent = [
+        party_id
+        for party_id, each in absent.items()
+        if party_id not in bills and (day - (each.until or day)).days <= LATE_DAYS + AHEAD
+    ]
+    trades = await read_trades_of(market.utility, period, recent) if recent else {}
+    traded = {each for each in recent if any(trades[each].energy_wh) or any(trades[each].paid_nano)}
+    return [each.home for party_id, each in absent.items() if party_id in bills or party_id in traded]
+
+
+def _some(names: Sequence[str]) -> str:
+    """Return the first of many names, and how many others there are."""
+    more = len(names) - MOST_NAMED
+    return ", ".join(names[:MOST_NAMED]) + (f" and {more:,} more" if more > 0 else "")
 
 
 async def _withdraw(market: Market, unmeasured: Sequence[Statement], bills: Mapping[str, HomeBill]) -> None:

@@ -56,6 +56,7 @@ NOT_CALLED = {
     "escrow:reclaim": "needs a term of hold nodes that is over, tests/chaincode/escrow",
     "escrow:forget_term": "runs a year after a term, tests/chaincode/escrow",
     "escrow:forget_offer": "runs a day after delivery, tests/chaincode/escrow",
+    "metering:reconcile": "pays bills that were stated under rules 1, tests/chaincode/metering",
     "metering:free_earnings": "runs days after delivery, tests/chaincode/metering",
     "services:expire": "runs two weeks after an event, tests/chaincode/services",
     "transactive:forget": "runs a day after a void session, tests/chaincode/transactive",

@@ -86,7 +86,7 @@ def billed(desk, home, period, energy_wh):
     paid = next(
         event for event in events if not event.tx_id and event.read(Reconciled).party_id == home.party_id
     )
-    desk.town.exercised.functions.add("metering:reconcile")
+    desk.town.exercised.functions.add("metering:reconcile_bills")
     desk.town.saw(paid.height)
     return home.query("metering:read_bill", of(home, period), HomeBill)
 
@@ -150,6 +150,7 @@ def test_bills_and_periods_are_read_page_by_page_by_those_concerned(town, period
     every = PageOfPeriod(organisation="north", slot_start_s=period.slot_start_s, limit=1_000)
     found = auditor.query("metering:list_bills", every, Page[HomeBill]).items
     assert auditor.query("metering:list_trades", every, Page[HomeTrades]).items
+    assert auditor.query("metering:list_traded", every, Page[HomeTrades]).bookmark == ""
     assert home.party_id in {bill.party_id for bill in found}
     assert home.refusal("metering:list_bills", every, query=True).code == "FORBIDDEN"
     wanted = PeriodRef(organisation="north", slot_start_s=period.slot_start_s)
