@@ -4,6 +4,7 @@ Both engines write the same record. The solo engine keeps block and commit in it
 """
 
 import struct
+from itertools import islice
 from typing import TYPE_CHECKING
 
 from network.state.errors import StateCorrupt
@@ -19,8 +20,11 @@ BLOCKS = "blocks"
 TRANSACTIONS = "transactions"
 TABLES = (BLOCKS, TRANSACTIONS)
 
-PRUNED_PER_COMMIT = 4
-"""More than one, so that a node with a lowered `keep_blocks` reaches it in the end."""
+PRUNED_PER_COMMIT = 100
+"""Many, because the few blocks of a resting ledger have to remove those of a busy day."""
+
+PRUNED_RESULTS_PER_COMMIT = 2_000
+"""After so many results no further record is begun, so that pruning holds no block up."""
 
 _GENESIS_HASH = b"origin/genesis_hash"
 _HEIGHT = struct.Struct(">Q")
@@ -120,14 +124,22 @@ def require_no_later_block(store: Store) -> None:
         raise StateCorrupt(f"height {height} of {store.path}", f"blocks are stored up to height {stored}")
 
 
-def prune_records(batch: Batch, below: int, *, limit: int = PRUNED_PER_COMMIT) -> int:
-    """Remove the oldest records below a height, at most `limit` of them, and return how many."""
-    passed = batch.scan(BLOCKS, b"", height_key(max(0, below)))
-    rows = [row for row, _ in zip(passed, range(limit), strict=False)]
-    for key, value in rows:
-        _remove_places(batch, key, ledger_pb2.BlockRecord.FromString(value))
+def prune_records(
+    batch: Batch, below: int, *, before_s: int | None = None, limit: int = PRUNED_PER_COMMIT
+) -> int:
+    """Remove the oldest records below a height and before a time, at most `limit`, and return how many."""
+    due: dict[bytes, ledger_pb2.BlockRecord] = {}
+    results = 0
+    for key, value in islice(batch.scan(BLOCKS, b"", height_key(max(0, below))), limit):
+        record = ledger_pb2.BlockRecord.FromString(value)
+        if results >= PRUNED_RESULTS_PER_COMMIT or (before_s is not None and record.time_s >= before_s):
+            break
+        due[key] = record
+        results += len(record.results)
+    for key, record in due.items():
+        _remove_places(batch, key, record)
         batch.delete(BLOCKS, key)
-    return len(rows)
+    return len(due)
 
 
 def _remove_places(batch: Batch, key: bytes, record: ledger_pb2.BlockRecord) -> None:

@@ -6,6 +6,7 @@ from network.abci import AbciApplication
 from network.abci import abci_pb2 as wire
 from network.application.application import Application
 from network.block_records import oldest_height, prune_records
+from network.chain.encoding import NS_PER_S
 from network.chain.genesis import Genesis
 from network.cometbft.adapter import LedgerApplication
 from network.cometbft.snapshot_form import SnapshotInfo
@@ -78,12 +79,12 @@ def retain_height(
     return max(0, below // STRIDE * STRIDE)
 
 
-def prune(batch: Batch, below: int) -> int:
-    """Drop some of what stands below a height, and return the height that the engine may prune to.
+def prune(batch: Batch, below: int, *, before_s: int | None = None) -> int:
+    """Drop some records below a height and before a time; return the height that the engine may prune to.
 
     It never runs ahead of our own records, so a node that is told to keep less gets there in small steps.
     """
-    prune_records(batch, below)
+    prune_records(batch, below, before_s=before_s)
     oldest = oldest_height(batch)
     return below if oldest is None else min(below, oldest // STRIDE * STRIDE)
 
@@ -112,21 +113,32 @@ class NodeApplication(SnapshotCalls, LedgerApplication):
             self, application, store, genesis, indexes_events=keep_blocks is None, announce=announce
         )
         self._keep_blocks = keep_blocks
-        self._default_evidence_age_blocks = genesis.params.evidence_max_age_blocks
 
     def forget(self, batch: Batch, height: int) -> int:
-        """Prune results in small steps; blocks follow, never within the age at which evidence counts."""
+        """Prune results in small steps; blocks follow, once evidence is too old in blocks and in time.
+
+        Of a younger block the engine would keep header, commit and validators, and never return to them.
+        Source: `store/store.go`, `PruneBlocks`.
+        """
         if self._keep_blocks is None:
             return 0
-        limits = self._application.limits()
-        age_blocks = limits.evidence_max_age_blocks if limits else self._default_evidence_age_blocks
+        age_blocks, age_s = self._evidence_age()
         below = retain_height(
             height,
             keep_blocks=self._keep_blocks,
             evidence_age_blocks=age_blocks,
             oldest_snapshot=self.snapshots.oldest_height(),
         )
-        return prune(batch, below)
+        before_s = self._application.info().block_time_s - age_s
+        clock = self._application.market_clock()  # records have the contracts' time
+        return prune(batch, below, before_s=before_s if clock is None else clock.market_s(before_s))
+
+    def _evidence_age(self) -> tuple[int, int]:
+        """Return for how many blocks, and for how many seconds, evidence counts."""
+        if limits := self._application.limits():
+            return limits.evidence_max_age_blocks, limits.evidence_max_age_s
+        params = self._genesis.params
+        return params.evidence_max_age_blocks, -(-params.evidence_max_age_ns // NS_PER_S)
 
     def after_commit(self, height: int) -> None:
         """Begin a snapshot where one is due."""

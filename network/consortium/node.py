@@ -22,6 +22,7 @@ from network.cometbft.node_application import NodeApplication
 from network.cometbft.snapshots import Snapshots
 from network.consortium.checks import require_node
 from network.consortium.errors import NotReady
+from network.consortium.housekeeping import Housekeeping
 from network.consortium.layout import NodeFolder
 from network.consortium.new_node import write_config
 from network.consortium.processes import (
@@ -176,7 +177,7 @@ def _run(
             on_ready=on_ready,
         )
         try:
-            asyncio.run(_serve(gateway, process, ending))
+            asyncio.run(_serve(gateway, process, Housekeeping(folder, lambda: engine.latest()[0]), ending))
         except EngineStopped:
             raise NodeStopped(ending.reason) from None
 
@@ -186,18 +187,21 @@ def _start_engine(program: Path, folder: NodeFolder, ending: _Ending) -> EngineP
     return EngineProcess(program, folder.path, folder.engine_log_path, on_end=ending.because)
 
 
-async def _serve(gateway: Awaitable[None], process: Redialling, ending: _Ending) -> None:
+async def _serve(
+    gateway: Awaitable[None], process: Redialling, housekeeping: Housekeeping, ending: _Ending
+) -> None:
     async def watch() -> None:
         try:
             await process.watch()
         except Exception as error:  # noqa: BLE001 - a part that ends takes the node with it
             ending.because(f"the engine could not be started again: {error}")
 
-    watching = asyncio.create_task(watch())
+    tasks = [asyncio.create_task(watch()), asyncio.create_task(housekeeping.watch())]
     try:
         await gateway
     finally:
-        watching.cancel()
+        for task in tasks:
+            task.cancel()
 
 
 def _height(store: Store) -> int:

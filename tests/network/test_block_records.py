@@ -97,3 +97,17 @@ def test_the_place_of_an_id_that_came_again_outlives_the_older_height(store):
     prune(store, 2)
     with store.snapshot() as view:
         assert block_records.find_transaction(view, tx_id(0, 0)).height == 2
+
+
+def test_a_record_that_is_not_old_enough_in_time_stays_with_all_after_it(store):
+    for height in range(1, 8):
+        execute(store, height)
+    assert prune(store, 7, before_s=1_003) == 2
+    with store.snapshot() as view:
+        assert block_records.oldest_height(view) == 3
+
+
+def test_full_blocks_are_pruned_a_few_at_a_time(store):
+    for height in range(1, 5):
+        execute(store, height, [tx_id(height, index) for index in range(1_000)])
+    assert [prune(store, 4) for _ in range(3)] == [2, 1, 0]

@@ -1,14 +1,20 @@
 """The same joining over ABCI's own messages."""
 
+from types import SimpleNamespace
+
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from chaincode.api.context import MarketClock
+from chaincode.governance.records import ConsensusLimits
 from network import block_records
 from network.abci import abci_pb2 as wire
+from network.chain.genesis import ConsensusParams
 from network.cometbft import snapshot_form
-from network.cometbft.node_application import STRIDE, SnapshotCalls, prune, retain_height
+from network.cometbft.node_application import STRIDE, NodeApplication, SnapshotCalls, prune, retain_height
 from network.state.store import Store
+from network.wire.ledger_pb2 import BlockRecord
 from tests.network.application.bench import Bench
 from tests.network.cometbft.joining import Joiner, joined, keeper, write_notes
 from tests.network.community import Community
@@ -53,10 +59,37 @@ def test_the_engine_is_told_no_more_than_our_own_records_follow(store):
         with store.batch() as batch:
             told.append(prune(batch, 200))
     assert told == sorted(told)
-    assert sorted(set(told)) == [0, 100, 200]
+    assert sorted(set(told)) == [100, 200]
     with store.snapshot() as view:
         assert block_records.oldest_height(view) == 200
         assert view.count(block_records.BLOCKS) == 60
+
+
+@pytest.mark.parametrize("speed", [1, 60])
+@pytest.mark.parametrize("voted", [False, True])
+@pytest.mark.parametrize(("now_s", "retained"), [(3_799, 100), (3_800, 200)])
+def test_the_engine_prunes_no_block_of_which_it_would_keep_the_header(store, speed, voted, now_s, retained):
+    """Block H has the real time H; evidence counts for 1,000 blocks and an hour."""
+    clock = MarketClock(start_s=50_000, since_s=0, speed=speed)
+    with store.batch() as batch:
+        for height in range(1, 350):
+            block_records.write_record(batch, height, BlockRecord(time_s=clock.market_s(height)))
+    limits = ConsensusLimits(evidence_max_age_blocks=1_000, evidence_max_age_s=3_600)
+    params = ConsensusParams(evidence_max_age_blocks=1_000, evidence_max_age_ns=3_600 * 10**9)
+    node = NodeApplication(
+        SimpleNamespace(
+            limits=lambda: limits if voted else None,
+            info=lambda: SimpleNamespace(block_time_s=now_s),
+            market_clock=lambda: clock,
+        ),
+        store,
+        SimpleNamespace(params=ConsensusParams() if voted else params),
+        SimpleNamespace(oldest_height=lambda: 3_000),
+        keep_blocks=1_000,
+        announce=print,
+    )
+    with store.batch() as batch:
+        assert [node.forget(batch, 3_000) for _ in range(5)][-1] == retained
 
 
 def test_a_node_that_began_at_a_snapshot_tells_the_engine_what_is_due(store):
