@@ -1,23 +1,31 @@
 """Auditing under both engines: a chain is verified, executed again, and compared with what is stored."""
 
+import time
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
+from importlib.metadata import version
 from itertools import zip_longest
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+from network.block_records import BLOCKS, TABLES, TRANSACTIONS, height_key
+from network.checkpoints import Checkpoint, CheckpointFolder
 from network.chain.block import SignedBlock
 from network.chain.errors import ChainError, ChainRejected, HeightMissing
 from network.chain.genesis import Genesis
 from network.chain.verify import Tip, verify_block
-from network.state.store import OWN_TABLES, Store
+from network.state.store import BUCKETS, META, OWN_TABLES, STATE, UNDO, Store
 from network.state.views import Snapshot
 from wattloom.errors import WattloomError
 
 Progress = Callable[[int, int], None]
 """Called after each height with the heights done and to do."""
+
+SAVE_EVERY_S = 60.0
+WORK_PER_SAVE = 20
+"""Between two checkpoints a replay works at least so many times as long as the last one took to write."""
 
 
 class LedgerRejected(WattloomError):
@@ -32,7 +40,14 @@ class LedgerRejected(WattloomError):
 
 @dataclass(frozen=True, slots=True)
 class Verified:
-    """A ledger that holds; `not_compared` names what was not stored, so that nothing could be compared."""
+    """A ledger that holds.
+
+    Attributes
+    ----------
+    not_compared : what was not stored, so that nothing could be compared
+    checked_before : the heights up to this one were taken from a checkpoint, and not checked again
+    checked_by : the release that wrote that checkpoint
+    """
 
     chain_id: str
     genesis_hash: bytes
@@ -40,15 +55,37 @@ class Verified:
     transactions: int
     app_hash: bytes
     not_compared: tuple[str, ...] = ()
+    checked_before: int = 0
+    checked_by: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Scratch:
+    """The store of a replay; `resumed` is the checkpoint of `folder` that it was filled from."""
+
+    store: Store
+    folder: CheckpointFolder | None = None
+    resumed: Checkpoint | None = None
 
 
 class Replay(ABC):
-    """A chain executed again, height by height; each engine reads, executes and compares in its own way."""
+    """A chain executed again, height by height; each engine reads, executes and compares in its own way.
 
-    def __init__(self, genesis: Genesis, *, app_hash: bytes) -> None:
-        self.tip = Tip.of_genesis(genesis, app_hash=app_hash)
-        self.transactions = 0
-        self._genesis = genesis
+    It begins at `start`, the tip of the genesis, unless its scratch store was filled from a checkpoint.
+    """
+
+    def __init__(self, genesis: Genesis, scratch: Scratch, start: Tip) -> None:
+        resumed = scratch.resumed
+        self.tip = resumed.tip if resumed else start
+        self.transactions = resumed.transactions if resumed else 0
+        self.compared_height = resumed.compared_height if resumed else 0
+        self._genesis, self._scratch = genesis, scratch
+        self._save_at_s = time.monotonic() + SAVE_EVERY_S
+
+    @property
+    def height(self) -> int:
+        """The last height that was executed."""
+        return self.tip.height - 1
 
     @abstractmethod
     def read(self, height: int) -> SignedBlock:
@@ -58,6 +95,19 @@ class Replay(ABC):
     def execute(self, signed: SignedBlock) -> Tip:
         """Execute a verified block, compare it with what is stored, and return the chain's tip after it."""
 
+    def require_same_history(self, last_height: int) -> None:
+        """Raise `LedgerRejected` unless the chain has the checkpoint's block, whose hash covers all before."""
+        if self.tip.is_initial:
+            return
+        if last_height < self.height:
+            what = f"the checkpoint has this block, and the ledger ends at {last_height}"
+            raise LedgerRejected(height=self.height, what=f"{what}: it is an older copy, or was rolled back")
+        with _rejected_at(self.height):
+            found, checked = self.read(self.height).block_id, self.tip.last_block_id
+        if found != checked:
+            what = f"the history was changed: this is not the checkpoint's block {checked.hash.hex()}"
+            raise LedgerRejected(height=self.height, what=what)
+
     def run(self, last_height: int, progress: Progress) -> None:
         """Go on to a height; raise `LedgerRejected` at the first difference, or `HeightMissing`."""
         for height in range(self.tip.height, last_height + 1):
@@ -66,18 +116,46 @@ class Replay(ABC):
                 verify_block(signed.block, signed.block_id, signed.commit, self.tip)
                 self.tip = self.execute(signed)
             self.transactions += len(signed.block.txs)
+            if (began_s := time.monotonic()) >= self._save_at_s:
+                self._save((*OWN_TABLES, *TABLES))  # with the rows that are still to be compared
+                ended_s = time.monotonic()
+                self._save_at_s = ended_s + max(SAVE_EVERY_S, WORK_PER_SAVE * (ended_s - began_s))
             progress(height, last_height)
 
-    def verified(self, *not_compared: str) -> Verified:
-        """Return what holds, up to the last height that was executed."""
+    def compare(self, stored: Snapshot) -> None:
+        """Raise `LedgerRejected` at the first row of the state, or of a new height, that is not the replay's."""
+        with self._scratch.store.snapshot() as expected:
+            for table in (*OWN_TABLES, *TABLES):
+                found, wanted = (_rows(view, table, self.compared_height) for view in (stored, expected))
+                _compare_table(table, found, wanted, self.height)
+        self.compared_height = self.height
+
+    def finish(self, *not_compared: str) -> Verified:
+        """Keep the checkpoint, and return what holds up to the last height that was executed."""
+        self.compared_height = self.height
+        self._save((STATE, BUCKETS, META))
+        resumed = self._scratch.resumed
         return Verified(
             chain_id=self._genesis.chain_id,
             genesis_hash=self._genesis.hash,
-            height=self.tip.height - 1,
+            height=self.height,
             transactions=self.transactions,
             app_hash=self.tip.app_hash,
             not_compared=not_compared,
+            checked_before=resumed.tip.height - 1 if resumed else 0,
+            checked_by=resumed.release if resumed else "",
         )
+
+    def _save(self, tables: Sequence[str]) -> None:
+        if self._scratch.folder is not None:
+            checkpoint = Checkpoint(
+                release=version("wattloom"),
+                genesis_hash=self._genesis.hash,
+                tip=self.tip,
+                transactions=self.transactions,
+                compared_height=self.compared_height,
+            )
+            self._scratch.folder.save(checkpoint, self._scratch.store, tables)
 
 
 @contextmanager
@@ -110,11 +188,36 @@ def scratch_store(tables: Sequence[str]) -> Iterator[Store]:
         yield store
 
 
-def compare_stores(stored: Snapshot, scratch: Store, tables: Sequence[str], *, height: int) -> None:
-    """Raise `LedgerRejected` at the first row of the state or of `tables` that the replay has otherwise."""
-    with scratch.snapshot() as expected:
-        for table in (*OWN_TABLES, *tables):
-            _compare_table(table, stored.items(table), expected.items(table), height)
+@contextmanager
+def open_scratch(genesis: Genesis, checkpoint: Path | None) -> Iterator[Scratch]:
+    """Give a replay its store, filled from the folder of a checkpoint where one is named.
+
+    Raises
+    ------
+    LedgerRejected : the checkpoint is of another genesis
+    CheckpointUnusable, FormatRefused : it cannot be read
+    """
+    if checkpoint is None:
+        with scratch_store(TABLES) as store:
+            yield Scratch(store)
+        return
+    folder = CheckpointFolder(checkpoint)
+    with folder.held() as store:
+        resumed = folder.load(store)
+        if resumed is not None and resumed.genesis_hash != genesis.hash:
+            what = f"the checkpoint in {checkpoint} is of another ledger, {resumed.tip.chain_id}"
+            raise LedgerRejected(height=0, what=f"{what} with the genesis hash {resumed.genesis_hash.hex()}")
+        yield Scratch(store, folder, resumed)
+
+
+def _rows(view: Snapshot, table: str, compared_height: int) -> Iterator[tuple[bytes, bytes]]:
+    """Return a table without the rows that belong to the heights that were compared before."""
+    first = height_key(compared_height + 1)
+    if compared_height and table in (BLOCKS, UNDO):
+        return view.scan(table, first)
+    if compared_height and table == TRANSACTIONS:
+        return ((tx_id, place) for tx_id, place in view.items(table) if place >= first)
+    return view.items(table)
 
 
 def _compare_table(

@@ -11,40 +11,43 @@ from network.solo.verify import verify_ledger
 
 
 def verify_target(
-    target: str, *, node: str | None = None, genesis_hash: bytes | None = None, progress: Progress
+    target: str, *, node: str | None = None, genesis_hash: bytes | None = None, progress: Progress, checkpoint: Path | None = None
 ) -> Verified:
-    """Execute a whole chain again and compare; `node` chooses one of a network's.
+    """Execute a chain again and compare; `node` chooses one of a network's.
+
+    With the folder of a `checkpoint` it goes on from the height that is kept there, and keeps the new one.
 
     Raises
     ------
     LedgerRejected : names the first difference
     HeightMissing : the node does not have the chain from its start
     NodeUnreadable, LedgerFolderError, FolderError, EngineMissing, RpcError : it cannot be read
+    CheckpointUnusable : the checkpoint is damaged, in use, or cannot be written
     """
     path = Path(target)
     is_network = "://" not in target and NetworkFolder(path).nodes_path.is_dir()
     if node is not None and not is_network:
         raise NodeUnreadable(f"--node {node}: {target} is not a network's folder; leave the option out")
     if "://" in target:
-        return audit_rpc(target, genesis_hash=genesis_hash, progress=progress)
+        return audit_rpc(target, genesis_hash=genesis_hash, progress=progress, checkpoint=checkpoint)
     if is_network:
         network = NetworkFolder.open(path)
-        return _verify_node(_choose(network, node), network.genesis().hash, genesis_hash, progress)
+        return _verify_node(_choose(network, node), network.genesis().hash, genesis_hash, progress, checkpoint)
     folder = NodeFolder(path)
     if folder.genesis_path.is_file():
-        return _verify_node(folder, folder.genesis().hash, genesis_hash, progress)
-    return verify_ledger(LedgerFolder(path), genesis_hash=genesis_hash, progress=progress)
+        return _verify_node(folder, folder.genesis().hash, genesis_hash, progress, checkpoint)
+    return verify_ledger(LedgerFolder(path), genesis_hash=genesis_hash, progress=progress, checkpoint=checkpoint)
 
 
 def _verify_node(
-    folder: NodeFolder, own_hash: bytes, trusted_hash: bytes | None, progress: Progress
+    folder: NodeFolder, own_hash: bytes, trusted_hash: bytes | None, progress: Progress, checkpoint: Path | None
 ) -> Verified:
     """Verify a node by its folder, or by its RPC where it runs."""
     trusted_hash = trusted_hash or own_hash
     try:
-        return audit_node(folder, genesis_hash=trusted_hash, progress=progress)
+        return audit_node(folder, genesis_hash=trusted_hash, progress=progress, checkpoint=checkpoint)
     except NodeRuns:
-        return audit_rpc(folder.settings().rpc_url, genesis_hash=trusted_hash, progress=progress)
+        return audit_rpc(folder.settings().rpc_url, genesis_hash=trusted_hash, progress=progress, checkpoint=checkpoint)
 
 
 def _choose(network: NetworkFolder, name: str | None) -> NodeFolder:

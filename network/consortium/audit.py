@@ -15,7 +15,7 @@ from chaincode.api.records import MalformedRecord as MalformedState
 from network.abci import abci_pb2 as abci
 from network.application.application import Application
 from network.application.rules import RuleBook
-from network.block_records import TABLES
+from network.block_records import TABLES, oldest_height
 from network.chain.block import (
     Block,
     Misbehaviour,
@@ -39,9 +39,9 @@ from network.replay import (
     Progress,
     Replay,
     Verified,
-    compare_stores,
+    Scratch,
+    open_scratch,
     require_trusted,
-    scratch_store,
 )
 from network.state.history import read_version
 from network.state.store import Store
@@ -59,6 +59,7 @@ def audit_node(
     genesis_hash: bytes | None = None,
     rules: RuleBook | None = None,
     progress: Progress = lambda _done, _all: None,
+    checkpoint: Path | None = None,
 ) -> Verified:
     """Verify what stands in the folder of a node that does not run, or in a copy of it.
 
@@ -66,6 +67,7 @@ def audit_node(
     ------
     LedgerRejected : names the first difference
     HeightMissing : the node does not have the chain from its start: take an archive node
+    CheckpointUnusable : the folder of the `checkpoint`, from which it goes on, cannot be used
     NodeUnreadable, EngineMissing, FolderError : it cannot be read
     """
     genesis = folder.genesis()
@@ -74,7 +76,7 @@ def audit_node(
         inspect_stores(folder.engine_data_path, folder.genesis_path) as client,
         _stored_state(folder.state_path) as state,
     ):
-        return _audit(ChainReader(client), genesis, state, rules, progress)
+        return _audit(ChainReader(client), genesis, state, rules, progress, checkpoint)
 
 
 def audit_rpc(
@@ -83,6 +85,7 @@ def audit_rpc(
     genesis_hash: bytes | None = None,
     rules: RuleBook | None = None,
     progress: Progress = lambda _done, _all: None,
+    checkpoint: Path | None = None,
 ) -> Verified:
     """Verify the chain that a running node's RPC gives, up to its last block when asked.
 
@@ -90,17 +93,18 @@ def audit_rpc(
     ------
     LedgerRejected : names the first difference
     HeightMissing : the node does not have the chain from its start: take an archive node
+    CheckpointUnusable : the folder of the `checkpoint`, from which it goes on, cannot be used
     RpcUnavailable : it does not answer
     """
     with RpcClient(address) as client:
         reader = ChainReader(client)
         genesis = reader.genesis()
         require_trusted(genesis, genesis_hash)
-        return _audit(reader, genesis, None, rules, progress)
+        return _audit(reader, genesis, None, rules, progress, checkpoint)
 
 
 def _audit(
-    reader: ChainReader, genesis: Genesis, state: Snapshot | None, rules: RuleBook | None, progress: Progress
+    reader: ChainReader, genesis: Genesis, state: Snapshot | None, rules: RuleBook | None, progress: Progress, checkpoint: Path | None
 ) -> Verified:
     last = reader.last_height()
     stored_height = _height_of(state)
@@ -108,13 +112,23 @@ def _audit(
         raise LedgerRejected(
             height=stored_height, what=f"the node has a state of it, but blocks to {last} only"
         )
-    with scratch_store(TABLES) as scratch:
+    with open_scratch(genesis, checkpoint) as scratch:
         replay = _NetworkReplay(genesis, reader, scratch, rules, last_height=last)
+        replay.require_same_history(last)
+        if stored_height < replay.height:  # behind the checkpoint, as after a kill
+            state = None
         replay.run(stored_height, progress=lambda done, _: progress(done, last))
         if state is not None and stored_height:
-            compare_stores(state, scratch, TABLES, height=stored_height)
+            _require_unpruned(state, replay.compared_height)
+            replay.compare(state)
         replay.run(last, progress)
-    return replay.verified(*(() if state is not None else ("the node's own state",)), *replay.not_stored)
+        return replay.finish(*(() if state is not None else ("the node's own state",)), *replay.not_stored)
+
+
+def _require_unpruned(state: Snapshot, compared_height: int) -> None:
+    """Raise `HeightMissing` if a node has pruned past a checkpoint; it prunes its results before its blocks."""
+    if compared_height and (oldest_height(state) or 0) > compared_height + 1:
+        raise HeightMissing(compared_height + 1, "its results are pruned; take an archive node")
 
 
 def _results(reader: ChainReader, first: int, last: int) -> Iterator[abci.ResponseFinalizeBlock | None]:
@@ -133,23 +147,23 @@ class _NetworkReplay(Replay):
         self,
         genesis: Genesis,
         reader: ChainReader,
-        scratch: Store,
+        scratch: Scratch,
         rules: RuleBook | None,
         *,
         last_height: int,
     ) -> None:
-        application = Application(scratch, rules)
-        self._node = LedgerApplication(application, scratch, genesis)
+        application = Application(scratch.store, rules)
+        self._node = LedgerApplication(application, scratch.store, genesis)
         try:
             self._node.init_chain(_init_request(genesis))
         except (GenesisDiffers, MalformedState, ChaincodeError) as error:
             raise LedgerRejected(height=0, what=f"genesis: {error}") from error
         info = application.info()  # the engine takes the version of the rules from the application
         params = msgspec.structs.replace(genesis.params, app_version=info.rules_version)
-        super().__init__(genesis, app_hash=info.app_hash)
-        self.tip = msgspec.structs.replace(self.tip, params=params)
-        self._blocks = reader.blocks(genesis.initial_height, last_height)
-        self._results = _results(reader, genesis.initial_height, last_height)
+        start = msgspec.structs.replace(Tip.of_genesis(genesis, app_hash=info.app_hash), params=params)
+        super().__init__(genesis, scratch, start)
+        self._blocks = reader.blocks(max(self.height, genesis.initial_height), last_height)
+        self._results = _results(reader, self.tip.height, last_height)
         self._has_events: bool | None = None
 
     @property

@@ -1,12 +1,14 @@
 """Verification of a whole ledger: everything is computed again from a trusted genesis and compared."""
 
+from pathlib import Path
+
 from google.protobuf.message import DecodeError
 
 from chaincode.api.errors import ChaincodeError
 from network.application.application import Application
 from network.application.execution import DecidedBlock
 from network.application.rules import RuleBook
-from network.block_records import BLOCKS, TABLES, make_record, read_record, write_record
+from network.block_records import BLOCKS, height_key, make_record, read_record, write_record
 from network.chain.block import Block, SignedBlock, block_id
 from network.chain.genesis import Genesis
 from network.chain.validators import Commit
@@ -16,13 +18,12 @@ from network.replay import (
     Progress,
     Replay,
     Verified,
-    compare_stores,
+    Scratch,
+    open_scratch,
     require_trusted,
-    scratch_store,
 )
 from network.solo.folder import LedgerFolder
 from network.solo.start import record_results_hash, start_application, with_rules
-from network.state.store import Store
 from network.state.views import Snapshot
 from network.wire import ledger_pb2
 
@@ -33,35 +34,47 @@ def verify_ledger(
     genesis_hash: bytes | None = None,
     rules: RuleBook | None = None,
     progress: Progress = lambda _done, _all: None,
+    checkpoint: Path | None = None,
 ) -> Verified:
     """Execute the whole chain again in a scratch store and compare every stored byte with it.
 
     `genesis_hash` is what the auditor trusts; without it the folder's own genesis is taken. `progress` is
-    called with the heights done and to do.
+    called with the heights done and to do. With the folder of a `checkpoint` it goes on from the height that
+    is kept there, and keeps the height that it reaches.
 
     Raises
     ------
     LedgerRejected : names the first difference
     LedgerFolderError : the folder is no ledger
+    CheckpointUnusable : the checkpoint is damaged, in use, or cannot be written
     """
     genesis = folder.genesis()
     require_trusted(genesis, genesis_hash)  # (1) the trusted start
-    with folder.read_store() as stored, stored.snapshot() as snapshot, scratch_store(TABLES) as scratch:
+    with folder.read_store() as stored, stored.snapshot() as snapshot, open_scratch(genesis, checkpoint) as scratch:
         replay = _SoloReplay(genesis, snapshot, scratch, rules)
-        heights = sum(1 for _ in snapshot.items(BLOCKS))  # read, as the stored count may be damaged
+        heights = _last_height(snapshot, replay.height)
+        replay.require_same_history(heights)
         replay.run(heights, progress)  # (2) header chain, signatures, membership, results, roots
-        compare_stores(snapshot, scratch, TABLES, height=heights)  # (3) state, indexes, and all else
-    return replay.verified()
+        replay.compare(snapshot)  # (3) state, indexes, and all else
+        return replay.finish()
+
+
+def _last_height(stored: Snapshot, checked: int) -> int:
+    """Return where the chain ends if no block is missing; rows are read, as the stored count may be damaged."""
+    if checked and stored.get(BLOCKS, height_key(checked)) is not None:
+        return checked + sum(1 for _ in stored.scan(BLOCKS, height_key(checked + 1)))
+    return sum(1 for _ in stored.items(BLOCKS))
 
 
 class _SoloReplay(Replay):
     """Blocks, commits and results come from the ledger's own store."""
 
-    def __init__(self, genesis: Genesis, stored: Snapshot, scratch: Store, rules: RuleBook | None) -> None:
-        self._application = Application(scratch, rules)
-        start_application(scratch, self._application, genesis)
-        super().__init__(genesis, app_hash=self._application.info().app_hash)
-        self._stored, self._scratch = stored, scratch
+    def __init__(self, genesis: Genesis, stored: Snapshot, scratch: Scratch, rules: RuleBook | None) -> None:
+        self._application = Application(scratch.store, rules)
+        start_application(scratch.store, self._application, genesis)
+        start = Tip.of_genesis(genesis, app_hash=self._application.info().app_hash)
+        super().__init__(genesis, scratch, start)
+        self._stored = stored
         self._record = ledger_pb2.BlockRecord()
         self._takes_up_rules: int | None = None
 
@@ -98,7 +111,7 @@ class _SoloReplay(Replay):
             raise LedgerRejected(height=header.height, what=what) from error
         again = make_record(decided, result, encoded_block=self._record.block, commit=signed.commit.encode())
         _compare_records(header.height, self._record, again)
-        with self._scratch.batch() as batch:
+        with self._scratch.store.batch() as batch:
             self._application.commit(batch)
             write_record(batch, header.height, again)
         return self.tip.after(
