@@ -100,7 +100,7 @@ class CheckpointFolder:
                 )
             file.seek(len(head))
             for table, rows in groupby(_rows(file, end), key=lambda row: row[0]):
-                while portion := [(key, value) for _, key, value in islice(rows, _ROWS_PER_BATCH)]:  # noqa: B031
+                while portion := [(key, value) for _, key, value in islice(rows, _ROWS_PER_BATCH)]:
                     with store.batch() as batch:
                         batch.append(table, portion)
         return msgspec.json.decode(head, type=Checkpoint)

@@ -217,6 +217,13 @@ def verify(
         typer.Option(help="Node of a network to verify, such as north-1. Default: the first archive node."),
     ] = None,
     as_json: AsJson = False,
+    checkpoint: Annotated[
+        Path | None,
+        typer.Option(
+            help="Folder of your own that keeps how far this ledger was verified, such as checked. The next "
+            "run goes on from there. Default: verify from the genesis, and keep nothing."
+        ),
+    ] = None,
 ) -> None:
     """Verify a ledger: replay the whole chain, and compare every stored byte.
 
@@ -233,6 +240,7 @@ def verify(
                 node=node,
                 genesis_hash=trusted,
                 progress=lambda done, total: progress.show(f"verifying block {done} of {total}"),
+                checkpoint=checkpoint,
             )
         except LedgerRejected as difference:
             show_facts(
@@ -242,6 +250,13 @@ def verify(
             raise typer.Exit(1) from None
     if trusted is None:
         tell("note: the ledger's own genesis was taken on trust; give --genesis-hash to check it too")
+    if found.checked_before:
+        tell(
+            f"note: blocks 1 to {found.checked_before} were checked before, last by Wattloom "
+            f"{found.checked_by}. The last of them has the same hash as then. What is stored of them "
+            "(transactions, signatures, results, events, indexes) was not checked again; for that leave out "
+            "--checkpoint"
+        )
     for not_compared in found.not_compared:
         tell(f"note: not compared, as the node that was read does not give it: {not_compared}")
     show_facts(
@@ -252,6 +267,7 @@ def verify(
             "height": found.height,
             "transactions": found.transactions,
             "state_root": found.app_hash.hex(),
+            **({} if checkpoint is None else {"checked_before": found.checked_before}),
         },
         as_json=as_json,
     )

@@ -11,11 +11,11 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from network.block_records import BLOCKS, TABLES, TRANSACTIONS, height_key
-from network.checkpoints import Checkpoint, CheckpointFolder
 from network.chain.block import SignedBlock
 from network.chain.errors import ChainError, ChainRejected, HeightMissing
 from network.chain.genesis import Genesis
 from network.chain.verify import Tip, verify_block
+from network.checkpoints import Checkpoint, CheckpointFolder
 from network.state.store import BUCKETS, META, OWN_TABLES, STATE, UNDO, Store
 from network.state.views import Snapshot
 from wattloom.errors import WattloomError
@@ -96,7 +96,7 @@ class Replay(ABC):
         """Execute a verified block, compare it with what is stored, and return the chain's tip after it."""
 
     def require_same_history(self, last_height: int) -> None:
-        """Raise `LedgerRejected` unless the chain has the checkpoint's block, whose hash covers all before."""
+        """Raise `LedgerRejected` unless the chain has the checkpoint's block, and so all before it."""
         if self.tip.is_initial:
             return
         if last_height < self.height:
@@ -123,7 +123,7 @@ class Replay(ABC):
             progress(height, last_height)
 
     def compare(self, stored: Snapshot) -> None:
-        """Raise `LedgerRejected` at the first row of the state, or of a new height, that is not the replay's."""
+        """Raise `LedgerRejected` at the first row of the state or of a new height that differs."""
         with self._scratch.store.snapshot() as expected:
             for table in (*OWN_TABLES, *TABLES):
                 found, wanted = (_rows(view, table, self.compared_height) for view in (stored, expected))

@@ -11,7 +11,12 @@ from network.solo.verify import verify_ledger
 
 
 def verify_target(
-    target: str, *, node: str | None = None, genesis_hash: bytes | None = None, progress: Progress, checkpoint: Path | None = None
+    target: str,
+    *,
+    node: str | None = None,
+    genesis_hash: bytes | None = None,
+    progress: Progress,
+    checkpoint: Path | None = None,
 ) -> Verified:
     """Execute a chain again and compare; `node` chooses one of a network's.
 
@@ -32,22 +37,32 @@ def verify_target(
         return audit_rpc(target, genesis_hash=genesis_hash, progress=progress, checkpoint=checkpoint)
     if is_network:
         network = NetworkFolder.open(path)
-        return _verify_node(_choose(network, node), network.genesis().hash, genesis_hash, progress, checkpoint)
+        return _verify_node(
+            _choose(network, node), network.genesis().hash, genesis_hash, progress, checkpoint
+        )
     folder = NodeFolder(path)
     if folder.genesis_path.is_file():
         return _verify_node(folder, folder.genesis().hash, genesis_hash, progress, checkpoint)
-    return verify_ledger(LedgerFolder(path), genesis_hash=genesis_hash, progress=progress, checkpoint=checkpoint)
+    return verify_ledger(
+        LedgerFolder(path), genesis_hash=genesis_hash, progress=progress, checkpoint=checkpoint
+    )
 
 
 def _verify_node(
-    folder: NodeFolder, own_hash: bytes, trusted_hash: bytes | None, progress: Progress, checkpoint: Path | None
+    folder: NodeFolder,
+    own_hash: bytes,
+    trusted_hash: bytes | None,
+    progress: Progress,
+    checkpoint: Path | None,
 ) -> Verified:
     """Verify a node by its folder, or by its RPC where it runs."""
     trusted_hash = trusted_hash or own_hash
     try:
         return audit_node(folder, genesis_hash=trusted_hash, progress=progress, checkpoint=checkpoint)
     except NodeRuns:
-        return audit_rpc(folder.settings().rpc_url, genesis_hash=trusted_hash, progress=progress, checkpoint=checkpoint)
+        return audit_rpc(
+            folder.settings().rpc_url, genesis_hash=trusted_hash, progress=progress, checkpoint=checkpoint
+        )
 
 
 def _choose(network: NetworkFolder, name: str | None) -> NodeFolder:

@@ -38,8 +38,8 @@ from network.replay import (
     LedgerRejected,
     Progress,
     Replay,
-    Verified,
     Scratch,
+    Verified,
     open_scratch,
     require_trusted,
 )
@@ -104,7 +104,12 @@ def audit_rpc(
 
 
 def _audit(
-    reader: ChainReader, genesis: Genesis, state: Snapshot | None, rules: RuleBook | None, progress: Progress, checkpoint: Path | None
+    reader: ChainReader,
+    genesis: Genesis,
+    state: Snapshot | None,
+    rules: RuleBook | None,
+    progress: Progress,
+    checkpoint: Path | None,
 ) -> Verified:
     last = reader.last_height()
     stored_height = _height_of(state)
@@ -126,7 +131,7 @@ def _audit(
 
 
 def _require_unpruned(state: Snapshot, compared_height: int) -> None:
-    """Raise `HeightMissing` if a node has pruned past a checkpoint; it prunes its results before its blocks."""
+    """Raise `HeightMissing` if a node has pruned past a checkpoint; results go before blocks."""
     if compared_height and (oldest_height(state) or 0) > compared_height + 1:
         raise HeightMissing(compared_height + 1, "its results are pruned; take an archive node")
 

@@ -17,8 +17,8 @@ from network.replay import (
     LedgerRejected,
     Progress,
     Replay,
-    Verified,
     Scratch,
+    Verified,
     open_scratch,
     require_trusted,
 )
@@ -50,7 +50,11 @@ def verify_ledger(
     """
     genesis = folder.genesis()
     require_trusted(genesis, genesis_hash)  # (1) the trusted start
-    with folder.read_store() as stored, stored.snapshot() as snapshot, open_scratch(genesis, checkpoint) as scratch:
+    with (
+        folder.read_store() as stored,
+        stored.snapshot() as snapshot,
+        open_scratch(genesis, checkpoint) as scratch,
+    ):
         replay = _SoloReplay(genesis, snapshot, scratch, rules)
         heights = _last_height(snapshot, replay.height)
         replay.require_same_history(heights)
@@ -60,7 +64,7 @@ def verify_ledger(
 
 
 def _last_height(stored: Snapshot, checked: int) -> int:
-    """Return where the chain ends if no block is missing; rows are read, as the stored count may be damaged."""
+    """Return where the chain ends if no block is missing; the stored count of rows may be damaged."""
     if checked and stored.get(BLOCKS, height_key(checked)) is not None:
         return checked + sum(1 for _ in stored.scan(BLOCKS, height_key(checked + 1)))
     return sum(1 for _ in stored.items(BLOCKS))

@@ -1,6 +1,7 @@
 """The audit of a network: what is true is clean, and every lie is found at its height."""
 
 import base64
+import dataclasses
 import json
 import random
 import shutil
@@ -109,6 +110,24 @@ def test_a_copied_folder_is_clean_with_its_state_and_stays_as_it_is(day, stopped
     assert found.not_compared == ()
     kept = {path: path.read_bytes() for path in before if path.exists() and path.name != "lock.mdb"}
     assert kept == {path: content for path, content in before.items() if path.name != "lock.mdb"}
+
+
+def test_an_audit_goes_on_from_its_checkpoint_over_a_change_of_validators(
+    day, known, stopped, tmp_path, monkeypatch
+):
+    def interrupt(height, _):
+        if height == known.joined:
+            raise KeyboardInterrupt
+
+    with monkeypatch.context() as patched, pytest.raises(KeyboardInterrupt):  # noqa: PT012
+        patched.setattr("network.replay.SAVE_EVERY_S", 0)
+        patched.setattr("network.replay.WORK_PER_SAVE", 0)
+        audit_node(stopped, checkpoint=tmp_path, progress=interrupt)
+    whole, resumed = audit_node(stopped), audit_node(stopped, checkpoint=tmp_path)
+    assert resumed.checked_before == known.joined
+    assert dataclasses.replace(resumed, checked_before=0, checked_by="") == whole
+    assert audit_node(stopped, checkpoint=tmp_path).not_compared == ()
+    assert audit_rpc(day.rpc(), checkpoint=tmp_path).checked_before == whole.height
 
 
 def test_a_node_that_was_killed_is_clean(day, tmp_path):
