@@ -15,8 +15,9 @@ from msgspec.structs import replace
 
 from market.agents.agent import Agent
 from market.agents.balance import Balance, Signal
+from market.agents.consent import Purpose
 from market.agents.envelopes import Envelopes
-from market.agents.history import recent_days, state_before
+from market.agents.history import in_chunks, last_days, state_before
 from market.agents.ledger import Exchange, exchange_over, planned_over
 from market.agents.outlook import TOGETHER
 from market.agents.pledges import Pledge
@@ -52,8 +53,9 @@ async def step(agents: Sequence[Agent], at_s: int, *, signal_of: SignalOf | None
     """
     if not agents:
         return
+    stored = agents[0].store.households_of([each.household.home for each in agents])
     for agent in agents:
-        agent.household = agent.store.household(agent.household.home) or agent.household
+        agent.household = stored.get(agent.household.home, agent.household)
     await asyncio.to_thread(observe, agents, at_s)
     start_s = agents[0].ledger.calendar.start_of(at_s)
     if due := [each for each in agents if each.planned_for != each.circumstances(start_s)]:
@@ -143,41 +145,45 @@ def live_through(
         return
     slot_s = agents[0].ledger.calendar.slot_s
     times_s = [start_s + slot_s * number // ticks for number in range(ticks + 1)]
+    steered = [each for each in agents if _needs_ticks(each)]
     # In life a battery answers what car and heat pump do within seconds, so the first tick is done twice.
     for at_s, next_s in [(start_s, times_s[1]), *pairwise(times_s)]:
-        observe(agents, at_s)
-        steer(agents, at_s, until_s=next_s, signal_of=signal_of)
+        observe(steered, at_s)
+        steer(steered, at_s, until_s=next_s, signal_of=signal_of)
     observe(agents, times_s[-1])
+
+
+def _needs_ticks(agent: Agent) -> bool:
+    """Tell whether a simulated home steers or reports; else one reading gives the mean of the whole slot."""
+    home = agent.household
+    return home.is_flexible or agent.set_points is not None or home.allows(Purpose.BALANCE)
 
 
 def close_slots(agents: Sequence[Agent], at_s: int) -> None:
     """Keep what devices have reported of the slots that are over at a time."""
     if not agents:
         return
-    calendar, store = agents[0].ledger.calendar, agents[0].store
-    slot_s = calendar.slot_s
-    for start_s in sorted(
-        {start_s for each in agents for start_s in each.tallies if start_s + slot_s <= at_s}
-    ):
-        closing, (midnight, place) = (
-            [each for each in agents if start_s in each.tallies],
-            calendar.place(start_s),
+    slot_s = agents[0].ledger.calendar.slot_s
+    begun_s = {start_s for each in agents for start_s in each.tallies}
+    for start_s in sorted(each for each in begun_s if each + slot_s <= at_s):
+        for closing in in_chunks([each for each in agents if start_s in each.tallies]):
+            _close_slot(closing, start_s)
+
+
+def _close_slot(agents: Sequence[Agent], start_s: int) -> None:
+    calendar, store, nothing = agents[0].ledger.calendar, agents[0].store, Reading(net_wh=[])
+    (midnight, place), slot_s = calendar.place(start_s), calendar.slot_s
+    known = last_days(calendar, store, [each.household for each in agents], start_s)
+    lived = {
+        agent.household.home: with_slot(
+            days.get(midnight, nothing), place, tally, state_before(days, start_s, slot_s), slot_s=slot_s
         )
-        known = recent_days(calendar, store, [each.household for each in closing], start_s)
-        lived = {
-            agent.household.home: with_slot(
-                days.get(midnight, Reading(net_wh=[])),
-                place,
-                agent.tallies[start_s],
-                state_before(days, start_s, slot_s),
-                slot_s=slot_s,
-            )
-            for agent, days in zip(closing, known, strict=True)
-            if agent.tallies[start_s].heard_s
-        }
-        store.put_readings(midnight, lived, source=Source.LIVE)
-        for agent in closing:
-            del agent.tallies[start_s]
+        for agent, days in zip(agents, known, strict=True)
+        if (tally := agent.tallies[start_s]).heard_s
+    }
+    store.put_readings(midnight, lived, source=Source.LIVE)
+    for agent in agents:
+        del agent.tallies[start_s]
 
 
 def plan_slot(

@@ -4,9 +4,10 @@ Forecasts come from the days that a home's devices have told, or else from those
 """
 
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from datetime import date, timedelta
-from typing import Final, NamedTuple
+from itertools import chain, islice
+from typing import Final, NamedTuple, TypeVar
 
 import numpy as np
 
@@ -25,15 +26,35 @@ from wattloom import DAY_S
 SHORT_GAP_S: Final = 3_600
 """A car is not driven far within so long, so an agent that restarts goes on from what it had taken."""
 
+CHUNK_HOMES: Final = 500
+"""The days of so many homes are in memory at once, however large the town is."""
+
+T = TypeVar("T")
+
 Days = dict[int, Reading]
 """One home's readings by the midnight with which each begins."""
+
+
+def in_chunks(homes: Sequence[T]) -> Iterator[Sequence[T]]:
+    """Yield `CHUNK_HOMES` at a time."""
+    return (homes[first : first + CHUNK_HOMES] for first in range(0, len(homes), CHUNK_HOMES))
 
 
 def recent_days(calendar: SlotCalendar, store: Store, homes: Sequence[Household], at_s: int) -> list[Days]:
     """Return what each home's devices have told on the day of a time, and on the day before."""
     midnight = calendar.place(at_s)[0]
-    known = store.readings(midnight - DAY_S - 3_600, midnight + 1, source=Source.LIVE, home=_alone(homes))
+    known = store.readings(midnight - DAY_S - 3_600, midnight + 1, source=Source.LIVE, homes=_names(homes))
     return [{day: told[each.home] for day, told in known.items() if each.home in told} for each in homes]
+
+
+def last_days(calendar: SlotCalendar, store: Store, homes: Sequence[Household], at_s: int) -> list[Days]:
+    """Return as `recent_days` does, but the day before only of homes whose own day has no slot before."""
+    midnight, place = calendar.place(at_s)
+    told = store.readings(midnight, midnight + 1, source=Source.LIVE, homes=_names(homes)).get(midnight, {})
+    days = {home: {midnight: each} for home, each in told.items() if place and each.stored_wh}
+    if others := [each for each in homes if each.home not in days]:
+        days |= zip(_names(others), recent_days(calendar, store, others, at_s), strict=True)
+    return [days[each.home] for each in homes]
 
 
 def state_before(
@@ -58,11 +79,13 @@ def state_before(
 
 def _own_sun_wh(days: Mapping[int, Reading], until_s: int, slot_s: int, battery: HomeBattery) -> int:
     """Return how much of the battery's energy its own panels gave; what is older than the days is bought."""
-    slots = (
-        slot
+    slots = chain.from_iterable(
+        islice(
+            zip(day.net_wh, day.load_wh, day.sun_wh, day.stored_wh, strict=False),
+            -((midnight - until_s) // slot_s),
+        )
         for midnight, day in sorted(days.items())
-        for place, slot in enumerate(zip(day.net_wh, day.load_wh, day.sun_wh, day.stored_wh, strict=False))
-        if midnight + place * slot_s < until_s
+        if midnight < until_s
     )
     return own_sun_wh(slots, efficiency=battery.efficiency)
 
@@ -106,14 +129,14 @@ class Expected(NamedTuple):
 def expected_of(calendar: SlotCalendar, store: Store, homes: Sequence[Household], day: date) -> Expected:
     """Return what the days before a day tell of homes, in their order."""
     first_s, week_s, end_s = (_midnight(calendar, day, ago) for ago in (HISTORY_DAYS, LOAD_DAYS, 0))
-    live = store.readings(week_s, end_s, source=Source.LIVE, home=_alone(homes))
+    live = store.readings(week_s, end_s, source=Source.LIVE, homes=_names(homes))
     heard_s = Counter[str]()
     for told in live.values():
         for home, reading in told.items():
             heard_s[home] += (len(reading.load_wh) - len(reading.missing)) * calendar.slot_s
     silent = [each for each in homes if heard_s[each.home] < DAY_S or not each.allows(Purpose.DEVICES)]
     if len(silent) < len(homes):
-        live |= store.readings(first_s, week_s, source=Source.LIVE, home=_alone(homes))
+        live |= store.readings(first_s, week_s, source=Source.LIVE, homes=_names(homes))
     names, days = frozenset(each.home for each in silent), counted_days(calendar, store, silent, day)
     for start_s, told in live.items():
         heard = {home: each for home, each in told.items() if home not in names}
@@ -138,7 +161,7 @@ def counted_days(
         return {}
     week = _midnight(calendar, day, LOAD_DAYS), _midnight(calendar, day, 0)
     drawn, fed_in = (
-        store.readings(*week, source=source, home=_alone(homes))
+        store.readings(*week, source=source, homes=_names(homes))
         for source in (Source.METER, Source.FEED_IN_METER)
     )
     found: dict[int, dict[str, Reading]] = {}
@@ -151,8 +174,8 @@ def counted_days(
     return found
 
 
-def _alone(homes: Sequence[Household]) -> str | None:
-    return homes[0].home if len(homes) == 1 else None
+def _names(homes: Sequence[Household]) -> list[str]:
+    return [each.home for each in homes]
 
 
 def _midnight(calendar: SlotCalendar, day: date, days_ago: int) -> int:

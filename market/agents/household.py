@@ -113,7 +113,10 @@ class Household(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
 
     def allows(self, purpose: Purpose) -> bool:
         """Tell whether it consents to a use of its data."""
-        return any(each.purpose == purpose and each.is_given for each in self.consents)
+        for each in self.consents:  # noqa: SIM110 - asked for each home in each tick, and `any` takes twice as long
+            if each.purpose == purpose and each.is_given:
+                return True
+        return False
 
     def takes_part(self, day: date) -> bool:
         """Tell whether it is planned for, traded for, read and billed on a day."""
@@ -143,7 +146,7 @@ class Household(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
     @property
     def is_flexible(self) -> bool:
         """Whether there is anything to plan."""
-        return any((self.battery, self.car, self.heat_pump))
+        return bool(self.battery or self.car or self.heat_pump)
 
 
 def home_over(

@@ -46,7 +46,7 @@ class Telemetry(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def load_w(self) -> float:
         """The use that no agent steers."""
-        steered_w = sum(each or 0.0 for each in (self.battery_w, self.car_w, self.heat_pump_w))
+        steered_w = (self.battery_w or 0.0) + (self.car_w or 0.0) + (self.heat_pump_w or 0.0)
         return max(self.grid_w + self.sun_w - steered_w, 0.0)
 
 

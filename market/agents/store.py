@@ -1,6 +1,6 @@
 """An agent's own store: its household, the readings of its days, and its last plan."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from enum import StrEnum
 from operator import sub
 from typing import Literal, Protocol
@@ -153,10 +153,20 @@ class Store(Protocol):
         """Return a home with its people's wishes; None if there is none of this name."""
         ...
 
+    def households_of(self, homes: Collection[str]) -> dict[str, Household]:
+        """Return the homes that have some names."""
+        ...
+
     def readings(
-        self, first_s: int, end_s: int, *, source: Source, home: str | None = None
+        self,
+        first_s: int,
+        end_s: int,
+        *,
+        source: Source,
+        home: str | None = None,
+        homes: Collection[str] | None = None,
     ) -> dict[int, dict[str, Reading]]:
-        """Return what homes, or one, have used on the days that begin within a time, by day and home."""
+        """Return the days that begin within a time, of all homes, one or some; by day and home."""
         ...
 
     def put_readings(self, day_start_s: int, found: Mapping[str, Reading], *, source: Source) -> None:
@@ -184,15 +194,27 @@ class MemoryStore:
         """Return a home; None if there is none of this name."""
         return self.households.get(home)
 
+    def households_of(self, homes: Collection[str]) -> dict[str, Household]:
+        """Return the homes that have some names."""
+        return {name: self.households[name] for name in homes if name in self.households}
+
     def readings(
-        self, first_s: int, end_s: int, *, source: Source, home: str | None = None
+        self,
+        first_s: int,
+        end_s: int,
+        *,
+        source: Source,
+        home: str | None = None,
+        homes: Collection[str] | None = None,
     ) -> dict[int, dict[str, Reading]]:
-        """Return what homes, or one, have used on the days that begin within a time, by day and home."""
-        return {
-            start_s: dict(told) if home is None else {home: told[home]}
+        """Return the days that begin within a time, of all homes, one or some; by day and home."""
+        names = homes if home is None else [home]
+        days = {
+            start_s: dict(told) if names is None else {name: told[name] for name in names if name in told}
             for start_s, told in self._days[source].items()
-            if first_s <= start_s < end_s and (home is None or home in told)
+            if first_s <= start_s < end_s
         }
+        return {start_s: told for start_s, told in days.items() if told}
 
     def put_readings(self, day_start_s: int, found: Mapping[str, Reading], *, source: Source) -> None:
         """Keep what homes have used on a day, in the place of what was known before."""

@@ -1,7 +1,7 @@
 """`home.db`: the agent's store at home, in one small SQLite file that any thread may use."""
 
 import sqlite3
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from contextlib import closing, contextmanager
 from datetime import date
 from pathlib import Path
@@ -57,16 +57,26 @@ class HomeStore:
         """Return the home with its wish; None for another name."""
         return replace(self.known, car_wish=self.note("wish", CarWish)) if home == self.known.home else None
 
+    def households_of(self, homes: Collection[str]) -> dict[str, Household]:
+        """Return the home with its wish, if it is among some names."""
+        return {name: found for name in homes if (found := self.household(name))}
+
     def change_household(self, home: str, *, car_wish: CarWish | None) -> Household:  # noqa: ARG002 - as `Records`
         """Keep a wish, or with None cancel it."""
         self.put_note("wish", car_wish)
         return replace(self.known, car_wish=car_wish)
 
     def readings(
-        self, first_s: int, end_s: int, *, source: Source, home: str | None = None
+        self,
+        first_s: int,
+        end_s: int,
+        *,
+        source: Source,
+        home: str | None = None,
+        homes: Collection[str] | None = None,
     ) -> dict[int, dict[str, Reading]]:
         """Return the days that begin within a time."""
-        if home not in {None, self.known.home}:
+        if home not in {None, self.known.home} or (homes is not None and self.known.home not in homes):
             return {}
         asked = "SELECT day_start_s, reading FROM readings WHERE source = ? AND day_start_s BETWEEN ? AND ?"
         with self._open() as db:

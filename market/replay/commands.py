@@ -17,6 +17,9 @@ if TYPE_CHECKING:
     from market.agents.household import Household
     from market.replay.result import TownResult
 
+NAMED_HOMES = 20
+"""Of so many homes of a meter file the command tells the new name."""
+
 WAYS = {
     "inverter": "alone, by the inverter's rule",
     "alone": "alone, each with its agent",
@@ -38,7 +41,7 @@ def replay(
     to: Annotated[
         Path, typer.Option(help="Folder of the simulated market. A replay that was stopped resumes there.")
     ] = Path("replay"),
-    homes: Annotated[int, typer.Option(min=2, max=1_000, help="Maximum number of homes.")] = 10,
+    homes: Annotated[int, typer.Option(min=2, max=10_000, help="Maximum number of homes.")] = 10,
     tariff: Annotated[
         str | None,
         typer.Option(
@@ -150,9 +153,10 @@ def _changes(homes: "Sequence[Household]") -> str:
     names = ", ".join(
         f"{each.meter} is {each.home}"
         + (f" (with a simulated battery of {each.battery.capacity_kwh:g} kWh)" if each.battery else "")
-        for each in homes
+        for each in homes[:NAMED_HOMES]
     )
-    return f"homes are renamed, and those with solar panels get a battery: {names}"
+    more = f", and {len(homes) - NAMED_HOMES} more in the file's order" if len(homes) > NAMED_HOMES else ""
+    return f"homes are renamed, and those with solar panels get a battery: {names}{more}"
 
 
 def _show(found: "TownResult", days: str, *, as_json: bool) -> None:

@@ -53,6 +53,12 @@ class MeasuredHouses:
         )
         return load, sun
 
+    def measured_in(self, home: Household, slots: range) -> tuple[Ints, Ints]:
+        """Return what a home used and could generate in some slots, (T,) Wh each."""
+        first = self._starts.index(slots.start)
+        places = slice(first, first + len(slots))
+        return self._load[home.meter][places], self._sun[home.meter][places]
+
     def outdoor_c(self, starts_s: Ints) -> FloatArray | None:
         """Return how warm it was outside in slots, (T,); None without weather, and after the last day."""
         places = (starts_s - self._starts.start) // self._starts.step

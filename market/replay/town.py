@@ -3,9 +3,10 @@
 import math
 import time
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass
 from datetime import date, datetime, timedelta, tzinfo
+from itertools import product
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Final
@@ -15,13 +16,14 @@ from msgspec.structs import replace
 
 from market.agents.consent import WITH_BALANCE
 from market.agents.forecasts import LOAD_DAYS
+from market.agents.history import in_chunks
 from market.agents.household import HomeBattery, Household
 from market.agents.store import Reading, Source
 from market.data.measurements import MeasuredDays, MeasuredHome, read_homes, read_weather
 from market.data.plausibility import HOUSE_KW, LARGEST_CONNECTION_KW
 from market.data.table import DataError, NotMeasured
 from market.homes.checks import FloatArray
-from market.local_time import day_start_s
+from market.local_time import Ints, day_start_s
 from market.replay.houses import MeasuredHouses
 from market.replay.network import fitting_speed, make_network, network_of
 from market.service.agenda import Duty, events_of
@@ -119,7 +121,11 @@ def open_town(
     place = None
     if network_speed is not None:
         place = _join_network(path, whole, first, network_speed or fitting_speed(whole.slot_s, len(homes)))
-    households = [_household(number, home, whole.slot_s) for number, home in enumerate(homes, start=1)]
+    digits = max(4, len(str(len(homes))))  # so that names sort as their numbers do
+    households = [
+        _household(f"home{number:0{digits}d}", home, whole.slot_s)
+        for number, home in enumerate(homes, start=1)
+    ]
     if live_balance:
         households = [replace(each, consents=WITH_BALANCE) for each in households]
     with whole_folder(path) as folder:
@@ -145,11 +151,9 @@ def _require_spot_prices(tariff: Tariff, folder: Path, days: Sequence[date], zon
         ) from error
 
 
-def _household(number: int, home: MeasuredHome, slot_s: int) -> Household:
+def _household(name: str, home: MeasuredHome, slot_s: int) -> Household:
     """Return a measured home as a member; one larger than a house gets the connection that it needs."""
-    found = Household(
-        home=_pseudonym(number), meter=home.home_id, battery=BATTERY if home.pv_kwh.any() else None
-    )
+    found = Household(home=name, meter=home.home_id, battery=BATTERY if home.pv_kwh.any() else None)
     peak_kw = max(home.load_kwh.max(), home.pv_kwh.max()) * 3600 / slot_s
     if peak_kw <= HOUSE_KW:
         return found
@@ -233,29 +237,20 @@ def assume_tariff(name: str, to: Path, first: date, time_zone: str) -> None:
     to.write_text(yaml.safe_dump(lines, sort_keys=False, allow_unicode=True), encoding="utf-8")
 
 
-def _pseudonym(number: int) -> str:
-    return f"home{number:04d}"
-
-
 def _remember(made: Replayed, households: list[Household]) -> None:
     """Write down what homes did on the days before, from which their agents make forecasts."""
-    records, slot_s = made.town.records(), made.measured.slot_s
-    for number in range(LOAD_DAYS):
-        midnight, tomorrow = (
-            day_start_s(made.measured.day + timedelta(days=day), made.measured.zone)
-            for day in (number, number + 1)
-        )
-        told = (made.houses.measured(households, at_s) for at_s in range(midnight, tomorrow, slot_s))
-        slots = (zip(*(each.tolist() for each in slot), strict=True) for slot in told if slot is not None)
-        columns = zip(*slots, strict=True)
-        found = {
-            home.home: Reading(
-                net_wh=[load - sun for load, sun in column],
-                load_wh=[load for load, _ in column],
-                sun_wh=[sun for _, sun in column],
-                stored_wh=[0] * len(column),
-            )
-            for home, column in zip(households, columns, strict=True)
-        }
-        records.put_readings(midnight, found, source=Source.LIVE)
-    records.close()
+    calendar = made.town.settings.calendar
+    with closing(made.town.records()) as records:
+        for number, homes in product(range(LOAD_DAYS), in_chunks(households)):
+            slots = calendar.slots_of(made.measured.day + timedelta(days=number))
+            found = {each.home: _reading(*made.houses.measured_in(each, slots)) for each in homes}
+            records.put_readings(slots.start, found, source=Source.LIVE)
+
+
+def _reading(load_wh: Ints, sun_wh: Ints) -> Reading:
+    return Reading(
+        net_wh=(load_wh - sun_wh).tolist(),
+        load_wh=load_wh.tolist(),
+        sun_wh=sun_wh.tolist(),
+        stored_wh=[0] * len(load_wh),
+    )

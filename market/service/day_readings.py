@@ -2,8 +2,7 @@
 
 from collections.abc import Sequence
 from datetime import date
-from itertools import product
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
 from market.agents.household import Household
 from market.agents.store import Reading, Source, metered, whole_day
@@ -11,9 +10,6 @@ from market.data.quality import Quality
 from market.service.periods import METERS
 from market.service.records import Records
 from market.service.town import Town
-
-FEW: Final = 10
-"""Readings of so many homes are asked for one by one."""
 
 
 class DayReadings(NamedTuple):
@@ -34,11 +30,14 @@ def readings_of(
 ) -> DayReadings:
     """Return what is known of a day's homes, or some: by their meters, else their devices, else estimates."""
     slots = town.settings.slots_of(day)
-    names: list[str | None] = [None] if homes is None or len(homes) > FEW else [each.home for each in homes]
-    told: dict[Source, dict[str, Reading]] = {source: {} for source in Source if source is not Source.ALONE}
-    for source, name in product(told, names):
-        stored = records.readings(slots.start, slots.start + 1, source=source, home=name)
-        told[source] |= stored.get(slots.start, {})
+    names = None if homes is None else [each.home for each in homes]
+    told = {
+        source: records.readings(slots.start, slots.start + 1, source=source, homes=names).get(
+            slots.start, {}
+        )
+        for source in Source
+        if source is not Source.ALONE
+    }
     found = DayReadings({}, [])
     for household in records.households() if homes is None else homes:
         if household.takes_part(day):

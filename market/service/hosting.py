@@ -8,20 +8,19 @@ from market.agents import batch
 from market.agents.agent import Agent
 from market.agents.consent import Purpose
 from market.agents.devices import DeviceState
-from market.agents.history import recent_days, state_before
+from market.agents.history import in_chunks, recent_days, state_before
 from market.agents.household import Household
 from market.agents.ledger import Ledger
 from market.agents.ports import DeviceError, Devices
 from market.agents.store import Reading, Source
+from market.agents.tally import with_value
 from market.data.quality import Quality
 from market.service.clock import Clock
 from market.service.live_balance import LiveBalance
+from market.service.pace import TICK_S, TICKS_JUDGED, Stopwatch, judge_ticks
 from market.service.records import Records
 from wattloom.health import Part
 from wattloom.supervision import Supervisor, Task
-
-TICK_S: Final = 15
-"""So often hosted agents read and steer real devices."""
 
 TICKING: Final = Task(
     Part.MARKET,
@@ -74,6 +73,7 @@ class Hosting:
         self._agents: dict[str, Agent] = {}
         self._linked_as: dict[str, Household] = {}
         self._busy = asyncio.Lock()
+        self._ticks = Stopwatch(self._tasks, judge_ticks, rounds=TICKS_JUDGED)
 
     def agents_of(self, homes: Sequence[Household]) -> list[Agent]:
         """Return the agents of homes, in their order."""
@@ -126,7 +126,8 @@ class Hosting:
         if changed := [each for each in agents if self._has_changed(each)]:
             await asyncio.to_thread(self._link, changed, now_s)
         if linked := [each for each in agents if each.devices is not None]:
-            await batch.step(linked, now_s, signal_of=self.balance.signal)
+            with self._ticks.timing():
+                await batch.step(linked, now_s, signal_of=self.balance.signal)
         else:  # agents at home still need it
             await asyncio.to_thread(self.balance.signal, [], now_s)
 
@@ -152,16 +153,17 @@ class Hosting:
     def _keep_counted(self, counted_wh: Mapping[str, int], start_s: int) -> None:
         """Add a slot to the day of each simulated meter; earlier slots that it did not count are missing."""
         midnight, place = self._ledger.calendar.place(start_s)
-        known = self._store.readings(midnight, midnight + 1, source=Source.METER).get(midnight, {})
-        days = {}
-        for home, net_wh in counted_wh.items():
-            day = known.get(home, Reading(net_wh=[]))
-            gap = place - len(day.net_wh)
-            days[home] = Reading(
-                net_wh=[*day.net_wh[:place], *[0] * gap, net_wh],
-                quality=[*day.quality[:place], *[Quality.MISSING] * gap, Quality.MEASURED],
-            )
-        self._store.put_readings(midnight, days, source=Source.METER)
+        measured, missing = int(Quality.MEASURED), int(Quality.MISSING)
+        for some in in_chunks(list(counted_wh)):
+            found = self._store.readings(midnight, midnight + 1, source=Source.METER, homes=some)
+            known, days = found.get(midnight, {}), {}
+            for home in some:
+                day = known.get(home) or Reading(net_wh=[])
+                days[home] = Reading(
+                    net_wh=with_value(day.net_wh, place, counted_wh[home], 0),
+                    quality=with_value(day.quality, place, measured, missing),
+                )
+            self._store.put_readings(midnight, days, source=Source.METER)
 
     def _has_changed(self, agent: Agent) -> bool:
         return self._linked_as.get(agent.household.home) != agent.household
@@ -171,7 +173,7 @@ class Hosting:
         for agent in agents:
             agent.stop()
             self._linked_as[agent.household.home] = agent.household
-        if asked := [each for each in agents if each.household.allows(Purpose.DEVICES)]:
+        for asked in in_chunks([each for each in agents if each.household.allows(Purpose.DEVICES)]):
             calendar = self._ledger.calendar
             known = recent_days(calendar, self._store, [each.household for each in asked], at_s)
             for agent, days in zip(asked, known, strict=True):

@@ -1,16 +1,20 @@
 """What all duties share: the town, its ledger through one connection, its homes, and the time."""
 
-from collections.abc import Awaitable, Callable, Sequence
+import asyncio
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from datetime import date
-from typing import Final
+from functools import partial
+from itertools import islice
+from typing import Final, TypeVar
 
 import numpy as np
 
 from chaincode.api import Record
-from chaincode.metering.records import HomeTrades, PageOfPeriod, Period, PeriodRef
+from chaincode.metering.records import Period, PeriodRef
 from market.agents.envelopes import Envelopes, KnownLimits, envelopes_of
 from market.agents.household import Household
 from market.agents.ledger import shared_prices_of, tariffs_of
+from market.billing.billed import read_traded
 from market.endpoint import Endpoint
 from market.homes.checks import FloatArray
 from market.homes.home import SlotTariff
@@ -18,15 +22,18 @@ from market.local_time import Ints, local_time
 from market.service.clock import Clock
 from market.service.hosted_services import HostedServices
 from market.service.hosting import Hosting, Houses, SilentHouses
+from market.service.pace import SLOTS_JUDGED, Stopwatch, judge_slots
 from market.service.records import Records
 from market.service.town import Town
-from network.client import AsyncClient, Refused, list_all_async
+from network.client import AsyncClient, Refused
 from wattloom.supervision import Supervisor
 
-__all__ = ["Market", "SilentHouses", "submit_once"]
+__all__ = ["Market", "SilentHouses", "in_turns", "submit_once"]
 
-PAGE = 250
-"""Homes in a page of trades: in quarter hours, about half of what a result may hold."""
+T = TypeVar("T")
+
+AT_ONCE: Final = 500
+"""Homes whose transactions are under way together: half of what a gateway takes of one member."""
 
 
 class Market:
@@ -37,6 +44,7 @@ class Market:
     homes : those that take part on the day that is worked on, in the order of all arrays
     hosting : the agents of those that have none of their own
     tasks : supervises the service's background tasks; their checks stand in the town's list
+    slot_work : times the duty of each slot
     on_ledger : names of the homes that the ledger knows
     connections_kw : the connection of each of them, as the ledger was last told
     before_planning : awaited with the time at the end of each slot; a replay's grid operator acts then
@@ -59,6 +67,9 @@ class Market:
         self.clock: Final = clock
         self.tasks: Final = tasks or Supervisor()
         self.hosting: Final = Hosting(HostedLedger(self), records, houses, clock, self.tasks)
+        self.slot_work: Final = Stopwatch(
+            self.tasks, partial(judge_slots, slot_s=town.settings.slot_s), rounds=SLOTS_JUDGED
+        )
         self.homes: Sequence[Household] = records.households()
         self.on_ledger: set[str] = set()
         self.connections_kw: dict[str, float] = {}
@@ -67,6 +78,7 @@ class Market:
         self.spot_asked = 0.0, ""
         self.tariff = town.tariff()
         self.utility: Final = endpoint.client(town.member("utility"))
+        self._plans: dict[tuple[date, int], dict[str, Ints]] = {}
         self._members: dict[str, AsyncClient] = {}
 
     async def close(self) -> None:
@@ -107,15 +119,16 @@ class Market:
         """Return each home's firm trades in the slots of a day, (N, T) Wh; zero where no period is open."""
         slots, homes = self.slots_of(day), self.homes if homes is None else homes
         found = np.zeros((len(homes), len(slots)), dtype=np.int64)
-        rows = {self.town.party(each.home): row for row, each in enumerate(homes)}
-        asked = PageOfPeriod(organisation=self.settings.organisation, slot_start_s=slots.start, limit=PAGE)
+        ref = PeriodRef(organisation=self.settings.organisation, slot_start_s=slots.start)
         try:
-            async for each in list_all_async(self.utility, "metering:list_trades", asked, HomeTrades):
-                if each.party_id in rows:
-                    found[rows[each.party_id]] = each.trades.energy_wh.values
+            traded = await read_traded(self.utility, ref, len(slots))
         except Refused as refusal:
             if refusal.code != "NOT_FOUND":
                 raise
+            return found
+        for row, each in enumerate(homes if traded else ()):
+            if (own := traded.get(self.town.party(each.home))) is not None:
+                found[row] = own.energy_wh.values
         return found
 
     async def plans(self, day: date, homes: Sequence[Household] | None = None) -> Ints:
@@ -124,9 +137,12 @@ class Market:
         A plan comes from the day's masked session, and binds nobody. Without one, or for a home with its own
         agent, it is zero.
         """
-        slots = self.slots_of(day)
-        plans = self.records.day_plans(slots.start)
-        rows = [plans.get(each.home, [0] * len(slots)) for each in (self.homes if homes is None else homes)]
+        slots, key = self.slots_of(day), (day, self.records.sessions_kept)
+        if key not in self._plans:  # each slot asks for today and tomorrow
+            kept = {home: np.array(wh) for home, wh in self.records.day_plans(slots.start).items()}
+            self._plans = dict([*self._plans.items(), (key, kept)][-2:])
+        plans, nothing = self._plans[key], np.zeros(len(slots), dtype=np.int64)
+        rows = [plans.get(each.home, nothing) for each in (self.homes if homes is None else homes)]
         return np.array(rows, dtype=np.int64).reshape(len(rows), len(slots))
 
     async def period(self, day: date) -> Period | None:
@@ -184,6 +200,18 @@ class HostedLedger:
         planned = market.records.day_flows(slots.start) if limits.groups else {}
         flows_wh = {market.town.party(home): each for home, each in planned.items()}
         return envelopes_of(limits, [market.town.party(each.home) for each in homes], flows_wh, len(slots))
+
+
+async def in_turns(calls: Iterable[Awaitable[T]]) -> list[T]:
+    """Await `AT_ONCE` calls at a time, which fills blocks and passes no limit of the gateway.
+
+    Give it a generator: after a failure, no further call is begun.
+    """
+    results: list[T] = []
+    waiting = iter(calls)
+    while some := list(islice(waiting, AT_ONCE)):
+        results += await asyncio.gather(*some)
+    return results
 
 
 async def submit_once(client: AsyncClient, function: str, argument: Record) -> bool:

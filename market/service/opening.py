@@ -1,7 +1,6 @@
 """What a day needs before it begins: homes on the ledger, prices, the sharing key, and a book for orders."""
 
-import asyncio
-from collections.abc import Awaitable, Sequence
+from collections.abc import Awaitable, Iterator, Sequence
 from datetime import date, timedelta
 from typing import Final
 
@@ -19,7 +18,7 @@ from chaincode.registry.errors import PartyBound
 from chaincode.registry.records import AgentKey, FormerHome, Home, HomeId, PageOfHomes
 from market.agents.household import Household
 from market.billing.key import BillingError, make_period
-from market.service.market import Market, submit_once
+from market.service.market import Market, in_turns, submit_once
 from market.service.proofs import read_lineage, sealed_tariff
 from market.service.settlement_mode import change_over, with_community_price
 from market.service.town import KEY_DAYS
@@ -40,14 +39,12 @@ SPOT_NANO_PER_WH: Final = 500_000
 """50 cents per kWh: ten times this is about the most that European day-ahead markets allow."""
 
 HOMES_OWED: Final = 1_000
-"""A utility's own credit covers so many homes'."""
+"""A utility's own credit covers that of all its homes, and at least of so many."""
 
 
 async def prepare(market: Market) -> None:
     """Bring new homes to the ledger, and open the days to come; all of it may have been done before."""
-    credit_nano = market.settings.credit * NANO
     await submit_once(market.utility, "accounts:open", Party(party_id=market.town.party("utility")))
-    await _allow_credit(market, "utility", HOMES_OWED * credit_nano)
     await _match_homes(market)
     if market.settings.market_id == market.settings.organisation:
         await submit_once(market.utility, "auction:open_market", _book(market))
@@ -203,23 +200,25 @@ async def _match_homes(market: Market) -> None:
     known = {each.party_id: each.limit_wh async for each in listed}
     households = market.records.households()
     present = _present(market, households)
-    changes: list[Awaitable[object]] = []
     shut_out: set[str] = set()
 
     async def add(household: Household) -> None:
         if not await _add_home(market, household):
             shut_out.add(household.home)
 
-    for household in households:
-        party_id = market.town.party(household.home)
-        if household.home in present and party_id not in known:
-            changes.append(add(household))
-        elif household.home not in present and party_id in known:
-            changes.append(registrar.submit("registry:move_out", HomeId(party_id=party_id)))
-        elif party_id in known and known[party_id] != _limit_wh(household):
-            changed = Home(party_id=party_id, limit_wh=_limit_wh(household))
-            changes.append(registrar.submit("registry:change_home", changed))
-    await asyncio.gather(*changes)  # a network makes few blocks in a second, with many homes in each
+    def changes() -> Iterator[Awaitable[object]]:
+        for household in households:
+            party_id = market.town.party(household.home)
+            if household.home in present and party_id not in known:
+                yield add(household)
+            elif household.home not in present and party_id in known:
+                yield registrar.submit("registry:move_out", HomeId(party_id=party_id))
+            elif party_id in known and known[party_id] != _limit_wh(household):
+                changed = Home(party_id=party_id, limit_wh=_limit_wh(household))
+                yield registrar.submit("registry:change_home", changed)
+
+    await in_turns(changes())
+    await _allow_credit(market, "utility", max(HOMES_OWED, len(present)) * market.settings.credit * NANO)
     market.on_ledger, market.connections_kw = present.keys() - shut_out, present
 
 

@@ -1,33 +1,17 @@
 """The utility's own records: households, customers, readings, plans, and the journal of what was done.
 
-They exist nowhere else: back them up. Changes of tables need a migration in `migrations/versions`.
+They exist nowhere else: back them up.
 """
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from itertools import islice
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 import msgspec
 from msgspec.structs import replace
-from sqlalchemy import (
-    BigInteger,
-    Column,
-    ColumnElement,
-    Connection,
-    Index,
-    Integer,
-    LargeBinary,
-    MetaData,
-    String,
-    Table,
-    Text,
-    bindparam,
-    delete,
-    func,
-    insert,
-    select,
-)
+from sqlalchemy import Column, ColumnElement, Executable, Row, Table, bindparam, delete, insert, select
 
 from chaincode.api.records import decode, encode
 from market.agents.balance import Report, Signal
@@ -37,108 +21,53 @@ from market.billing.customers import Customer
 from market.billing.statement import Statement
 from market.grid.baselines import Baseline
 from market.service.agenda import Duty, Event
+from market.service.record_changes import (
+    FEW_HOMES,
+    DayRows,
+    Owner,
+    Transaction,
+    count_change,
+    put_homes,
+    read_households,
+)
+from market.service.record_tables import (
+    baselines,
+    customers,
+    day_plans,
+    due_days,
+    households,
+    journal,
+    live_reports,
+    live_signal,
+    metadata,
+    plans,
+    put_rows,
+    readings,
+    session_memory,
+    set_aside,
+    statements,
+)
 from wattloom import databases
+
+__all__ = [
+    "DAY_PLANS_KEPT_S",
+    "FEW_HOMES",
+    "MIGRATIONS",
+    "DayRows",
+    "Entry",
+    "Owner",
+    "Records",
+    "Transaction",
+    "metadata",
+]
 
 MIGRATIONS: Final = Path(__file__).parent / "migrations"
 
 DAY_PLANS_KEPT_S: Final = 4 * 86_400
 """Slots are made up for within a day, so nothing asks for an older plan."""
 
-metadata = MetaData(naming_convention=databases.NAMING)
-
-households = Table(
-    "households",
-    metadata,
-    Column("home", String(64), primary_key=True),
-    Column("household", LargeBinary, nullable=False),
-)
-customers = Table(
-    "customers",
-    metadata,
-    Column("home", String(64), primary_key=True),
-    Column("customer", LargeBinary, nullable=False),
-)
-readings = Table(
-    "readings",
-    metadata,
-    Column("home", String(64), primary_key=True),
-    Column("day_start_s", BigInteger, primary_key=True, autoincrement=False),
-    Column("source", String(16), primary_key=True),
-    Column("reading", LargeBinary, nullable=False),
-    Index(None, "day_start_s"),
-)
-set_aside = Table(
-    "set_aside",
-    metadata,
-    Column("day_start_s", BigInteger, primary_key=True, autoincrement=False),
-    Column("source", String(16), primary_key=True),
-    Column("home", String(64), primary_key=True),
-    Column("meter", Text, primary_key=True),
-    Column("reading", LargeBinary, nullable=False),
-)
-due_days = Table(
-    "due_days",
-    metadata,
-    Column("day_start_s", BigInteger, primary_key=True, autoincrement=False),
-    Column("changes", BigInteger, nullable=False),
-)
-statements = Table(
-    "statements",
-    metadata,
-    Column("home", String(64), primary_key=True),
-    Column("slot_start_s", BigInteger, primary_key=True, autoincrement=False),
-    Column("statement", LargeBinary, nullable=False),
-    Index(None, "slot_start_s"),
-)
-plans = Table(
-    "plans",
-    metadata,
-    Column("home", String(64), primary_key=True),
-    Column("plan", LargeBinary, nullable=False),
-)
-day_plans = Table(
-    "day_plans",
-    metadata,
-    Column("home", String(64), primary_key=True),
-    Column("day_start_s", BigInteger, primary_key=True, autoincrement=False),
-    Column("plan", LargeBinary, nullable=False),
-)
-session_memory = Table(
-    "session_memory",
-    metadata,
-    Column("number", Integer, primary_key=True, autoincrement=False),
-    Column("state", LargeBinary, nullable=False),
-)
-live_reports = Table(
-    "live_reports",
-    metadata,
-    Column("home", String(64), primary_key=True),
-    Column("at_s", BigInteger, nullable=False),
-    Column("report", LargeBinary, nullable=False),
-)
-live_signal = Table(
-    "live_signal",
-    metadata,
-    Column("number", Integer, primary_key=True, autoincrement=False),
-    Column("signal", LargeBinary, nullable=False),
-)
-baselines = Table(
-    "baselines",
-    metadata,
-    Column("digest", String(64), primary_key=True),
-    Column("home", String(64), primary_key=True),
-    Column("made_s", BigInteger, nullable=False),
-    Column("baseline", LargeBinary, nullable=False),
-)
-journal = Table(
-    "journal",
-    metadata,
-    Column("at_s", BigInteger, primary_key=True, autoincrement=False),
-    Column("duty", Integer, primary_key=True, autoincrement=False),
-    Column("subject_s", BigInteger, nullable=False),
-    Column("outcome", String(16), nullable=False),
-    Column("note", String(1000), nullable=False),
-)
+NAMES_AT_ONCE: Final = 500
+"""Homes that one statement names; databases limit the number of parameters."""
 
 
 class _DayPlan(msgspec.Struct, frozen=True):
@@ -158,21 +87,8 @@ class Entry(NamedTuple):
     note: str
 
 
-class Owner(NamedTuple):
-    """Whose reading it is: a home's; or, if it is set aside, a meter's or that of a home's devices."""
-
-    source: Source
-    home: str = ""
-    meter: str = ""
-    is_aside: bool = False
-
-
-DayRows = dict[Owner, Reading]
-
-FEW_HOMES: Final = 100
-"""Rows of so many homes are asked for by name; for more it is as fast to read the whole day."""
-
 _encode = msgspec.json.encode
+_READING: Final = msgspec.json.Decoder(Reading)
 _DAY_PLAN: Final = msgspec.json.Decoder(list[int] | _DayPlan)
 
 
@@ -182,10 +98,12 @@ def _within(start: Column[int]) -> ColumnElement[bool]:
 
 _HOUSEHOLD: Final = select(households.c.household).where(households.c.home == bindparam("home"))
 _CUSTOMER: Final = select(customers).where(customers.c.home == bindparam("home"))
-_READINGS: Final = select(readings).where(
+_HOUSEHOLDS: Final = select(households).where(households.c.home.in_(bindparam("homes", expanding=True)))
+_READINGS: Final = select(readings.c.day_start_s, readings.c.home, readings.c.reading).where(
     _within(readings.c.day_start_s), readings.c.source == bindparam("source")
 )
 _HOME_READINGS: Final = _READINGS.where(readings.c.home == bindparam("home"))
+_SOME_READINGS: Final = _READINGS.where(readings.c.home.in_(bindparam("homes", expanding=True)))
 _LAST_READ: Final = select(  # one look into the index for each home; `max` by group would read all of it
     households.c.home,
     select(readings.c.day_start_s)
@@ -204,73 +122,18 @@ _DAY_PLANS: Final = select(day_plans).where(day_plans.c.day_start_s == bindparam
 _LAST_ENTRY: Final = select(journal).order_by(journal.c.at_s.desc(), journal.c.duty.desc()).limit(1)
 
 
-class Transaction:
-    """Homes and their readings, changed together while no other process writes."""
-
-    def __init__(self, connection: Connection) -> None:
-        self._connection = connection
-        self.changed_days: set[int] = set()
-
-    def households(self) -> dict[str, Household]:
-        """Return all homes, by name."""
-        return {each.home: each for each in _households(self._connection)}
-
-    def put_households(
-        self, homes: Iterable[Household], people: Mapping[str, Customer] | None = None
-    ) -> None:
-        """Add homes and customers, or change them."""
-        _put_homes(self._connection, homes, people or {})
-
-    def is_billed(self, day_start_s: int) -> bool:
-        """Tell whether a day has any statement."""
-        asked = select(statements.c.home).where(statements.c.slot_start_s == day_start_s).limit(1)
-        return self._connection.execute(asked).first() is not None
-
-    def make_due(self, day_start_s: int) -> None:
-        """Let a day be billed again."""
-        _make_due(self._connection, day_start_s)
-
-    @contextmanager
-    def day(self, day_start_s: int, homes: Sequence[str], sources: Sequence[Source]) -> Iterator[DayRows]:
-        """Give a day's readings of some homes, and all that are set aside, and keep what is changed in them.
-
-        The day is due to be billed if a home's readings change; `changed_days` then has it.
-        """
-        own = readings.c.day_start_s == day_start_s, readings.c.source.in_([each.value for each in sources])
-        named = (readings.c.home.in_(homes),) if len(homes) <= FEW_HOMES else ()
-        kept = self._connection.execute(select(readings).where(*own, *named)).all()
-        aside = self._connection.execute(select(set_aside).where(set_aside.c.day_start_s == day_start_s))
-        stored = {Owner(Source(row.source), row.home): row.reading for row in kept}
-        stored |= {Owner(Source(row.source), row.home, row.meter, True): row.reading for row in aside}
-        before = {owner: msgspec.json.decode(row, type=Reading) for owner, row in stored.items()}
-        after = dict(before)
-        yield after
-        changed = [owner for owner in before | after if before.get(owner) != after.get(owner)]
-        self._write(set_aside, day_start_s, [each for each in changed if each.is_aside], after)
-        if owners := [each for each in changed if not each.is_aside]:
-            self._write(readings, day_start_s, owners, after)
-            self.make_due(day_start_s)
-            self.changed_days.add(day_start_s)
-
-    def _write(self, table: Table, day_start_s: int, owners: Sequence[Owner], after: DayRows) -> None:
-        key = [column.name for column in table.primary_key]
-        values = {
-            each: each._asdict() | {"day_start_s": day_start_s, "source": each.source.value}
-            for each in owners
-        }
-        rows = {each: {name: row[name] for name in key} for each, row in values.items()}
-        if rows:
-            _remove(self._connection, table, list(rows.values()), *key)
-        if new := [row | {"reading": _encode(after[each])} for each, row in rows.items() if each in after]:
-            self._connection.execute(insert(table), new)
-
-
 class Records:
-    """The database; `url` is as in `wattloom.databases`."""
+    """The database; `url` is as in `wattloom.databases`.
+
+    Attributes
+    ----------
+    sessions_kept : how often this object has kept day plans; only the service does, so it may remember them
+    """
 
     def __init__(self, url: str) -> None:
         self._database = databases.Database(url, migrations=MIGRATIONS)
         self._database.migrate()
+        self.sessions_kept = 0
 
     def close(self) -> None:
         """Let the database go."""
@@ -279,7 +142,7 @@ class Records:
     def households(self) -> list[Household]:
         """Return all homes, by name."""
         with self._database.reading() as connection:
-            return _households(connection)
+            return read_households(connection)
 
     @contextmanager
     def transaction(self) -> Iterator[Transaction]:
@@ -292,12 +155,17 @@ class Records:
         rows = self._database.rows(_HOUSEHOLD, home=home)
         return msgspec.json.decode(rows[0].household, type=Household) if rows else None
 
+    def households_of(self, homes: Collection[str]) -> dict[str, Household]:
+        """Return the homes that have some names."""
+        rows = self._rows_of(homes, _HOUSEHOLDS, {})
+        return {home: msgspec.json.decode(household, type=Household) for home, household in rows}
+
     def put_households(
         self, homes: Iterable[Household], *, customers: Mapping[str, Customer] | None = None
     ) -> None:
         """Add homes, or change them; and customers in the same transaction."""
         with self._database.writing() as connection:
-            _put_homes(connection, homes, customers or {})
+            put_homes(connection, homes, customers or {})
 
     def customers(self, home: str | None = None) -> dict[str, Customer]:
         """Return the customers that were imported or edited, or that of one home; see `office.customers`."""
@@ -309,7 +177,7 @@ class Records:
         with self._database.writing() as connection:
             known = connection.execute(select(households.c.household).where(households.c.home == home))
             changed = replace(msgspec.json.decode(known.scalar_one(), type=Household), **fields)
-            _replace(connection, households, [{"home": home, "household": _encode(changed)}], "home")
+            put_rows(connection, households, [{"home": home, "household": _encode(changed)}])
         return changed
 
     def erase(self, home: str) -> None:
@@ -320,13 +188,23 @@ class Records:
                     connection.execute(delete(table).where(table.c.home == home))
 
     def readings(
-        self, first_s: int, end_s: int, *, source: Source, home: str | None = None
+        self,
+        first_s: int,
+        end_s: int,
+        *,
+        source: Source,
+        home: str | None = None,
+        homes: Collection[str] | None = None,
     ) -> dict[int, dict[str, Reading]]:
-        """Return what homes, or one, have used on the days that begin within a time, by day and home."""
+        """Return the days that begin within a time, of all homes, one or some; by day and home."""
         found: dict[int, dict[str, Reading]] = {}
-        asked = _READINGS if home is None else _HOME_READINGS
-        for row in self._database.rows(asked, first_s=first_s, end_s=end_s, source=source.value, home=home):
-            found.setdefault(row.day_start_s, {})[row.home] = msgspec.json.decode(row.reading, type=Reading)
+        span = {"first_s": first_s, "end_s": end_s, "source": source.value}
+        if home is None and homes is not None:
+            rows = self._rows_of(homes, _SOME_READINGS, span)
+        else:
+            rows = self._database.rows(_READINGS if home is None else _HOME_READINGS, home=home, **span)
+        for day_start_s, name, reading in rows:
+            found.setdefault(day_start_s, {})[name] = _READING.decode(reading)
         return found
 
     def last_read_days(self) -> dict[str, int]:
@@ -336,7 +214,8 @@ class Records:
 
     def put_readings(self, day_start_s: int, found: Mapping[str, Reading], *, source: Source) -> None:
         """Keep what homes have used on a day, in the place of what was known before."""
-        self._put(readings, _rows_of(day_start_s, found, source), "home", "day_start_s", "source")
+        day = {"day_start_s": day_start_s, "source": source.value}
+        self._put(readings, [{"home": home, "reading": _encode(each), **day} for home, each in found.items()])
 
     def forget_set_aside(self, *, before_s: int) -> None:
         """Delete the readings that count for no home, of days that begin before a time."""
@@ -351,7 +230,7 @@ class Records:
     def make_due(self, day_start_s: int) -> None:
         """Let a day be billed again."""
         with self._database.writing() as connection:
-            _make_due(connection, day_start_s)
+            count_change(connection, day_start_s)
 
     def settle_day(self, day_start_s: int, changes: int) -> None:
         """Strike a day off those that are due, unless its readings have changed since."""
@@ -375,7 +254,7 @@ class Records:
         rows: list[dict[str, object]] = [
             {"home": each.home, "slot_start_s": each.slot_start_s, "statement": encode(each)} for each in told
         ]
-        self._put(statements, rows, "home", "slot_start_s")
+        self._put(statements, rows)
 
     def plans(self, home: str | None = None) -> dict[str, Plan]:
         """Return the last plan of each home, or of one."""
@@ -384,7 +263,7 @@ class Records:
 
     def put_plans(self, made: Mapping[str, Plan]) -> None:
         """Keep homes' new plans."""
-        self._put(plans, [{"home": home, "plan": _encode(plan)} for home, plan in made.items()], "home")
+        self._put(plans, [{"home": home, "plan": _encode(plan)} for home, plan in made.items()])
 
     def forget_plan(self, home: str) -> None:
         """Erase the plan of a home whose agent has moved away."""
@@ -417,11 +296,12 @@ class Records:
             {"home": home, "day_start_s": day_start_s, "plan": _encode(plan)} for home, plan in kept.items()
         ]
         with self._database.writing() as connection:
-            _replace(connection, day_plans, rows, "home", "day_start_s")
+            put_rows(connection, day_plans, rows)
             connection.execute(
                 delete(day_plans).where(day_plans.c.day_start_s < day_start_s - DAY_PLANS_KEPT_S)
             )
             connection.execute(delete(session_memory))
+        self.sessions_kept += 1
 
     def session_memory(self) -> bytes | None:
         """Return the key, decisions and anchors of the hosted homes in the running session."""
@@ -429,11 +309,11 @@ class Records:
 
     def put_session_memory(self, state: bytes) -> None:
         """Keep them, before the ledger hears of them."""
-        self._put(session_memory, [{"number": 1, "state": state}], "number")
+        self._put(session_memory, [{"number": 1, "state": state}])
 
     def put_report(self, home: str, report: Report, *, at_s: int) -> None:
         """Keep what an agent at home tells the live balance, in the place of its last report."""
-        self._put(live_reports, [{"home": home, "at_s": at_s, "report": _encode(report)}], "home")
+        self._put(live_reports, [{"home": home, "at_s": at_s, "report": _encode(report)}])
 
     def fresh_reports(self, from_s: int) -> dict[str, tuple[int, Report]]:
         """Delete reports from before a time, and return the others with their times, by home."""
@@ -471,7 +351,7 @@ class Records:
             {"digest": digest, "home": home, "made_s": made_s, "baseline": encode(each)}
             for home, each in made.items()
         ]
-        self._put(baselines, rows, "digest", "home")
+        self._put(baselines, rows)
 
     def forget_baselines(self, *, before_s: int, but: Iterable[str]) -> None:
         """Delete baselines that were made before a time, unless they have one of some hashes."""
@@ -512,50 +392,18 @@ class Records:
             "outcome": outcome,
             "note": note[:1000],
         }
-        self._put(journal, [row], "at_s", "duty")
+        self._put(journal, [row])
 
-    def _put(self, table: Table, rows: Sequence[dict[str, object]], *key: str) -> None:
+    def _rows_of(
+        self, homes: Collection[str], asked: Executable, values: Mapping[str, object]
+    ) -> Iterable[Row[Any]]:
+        """Yield the rows of a statement that names homes."""
+        names = iter(homes)
+        while some := list(islice(names, NAMES_AT_ONCE)):
+            yield from self._database.rows(asked, homes=some, **values)
+
+    def _put(self, table: Table, rows: Sequence[Mapping[str, object]]) -> None:
         """Write rows in the place of those with the same key, in one transaction."""
         if rows:
             with self._database.writing() as connection:
-                _replace(connection, table, rows, *key)
-
-
-def _households(connection: Connection) -> list[Household]:
-    rows = connection.execute(select(households.c.household).order_by(households.c.home)).scalars()
-    return [msgspec.json.decode(row, type=Household) for row in rows]
-
-
-def _replace(connection: Connection, table: Table, rows: Sequence[Mapping[str, object]], *key: str) -> None:
-    _remove(connection, table, rows, *key)
-    connection.execute(insert(table), list(rows))
-
-
-def _remove(connection: Connection, table: Table, rows: Sequence[Mapping[str, object]], *key: str) -> None:
-    same = [table.c[name] == bindparam(f"of_{name}") for name in key]
-    connection.execute(
-        delete(table).where(*same), [{f"of_{name}": row[name] for name in key} for row in rows]
-    )
-
-
-def _put_homes(connection: Connection, homes: Iterable[Household], people: Mapping[str, Customer]) -> None:
-    for table, rows in (
-        (households, [{"home": each.home, "household": _encode(each)} for each in homes]),
-        (customers, [{"home": home, "customer": _encode(each)} for home, each in people.items()]),
-    ):
-        if rows:
-            _replace(connection, table, rows, "home")
-
-
-def _rows_of(day_start_s: int, found: Mapping[str, Reading], source: Source) -> list[dict[str, object]]:
-    return [
-        {"home": home, "day_start_s": day_start_s, "source": source.value, "reading": _encode(reading)}
-        for home, reading in found.items()
-    ]
-
-
-def _make_due(connection: Connection, day_start_s: int) -> None:
-    """Count one more change of a day; the number tells a change that comes while the day is billed."""
-    newest = connection.execute(select(func.max(due_days.c.changes))).scalar() or 0
-    row = {"day_start_s": day_start_s, "changes": newest + 1}
-    _replace(connection, due_days, [row], "day_start_s")
+                put_rows(connection, table, rows)

@@ -146,7 +146,8 @@ async def _live(market: Market, event: Event) -> str:
     if market.lacks_days:  # a tariff that comes on the last evening is still in time
         await open_days(market)
     notes = await set_prices(market)
-    await live_slot(market, event)
+    with market.slot_work.timing():
+        await live_slot(market, event)
     await check_limits(market, event.at_s)
     return "; ".join(notes)
 

@@ -68,8 +68,8 @@ def estimated_days(town: Town, records: Records, today: date) -> dict[str, list[
     """Return the days that the market has estimated and that readings can still correct, by home."""
     found: dict[str, list[date]] = {}
     span = (town.settings.slots_of(each).start for each in (today - timedelta(days=LATE_DAYS), today))
-    estimates = records.readings(*span, source=Source.ESTIMATE)
-    households = records.households() if estimates else []
+    households = records.households()  # by name, the index alone tells that most have no estimates
+    estimates = records.readings(*span, source=Source.ESTIMATE, homes=[each.home for each in households])
     for start_s, made in sorted(estimates.items()):
         day, homes = town.settings.calendar.day(start_s), [each for each in households if each.home in made]
         for home, reading in readings_of(town, records, day, homes=homes).known.items():

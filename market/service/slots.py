@@ -1,6 +1,5 @@
 """Each slot: hosted agents plan again, and, where their homes have chosen that, order for a later one."""
 
-import asyncio
 from hashlib import sha256
 from typing import Final
 
@@ -10,7 +9,7 @@ from chaincode.auction.records import Order, OrderTerms, Side
 from chaincode.metering.billing import prices_of
 from market.service.agenda import Event
 from market.service.grid_services import keep_baselines
-from market.service.market import Market
+from market.service.market import Market, in_turns
 from network.client import Refused
 from network.transactions import NONCE_BYTES, sign
 from wattloom.logs import log
@@ -55,7 +54,7 @@ async def _order(market: Market, slot_start_s: int, orders_wh: list[int], *, due
             placed = PlaceOrder(market_id=market.settings.market_id, slot_start_s=slot_start_s, terms=terms)
             orders.append((home.home, placed))
     until_s = market.clock.machine_s(due_s) + ORDER_WITHIN_S
-    await asyncio.gather(*(_send(market, home, order, until_s) for home, order in orders))
+    await in_turns(_send(market, home, order, until_s) for home, order in orders)
 
 
 async def _send(market: Market, home: str, order: PlaceOrder, until_s: int) -> None:

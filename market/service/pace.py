@@ -1,0 +1,78 @@
+"""Checks of the service's pace: a slot's work must end well within the slot, and a tick before the next."""
+
+import time
+from collections import deque
+from collections.abc import Callable, Collection, Iterator
+from contextlib import contextmanager
+from statistics import median_low
+from typing import Final
+
+from market.agents.agent import HOLD_S
+from wattloom.health import Check, Concern, Part, State
+from wattloom.supervision import Supervisor
+
+TICK_S: Final = 15
+"""So often hosted agents read and steer real devices."""
+
+SLOTS_JUDGED: Final = 5
+"""The median of so many slots counts: a single slow one does no harm."""
+
+TICKS_JUDGED: Final = 3_600 // TICK_S
+"""An hour of ticks has at least one in which all homes plan."""
+
+_MORE_POWER: Final = "give the service a faster machine, or move homes to a second market."
+
+SLOT_WORK: Final = Concern(
+    Part.MARKET,
+    "slot_work",
+    "All hosted homes: plans come late, and orders may miss their gate.",
+    f"See whether the ledger or the database answers slowly. If not, {_MORE_POWER}",
+)
+TICK_WORK: Final = Concern(
+    Part.MARKET,
+    "tick_work",
+    "Homes whose devices the market steers: they react late, and return to their normal mode meanwhile.",
+    f"See whether the MQTT broker or the database answers slowly. If not, {_MORE_POWER}",
+)
+
+
+def judge_slots(taken_s: Collection[float], slot_s: int) -> Check:
+    """Return the check of the last slots: a warning above half a slot, and failing above a whole one."""
+    usual_s = median_low(taken_s)
+    state = State.OK if usual_s <= slot_s / 2 else State.WARNING if usual_s <= slot_s else State.FAILING
+    return SLOT_WORK.found(state, f"the work of a slot takes {usual_s:.0f} s of its {slot_s} s")
+
+
+def judge_ticks(taken_s: Collection[float]) -> Check:
+    """Return the check of the last ticks; in the longest, homes plan while set points run out."""
+    usual_s, longest_s = median_low(taken_s), max(taken_s)
+    is_slow = usual_s > TICK_S or longest_s > HOLD_S / 2
+    state = State.FAILING if longest_s > HOLD_S - TICK_S else State.WARNING if is_slow else State.OK
+    return TICK_WORK.found(
+        state,
+        f"a tick takes {usual_s:.0f} s of its {TICK_S} s; the longest took {longest_s:.0f} s, "
+        f"and set points last {HOLD_S} s",
+    )
+
+
+class Stopwatch:
+    """Times work that recurs, and keeps the check that `judge` makes of its last `rounds`."""
+
+    def __init__(
+        self,
+        tasks: Supervisor,
+        judge: Callable[[Collection[float]], Check],
+        *,
+        rounds: int,
+        seconds: Callable[[], float] = time.monotonic,
+    ) -> None:
+        self._tasks, self._judge, self._seconds = tasks, judge, seconds
+        self._taken_s = deque[float](maxlen=rounds)
+
+    @contextmanager
+    def timing(self) -> Iterator[None]:
+        """Time one round; one that fails does not count, for other checks tell of it."""
+        began_s = self._seconds()
+        yield
+        self._taken_s.append(self._seconds() - began_s)
+        self._tasks.report(self._judge(self._taken_s))

@@ -1,0 +1,135 @@
+"""The tables of the utility's records. A change needs a migration in `migrations/versions`."""
+
+from collections.abc import Mapping, Sequence
+from operator import itemgetter
+
+from sqlalchemy import (
+    BigInteger,
+    Column,
+    Connection,
+    Index,
+    Integer,
+    LargeBinary,
+    MetaData,
+    String,
+    Table,
+    Text,
+)
+
+from wattloom import databases
+
+metadata = MetaData(naming_convention=databases.NAMING)
+
+households = Table(
+    "households",
+    metadata,
+    Column("home", String(64), primary_key=True),
+    Column("household", LargeBinary, nullable=False),
+)
+customers = Table(
+    "customers",
+    metadata,
+    Column("home", String(64), primary_key=True),
+    Column("customer", LargeBinary, nullable=False),
+)
+readings = Table(
+    "readings",
+    metadata,
+    Column("home", String(64), primary_key=True),
+    Column("day_start_s", BigInteger, primary_key=True, autoincrement=False),
+    Column("source", String(16), primary_key=True),
+    Column("reading", LargeBinary, nullable=False),
+    Index(None, "day_start_s"),
+)
+set_aside = Table(
+    "set_aside",
+    metadata,
+    Column("day_start_s", BigInteger, primary_key=True, autoincrement=False),
+    Column("source", String(16), primary_key=True),
+    Column("home", String(64), primary_key=True),
+    Column("meter", Text, primary_key=True),
+    Column("reading", LargeBinary, nullable=False),
+)
+due_days = Table(
+    "due_days",
+    metadata,
+    Column("day_start_s", BigInteger, primary_key=True, autoincrement=False),
+    Column("changes", BigInteger, nullable=False),
+)
+statements = Table(
+    "statements",
+    metadata,
+    Column("home", String(64), primary_key=True),
+    Column("slot_start_s", BigInteger, primary_key=True, autoincrement=False),
+    Column("statement", LargeBinary, nullable=False),
+    Index(None, "slot_start_s"),
+)
+plans = Table(
+    "plans",
+    metadata,
+    Column("home", String(64), primary_key=True),
+    Column("plan", LargeBinary, nullable=False),
+)
+day_plans = Table(
+    "day_plans",
+    metadata,
+    Column("home", String(64), primary_key=True),
+    Column("day_start_s", BigInteger, primary_key=True, autoincrement=False),
+    Column("plan", LargeBinary, nullable=False),
+)
+session_memory = Table(
+    "session_memory",
+    metadata,
+    Column("number", Integer, primary_key=True, autoincrement=False),
+    Column("state", LargeBinary, nullable=False),
+)
+live_reports = Table(
+    "live_reports",
+    metadata,
+    Column("home", String(64), primary_key=True),
+    Column("at_s", BigInteger, nullable=False),
+    Column("report", LargeBinary, nullable=False),
+)
+live_signal = Table(
+    "live_signal",
+    metadata,
+    Column("number", Integer, primary_key=True, autoincrement=False),
+    Column("signal", LargeBinary, nullable=False),
+)
+baselines = Table(
+    "baselines",
+    metadata,
+    Column("digest", String(64), primary_key=True),
+    Column("home", String(64), primary_key=True),
+    Column("made_s", BigInteger, nullable=False),
+    Column("baseline", LargeBinary, nullable=False),
+)
+journal = Table(
+    "journal",
+    metadata,
+    Column("at_s", BigInteger, primary_key=True, autoincrement=False),
+    Column("duty", Integer, primary_key=True, autoincrement=False),
+    Column("subject_s", BigInteger, nullable=False),
+    Column("outcome", String(16), nullable=False),
+    Column("note", String(1000), nullable=False),
+)
+
+
+def put_rows(connection: Connection, table: Table, rows: Sequence[Mapping[str, object]]) -> None:
+    """Write whole rows in the place of those with the same primary key.
+
+    Each slot writes three rows for each home. SQLite and PostgreSQL share this statement; as text it
+    saves SQLAlchemy's work for each row.
+    """
+    if not rows:
+        return
+    quote, names = connection.dialect.identifier_preparer.quote, table.columns.keys()
+    mark = "?" if connection.dialect.paramstyle == "qmark" else "%s"
+    key = [quote(each.name) for each in table.primary_key]
+    changes = [f"{name} = excluded.{name}" for name in map(quote, names) if name not in key]
+    connection.exec_driver_sql(
+        f"INSERT INTO {quote(table.name)} ({', '.join(map(quote, names))}) "  # noqa: S608 - our own names
+        f"VALUES ({', '.join([mark] * len(names))}) "
+        f"ON CONFLICT ({', '.join(key)}) DO UPDATE SET {', '.join(changes)}",
+        list(map(itemgetter(*names), rows)),
+    )
