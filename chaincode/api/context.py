@@ -4,6 +4,7 @@ from typing import Annotated, ClassVar
 
 import msgspec
 from msgspec import Meta
+from msgspec.structs import replace
 
 from chaincode.api.errors import BeyondMandate, Forbidden, InvalidArgument
 from chaincode.api.records import EnergyWh, PriceNanoPerWh, Record, TimeS, encode
@@ -213,18 +214,7 @@ class Context(msgspec.Struct, frozen=True, kw_only=True):
 
     def within(self, contract: str) -> "Context":
         """Return this context for a call into another contract, whose rules then apply."""
-        return Context(
-            contract=contract,
-            block=self.block,
-            position=self.position,
-            caller=self.caller,
-            tx_id=self.tx_id,
-            overlay=self.overlay,
-            read_only=self.read_only,
-            events=self.events,
-            scheduled=self.scheduled,
-            timer_work=self.timer_work,
-        )
+        return replace(self, contract=contract)
 
     def require_role(self, *roles: str) -> None:
         """Raise `Forbidden` unless the caller has one of the roles."""

@@ -24,6 +24,7 @@ def join(*parts: str) -> str:
     return key
 
 
+@lru_cache(maxsize=1_024, typed=True)
 def number(value: int) -> str:
     """Write a non-negative integer in ten digits, so that key order is numeric order."""
     if not 0 <= value < 10**10:

@@ -36,10 +36,13 @@ class Overlay:
 
     def get(self, contract: str, key: str) -> bytes | None:
         """Return the buffered value, or else the underlying one."""
-        pending = self.changes.get(contract)
-        if pending is not None and key in pending:
-            return pending[key]
-        return self.base.get(contract, key)
+        layer: Reader = self
+        while isinstance(layer, Overlay):  # a call lies three deep
+            changes = layer.changes
+            if contract in changes and key in changes[contract]:
+                return changes[contract][key]
+            layer = layer.base
+        return layer.get(contract, key)
 
     def put(self, contract: str, key: str, value: bytes | None) -> None:
         """Write a value; None deletes."""
@@ -48,7 +51,7 @@ class Overlay:
     def scan(self, contract: str, start: str, stop: str) -> Iterator[tuple[str, bytes]]:
         """Yield a range of the underlying state, merged with the buffered writes."""
         pending = self.changes.get(contract, {})
-        fresh = sorted(key for key in pending if start <= key < stop)
+        fresh = sorted([key for key in pending if start <= key < stop])
         at = 0
         for key, value in self.base.scan(contract, start, stop):
             while at < len(fresh) and fresh[at] < key:
@@ -125,6 +128,8 @@ class Page(Record, Generic[T], frozen=True, kw_only=True):
 class State:
     """Typed reading and writing of one contract's records; the only way a rule touches the ledger."""
 
+    __slots__ = ("_contract", "_overlay", "_read_only")
+
     def __init__(self, overlay: Overlay, contract: str, *, read_only: bool) -> None:
         self._overlay = overlay
         self._contract = contract
@@ -166,6 +171,10 @@ class State:
         start, stop = keys.prefix_range(*parts)
         for key, value in self._overlay.scan(self._contract, start, stop):
             yield key, decode(value, kind)
+
+    def scan(self, start: str, stop: str) -> Iterator[tuple[str, bytes]]:
+        """Yield keys and undecoded values of a half-open range of keys, in their order."""
+        return self._overlay.scan(self._contract, start, stop)
 
     def page(self, kind: type[T], *parts: str, limit: int, bookmark: str = "") -> Page[T]:
         """Return up to `limit` records under a key prefix, after the previous page's bookmark.

@@ -1,6 +1,7 @@
 """The gateway as a server, which ends in order when its engine stops; also in a thread of its own."""
 
 import asyncio
+import gc
 import signal
 from collections.abc import Callable
 
@@ -13,6 +14,9 @@ from wattloom.logs import log
 from wattloom.rpc.server import ANY_PORT, Listening, RpcServer, ServerNotStarted, ServerThread, TlsSource
 
 SERVICE = gateway_pb2.DESCRIPTOR.services_by_name["Gateway"]
+
+YOUNG_OBJECTS = 20_000
+"""New objects before Python looks for garbage. At its usual 700 it walks every call that waits for a block."""
 
 
 class GatewayServer:
@@ -51,6 +55,7 @@ class GatewayServer:
             calls=self._service.metrics.calls,
             status_of=status_of,
             registry=self._service.metrics.registry,
+            brief=["Submit"],
         )
 
     @property
@@ -115,6 +120,8 @@ async def serve_gateway(
     told = asyncio.Event()
     for number in (signal.SIGINT, signal.SIGTERM):
         asyncio.get_running_loop().add_signal_handler(number, told.set)
+    gc.freeze()
+    gc.set_threshold(YOUNG_OBJECTS)
     await server.start()
     on_ready(server.address)
     ends = [asyncio.create_task(told.wait()), asyncio.create_task(server.wait_engine_stopped())]

@@ -77,7 +77,8 @@ def root_in(record: bytes | None) -> bytes:
 
 def bucket_of(key: bytes) -> int:
     """Return the number of a key's bucket."""
-    return int.from_bytes(hashlib.sha256(key).digest()[:2], "big") >> (16 - BUCKET_BITS)
+    digest = hashlib.sha256(key).digest()
+    return (digest[0] << 8 | digest[1]) >> (16 - BUCKET_BITS)
 
 
 def store_name(contract: str, bucket: int) -> bytes:

@@ -9,7 +9,7 @@ from network.state.buckets import bucket_of
 from network.state.errors import HeightUnavailable, StateCorrupt
 from network.state.store import META, STATE, UNDO
 from network.state.trees import Changes, PastHashes
-from network.state.views import Batch, View
+from network.state.views import Batch, Snapshot, View
 
 T = TypeVar("T")
 
@@ -171,6 +171,8 @@ def _key(height: int) -> bytes:
 SEPARATOR = "\0"
 """Below every character of a contract's name, so that rows stand in the order of contract, then key."""
 
+REMEMBERED_VALUES, REMEMBERED_BYTES = 4_096, 4_096
+
 
 class StateReader:
     """Values by contract and key, as a view has them; it keeps the view open for as long as it lives.
@@ -194,6 +196,29 @@ class StateReader:
         skipped = len(contract.encode()) + 1
         for raw, value in self._view.scan(STATE, state_key(contract, start), state_key(contract, stop)):
             yield raw[skipped:].decode(), value
+
+
+class SnapshotReader(StateReader):
+    """A reader that asks the store once for each key: a block's transactions share most of what they read.
+
+    Each question to the store also hands the interpreter to any thread that waits for it.
+    """
+
+    def __init__(self, snapshot: Snapshot) -> None:
+        super().__init__(snapshot)
+        self._known: dict[tuple[str, str], bytes | None] = {}
+
+    def get(self, contract: str, key: str) -> bytes | None:
+        """Return the value, or None."""
+        name, known = (contract, key), self._known
+        if name in known:
+            return known[name]
+        if len(known) >= REMEMBERED_VALUES:
+            known.clear()
+        value = self._get(f"{contract}{SEPARATOR}{key}".encode())
+        if value is None or len(value) <= REMEMBERED_BYTES:
+            known[name] = value
+        return value
 
 
 def _nothing(_: bytes) -> None:

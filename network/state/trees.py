@@ -39,6 +39,10 @@ _PLACES = [bytes([place]) for place in range(_CHUNK)]
 _MOST_LEAVES = BUCKETS_PER_CONTRACT // _CHUNK
 _NODES = [slice(HASH_BYTES * node, HASH_BYTES * (node + 1)) for node in range(2 * _MOST_LEAVES)]
 _CHILDREN = [slice(2 * node.start, 2 * node.stop) for node in _NODES[:_MOST_LEAVES]]
+_PATHS = [
+    [(_CHILDREN[node >> up], _NODES[node >> up]) for up in range(1, node.bit_length())]
+    for node in range(2 * _MOST_LEAVES)
+]
 
 
 class PastHashes(msgspec.Struct, frozen=True, array_like=True):
@@ -161,19 +165,19 @@ def _heap_root(heap: bytes) -> bytes:
 
 def _heap_with(heap: bytes, leaves: Mapping[int, bytes]) -> bytes:
     """Return the heap with other leaves; unlike `merkle.levels` it hashes the paths above them alone."""
-    changed = bytearray(heap)
+    changed = memoryview(bytearray(heap))  # a view's slices copy nothing
     first = len(heap) // (2 * HASH_BYTES)
-    nodes = sorted(first + index for index in leaves)
-    for leaf, following in pairwise([*nodes, 0]):
-        node = leaf
-        changed[_NODES[node]] = leaves[leaf - first]
+    places = sorted(leaves)
+    places.append(-first)
+    for place, following in pairwise(places):
+        node = first + place
+        changed[_NODES[node]] = leaves[place]
         # Up to where the following leaf's path joins, which hashes the rest; the last leaf goes to the root.
-        for _ in range((leaf ^ following).bit_length() - 1):
-            node >>= 1
+        for children, parent in _PATHS[node][: (node ^ (first + following)).bit_length() - 1]:
             inner = NEW_INNER_NODE()
-            inner.update(changed[_CHILDREN[node]])
-            changed[_NODES[node]] = inner.digest()
-    return bytes(changed)
+            inner.update(changed[children])
+            changed[parent] = inner.digest()
+    return changed.tobytes()
 
 
 def _heap_aunts(heap: bytes, index: int) -> list[bytes]:
@@ -226,8 +230,8 @@ def change_trees(
             bucket = decode(read(name))
             for key, leaf in leaves:
                 bucket.put(key, leaf)
-            records[name] = encode(bucket)
-            roots[number] = root_in(records[name])
+            record = records[name] = encode(bucket)
+            roots[number] = root_in(record)
         grown[contract] = _tree(forest, contract).with_roots(roots)
     return grown, records
 

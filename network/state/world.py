@@ -15,6 +15,7 @@ from network.state.buckets import MAX_KEY_BYTES
 from network.state.errors import ContractUnknown, StateCorrupt
 from network.state.history import (
     Entry,
+    SnapshotReader,
     StateReader,
     StateVersion,
     all_rows,
@@ -145,7 +146,7 @@ class WorldState:
 
     def reader(self, snapshot: Snapshot) -> Reader:
         """Return a reader of the state as a snapshot has it."""
-        return StateReader(snapshot)
+        return SnapshotReader(snapshot)
 
     def height_of(self, snapshot: Snapshot) -> int:
         """Return the height of the state in a snapshot."""

@@ -1,7 +1,7 @@
 """The border to gRPC: bytes become messages on the way in, exceptions become statuses on the way out."""
 
 import asyncio
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterable, Mapping
 from contextlib import closing
 from dataclasses import dataclass
 from typing import Any, Final, Protocol
@@ -100,25 +100,35 @@ class Border:
         descriptor: ServiceDescriptor,
         service: object,
         status_of: Callable[[Exception], Status] = lambda _: FAILED,
+        brief: Collection[str] = (),
     ) -> grpc.GenericRpcHandler:
         """Return a handler that serves each gRPC method by the method of the same name in `service`.
 
         A unary method takes the request, a stream also takes `send`; each may raise. `status_of` returns the
-        status for an exception other than `CallRefusal`.
+        status for an exception other than `CallRefusal`. The unary methods that `brief` names hold no place
+        while their answers are under way, so gRPC sends answer and status in one write.
         """
         by_name = {
-            method.name: self._handler(method, getattr(service, method.name), status_of)
+            method.name: self._handler(
+                method, getattr(service, method.name), status_of, is_brief=method.name in brief
+            )
             for method in descriptor.methods
         }
         return grpc.method_handlers_generic_handler(descriptor.full_name, by_name)
 
     def _handler(
-        self, method: MethodDescriptor, serve: Serve, status_of: Callable[[Exception], Status]
+        self,
+        method: MethodDescriptor,
+        serve: Serve,
+        status_of: Callable[[Exception], Status],
+        *,
+        is_brief: bool,
     ) -> "grpc.RpcMethodHandler[Any, Any]":
-        """Serve every method as a stream: for a unary one's request, gRPC would wait where nobody counts."""
+        """Read every request as a stream: for a unary one, gRPC would wait where nobody counts."""
         request, response = GetMessageClass(method.input_type), GetMessageClass(method.output_type)
-        return grpc.stream_stream_rpc_method_handler(
-            _Method(self, method, serve, status_of).answer,
+        handler = grpc.stream_unary_rpc_method_handler if is_brief else grpc.stream_stream_rpc_method_handler
+        return handler(
+            _Method(self, method, serve, status_of, is_brief=is_brief).answer,
             request_deserializer=_tolerant(request),
             response_serializer=response.SerializeToString,
         )
@@ -145,34 +155,43 @@ class _Method:
         method: MethodDescriptor,
         serve: Serve,
         status_of: Callable[[Exception], Status],
+        *,
+        is_brief: bool,
     ) -> None:
+        self._is_brief = is_brief
         self._border, self._name, self._serve, self._status_of = border, method.name, serve, status_of
         self._takes_stream, self._gives_stream = method.client_streaming, method.server_streaming
         self._ended: Final = {code: border.ended.labels(method.name, code.name) for code in grpc.StatusCode}
 
-    async def answer(self, _: object, context: Context) -> None:
+    async def answer(self, _: object, context: Context) -> Message | None:
         task = asyncio.current_task()
         assert task is not None  # noqa: S101 - a coroutine runs in one
         try:
-            with Call(context.peer(), self._border.idle, task) as call:
+            with Call(context.peer, self._border.idle, task) as call:
                 CALL.set(call)
-                await self._run(call, context)
+                response = await self._run(call, context)
         except BaseException as error:
             await self._abort(context, error)
             raise  # `abort` raises by itself
         self._ended[grpc.StatusCode.OK].inc()
+        return response
 
-    async def _run(self, call: Call, context: Context) -> None:
-        send = call.enter_context(closing(Sender(context.write, stall_s=self._border.stall_s))).send
+    async def _run(self, call: Call, context: Context) -> Message | None:
+        """Serve a call; return the answer if gRPC is to send it."""
         request = _requests(context) if self._takes_stream else await _read(context)
         if request is grpc.aio.EOF:
             raise BadRequest
+        if self._is_brief:
+            answer: Message = await self._serve(request)
+            return answer
+        send = call.enter_context(closing(Sender(context.write, stall_s=self._border.stall_s))).send
         if self._gives_stream:
             await self._serve(request, send)
         else:
             response = await self._serve(request)
             call.idles()
             await send(response)
+        return None
 
     async def _abort(self, context: Context, error: BaseException) -> None:
         if not isinstance(error, Exception):

@@ -144,9 +144,9 @@ class IdleCalls:
 class Call(ExitStack):
     """One call, to be entered by the task that serves it; what is entered on it lasts until it ends."""
 
-    def __init__(self, peer: str, idle: IdleCalls, task: "asyncio.Task[object]") -> None:
+    def __init__(self, peer: Callable[[], str], idle: IdleCalls, task: "asyncio.Task[object]") -> None:
         super().__init__()
-        self.peer = peer
+        self._peer = peer
         self._idle, self._task = idle, task
         self._made_room = self._ended = False
         self.idles()
@@ -154,7 +154,7 @@ class Call(ExitStack):
     @property
     def host(self) -> str:
         """Where the call comes from, without the port, which every connection has another of."""
-        return self.peer.rpartition(":")[0]
+        return self._peer().rpartition(":")[0]
 
     def works(self) -> None:
         """Say that the server works for a caller whom it knows."""

@@ -3,7 +3,7 @@
 import asyncio
 import resource
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from concurrent.futures import Future
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass
@@ -36,6 +36,9 @@ OPTIONS: Final = (
     ("grpc.http2.min_ping_interval_without_data_ms", 10_000),
     ("grpc.server_handshake_timeout_ms", 10_000),
     ("grpc.compression_enabled_algorithms_bitset", 1),  # none: a few bytes could expand to gigabytes
+    ("grpc.enable_channelz", 0),
+    ("grpc.http2.bdp_probe", 0),  # a ping for nearly every request of a home, to size a window
+    ("grpc.http2.lookahead_bytes", 1 << 20),  # that window: the largest request fits
 )
 MAX_RECEIVE: Final = "grpc.max_receive_message_length"
 
@@ -86,6 +89,7 @@ class RpcServer:
     calls : counts ended calls, by method and code
     status_of : returns the status for an exception
     registry : the service's metrics
+    brief : methods whose answers are left to gRPC; see `Border.handlers`
     checks, organisation : what `/healthz` and the metrics tell of it, and whose it is
     """
 
@@ -98,6 +102,7 @@ class RpcServer:
         calls: Counter,
         status_of: Callable[[Exception], Status],
         registry: CollectorRegistry,
+        brief: Collection[str] = (),
         checks: Checks = list,
         organisation: str = "",
     ) -> None:
@@ -110,7 +115,7 @@ class RpcServer:
         border = Border(calls, IdleCalls(listening.idle_calls), listening.stall_s)
         self._server.add_generic_rpc_handlers(
             [
-                border.handlers(descriptor, service, status_of),
+                border.handlers(descriptor, service, status_of, brief),
                 border.handlers(HEALTH, self._health),
                 border.handlers(
                     REFLECTION, probes.Reflection((self._name, HEALTH.full_name, REFLECTION.full_name))

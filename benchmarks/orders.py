@@ -1,0 +1,114 @@
+"""CPU time of an order on a solo ledger under Locust, beside another release in the same run.
+
+    python -m benchmarks.orders --against ../wattloom-861bf0a
+
+Each release serves a ledger to the Locust users of its own `loadtest`. They take turns, round by round, so
+both meet the same machine. A block's cost is shared by its orders: compare figures of like block size.
+"""
+
+import json
+import os
+import statistics
+import subprocess
+import sys
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+from typing import Annotated, Any
+
+import typer
+
+from loadtest.generator.process import Load, running_locust
+from loadtest.report.records import Kind
+from loadtest.testbed.servers import Servers
+from loadtest.testbed.speed import with_verification_us
+from loadtest.testbed.usage import UsageMeter
+from wattloom.processes import end_children_with_this_process
+
+HERE = Path(__file__).parents[1]
+
+Figure = dict[str, float]
+
+
+def main(
+    against: Annotated[
+        Path | None, typer.Option(exists=True, file_okay=False, help="Checkout of another release.")
+    ] = None,
+    users: Annotated[int, typer.Option(min=1, help="Number of homes that order without a pause.")] = 200,
+    seconds: Annotated[float, typer.Option(min=0.5, help="Length of a round.")] = 4.0,
+    rounds: Annotated[int, typer.Option(min=1, help="Number of rounds after the warm-up.")] = 5,
+    worker: Annotated[bool, typer.Option(hidden=True)] = False,
+) -> None:
+    """Print the medians over all rounds as JSON."""
+    if worker:
+        _play_rounds(users)
+        return
+    end_children_with_this_process()
+    folders = {"this": HERE} | ({} if against is None else {"against": against.resolve()})
+    with ExitStack() as stack:
+        workers = {name: stack.enter_context(_worker(folder, users)) for name, folder in folders.items()}
+        played = [{name: _round(each, seconds) for name, each in workers.items()} for _ in range(rounds + 1)]
+    medians = {name: _medians([each[name] for each in played[1:]]) for name in folders}
+    typer.echo(json.dumps({"users": users, **medians}, indent=2))
+
+
+@contextmanager
+def _worker(folder: Path, users: int) -> Iterator[subprocess.Popen[str]]:
+    """Run this file over the packages of a checkout; it ends with its input."""
+    with subprocess.Popen(  # noqa: S603 - this very file
+        [sys.executable, "-P", __file__, "--worker", f"--users={users}"],
+        cwd=folder,
+        env={**os.environ, "PYTHONPATH": str(folder)},
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+        text=True,
+    ) as process:
+        _answer(process)
+        yield process
+
+
+def _round(worker: subprocess.Popen[str], seconds: float) -> Figure:
+    print(seconds, file=worker.stdin, flush=True)
+    figure: Figure = json.loads(_answer(worker))
+    return figure
+
+
+def _answer(worker: subprocess.Popen[str]) -> str:
+    line = worker.stdout.readline() if worker.stdout else ""
+    if not line:
+        sys.exit("a release has stopped: see its error above")
+    return line
+
+
+def _medians(figures: list[Figure]) -> dict[str, Any]:
+    medians = {name: round(statistics.median(each[name] for each in figures), 1) for name in figures[0]}
+    return {**medians, "verifications_by_round": [round(each["verifications"], 1) for each in figures]}
+
+
+def _play_rounds(users: int) -> None:
+    """Start ledger and Locust; play a round for each line of input, which says its seconds."""
+    with Servers() as servers:
+        servers.start_ledger(1)
+        file, log = Path("loadtest/users/orders.py"), servers.path / "locust.log"
+        with running_locust(file, servers.locust_options, users=users, log=log) as generator:
+            typer.echo("ready")
+            for line in sys.stdin:
+                meter, load = UsageMeter(servers, generator.pid), Load(users=users, seconds=float(line))
+                counts, unit_us = with_verification_us(lambda load=load: generator.play(load))  # type: ignore[misc]
+                usage, orders = meter.read(), counts.actions.count
+                if counts.failures or counts.refusals or not orders:
+                    sys.exit(f"orders have failed: {[*counts.failures, *counts.refusals]}")
+                cpu_us = usage.cpu_s(Kind.APPLICATION) * 1e6 / orders
+                figure = {
+                    "verifications": cpu_us / unit_us,
+                    "cpu_us": cpu_us,
+                    "verification_us": unit_us,
+                    "orders_per_s": orders / usage.seconds,
+                    "orders_per_block": orders / usage.blocks,
+                    "disk_bytes": usage.disk_bytes / orders,
+                }
+                typer.echo(json.dumps(figure))
+
+
+if __name__ == "__main__":
+    typer.run(main)
