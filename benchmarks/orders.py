@@ -55,7 +55,7 @@ def main(
 @contextmanager
 def _worker(folder: Path, users: int) -> Iterator[subprocess.Popen[str]]:
     """Run this file over the packages of a checkout; it ends with its input."""
-    with subprocess.Popen(  # noqa: S603 - this very file
+    with subprocess.Popen(
         [sys.executable, "-P", __file__, "--worker", f"--users={users}"],
         cwd=folder,
         env={**os.environ, "PYTHONPATH": str(folder)},

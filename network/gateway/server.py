@@ -16,7 +16,7 @@ from wattloom.rpc.server import ANY_PORT, Listening, RpcServer, ServerNotStarted
 SERVICE = gateway_pb2.DESCRIPTOR.services_by_name["Gateway"]
 
 YOUNG_OBJECTS = 20_000
-"""New objects before Python looks for garbage. At its usual 700 it walks every call that waits for a block."""
+"""New objects before Python looks for garbage. At the usual 700 it walks every waiting call."""
 
 
 class GatewayServer:
