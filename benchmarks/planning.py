@@ -1,7 +1,7 @@
 """What planning costs: `python -m benchmarks.planning --homes 300 --against FOLDER`.
 
-The homes of `benchmarks.town` live a replayed day in memory: 39 hours in quarter hours with a session, and the
-day again alone. Only the CPU time of `begin_slot` and `relive_alone` is counted.
+The homes of `benchmarks.town` live a replayed day in memory: 39 hours in quarter hours with a session, and
+the day again alone. Only the CPU time of `begin_slot` and `relive_alone` is counted.
 """
 
 import json

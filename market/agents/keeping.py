@@ -41,7 +41,7 @@ class Tolerances(NamedTuple):
 
 
 STEERING: Final = Tolerances(age_s=3_600, need_wh=500, stored_share=0.1)
-SHOWN: Final = Tolerances(age_s=4 * 3_600, need_wh=3_000, stored_share=0.3)
+SHOWN: Final = Tolerances(age_s=4 * 3_600, need_wh=10_000, stored_share=0.5)
 """Of a plan that `steers`, and of one that only pages and the next session read."""
 
 INDOOR_K: Final = 0.1

@@ -129,7 +129,7 @@ def _solve(homes: Sequence[Home]) -> list[Schedule | SolveFailed]:
         except SolveFailed as failure:
             return failure
 
-    plans = CommunitySolver.of(homes).keep(np.zeros((len(homes), homes[0].slots)))
+    plans = CommunitySolver.of(homes).keep(np.zeros((len(homes), homes[0].slots)), exact=False)
     return [plan or alone(home) for home, plan in zip(homes, plans, strict=True)]
 
 

@@ -84,18 +84,21 @@ class CommunitySolver:
         """
         return [plan() for plan in self._plans(np.zeros(self.shape))]
 
-    def keep(self, trade_kwh: FloatArray) -> list[Schedule | None]:
-        """Return each home's cheapest plan that keeps its trade, (N, T); None for a home that cannot."""
-        return [_if_any(plan) for plan in self._plans(trade_kwh)]
+    def keep(self, trade_kwh: FloatArray, *, exact: bool = True) -> list[Schedule | None]:
+        """Return each home's cheapest plan that keeps its trade, (N, T); None for a home that cannot.
 
-    def _plans(self, trade_kwh: FloatArray) -> list[Callable[[], Schedule]]:
+        Unless `exact`, plans are good to about a Wh, which takes less than half the time.
+        """
+        return [_if_any(plan) for plan in self._plans(trade_kwh, exact=exact)]
+
+    def _plans(self, trade_kwh: FloatArray, *, exact: bool = True) -> list[Callable[[], Schedule]]:
         """Return what gives each home's plan that keeps its trade, or raises `SolveFailed`."""
         asked = list(zip(self._solvers, trade_kwh, strict=True))
         if not self.uses_batches:
             return [partial(solver.solve_fixed_otherwise, trade) for solver, trade in asked]
         from market.homes.batch.batches import optima  # as in `_batch`
 
-        plans, proven = optima([solver.keeping(trade) for solver, trade in asked])
+        plans, proven = optima([solver.keeping(trade) for solver, trade in asked], exact=exact)
         return [
             partial(solver.schedule, plan) if is_proven else partial(solver.solve_fixed_otherwise, trade)
             for (solver, trade), plan, is_proven in zip(asked, plans, proven, strict=True)

@@ -36,11 +36,12 @@ class ExchangeBatch:
     threads.
     """
 
-    def __init__(self, homes: Sequence[StandardForm], *, warm: bool) -> None:
+    def __init__(self, homes: Sequence[StandardForm], *, warm: bool, exact: bool = True) -> None:
+        """Take homes; unless `exact`, answers are good to about a Wh, and have no `sensitivity`."""
         by_structure: defaultdict[bytes, list[int]] = defaultdict(list)
         for at, home in enumerate(homes):
             by_structure[home.structure].append(at)
-        self._warm = warm
+        self._warm, self._exact = warm and exact, exact
         self._parts = [(np.array(at), _SameStructure([homes[i] for i in at])) for at in by_structure.values()]
         self._starts = np.cumsum([0, *(len(at) for at, _ in self._parts)]).tolist()
         self._shape = (len(homes), homes[0].trade.size)
@@ -93,12 +94,12 @@ class ExchangeBatch:
         for start, (at, part) in zip(self._starts, self._parts, strict=False):
             low, high = max(first - start, 0), min(last - start, len(at))
             if low < high:
-                part.optimise(low, high)
+                part.optimise(low, high, exact=self._exact)
 
 
-def optima(homes: Sequence[StandardForm]) -> tuple[list[FloatArray], BoolArray]:
+def optima(homes: Sequence[StandardForm], *, exact: bool = True) -> tuple[list[FloatArray], BoolArray]:
     """Return the cheapest plan (n,) of each home, whose trade is fixed, and which are proven."""
-    batch, nothing = ExchangeBatch(homes, warm=False), np.zeros((len(homes), homes[0].trade.size))
+    batch, nothing = ExchangeBatch(homes, warm=False, exact=exact), np.zeros((len(homes), homes[0].trade.size))
     _, proven = batch.solve(nothing, nothing, 0.0)
     return batch.plans(), proven
 
@@ -134,9 +135,9 @@ class _SameStructure:
         self._values.q[:, self._places, 0] = self._unpriced + linear * self._free
         self._optima.proven[:] &= warm
 
-    def optimise(self, first: int, last: int) -> None:
+    def optimise(self, first: int, last: int, *, exact: bool = True) -> None:
         """Solve the problems of homes first..last."""
-        optimise(first, last, self._structure.pattern, self._values, self._optima)
+        optimise(first, last, self._structure.pattern, self._values, self._optima, exact)
 
     def answer(self) -> tuple[FloatArray, BoolArray]:
         """Return the trades (N, T), and which of them are proven."""

@@ -154,15 +154,26 @@ class Optima(NamedTuple):
     begun: npt.NDArray[np.bool_]
 
 
+CLOSE_GAP, CLOSE_RESIDUAL = 1e-8, 1e-6
+"""An answer is close at this mean of slack times multiplier, if no condition is missed by more than that."""
+
+
 @compiled
-def optimise(first: int, last: int, pattern: Pattern, values: Values, optima: Optima) -> None:
-    """Bring homes first..last to their optima; `proven` tells which got there."""
+def optimise(first: int, last: int, pattern: Pattern, values: Values, optima: Optima, exact: bool) -> None:
+    """Bring homes first..last to their optima; `proven` tells which got there.
+
+    Unless `exact`, a close interior point is taken, and only `u` is written. To finish takes longer than
+    to get there where a home has many best plans.
+    """
     m, k = values.q.shape[1], values.d.shape[1]
     at, memory = new_point(m, k), new_work(pattern, m, k)
     for home in range(first, last):
         own = of_group(values, home)
         u, y, binding = optima.u[home], optima.y[home], optima.binding[home]
         work = Work(optima.factors[home], memory.r, memory.rc, memory.w, memory.shift, memory.step)
+        if not exact and _close(pattern, own, u, at, work):
+            optima.proven[home] = True
+            continue
         done = optima.proven[home] and finish(pattern, own, u, y, binding, work, optima.factored[home])
         if not done and _halfway(pattern, own, optima, home, at, work):
             done = _onwards(pattern, own, u, y, binding, at, work)
@@ -170,6 +181,16 @@ def optimise(first: int, last: int, pattern: Pattern, values: Values, optima: Op
             start(pattern, own, at, work)
             done = _onwards(pattern, own, u, y, binding, at, work)
         optima.proven[home] = optima.factored[home] = done
+
+
+@inner
+def _close(pattern: Pattern, values: Values, u: FloatArray, at: Point, work: Work) -> bool:
+    """Write an interior point into `u`; tell whether it is close to the optimum."""
+    start(pattern, values, at, work)
+    is_near = approach(pattern, values, at, work, CLOSE_GAP)
+    for i in range(u.shape[0]):
+        u[i, 0] = at.u[i, 0]
+    return is_near and max(_largest(work.r), _largest(work.rc)) <= CLOSE_RESIDUAL
 
 
 @inner

@@ -111,11 +111,11 @@ class Structure:
         first, second = self.pairs
         p = self.sizes[1]
         return Values(
-            diagonal=_by_place(np.r_[home.P[self.on_diagonal], np.zeros(p)], self.place),
-            off=np.r_[home.P[self.below_diagonal], home.A],
+            diagonal=_by_place(np.concatenate([home.P[self.on_diagonal], np.zeros(p)]), self.place),
+            off=np.concatenate([home.P[self.below_diagonal], home.A]),
             C=home.C,
             products=home.C[first] * home.C[second],
-            q=_by_place(np.r_[home.c, -home.b], self.place),
+            q=_by_place(np.concatenate([home.c, -home.b]), self.place),
             d=home.d,
         )
 

@@ -3,6 +3,7 @@
 from collections.abc import Mapping, Sequence
 from datetime import timedelta
 from itertools import zip_longest
+from typing import Final
 
 import numpy as np
 from msgspec.structs import replace
@@ -20,6 +21,9 @@ from market.portal.today.car import car_of
 from market.portal.today.figures import Curve, HomeDay, Moment, Saving
 from market.portal.today.why import why_of
 from market.units import WH_PER_KWH, to_wh
+
+JOINED_S: Final = 2 * 3_600
+"""Within so long the drawn level of a battery goes from the real one over to the planned one."""
 
 
 def live_days(household: Household, store: Store, calendar: SlotCalendar, at_s: int) -> dict[int, Reading]:
@@ -95,6 +99,19 @@ def _battery(household: Household, now: Moment) -> Battery | None:
     )
 
 
+def _levels_wh(household: Household, plan: Plan, today: Reading, first: int, slot_s: int) -> list[int]:
+    """Return the planned levels. Those of a kept plan are joined to the real level."""
+    if plan.basis is None or plan.basis.made_s == plan.from_s or household.battery is None:
+        return plan.stored_wh
+    if not 0 < first <= len(today.stored_wh):
+        return plan.stored_wh
+    off_wh, full_wh = today.stored_wh[first - 1] - plan.basis.start.stored_wh, household.battery.capacity_kwh * WH_PER_KWH
+    return [
+        round(min(max(wh + off_wh * max(1 - number * slot_s / JOINED_S, 0), 0), full_wh))
+        for number, wh in enumerate(plan.stored_wh, start=1)
+    ]
+
+
 def _curve(
     household: Household,
     plan: Plan | None,
@@ -133,7 +150,7 @@ def _curve(
         missing=today.missing,
         expected_sun_w=watts(sun_wh),
         expected_use_w=watts([wh + steered.get(place, 0) for place, wh in enumerate(usual_wh)]),
-        planned_wh=plan.stored_wh[max(0, done - first) :][: len(slots) - len(today.stored_wh)],
+        planned_wh=_levels_wh(household, plan, today, first, slots.step)[max(0, done - first) :][: len(slots) - len(today.stored_wh)],
         car_w=car_w if household.car else [],
         heat_pump_w=heat_pump_w if household.heat_pump else [],
         price_nano_per_wh=price_nano_per_wh,
