@@ -5,7 +5,6 @@ It has the real home's use, sun and forecasts. Its devices go on from its own la
 
 from collections.abc import Sequence
 from datetime import date, timedelta
-from itertools import product
 
 from market.agents.agent import Agent
 from market.agents.batch import close_slots, live_through, observe, plan_slot
@@ -38,8 +37,8 @@ def _relive(homes: Sequence[Household], ledger: Alone, store: Store, day: date) 
         return
     memory = MemoryStore(each for each in homes if each.home in lived)
     first_s = calendar.slots_of(day - timedelta(days=HISTORY_DAYS)).start
-    for name, source in product(lived, (Source.LIVE, Source.METER, Source.FEED_IN_METER)):
-        for start_s, known in store.readings(first_s, slots.start, source=source, home=name).items():
+    for source in (Source.LIVE, Source.METER, Source.FEED_IN_METER):
+        for start_s, known in store.readings(first_s, slots.start, source=source, homes=list(lived)).items():
             memory.put_readings(start_s, known, source=source)
     agents = []
     for home in memory.households.values():

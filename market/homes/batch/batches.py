@@ -99,7 +99,10 @@ class ExchangeBatch:
 
 def optima(homes: Sequence[StandardForm], *, exact: bool = True) -> tuple[list[FloatArray], BoolArray]:
     """Return the cheapest plan (n,) of each home, whose trade is fixed, and which are proven."""
-    batch, nothing = ExchangeBatch(homes, warm=False, exact=exact), np.zeros((len(homes), homes[0].trade.size))
+    batch, nothing = (
+        ExchangeBatch(homes, warm=False, exact=exact),
+        np.zeros((len(homes), homes[0].trade.size)),
+    )
     _, proven = batch.solve(nothing, nothing, 0.0)
     return batch.plans(), proven
 

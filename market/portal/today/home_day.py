@@ -105,7 +105,10 @@ def _levels_wh(household: Household, plan: Plan, today: Reading, first: int, slo
         return plan.stored_wh
     if not 0 < first <= len(today.stored_wh):
         return plan.stored_wh
-    off_wh, full_wh = today.stored_wh[first - 1] - plan.basis.start.stored_wh, household.battery.capacity_kwh * WH_PER_KWH
+    off_wh, full_wh = (
+        today.stored_wh[first - 1] - plan.basis.start.stored_wh,
+        household.battery.capacity_kwh * WH_PER_KWH,
+    )
     return [
         round(min(max(wh + off_wh * max(1 - number * slot_s / JOINED_S, 0), 0), full_wh))
         for number, wh in enumerate(plan.stored_wh, start=1)
@@ -150,7 +153,9 @@ def _curve(
         missing=today.missing,
         expected_sun_w=watts(sun_wh),
         expected_use_w=watts([wh + steered.get(place, 0) for place, wh in enumerate(usual_wh)]),
-        planned_wh=_levels_wh(household, plan, today, first, slots.step)[max(0, done - first) :][: len(slots) - len(today.stored_wh)],
+        planned_wh=_levels_wh(household, plan, today, first, slots.step)[max(0, done - first) :][
+            : len(slots) - len(today.stored_wh)
+        ],
         car_w=car_w if household.car else [],
         heat_pump_w=heat_pump_w if household.heat_pump else [],
         price_nano_per_wh=price_nano_per_wh,

@@ -132,6 +132,7 @@ def other_prices(agent):
 
 CHANGES = {
     "nothing": (BEN, told(), None),
+    "nothing much": (ANN, told(stored_wh=500), None),
     "trade": (ANN, told(), exchange(trade_wh=1)),
     "envelope": (ANN, told(), exchange(limit_wh=900)),
     "prices": (ANN, other_prices, None),
@@ -156,7 +157,7 @@ def test_a_home_plans_anew_when_an_assumption_fails(ledger, monkeypatch, name):
     live([agent], at(19), at(19.25))
     change(agent)
     plan_slot([agent], at(19.25), given)
-    assert agent.plan.basis.made_s == (at(19) if name == "nothing" else at(19.25))
+    assert agent.plan.basis.made_s == (at(19) if name.startswith("nothing") else at(19.25))
 
 
 @pytest.mark.parametrize(
