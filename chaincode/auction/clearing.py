@@ -12,7 +12,7 @@ from chaincode.accounts import transfers
 from chaincode.api import Context
 from chaincode.api import keys as api_keys
 from chaincode.api.context import WORK_PER_BLOCK
-from chaincode.auction import keys, markets, prices, slots
+from chaincode.auction import keys, markets, prices, results, slots
 from chaincode.auction.matching import Trade, match_orders
 from chaincode.auction.merit import Quote
 from chaincode.auction.messages import BookCleared, BookSettled, ClearSlot
@@ -143,6 +143,7 @@ def _bought_wh(due: HomeSettlement) -> int:
 def finish_settlement(ctx: Context, market: Market, slot: Slot) -> Slot:
     """Unlock fees and forfeits for the utility, and return the slot as settled."""
     transfers.unlock(ctx, market.utility, slot.held_nano)
+    results.announce_book(ctx, market.market_id, slot.slot_start_s)
     ctx.emit("book_settled", BookSettled(market_id=market.market_id, slot_start_s=slot.slot_start_s))
     status = SlotStatus.SETTLED if slot.status is SlotStatus.SETTLING else slot.status
     return replace(slot, status=status, held_nano=0)
@@ -178,7 +179,10 @@ def clear(ctx: Context, due: ClearSlot) -> None:
     """
     market = markets.load_market(ctx, due.market_id)
     slot = slots.load_slot(ctx, due.market_id, due.slot_start_s)
-    ctx.take_work(slot.orders if due.batch == 0 else BATCH_WORK)
+    following = replace(due, batch=due.batch + 1)
+    following_key = keys.batch(due.market_id, due.slot_start_s, following.batch)
+    announces = ctx.rules_version >= 2 and not ctx.state.exists(following_key)
+    ctx.take_work(slot.orders if due.batch == 0 else BATCH_WORK + announces * slot.orders // 4)
     if due.batch == 0:
         slot, dues = _matched(ctx, market, slot)
         dues = _postpone(ctx, market, slot, dues)
@@ -187,8 +191,7 @@ def clear(ctx: Context, due: ClearSlot) -> None:
         dues = ctx.state.get(key, Batch).dues
         ctx.state.delete(key)
     slot = settle_homes(ctx, market, slot, dues)
-    following = replace(due, batch=due.batch + 1)
-    if ctx.state.exists(keys.batch(due.market_id, due.slot_start_s, following.batch)):
+    if ctx.state.exists(following_key):
         ctx.schedule(ctx.block_time_s, "clear", following)
     else:
         slot = finish_settlement(ctx, market, slot)

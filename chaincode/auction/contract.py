@@ -1,13 +1,24 @@
 """The contract `auction`: its queries, its functions, and who may call them.
 
 Members read markets and slots; a home reads its own orders, offers and requests. A market's utility, which
-is the other party to every payment, and auditors see all of them. The ledger's timers clear books and close
-requests.
+is the other party to every payment, and auditors see all of them. The ledger's timers clear books, close
+requests, and drop the records of past days.
 """
 
 from chaincode.api import Context, Contract, Page
 from chaincode.api import keys as api_keys
-from chaincode.auction import clearing, keys, markets, offers, orders, prices, requests, slots, tariffs
+from chaincode.auction import (
+    clearing,
+    keys,
+    markets,
+    offers,
+    orders,
+    prices,
+    requests,
+    retention,
+    slots,
+    tariffs,
+)
 from chaincode.auction.messages import (
     ExposureRef,
     MarketRef,
@@ -41,7 +52,13 @@ def list_markets(ctx: Context, request: PageOfMarkets) -> Page[Market]:
 
 
 def read_slot(ctx: Context, request: SlotRef) -> Slot:
-    """Show a slot's open demand and supply, and the result of its book."""
+    """Show a slot's open demand and supply, and the result of its book.
+
+    Raises
+    ------
+    SlotDropped : the slot's day lies more than eight days back
+    """
+    retention.require_kept(ctx, request.market_id, request.slot_start_s)
     return slots.load_slot(ctx, request.market_id, request.slot_start_s)
 
 
@@ -51,8 +68,10 @@ def read_exposure(ctx: Context, request: ExposureRef) -> Exposure:
     Raises
     ------
     NotFound : no such market
+    SlotDropped : the slot's day lies more than eight days back
     """
     _require_concerned(ctx, request.market_id, request.party_id)
+    retention.require_kept(ctx, request.market_id, request.slot_start_s)
     return slots.load_exposure(ctx, request.market_id, request.slot_start_s, request.party_id)
 
 
@@ -62,8 +81,10 @@ def list_exposures(ctx: Context, request: PageOfSlot) -> Page[Exposure]:
     Raises
     ------
     NotFound : no such market
+    SlotDropped : the slot's day lies more than eight days back
     """
     _require_overseer(ctx, request.market_id)
+    retention.require_kept(ctx, request.market_id, request.slot_start_s)
     start = api_keys.number(request.slot_start_s)
     return ctx.state.page(
         Exposure, "exposure", request.market_id, start, limit=request.limit, bookmark=request.bookmark
@@ -76,7 +97,9 @@ def read_order(ctx: Context, request: OrderRef) -> OrderView:
     Raises
     ------
     NotFound : no such market or order
+    SlotDropped : the slot's day lies more than eight days back
     """
+    retention.require_kept(ctx, request.market_id, request.slot_start_s)
     order = orders.load_order(ctx, request)
     _require_concerned(ctx, request.market_id, order.party_id)
     exposure = slots.load_exposure(ctx, request.market_id, request.slot_start_s, order.party_id)
@@ -87,8 +110,14 @@ def read_order(ctx: Context, request: OrderRef) -> OrderView:
 
 
 def list_orders(ctx: Context, request: PageOfSlot) -> Page[Order]:
-    """Show a slot's orders, page by page, to the market's utility or to an auditor."""
+    """Show a slot's orders, page by page, to the market's utility or to an auditor.
+
+    Raises
+    ------
+    SlotDropped : the slot's day lies more than eight days back
+    """
     _require_overseer(ctx, request.market_id)
+    retention.require_kept(ctx, request.market_id, request.slot_start_s)
     start = api_keys.number(request.slot_start_s)
     return ctx.state.page(
         Order, "order", request.market_id, start, limit=request.limit, bookmark=request.bookmark
@@ -101,14 +130,22 @@ def read_request(ctx: Context, request: RequestRef) -> Request:
     Raises
     ------
     NotFound : no such request
+    SlotDropped : the slot's day lies more than eight days back
     """
+    retention.require_kept(ctx, request.market_id, request.slot_start_s)
     asked = ctx.state.get(keys.request(request.market_id, request.slot_start_s, request.request_id), Request)
     _require_concerned(ctx, request.market_id, asked.party_id)
     return asked
 
 
 def list_requests(ctx: Context, request: PageOfSlot) -> Page[RequestSummary]:
-    """Show a slot's requests, page by page, without their homes."""
+    """Show a slot's requests, page by page, without their homes.
+
+    Raises
+    ------
+    SlotDropped : the slot's day lies more than eight days back
+    """
+    retention.require_kept(ctx, request.market_id, request.slot_start_s)
     start = api_keys.number(request.slot_start_s)
     page = ctx.state.page(
         Request, "request", request.market_id, start, limit=request.limit, bookmark=request.bookmark
@@ -123,7 +160,9 @@ def read_offer(ctx: Context, request: OfferRef) -> Offer:
     Raises
     ------
     NotFound : no such offer
+    SlotDropped : the slot's day lies more than eight days back
     """
+    retention.require_kept(ctx, request.market_id, request.slot_start_s)
     offer = ctx.state.get(keys.offer(request.market_id, request.request_id, request.offer_id), Offer)
     _require_concerned(ctx, request.market_id, offer.party_id)
     return offer
@@ -168,6 +207,7 @@ auction.transaction(roles=[HOME], agents=True)(orders.reveal_order)
 auction.timer(clearing.clear)
 auction.timer(requests.close_request)
 auction.timer(prices.count_paid)
+auction.timer(retention.drop_day, since=2)
 auction.query()(prices.suggest_price)
 auction.query()(read_market)
 auction.query()(list_markets)

@@ -15,6 +15,7 @@ ChaincodeError
 |-- NotCovered            the revealed bid can cost more than was locked for it
 |-- TooLateToBid          delivery begins before offers could come in
 |-- BiddingClosed         the request takes no more offers
+|-- SlotDropped           the slot's records have left the state
 +-- OwnRequest            a home cannot sell to itself
 """
 
@@ -182,6 +183,20 @@ class BiddingClosed(ChaincodeError):
             f"offers were taken until {until_s}, block time is {block_time_s}",
             until_s=until_s,
             block_time_s=block_time_s,
+        )
+
+
+class SlotDropped(ChaincodeError):
+    """The slot's records have left the state."""
+
+    code = "SLOT_DROPPED"
+
+    def __init__(self, *, slot_start_s: int, kept_days: int) -> None:
+        super().__init__(
+            f"these records of the slot {slot_start_s} are kept for {kept_days} days only: "
+            "read the transactions and events in its blocks",
+            slot_start_s=slot_start_s,
+            kept_days=kept_days,
         )
 
 

@@ -67,3 +67,18 @@ def request(market_id: str, slot_start_s: int, request_id: str) -> str:
 def offer(market_id: str, request_id: str, offer_id: str) -> str:
     """`offer/<market>/<request>/<id>`: a request's offers are one range."""
     return keys.join("offer", market_id, request_id, offer_id)
+
+
+def rates(market_id: str, slot_start_s: int) -> str:
+    """`rates/<market>/<start>`: a slot's part of its day's tariff."""
+    return keys.join("rates", market_id, keys.number(slot_start_s))
+
+
+def day(market_id: str, day: int) -> str:
+    """`day/<market>/<day>`, days since 1970: a day whose records will be dropped."""
+    return keys.join("day", market_id, keys.number(day))
+
+
+def last_dropped(market_id: str) -> str:
+    """`dropped/<market>`."""
+    return keys.join("dropped", market_id)

@@ -12,11 +12,13 @@ from chaincode.auction.records import (
     Bookmark,
     DayLength,
     Fill,
+    Offer,
     OffsetS,
     Order,
     OrderId,
     OrderTerms,
     OrderWh,
+    Request,
     RequestStatus,
     Salt,
     SealedOrder,
@@ -321,6 +323,38 @@ class BookSettled(Record, frozen=True, kw_only=True):
 
     market_id: str
     slot_start_s: int
+
+
+class HomeResult(Record, frozen=True, kw_only=True):
+    """What a home has bought in a book (negative: sold), what it paid, and the grid fee in that amount."""
+
+    party_id: str
+    bought_wh: int
+    paid_nano: int
+    fee_nano: int
+
+
+class BookResults(Record, frozen=True, kw_only=True):
+    """Event: the results of up to 1,000 homes, in the block of `book_settled`; from rules 2 on."""
+
+    market_id: str
+    slot_start_s: int
+    homes: list[HomeResult]
+
+
+class RequestResults(Record, frozen=True, kw_only=True):
+    """Event: a request with its accepted offers, in the block of `request_closed`; from rules 2 on."""
+
+    market_id: str
+    request: Request
+    accepted: list[Offer]
+
+
+class MarketDay(Record, frozen=True, kw_only=True):
+    """A market and a day, counted from 1970 (UTC)."""
+
+    market_id: Name
+    day: int
 
 
 class ClearSlot(Record, frozen=True, kw_only=True):

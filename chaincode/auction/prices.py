@@ -9,7 +9,7 @@ from chaincode.auction import keys
 from chaincode.auction.errors import NoTariff, PriceOutOfBounds
 from chaincode.auction.markets import load_market
 from chaincode.auction.messages import Interval, SlotRef, Suggestion
-from chaincode.auction.records import Exposure, Market, Paid
+from chaincode.auction.records import Exposure, Market, Paid, SlotRates
 from chaincode.auction.tariffs import find_tariff
 from chaincode.metering import firm_trades
 from wattloom import DAY_S
@@ -59,12 +59,24 @@ def mean_rates(ctx: Context, market: Market, start_s: int, duration_s: int) -> R
 
 def slot_rates(ctx: Context, market: Market, at_s: int) -> Rates:
     """Return the rates of the slot that a time is in; raise `NoTariff`."""
+    if ctx.rules_version >= 2 and at_s >= market.offset_s:  # no slot of a key begins before 1970
+        fixed = ctx.state.find(keys.rates(market.market_id, market.slot_start_s(at_s)), SlotRates)
+        if fixed is not None:
+            return Rates(fixed.grid_nano_per_wh, fixed.feed_in_nano_per_wh, fixed.fee_nano_per_wh)
     tariff = find_tariff(ctx, market.market_id, at_s)
     if tariff is None:
         raise NoTariff(at_s=at_s)
     slot = (at_s - tariff.day_start_s) // market.slot_s
     prices = (tariff.grid_nano_per_wh, tariff.feed_in_nano_per_wh, tariff.fee_nano_per_wh)
     return Rates(*(each[slot % len(each)] for each in prices))
+
+
+def fix_rates(ctx: Context, market: Market, slot_start_s: int) -> None:
+    """Copy the rates of a slot that is written for the first time, which makes its tariff final."""
+    if ctx.rules_version >= 2:
+        grid, feed_in, fee = slot_rates(ctx, market, slot_start_s)
+        fixed = SlotRates(grid_nano_per_wh=grid, feed_in_nano_per_wh=feed_in, fee_nano_per_wh=fee)
+        ctx.state.put(keys.rates(market.market_id, slot_start_s), fixed)
 
 
 def mean_price(prices_and_energies: Iterable[tuple[int, int]]) -> int:

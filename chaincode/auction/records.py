@@ -27,6 +27,11 @@ MAX_OFFERS = 500
 
 MAX_ZONES = 16
 
+KEPT_DAYS = 8
+"""Days after its day (UTC) for which a slot's records stay; the suggested price looks back seven."""
+
+TARIFF_KEPT_DAYS = 90
+
 
 SlotS = Literal[900, 1800, 3600]
 OffsetS = Literal[0, 900, 1800, 2700]
@@ -347,3 +352,30 @@ class Batch(Record, frozen=True, kw_only=True):
     """Homes that one block settles."""
 
     dues: list[HomeSettlement]
+
+
+class SlotRates(Record, frozen=True, kw_only=True):
+    """A slot's prices, copied from the tariff when they become final, so that no order searches for them."""
+
+    grid_nano_per_wh: int
+    feed_in_nano_per_wh: int
+    fee_nano_per_wh: int
+
+
+class DayStatus(StrEnum):
+    """Whether the dropping of a day's records has begun."""
+
+    KEPT = "kept"
+    DROPPING = "dropping"
+
+
+class TradingDay(Record, frozen=True, kw_only=True):
+    """A day (UTC) of a market with orders, requests or offers; it is dropped after them."""
+
+    status: DayStatus
+
+
+class LastDropped(Record, frozen=True, kw_only=True):
+    """The latest day of a market whose records were dropped, counted from 1970 (UTC)."""
+
+    day: int

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from chaincode.accounts import transfers
 from chaincode.api import Context, Forbidden
 from chaincode.api.records import organisation_of
-from chaincode.auction import clearing, keys, markets, prices, slots
+from chaincode.auction import clearing, keys, markets, prices, results, retention, slots
 from chaincode.auction.errors import TooLateToBid
 from chaincode.auction.matching import accept_cheapest
 from chaincode.auction.merit import Quote
@@ -118,6 +118,7 @@ def _write_closed(ctx: Context, market: Market, closed: Request, offers: Sequenc
         neighbours_wh=closed.neighbours_wh,
         grid_wh=closed.grid_wh,
     )
+    results.announce_request(ctx, market_id, closed, offers)
     ctx.emit("request_closed", said)
 
 
@@ -156,6 +157,7 @@ def request_energy(ctx: Context, request: RequestEnergy) -> Request:
     slots.promise(ctx, home.party_id, asked.flow, Side.BUY, asked.need_wh)
     transfers.save_account(ctx, account)
     if not request.bidding:
+        retention.note_day(ctx, market.market_id, asked.slot_start_s)
         slots.save_exposure(ctx, market.market_id, asked.slot_start_s, home.exposure)
         return settle_request(ctx, market, asked, [])
     slots.save_home_slot(ctx, home)

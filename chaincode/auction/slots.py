@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from chaincode.api import Context, InvalidArgument
 from chaincode.api.records import organisation_of
-from chaincode.auction import keys, markets
+from chaincode.auction import keys, markets, prices, retention
 from chaincode.auction.errors import BookClosed, OtherSide, TooManyOrders
 from chaincode.auction.messages import ClearSlot, SlotRef
 from chaincode.auction.records import MAX_ORDERS_OF_HOME, Exposure, Market, Side, Slot
@@ -156,6 +156,8 @@ def save_home_slot(ctx: Context, home: HomeSlot) -> None:
     """
     market_id, slot = home.market.market_id, home.slot
     if not ctx.state.exists(keys.slot(market_id, slot.slot_start_s)):
+        retention.note_day(ctx, market_id, slot.slot_start_s)
+        prices.fix_rates(ctx, home.market, slot.slot_start_s)
         ended = SlotRef(market_id=market_id, slot_start_s=slot.slot_start_s)
         ctx.schedule(home.flow.stop, "count_paid", ended)
     if slot.orders and not slot.scheduled:

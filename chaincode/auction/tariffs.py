@@ -1,16 +1,22 @@
 """Tariffs: a utility sets the prices of each day, from midnight to midnight in its homes' time zone."""
 
+from itertools import islice
+
 from chaincode.api import AlreadyExists, Context, InvalidArgument, NotFound
+from chaincode.api import keys as api_keys
 from chaincode.api.records import require_per_slot
 from chaincode.auction import keys
-from chaincode.auction.errors import TariffTooHigh
+from chaincode.auction.errors import SlotDropped, TariffTooHigh
 from chaincode.auction.markets import load_market, require_utility
 from chaincode.auction.messages import SetTariff, SlotRef, TariffSet
-from chaincode.auction.records import LONGEST_DAY_S, Market, Tariff
+from chaincode.auction.records import KEPT_DAYS, LONGEST_DAY_S, TARIFF_KEPT_DAYS, Market, Tariff
 from chaincode.governance.rules import market_rules, require_within_horizon
+from wattloom import DAY_S
 
 NEAR = 4
 """Days that can begin within a day before or after a time."""
+
+DROPPED_PER_TARIFF = 10
 
 
 def find_tariff(ctx: Context, market_id: str, at_s: int) -> Tariff | None:
@@ -24,8 +30,11 @@ def read_tariff(ctx: Context, request: SlotRef) -> Tariff:
     Raises
     ------
     NotFound : the utility has set no tariff for the day
+    SlotDropped : the day lies more than 90 days back
     """
     found = find_tariff(ctx, request.market_id, request.slot_start_s)
+    if found is None and ctx.rules_version >= 2 and request.slot_start_s < _kept_from_s(ctx):
+        raise SlotDropped(slot_start_s=request.slot_start_s, kept_days=TARIFF_KEPT_DAYS)
     if found is None:
         raise NotFound(key=f"auction:{keys.tariff(request.market_id, request.slot_start_s)}")
     return found
@@ -65,9 +74,23 @@ def set_tariff(ctx: Context, request: SetTariff) -> Tariff:
             raise AlreadyExists(key=f"auction:{keys.tariff(market.market_id, other.day_start_s)}")
     _check_prices(ctx, tariff, slots=tariff.day_s // market.slot_s)
     # WRITE
+    if ctx.rules_version >= 2:
+        _drop_old(ctx, market.market_id)
     ctx.state.put(keys.tariff(market.market_id, tariff.day_start_s), tariff)
     ctx.emit("tariff_set", TariffSet(market_id=request.market_id, day_start_s=request.day_start_s))
     return tariff
+
+
+def _drop_old(ctx: Context, market_id: str) -> None:
+    """Drop the oldest tariffs that are past their time. New ones do that, so no timer is needed."""
+    first, _ = api_keys.prefix_range("tariff", market_id)
+    old = ctx.state.scan(first, keys.tariff(market_id, max(_kept_from_s(ctx) - LONGEST_DAY_S, 0)))
+    for key, _ in list(islice(old, DROPPED_PER_TARIFF)):
+        ctx.state.delete(key)
+
+
+def _kept_from_s(ctx: Context) -> int:
+    return ctx.block_time_s - TARIFF_KEPT_DAYS * DAY_S
 
 
 def _near(ctx: Context, market_id: str, at_s: int) -> list[Tariff]:
@@ -77,7 +100,9 @@ def _near(ctx: Context, market_id: str, at_s: int) -> list[Tariff]:
 
 
 def _has_begun(ctx: Context, market: Market, day: Tariff) -> bool:
-    """Tell whether any slot of a day has had an order, request or offer."""
+    """Tell whether any slot of a day has had an order, request or offer, or may have been dropped."""
+    if ctx.rules_version >= 2 and day.day_start_s < ctx.block_time_s - KEPT_DAYS * DAY_S:
+        return True
     starts = range(day.day_start_s, day.end_s, market.slot_s)
     return any(ctx.state.exists(keys.slot(market.market_id, start_s)) for start_s in starts)
 

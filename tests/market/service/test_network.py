@@ -10,8 +10,8 @@ from chaincode.auction.messages import PageOfSlot, PlaceOrder
 from chaincode.auction.records import Order, OrderTerms, Side
 from identity.certificates import PublicAuthority
 from market.service.membership import membership
+from market.service.orders import _send
 from market.service.settings import TEMPLATE, SettingsError
-from market.service.slots import _send
 from market.service.town import Town
 from network.consortium.create import create_network
 from network.consortium.spec import parse_spec

@@ -16,8 +16,8 @@ from market.service.clock import NS, ReplayClock
 from market.service.market import Market, SilentHouses
 from market.service.membership import remote_membership
 from market.service.opening import gather, prepare
+from market.service.orders import place_orders
 from market.service.settings import TEMPLATE
-from market.service.slots import _order
 from market.service.town import Town
 from network.gateway.server import GatewayThread
 from network.solo.sequencer import SoloEngine
@@ -90,7 +90,8 @@ async def traded(path):
         slot_start_s = markets[0].slots_of(FIRST)[PLACE]
         for market, energy_wh in zip(markets, (-500, 800), strict=True):
             await gather(market, FIRST)
-            await _order(market, slot_start_s, [energy_wh], due_s=int(clock.seconds()))
+            [home] = market.homes
+            await place_orders(market, slot_start_s, {home.home: energy_wh}, due_s=int(clock.seconds()))
         for before_s in (3_599, 3_598, 0):
             await clock.wait_until(slot_start_s - before_s)
         yield markets
