@@ -5,11 +5,19 @@ The key needs no certificate: the home vouches for it, and can end it without it
 
 from msgspec.structs import replace
 
-from chaincode.api import AlreadyExists, Context, Forbidden, InvalidArgument, Page
+from chaincode.api import AlreadyExists, Context, Forbidden, InvalidArgument, Mandate, Page
 from chaincode.registry import keys
-from chaincode.registry.errors import CertificateRefused
-from chaincode.registry.membership import rejections_as
-from chaincode.registry.records import AgentKey, Client, ClientId, ClientStatus, PageOfAgents
+from chaincode.registry.errors import CertificateRefused, MembershipRefusal
+from chaincode.registry.membership import admit, rejections_as
+from chaincode.registry.records import (
+    AgentIds,
+    AgentKey,
+    Client,
+    ClientId,
+    ClientStatus,
+    Mandates,
+    PageOfAgents,
+)
 from identity.digests import agent_id
 from identity.signatures import VerifyingKey
 
@@ -86,3 +94,16 @@ def list_agents(ctx: Context, request: PageOfAgents) -> Page[Client]:
     )
     agents = [ctx.state.get(keys.client(each.client_id), Client) for each in page.items]
     return Page(items=agents, bookmark=page.bookmark)
+
+
+def read_mandates(ctx: Context, request: AgentIds) -> Mandates:
+    """Show a utility what the keys of agents may trade for its homes at present."""
+    return Mandates(mandates=[_mandate_in_force(ctx, client_id) for client_id in request.client_ids])
+
+
+def _mandate_in_force(ctx: Context, client_id: str) -> Mandate | None:
+    try:
+        agent = admit(ctx.overlay, bytes.fromhex(client_id), (), at_s=ctx.block.machine_s(ctx.block_time_s))
+    except MembershipRefusal:
+        return None
+    return agent.mandate if agent.organisation == ctx.caller.organisation else None

@@ -93,6 +93,18 @@ class PageOfAgents(Record, frozen=True, kw_only=True):
     bookmark: Annotated[str, Meta(max_length=MAX_KEY_BYTES)] = ""
 
 
+class AgentIds(Record, frozen=True, kw_only=True):
+    """Keys of agents, by their ids."""
+
+    client_ids: Annotated[list[HexDigest], Meta(max_length=1_000)]
+
+
+class Mandates(Record, frozen=True, kw_only=True):
+    """The mandate of each key that was asked for; null if it cannot act for a home of the organisation."""
+
+    mandates: list[Mandate | None]
+
+
 class Revocation(Record, frozen=True, kw_only=True):
     """A certificate that its organisation takes back, known to the ledger already or not."""
 

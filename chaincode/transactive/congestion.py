@@ -17,7 +17,7 @@ from msgspec.structs import replace
 from chaincode.api import Int64Array
 from chaincode.metering.connection import HOUR_S
 from chaincode.transactive.grid_records import ALL, Congestion, GroupPlan, Limited
-from chaincode.transactive.masked_records import MIN_AGENTS
+from chaincode.transactive.masked_records import MIN_AGENTS, Masking
 from chaincode.transactive.rounding import (
     NANO_KWH_PER_WH,
     PICO_PER_KWH_IN_NANO_PER_WH,
@@ -78,9 +78,9 @@ def depth(groups: Sequence[Limited]) -> int:
     return max(counts.values(), default=1)
 
 
-def cap_pico_per_kwh(terms: Terms, groups: Sequence[Limited]) -> int:
+def cap_pico_per_kwh(terms: Terms, *, depth: int) -> int:
     """Return the highest congestion price of a group."""
-    return WORTH * terms.price_cap_nano_per_wh * PICO_PER_KWH_IN_NANO_PER_WH // depth(groups)
+    return WORTH * terms.price_cap_nano_per_wh * PICO_PER_KWH_IN_NANO_PER_WH // depth
 
 
 def share_wh(limits_wh: Sequence[int | None], *, homes: int, size: int) -> list[int | None]:
@@ -94,13 +94,13 @@ def peak_wh(alone_nano_kwh: Sequence[int], *, homes: int) -> int:
 
 
 def step(
-    before: Congestion, flows_nano_kwh: Sequence[int], groups: Sequence[Limited], terms: Terms, rho_nano: int
+    before: Congestion, flows_nano_kwh: Sequence[int], masking: Masking, terms: Terms, rho_nano: int
 ) -> tuple[Int64Array, int]:
     """Return the next prices for the groups' sums (G T,), and the squared primal residual, (1e-9 kWh)^2."""
-    cap, most, slots = cap_pico_per_kwh(terms, groups), depth(groups), terms.slots
+    cap, most, slots = cap_pico_per_kwh(terms, depth=masking.depth), masking.depth, terms.slots
     prices, residual = [], 0
-    for number, group in enumerate(groups):
-        homes = len(group.homes)
+    for number, group in enumerate(masking.groups):
+        homes = len(group.homes) + group.hosted
         if not homes:
             prices += [0] * slots
             continue
@@ -146,7 +146,8 @@ def plan_of(
     ]
     tolerance_wh = TOLERANCE_W * len(homes) * slot_s // HOUR_S
     return GroupPlan(
-        homes=homes,
+        size=len(homes),
+        homes=[] if stated.group == ALL else homes,
         flow_wh=list(flows),
         price_nano_per_wh=[round_half_up(each, PICO_PER_KWH_IN_NANO_PER_WH) for each in prices],
         shortfall_wh=[each if abs(each) > tolerance_wh else 0 for each in beyond],

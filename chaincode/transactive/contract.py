@@ -8,7 +8,17 @@ from msgspec.structs import replace
 
 from chaincode.api import Context, Contract, Forbidden, Int64Array, Page
 from chaincode.api.records import organisation_of
-from chaincode.transactive import admm, confirming, grid_limits, keys, limits, masked, rounds, sessions
+from chaincode.transactive import (
+    admm,
+    confirming,
+    grid_limits,
+    hosted,
+    keys,
+    limits,
+    masked,
+    rounds,
+    sessions,
+)
 from chaincode.transactive.messages import (
     BillRef,
     PageOfRecords,
@@ -150,6 +160,7 @@ transactive.transaction(roles=[COORDINATOR])(sessions.open_session)
 transactive.transaction(roles=[HOME], agents=True)(sessions.join)
 transactive.transaction(roles=[HOME], agents=True)(rounds.submit_decision)
 transactive.transaction(roles=[HOME], agents=True)(confirming.confirm)
+transactive.transaction(roles=[COORDINATOR], since=2)(hosted.invite_masked)
 transactive.transaction(roles=[COORDINATOR], since=2)(masked.open_masked)
 transactive.transaction(roles=[HOME, COORDINATOR], agents=True, since=2)(masked.join_masked)
 transactive.transaction(roles=[HOME, COORDINATOR], agents=True, since=2)(masked.submit_masked)
@@ -162,6 +173,8 @@ transactive.timer(confirming.finalise)
 transactive.timer(limits.forget)
 transactive.query(roles=MEMBERS)(read_session)
 transactive.query(roles=MEMBERS, since=2)(masked.read_masked)
+transactive.query(roles=MEMBERS, since=2)(masked.read_round)
+transactive.query(roles=[COORDINATOR, AUDITOR], since=2)(hosted.list_hosted)
 transactive.query(roles=[*MEMBERS, UTILITY, GRID_OPERATOR], since=2)(grid_limits.read_limits)
 transactive.query(roles=MEMBERS)(list_residuals)
 transactive.query(roles=MEMBERS)(list_sessions)

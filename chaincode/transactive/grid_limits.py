@@ -5,21 +5,21 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from chaincode.api import Context, InvalidArgument
-from chaincode.api.records import organisation_of
+from chaincode.api.records import encode, organisation_of
 from chaincode.metering import keys as metering_keys
 from chaincode.metering.connection import HOUR_S
 from chaincode.metering.records import Period
 from chaincode.registry import keys as registry_keys
 from chaincode.registry.clients import require_own
-from chaincode.registry.homes import load_home
+from chaincode.registry.homes import HOME, load_home
 from chaincode.registry.records import Home
-from chaincode.transactive import keys
+from chaincode.transactive import hosted, keys
 from chaincode.transactive.congestion import plan_of
 from chaincode.transactive.grid_records import (
     ALL,
     KEPT_S,
     MAX_GROUPS,
-    MAX_LISTED,
+    MAX_LISTED_BYTES,
     MAX_WINDOWS,
     Congestion,
     DayLimits,
@@ -54,8 +54,10 @@ def set_group(ctx: Context, request: SetGroup) -> Group:
         raise InvalidArgument(reason=f"the group {ALL} always has all homes: choose another name")
     if homes != sorted(set(homes)) or any(organisation_of(home) != organisation for home in homes):
         raise InvalidArgument(reason=f"homes must be of {organisation}, sorted, without duplicates")
-    if len(others) >= MAX_GROUPS or len(homes) + sum(len(each.homes) for each in others) > MAX_LISTED:
-        raise InvalidArgument(reason=f"at most {MAX_GROUPS} groups may list {MAX_LISTED} homes together")
+    if len(others) >= MAX_GROUPS:
+        raise InvalidArgument(reason=f"an organisation has at most {MAX_GROUPS} groups")
+    if sum(len(encode(each)) for each in (homes, *(other.homes for other in others))) > MAX_LISTED_BYTES:
+        raise InvalidArgument(reason=f"the ids that all groups list take at most {MAX_LISTED_BYTES} bytes")
     for home in homes:
         load_home(ctx, home)
     # WRITE
@@ -105,7 +107,25 @@ def state_limits(ctx: Context, request: StateLimits) -> Group:
 
 
 def read_limits(ctx: Context, request: LimitsOfDay) -> DayLimits:
-    """Show each group's limits on a day, and what the day's session has planned, with the shortfall."""
+    """Show each group's limits on a day, and what the day's session has planned, with the shortfall.
+
+    A home finds only itself in the lists of homes.
+    """
+    day = _day_limits(ctx, request)
+    if ctx.caller.role != HOME:
+        return day
+    own = ctx.caller.party_id
+    groups = [
+        GroupDay(
+            limits=replace(each.limits, homes=[own] if own in each.limits.homes else []),
+            plan=each.plan and replace(each.plan, homes=[own] if own in each.plan.homes else []),
+        )
+        for each in day.groups
+    ]
+    return replace(day, groups=groups)
+
+
+def _day_limits(ctx: Context, request: LimitsOfDay) -> DayLimits:
     first_s, organisation = request.slot_start_s, request.organisation
     slots = range(first_s, first_s + request.slots * request.slot_s, request.slot_s)
     period = ctx.within("metering").state.find(metering_keys.period(organisation, first_s), Period)
@@ -118,7 +138,7 @@ def read_limits(ctx: Context, request: LimitsOfDay) -> DayLimits:
         return DayLimits(groups=[GroupDay(limits=each) for each in stated], is_over=is_over)
     masking = ctx.state.find(keys.masking(session_id), Masking)
     congestion = ctx.state.find(keys.congestion(session_id), Congestion)
-    summed = masking.groups if masking else []
+    summed = hosted.load(ctx, session_id, masking.groups) if masking else []
     if masking and masking.keeps_peak and all(each.group != ALL for each in stated):
         stated = [_limited(ctx, organisation, Group(group=ALL, homes=[], windows=[]), slots), *stated]
     found = [

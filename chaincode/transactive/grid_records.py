@@ -6,13 +6,15 @@ from msgspec import Meta
 
 from chaincode.api import Int64Array, Record
 from chaincode.api.records import Name, PartyId, TimeS
-from chaincode.transactive.terms import MAX_HOMES
 
 ALL = "all"
 """The group that every organisation has: all its homes."""
 
-MAX_GROUPS, MAX_LISTED, MAX_WINDOWS = 20, 3 * MAX_HOMES, 1_000
-"""Groups of an organisation, the homes that they list together, and windows of one group."""
+MAX_GROUPS, MAX_WINDOWS = 20, 1_000
+"""Groups of an organisation, and windows of one group."""
+
+MAX_LISTED, MAX_LISTED_BYTES = 10_000, 400_000
+"""Homes of one group, and the ids that all groups list, in JSON: `read_limits` shows them twice."""
 
 KEPT_S = 35 * 86_400
 """A window is forgotten so long after its end, when its group is next changed."""
@@ -34,7 +36,7 @@ class SetGroup(Record, frozen=True, kw_only=True):
 
     organisation: Name
     group: Name
-    homes: Annotated[list[PartyId], Meta(max_length=MAX_HOMES)]
+    homes: Annotated[list[PartyId], Meta(max_length=MAX_LISTED)]
 
 
 class StateLimits(Record, frozen=True, kw_only=True):
@@ -68,6 +70,7 @@ class Limited(Record, frozen=True, kw_only=True):
     Fields
     ------
     homes : in a session those whose flows are added up; else all that the group lists
+    hosted : in a session, so many hosted homes are added up besides; `list_hosted` names them
     size : how many homes the group has; each that is not added up has an even share of the limits
     """
 
@@ -76,6 +79,7 @@ class Limited(Record, frozen=True, kw_only=True):
     size: int
     import_wh: list[int | None]
     export_wh: list[int | None]
+    hosted: int = 0
 
 
 class Congestion(Record, frozen=True, kw_only=True):
@@ -98,12 +102,14 @@ class GroupPlan(Record, frozen=True, kw_only=True):
 
     Fields
     ------
-    homes : whose flows are in `flow_wh`
+    size : how many homes' flows are in `flow_wh`
+    homes : which; `all` lists none
     price_nano_per_wh : the congestion price; it enters no bill
     shortfall_wh : by how much the plan passes these homes' share of the limit; negative: of the export limit
     peak_wh : the highest slot of the same homes' plans alone, if the session has kept to that
     """
 
+    size: int
     homes: list[str]
     flow_wh: list[int]
     price_nano_per_wh: list[int]

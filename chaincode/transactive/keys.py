@@ -43,6 +43,16 @@ def masking(session_id: str) -> str:
     return keys.join("masking", session_id)
 
 
+def invitation(coordinator: str, page: int) -> str:
+    """`invitation/<coordinator>/<page>`: homes of the masked session that it is about to open."""
+    return keys.join("invitation", coordinator, keys.number(page))
+
+
+def hosted(session_id: str, page: int) -> str:
+    """`hosted/<id>/<page>`: the groups of a masked session's hosted homes."""
+    return keys.join("hosted", session_id, keys.number(page))
+
+
 def tally(session_id: str) -> str:
     """`tally/<id>`: the sum of a masked session's open round."""
     return keys.join("tally", session_id)

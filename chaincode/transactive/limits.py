@@ -5,6 +5,7 @@ from chaincode.api.records import organisation_of
 from chaincode.governance.rules import require_within_horizon
 from chaincode.transactive import keys
 from chaincode.transactive.errors import TooManySessions
+from chaincode.transactive.masked_records import HostedHomes
 from chaincode.transactive.messages import SessionId
 from chaincode.transactive.records import OpenSessions, Residual, Seat, Session, Trade
 
@@ -50,7 +51,7 @@ def forget(ctx: Context, void: SessionId) -> None:
     single = [keys.session, keys.progress, keys.roster, keys.prices, keys.pairs]
     single += [keys.masking, keys.tally, keys.congestion]
     found = [key for key in (name(session_id) for name in single) if ctx.state.exists(key)]
-    for part, kind in (("seat", Seat), ("trade", Trade), ("residual", Residual)):
+    for part, kind in (("seat", Seat), ("trade", Trade), ("residual", Residual), ("hosted", HostedHomes)):
         found += [key for key, _ in ctx.state.range(kind, part, session_id)]
     ctx.take_work(len(found))
     # WRITE

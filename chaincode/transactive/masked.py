@@ -13,13 +13,12 @@ The grid operator's limits add rows to each answer, and a congestion price; see 
 
 from collections.abc import Sequence
 
-from msgspec.structs import replace
+from msgspec.structs import asdict, replace
 
 from chaincode.api import Context, Int64Array, InvalidArgument
 from chaincode.api.records import INT64_MIN
 from chaincode.metering.connection import HOUR_S
-from chaincode.registry.homes import load_home
-from chaincode.transactive import congestion, keys, rounds, sessions
+from chaincode.transactive import congestion, hosted, keys, rounds, sessions
 from chaincode.transactive.admm import Residuals
 from chaincode.transactive.errors import (
     AlreadyJoined,
@@ -37,6 +36,7 @@ from chaincode.transactive.masked_records import (
     MOST_FLOW,
     NANO_KWH_PER_MWH,
     JoinMasked,
+    MaskedRound,
     MaskedView,
     Masking,
     OpenMasked,
@@ -69,41 +69,46 @@ def open_masked(ctx: Context, request: OpenMasked) -> Receipt:
 
     Raises
     ------
-    InvalidArgument : the terms are not metered and in exchange form, or the agents are not of the homes
+    InvalidArgument : the terms are not metered and in exchange form, the agents are not of the homes, or a
+        page of homes is missing
     WrongShape : first congestion prices are not T
     NotFound, SessionBound : as `open_session`, whose other refusals hold too
     """
     # CHECK
-    terms, agents = request.terms, request.agents
+    terms, agents, invited = request.terms, request.agents, hosted.take_invited(ctx, request)
+    homes, count = invited.homes, len(invited.homes) - len(agents)
     if not terms.metered or terms.form is not Form.EXCHANGE:
         raise InvalidArgument(reason="a masked session is metered, and in exchange form")
-    if agents != sorted(set(agents) & set(request.homes)):
+    if agents != sorted(set(agents) & set(homes)):
         raise InvalidArgument(reason="agents must be among homes, sorted, without duplicates")
     for prices in request.start_congestion_pico_per_kwh.values():
         if len(prices) != terms.slots:
             raise WrongShape(field="start_congestion_pico_per_kwh", length=len(prices), needed=terms.slots)
     # WRITE
-    session = sessions.create(
-        ctx, OpenSession(session_id=request.session_id, homes=request.homes, terms=terms)
-    )
-    groups = congestion.among(limits_over(ctx, ctx.caller.organisation, terms.delivery()), request.homes)
+    opening = OpenSession(session_id=request.session_id, homes=agents, terms=terms)
+    session = sessions.create(ctx, opening, has_host=count > 0)
+    groups = congestion.among(limits_over(ctx, ctx.caller.organisation, terms.delivery()), homes)
     keeps_peak = request.keeps_peak and not groups
+    groups = [congestion.everybody(homes, terms.slots)] if keeps_peak else groups
     masking = Masking(
-        hosted=len(request.homes) - len(agents),
+        hosted=count,
         agents=agents,
         public_keys={},
         too_few_agents=0 < len(agents) < MIN_AGENTS,
-        limit_wh=sum(load_home(ctx, home).limit_wh for home in request.homes) * terms.slot_s // HOUR_S,
+        limit_wh=invited.limit_wh * terms.slot_s // HOUR_S,
         ends_s=ctx.block_time_s + request.within_s,
-        groups=[congestion.everybody(request.homes, terms.slots)] if keeps_peak else groups,
+        groups=hosted.store(ctx, session.session_id, groups, agents),
         keeps_peak=keeps_peak,
+        depth=congestion.depth(groups),
     )
     if masking.groups:
         ctx.state.put(keys.congestion(session.session_id), _first_congestion(request, masking))
     ctx.state.put(keys.masking(session.session_id), masking)
     joining = Progress(phase=Phase.JOINING, awaited=len(_invited(session, masking)))
     progress = _open_round(ctx, session, joining, masking, 0)
-    sessions.announce(ctx, session, request.homes, progress)
+    _await_deadline(ctx, session.session_id, progress)
+    opened = sessions.announcement(session, agents, progress)
+    ctx.emit("opened", replace(opened, hosted=count, organisation=ctx.caller.organisation))
     if masking.too_few_agents and masking.hosted < MIN_HOMES:
         progress = sessions.void_session(ctx, session, progress, reason="too-few-homes")
     return Receipt(session_id=session.session_id, progress=progress)
@@ -176,23 +181,30 @@ def submit_masked(ctx: Context, request: SubmitMasked) -> Receipt:
 
 
 def end_masked_round(ctx: Context, due: StepDeadline) -> None:
-    """End a step of a masked session at its deadline: start with those who joined, or discard the round."""
-    tally = ctx.state.find(keys.tally(due.session_id), Tally)
+    """End a step of a masked session at its deadline: start with those who joined, or discard the round.
+
+    One timer follows all rounds, so that rounds which have ended in time wake no resting ledger.
+    """
     progress = ctx.state.find(keys.progress(due.session_id), Progress)
     if (
-        tally is None
-        or progress is None
-        or (progress.phase, tally.round) != (due.phase, due.number)
-        or ctx.block_time_s <= progress.deadline_s  # a later session of the same id
+        progress is None
+        or progress.phase is not due.phase
+        or not ctx.state.exists(keys.tally(due.session_id))
     ):
         ctx.take_work(1)
         return
+    if ctx.block_time_s <= progress.deadline_s:
+        ctx.take_work(1)
+        _await_deadline(ctx, due.session_id, progress)
+        return
     session, progress, masking = _load(ctx, due.session_id)
-    ctx.take_work(20 + masking.hosted // 10 + len(masking.agents) + 10 * len(masking.groups))
+    ctx.take_work(20 + len(masking.agents) + (10 + masking.hosted // 20) * len(masking.groups))
     if progress.phase is Phase.JOINING:
         _start(ctx, session, progress, masking)
-    else:
-        _close(ctx, session, progress, masking, tally)
+        return
+    progress = _close(ctx, session, progress, masking, ctx.state.get(keys.tally(due.session_id), Tally))
+    if progress.phase is Phase.ITERATING:
+        _await_deadline(ctx, due.session_id, progress)
 
 
 def read_masked(ctx: Context, request: SessionId) -> MaskedView:
@@ -202,19 +214,33 @@ def read_masked(ctx: Context, request: SessionId) -> MaskedView:
     ------
     NotFound : no such masked session
     """
-    session, progress, masking = _load(ctx, request.session_id)
-    tally = ctx.state.get(keys.tally(request.session_id), Tally)
-    prices = ctx.state.get(keys.prices(request.session_id), Prices)
-    return MaskedView(
-        session=session,
+    session, _, masking = _load(ctx, request.session_id)
+    return MaskedView(session=session, masking=masking, **asdict(_round(ctx, request.session_id)))
+
+
+def read_round(ctx: Context, request: SessionId) -> MaskedRound:
+    """Show the open round of a masked session and its prices, in a size that no number of homes changes.
+
+    Raises
+    ------
+    NotFound : no such masked session
+    """
+    found = _round(ctx, request.session_id)
+    return replace(found, answered=[each for each in found.answered if each == ctx.caller.party_id])
+
+
+def _round(ctx: Context, session_id: str) -> MaskedRound:
+    tally = ctx.state.get(keys.tally(session_id), Tally)
+    progress = ctx.state.get(keys.progress(session_id), Progress)
+    prices = ctx.state.get(keys.prices(session_id), Prices)
+    return MaskedRound(
         progress=progress,
-        masking=masking,
         round=tally.round,
         answered=tally.answered,
         mu_pico_per_kwh=prices.mu_pico_per_kwh,
         pooled_nano_kwh=prices.pooled_nano_kwh,
         bought_wh=tally.total[-2] if progress.phase is Phase.SETTLED else 0,
-        congestion=ctx.state.find(keys.congestion(request.session_id), Congestion),
+        congestion=ctx.state.find(keys.congestion(session_id), Congestion),
     )
 
 
@@ -225,7 +251,7 @@ def _load(ctx: Context, session_id: str) -> tuple[Session, Progress, Masking]:
 
 
 def _first_congestion(request: OpenMasked, masking: Masking) -> Congestion:
-    cap, nothing = congestion.cap_pico_per_kwh(request.terms, masking.groups), [0] * request.terms.slots
+    cap, nothing = congestion.cap_pico_per_kwh(request.terms, depth=masking.depth), [0] * request.terms.slots
     rows = [request.start_congestion_pico_per_kwh.get(each.group, nothing) for each in masking.groups]
     prices = Int64Array(clamp(price, -cap, cap) for row in rows for price in row)
     return Congestion(price_pico_per_kwh=prices, flow_wh=Int64Array.zeros(len(prices)))
@@ -243,12 +269,15 @@ def _open_round(
     session_id, terms = session.session_id, session.terms
     deadline_s = ctx.block_time_s + (terms.round_s if number else terms.join_s)
     progress = replace(progress, present=0, deadline_s=deadline_s)
-    nothing = Int64Array.zeros(masking.rows * terms.slots + EXTRA_NUMBERS)
+    nothing = Int64Array.zeros(masking.rows(progress.iteration) * terms.slots + EXTRA_NUMBERS)
     ctx.state.put(keys.tally(session_id), Tally(round=number, total=nothing, answered=[]))
     ctx.state.put(keys.progress(session_id), progress)
-    due = StepDeadline(session_id=session_id, phase=progress.phase, number=number)
-    ctx.schedule(deadline_s, "end_masked_round", due)
     return progress
+
+
+def _await_deadline(ctx: Context, session_id: str, progress: Progress) -> None:
+    due = StepDeadline(session_id=session_id, phase=progress.phase, number=progress.iteration)
+    ctx.schedule(progress.deadline_s, "end_masked_round", due)
 
 
 def _start(ctx: Context, session: Session, progress: Progress, masking: Masking) -> Progress:
@@ -256,9 +285,10 @@ def _start(ctx: Context, session: Session, progress: Progress, masking: Masking)
     session_id, host = session.session_id, session.coordinator
     joined = [each for each in masking.agents if each in masking.public_keys]
     agents = set(congestion.hidden(joined, masking.groups))
-    invited = ctx.state.get(keys.roster(session_id), Roster).homes
-    hosted = set(invited) - set(masking.agents) if host in masking.public_keys else set()
-    homes = sorted(hosted | agents)
+    count, invited = masking.hosted if host in masking.public_keys else 0, set(masking.agents)
+    groups = hosted.load(ctx, session_id, masking.groups)
+    present = {home for each in groups for home in each.homes if count and home not in invited} | agents
+    groups = congestion.summed(groups, present)
     masking = replace(
         masking,
         public_keys={
@@ -266,18 +296,22 @@ def _start(ctx: Context, session: Session, progress: Progress, masking: Masking)
         },
         too_few_agents=bool(masking.agents) and not agents,
         too_few_alike=[each for each in joined if each not in agents],
-        groups=congestion.summed(masking.groups, homes),
+        groups=hosted.store(ctx, session_id, groups, agents),
+        depth=congestion.depth(groups),
     )
     ctx.state.put(keys.masking(session_id), masking)
     if sessions.delivery_has_begun(ctx, session.terms.slot_start_s):
         return sessions.void_session(ctx, session, progress, reason="delivery-has-begun")
-    if len(homes) < MIN_HOMES:
+    if count + len(agents) < MIN_HOMES:
         return sessions.void_session(ctx, session, progress, reason="too-few-homes")
+    homes = sorted(agents)
     ctx.state.put(keys.roster(session_id), Roster(homes=homes))
     senders = len(masking.public_keys)
-    first = Progress(phase=Phase.ITERATING, awaited=senders, participants=len(homes), iteration=1)
+    first = Progress(phase=Phase.ITERATING, awaited=senders, participants=count + len(homes), iteration=1)
     progress = _open_round(ctx, session, first, masking, 1)
-    ctx.emit("started", Started(session_id=session_id, homes=homes, deadline_s=progress.deadline_s))
+    _await_deadline(ctx, session_id, progress)
+    started = Started(session_id=session_id, homes=homes, hosted=count, deadline_s=progress.deadline_s)
+    ctx.emit("started", started)
     return progress
 
 
@@ -286,7 +320,7 @@ def _close(ctx: Context, session: Session, progress: Progress, masking: Masking,
     if sessions.delivery_has_begun(ctx, session.terms.slot_start_s):
         return sessions.void_session(ctx, session, progress, reason="delivery-has-begun")
     missing = sorted(set(masking.public_keys) - set(tally.answered))
-    if not missing and _is_possible(tally.total.values, masking, homes=progress.participants):
+    if not missing and _is_possible(tally.total.values, masking, progress.participants, session.terms.slots):
         return _update(ctx, session, progress, masking, tally)
     discarded = RoundDiscarded(session_id=session.session_id, round=tally.round, missing=missing)
     ctx.emit("round_discarded", discarded)
@@ -296,10 +330,9 @@ def _close(ctx: Context, session: Session, progress: Progress, masking: Masking,
     return _open_round(ctx, session, progress, masking, tally.round + 1)
 
 
-def _is_possible(total: Sequence[int], masking: Masking, *, homes: int) -> bool:
+def _is_possible(total: Sequence[int], masking: Masking, homes: int, slots: int) -> bool:
     """Tell whether the masks have cancelled, and connections could carry the sums; then nothing overflows."""
     *rows, moved, bought_wh, weight = total
-    slots = len(rows) // masking.rows
     return (
         weight == homes
         and moved >= 0
@@ -322,7 +355,7 @@ def _update(ctx: Context, session: Session, progress: Progress, masking: Masking
     before = _congestion_after(ctx, session, masking, rows[terms.slots :]) if masking.groups else None
     congested, excess = Int64Array(()), 0
     if before is not None:
-        congested, excess = congestion.step(before, rows[terms.slots :], masking.groups, terms, rho_nano)
+        congested, excess = congestion.step(before, rows[terms.slots :], masking, terms, rho_nano)
     residuals = Residuals.of(primal_squared=imbalance + excess, moves_squared=moves, rho_nano=rho_nano)
     converged = residuals.within(
         primal_nano_kwh=terms.primal_tolerance_nano_kwh, dual_nano_per_kwh=terms.dual_tolerance_nano_per_kwh
@@ -360,7 +393,9 @@ def _congestion_after(ctx: Context, session: Session, masking: Masking, flows: S
     known = ctx.state.get(keys.congestion(session.session_id), Congestion)
     count, peak_wh = len(known.flow_wh), known.peak_wh
     if masking.keeps_peak and peak_wh is None:
-        peak_wh = congestion.peak_wh(flows[count:], homes=len(masking.groups[0].homes))
+        peak_wh = congestion.peak_wh(
+            flows[count:], homes=len(masking.groups[0].homes) + masking.groups[0].hosted
+        )
     flow_wh = Int64Array(round_half_up(flow, NANO_KWH_PER_WH) for flow in flows[:count])
     return replace(known, flow_wh=flow_wh, peak_wh=peak_wh)
 

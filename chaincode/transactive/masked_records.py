@@ -9,13 +9,18 @@ from chaincode.api.records import Name, PartyId
 from chaincode.transactive.grid_records import Congestion, Limited
 from chaincode.transactive.messages import Count
 from chaincode.transactive.records import Progress, Session
-from chaincode.transactive.terms import MAX_HOMES, MIN_HOMES, Terms, Waiting
+from chaincode.transactive.terms import MAX_HOMES, Terms, Waiting
 
 MIN_AGENTS = 3
 """So many homes with their own agent hide each other. Hosted homes do not help: the utility knows them."""
 
 MAX_AGENTS = 300
-"""Each agent derives a mask for every other one, and reads all their keys in every round."""
+"""Each agent derives a mask for every other one in every round."""
+
+MAX_MASKED_HOMES = 20_000
+"""Homes of a masked session; a transaction names `MAX_HOMES` of them."""
+
+MAX_PAGES = MAX_MASKED_HOMES // MAX_HOMES - 1
 
 MOST_DISCARDED = 3
 """So many rounds of a session may be discarded; one more makes it void."""
@@ -30,12 +35,35 @@ NANO_KWH_PER_MWH = 1_000
 """Movement is squared in milliwatt-hours, so that its sum fits in 64 bits."""
 
 
+class InviteMasked(Record, frozen=True, kw_only=True):
+    """A page of the homes of a masked session that one transaction cannot name; pages count from 0."""
+
+    session_id: Name
+    page: Annotated[int, Meta(ge=0, lt=MAX_PAGES)]
+    homes: Annotated[list[PartyId], Meta(min_length=1, max_length=MAX_HOMES)]
+
+
+class Invitation(Record, frozen=True, kw_only=True):
+    """Registered homes that a session is to invite, and what their connections carry in an hour."""
+
+    session_id: str
+    homes: list[str]
+    limit_wh: int
+
+
+class HostedHomes(Record, frozen=True, kw_only=True):
+    """Hosted homes of a session, each with a bit for every group that it is in; bit 0 is the first group."""
+
+    groups: dict[str, int]
+
+
 class OpenMasked(Record, frozen=True, kw_only=True):
     """A new masked session.
 
     Fields
     ------
-    homes : all that are invited, sorted, each once
+    homes : all that are invited, sorted, each once; with `pages` the last of them
+    pages : so many pages of `invite_masked` come before `homes`
     agents : those of them that answer for themselves; the coordinator answers for the others together
     within_s : the first iteration that ends so long after opening is the last
     keeps_peak : on a day without limits, homes together draw no more in any slot than at their peak alone
@@ -43,7 +71,8 @@ class OpenMasked(Record, frozen=True, kw_only=True):
     """
 
     session_id: Name
-    homes: Annotated[list[PartyId], Meta(min_length=MIN_HOMES, max_length=MAX_HOMES)]
+    homes: Annotated[list[PartyId], Meta(max_length=MAX_HOMES)]
+    pages: Annotated[int, Meta(ge=0, le=MAX_PAGES)] = 0
     agents: Annotated[list[PartyId], Meta(max_length=MAX_AGENTS)]
     terms: Terms
     within_s: Waiting
@@ -62,8 +91,8 @@ class SubmitMasked(Record, frozen=True, kw_only=True):
     """A participant's answer in a round: R T + 3 numbers, each plus its masks, modulo 2^64.
 
     Unmasked they are sums over its homes. The R rows (1e-9 kWh) hold the decision, then the flow in each of
-    the session's groups, then under the peak rule the flow of the plan alone. The last three numbers are the
-    squared distances between decision and anchor (mWh^2), what is bought (Wh), and 1.
+    the session's groups, then in the first iteration under the peak rule the flow of the plan alone. The last
+    three numbers are the squared distances between decision and anchor (mWh^2), what is bought (Wh), and 1.
     """
 
     session_id: Name
@@ -85,6 +114,7 @@ class Masking(Record, frozen=True, kw_only=True):
     too_few_alike : agents that have joined and do not take part: fewer than three are in the same groups
     groups : those with limits on the day; from the first round on with the homes whose flows are added up
     keeps_peak : the only group is `all`, and its limit is the peak of the homes' plans alone
+    depth : the most groups that a home is in
     """
 
     hosted: int
@@ -96,11 +126,11 @@ class Masking(Record, frozen=True, kw_only=True):
     too_few_alike: list[str] = field(default_factory=list)
     groups: list[Limited] = field(default_factory=list)
     keeps_peak: bool = False
+    depth: int = 1
 
-    @property
-    def rows(self) -> int:
-        """How many rows of T numbers an answer has."""
-        return 1 + len(self.groups) + self.keeps_peak
+    def rows(self, iteration: int) -> int:
+        """Return how many rows of T numbers an answer has."""
+        return 1 + len(self.groups) + (self.keeps_peak and iteration <= 1)
 
 
 class Tally(Record, frozen=True, kw_only=True):
@@ -125,6 +155,18 @@ class MaskedView(Record, frozen=True, kw_only=True):
     session: Session
     progress: Progress
     masking: Masking
+    round: int
+    answered: list[str]
+    mu_pico_per_kwh: Int64Array
+    pooled_nano_kwh: Int64Array
+    bought_wh: int
+    congestion: Congestion | None = None
+
+
+class MaskedRound(Record, frozen=True, kw_only=True):
+    """What changes in a `MaskedView` between two rounds; `answered` names nobody but the caller."""
+
+    progress: Progress
     round: int
     answered: list[str]
     mu_pico_per_kwh: Int64Array

@@ -2,11 +2,12 @@
 
 from typing import Annotated
 
-from msgspec import Meta, field
+from msgspec import UNSET, Meta, UnsetType, field
 
 from chaincode.api import Int64Array, Record
 from chaincode.api.keys import MAX_KEY_BYTES
 from chaincode.api.records import AmountNano, Name, PartyId
+from chaincode.api.versions import since
 from chaincode.transactive.records import Phase, Progress, Residual, Session, TradeStatus
 from chaincode.transactive.terms import MAX_HOMES, MIN_HOMES, Terms
 
@@ -109,9 +110,10 @@ class ParticipantView(Record, frozen=True, kw_only=True):
 class SessionView(Record, frozen=True, kw_only=True):
     """The present state of a session.
 
-    `homes` are the invited, then the participants in index order; `rho_nano` and `mu_pico_per_kwh` (one per
-    slot; pairwise: pi less the mean multiplier) are those of the open iteration. `pooled_nano_kwh` is the sum
-    of the relaxed decisions before it (pairwise: empty), from which each anchor follows.
+    `homes` are the invited, then the participants in index order, without hosted ones; `rho_nano`
+    and `mu_pico_per_kwh` (one per slot; pairwise: pi less the mean multiplier) are those of the open
+    iteration. `pooled_nano_kwh` is the sum of the relaxed decisions before it (pairwise: empty), from which
+    each anchor follows.
     """
 
     session: Session
@@ -132,7 +134,10 @@ class StepDeadline(Record, frozen=True, kw_only=True):
 
 
 class Opened(Record, frozen=True, kw_only=True):
-    """Event: a session awaits its homes; `slots` of `slot_s` are to be traded from `slot_start_s` on."""
+    """Event: a session awaits its homes; `slots` of `slot_s` are to be traded from `slot_start_s` on.
+
+    A masked session names its agents in `homes`, counts its `hosted` homes, and names their `organisation`.
+    """
 
     session_id: str
     homes: list[str]
@@ -140,14 +145,17 @@ class Opened(Record, frozen=True, kw_only=True):
     slot_start_s: int
     slot_s: int
     slots: int
+    hosted: Annotated[int | UnsetType, since(2)] = UNSET
+    organisation: Annotated[str | UnsetType, since(2)] = UNSET
 
 
 class Started(Record, frozen=True, kw_only=True):
-    """Event: the first iteration is open."""
+    """Event: the first iteration is open; a masked session names its agents, and counts `hosted` homes."""
 
     session_id: str
     homes: list[str]
     deadline_s: int
+    hosted: Annotated[int | UnsetType, since(2)] = UNSET
 
 
 class RoundLate(Record, frozen=True, kw_only=True):

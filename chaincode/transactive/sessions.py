@@ -150,12 +150,15 @@ def open_session(ctx: Context, request: OpenSession) -> Receipt:
     session = create(ctx, request)
     awaiting = Progress(phase=Phase.JOINING, awaited=len(request.homes))
     progress = open_step(ctx, session.session_id, awaiting, within_s=session.terms.join_s)
-    announce(ctx, session, request.homes, progress)
+    ctx.emit("opened", announcement(session, request.homes, progress))
     return Receipt(session_id=session.session_id, progress=progress)
 
 
-def create(ctx: Context, request: OpenSession) -> Session:
-    """Check and write a new session, but for its first step; raise as `open_session`."""
+def create(ctx: Context, request: OpenSession, *, has_host: bool = False) -> Session:
+    """Check and write a new session, but for its first step; raise as `open_session`.
+
+    With `has_host` the coordinator decides too, as one more home.
+    """
     # READ
     session_id, agreed = request.session_id, request.terms
     market = market_rules(ctx)
@@ -167,7 +170,7 @@ def create(ctx: Context, request: OpenSession) -> Session:
     require_before_delivery(ctx, agreed.slot_start_s, gate_closure_s=market.gate_closure_s)
     if agreed.price_cap_nano_per_wh > market.highest_price_cap_nano_per_wh:
         raise PriceCapTooHigh(highest_nano_per_wh=market.highest_price_cap_nano_per_wh)
-    terms.check_terms(agreed, homes=len(request.homes))
+    terms.check_terms(agreed, homes=len(request.homes) + has_host)
     for party_id in request.homes:
         load_home(ctx, party_id)
         if agreed.metered and organisation_of(party_id) != ctx.caller.organisation:
@@ -176,7 +179,7 @@ def create(ctx: Context, request: OpenSession) -> Session:
         session_id=session_id,
         coordinator=ctx.caller.party_id,
         terms=agreed,
-        numbers=agreed.numbers(len(request.homes)),
+        numbers=agreed.numbers(len(request.homes) + has_host),
     )
     opened = limits.with_another(ctx, session)
     # WRITE
@@ -194,10 +197,10 @@ def create(ctx: Context, request: OpenSession) -> Session:
     return session
 
 
-def announce(ctx: Context, session: Session, homes: list[str], progress: Progress) -> None:
-    """Tell homes that they are invited."""
+def announcement(session: Session, homes: list[str], progress: Progress) -> Opened:
+    """Return the event that tells homes that they are invited."""
     agreed = session.terms
-    invited = Opened(
+    return Opened(
         session_id=session.session_id,
         homes=homes,
         deadline_s=progress.deadline_s,
@@ -205,7 +208,6 @@ def announce(ctx: Context, session: Session, homes: list[str], progress: Progres
         slot_s=agreed.slot_s,
         slots=agreed.slots,
     )
-    ctx.emit("opened", invited)
 
 
 def join(ctx: Context, request: Join) -> Receipt:

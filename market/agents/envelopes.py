@@ -69,7 +69,7 @@ def envelopes_of(
                 found.lower_wh[row] = np.maximum(found.lower_wh[row], own_wh - exports)
                 found.groups[row] |= (np.isfinite(imports) | np.isfinite(exports)) << number
                 if group.plan is not None and group.plan.peak_wh is not None and party in beyond_mean:
-                    peak_wh[row] = own_wh + group.plan.peak_wh / len(group.plan.homes)
+                    peak_wh[row] = own_wh + group.plan.peak_wh / group.plan.size
     return found._replace(upper_wh=np.where(found.groups, found.upper_wh, peak_wh))
 
 
@@ -77,8 +77,9 @@ def _beyond_mean(group: GroupDay, flows_wh: Mapping[str, Sequence[int]]) -> dict
     """Return by how much the planned flow of each home in a group's sum is above their mean, (T,)."""
     if group.plan is None:
         return {}
-    mean_wh = np.array(group.plan.flow_wh) / len(group.plan.homes)
-    return {home: np.array(flows_wh[home]) - mean_wh for home in group.plan.homes if home in flows_wh}
+    mean_wh = np.array(group.plan.flow_wh) / group.plan.size
+    summed = flows_wh if group.limits.group == ALL else group.plan.homes
+    return {home: np.array(flows_wh[home]) - mean_wh for home in summed if home in flows_wh}
 
 
 @dataclass(slots=True)

@@ -12,7 +12,7 @@ from market.agents.outlook import day_problems
 from market.at_home.link import MarketLink
 from market.at_home.page.status import SessionDay
 from market.at_home.store import HomeStore
-from market.homes.community_solver import CommunitySolver
+from market.homes.many_homes import ManyHomes
 from market.transactive.participant import Participant
 from market.transactive.waiting import await_session
 from wattloom.logs import log
@@ -76,7 +76,7 @@ class OwnSessions:
         if not (problems := day_problems([agent], slots, at_s=clock.now_s())):
             return  # no day of the home is known yet
         participant = Participant(link.client, link.facts.party_id, self)
-        found = await participant.run(session_id, CommunitySolver.of(problems))
+        found = await participant.run(session_id, ManyHomes(problems))
         prices = [] if found.prices_per_kwh is None else found.prices_per_kwh.tolist()
         ended = SessionDay(day=day, standing=found.standing, prices_per_kwh=prices)
         flow_wh = [] if found.flows_wh is None else found.flows_wh[0].tolist()

@@ -85,7 +85,7 @@ class FlowSolver:
         if CommunitySolver.uses_batches:
             from market.homes.batch.batches import optima  # as in `_batch`
 
-            plans, proven = optima([each.keeping(nothing[0]) for each in self._solvers])
+            plans, proven = optima([each.keeping(nothing[0]) for each in self._solvers], exact=False)
         return np.array(
             [
                 (plan if is_proven else _least_trade(solver))[solver.flow]

@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import date, timedelta
+from functools import partial
 from typing import Final
 
 import numpy as np
@@ -13,21 +14,27 @@ from chaincode.api import Int64Array
 from chaincode.metering.billing import prices_of
 from chaincode.metering.records import Period
 from chaincode.transactive.grid_records import Limited
-from chaincode.transactive.masked_records import MAX_AGENTS, MIN_AGENTS, MaskedView, OpenMasked
+from chaincode.transactive.masked_records import (
+    MAX_AGENTS,
+    MAX_MASKED_HOMES,
+    MIN_AGENTS,
+    MaskedView,
+    OpenMasked,
+)
 from chaincode.transactive.records import Phase
 from chaincode.transactive.terms import MIN_HOMES, Terms
 from market.grid.limits import read_limits
 from market.homes.checks import FloatArray
-from market.homes.community_solver import CommunitySolver
 from market.homes.home import Home
-from market.service.market import Market, submit_once
+from market.homes.many_homes import ManyHomes
+from market.service.market import Market
 from market.service.records import Records
 from market.transactive.hosted_plan import HostedPlan, plan_hosted
-from market.transactive.participant import Participant
-from market.transactive.sessions import PLAIN_FIFTHS
+from market.transactive.participant import WORTH_A_THREAD, Participant
+from market.transactive.sessions import open_masked
 from market.transactive.terms import masked_terms
 from market.transactive.waiting import until_ended
-from market.units import NANO, WH_PER_KWH, to_nano, to_pico
+from market.units import NANO, WH_PER_KWH, to_pico
 
 WITHIN_S: Final = 600
 """The service's other duties wait for the session, so slow agents get no more iterations after this."""
@@ -35,8 +42,8 @@ WITHIN_S: Final = 600
 LONGEST_STEP_S, LONGEST_SESSION_S = 3_600, 6 * 3_600
 """Where contracts live faster than life, all steps must still fit between noon and midnight."""
 
-CONFIRMING_RHO: Final = 0.01
-"""$/kWh^2, of a session that only confirms the hosted homes' plan."""
+MOST_SOLVERS: Final = 300
+"""So many hosted homes with something to steer answer the agents' prices; the others keep the joint plan."""
 
 PATIENCE_S: Final = 20.0
 """So long, in life, agents in other processes may take for a step before a replay's clock jumps past it."""
@@ -59,6 +66,7 @@ async def plan_day(market: Market, period: Period, hosted: Sequence[Home], at_ho
     session_id, coordinator = market.town.session_of(day), market.member("coordinator")
     agents = sorted(map(party, at_home))
     left_out, agents = agents[MAX_AGENTS:], agents[:MAX_AGENTS]
+    hosted, beyond = hosted[: MAX_MASKED_HOMES - len(agents)], hosted[MAX_MASKED_HOMES - len(agents) :]
     homes = sorted([*agents, *(party(home.home_id) for home in hosted)])
 
     async def pass_deadline(deadline_s: int) -> None:
@@ -72,10 +80,15 @@ async def plan_day(market: Market, period: Period, hosted: Sequence[Home], at_ho
             market.tariffs(slots)[0], slots, homes=len(homes), start_price_per_kwh=start_price
         )
         stated = await read_limits(coordinator, market.settings.organisation, slots)
-        joint = _joint_plan(market, terms, hosted, [each.limits for each in stated.groups])
+        many = ManyHomes(hosted) if hosted else None
+        joint = await _joint_plan(market, terms, many, [each.limits for each in stated.groups])
         congested: dict[str, Int64Array] = {}
-        if joint is not None and len(agents) < MIN_AGENTS:
-            terms, congested = _confirming(terms, joint)
+        if many is not None and joint is not None:
+            is_final = len(agents) < MIN_AGENTS
+            many.hold(joint.joint, but=0 if is_final else MOST_SOLVERS)
+            if is_final or len(hosted) >= len(agents):  # today's prices of most homes beat yesterday's of all
+                terms, congested = _starting_from(joint, terms)
+            terms = replace(terms, max_iterations=1) if is_final else terms
         pace = market.clock.pace
         opening = OpenMasked(
             session_id=session_id,
@@ -90,14 +103,14 @@ async def plan_day(market: Market, period: Period, hosted: Sequence[Home], at_ho
             keeps_peak=not market.settings.trading.may_raise_peak,
             start_congestion_pico_per_kwh=congested,
         )
-        await submit_once(coordinator, "transactive:open_masked", opening)
-        if hosted:
+        await open_masked(coordinator, opening)
+        if many is not None:
             host = Participant(
                 coordinator, party("coordinator"), _Memory(market.records), pass_deadline=pass_deadline
             )
             planned = await host.run(
                 session_id,
-                CommunitySolver.of(hosted),
+                many,
                 start_kwh=None if joint is None else joint.trade_kwh,
                 start_flow_kwh=None if joint is None else joint.flow_kwh,
             )
@@ -105,33 +118,32 @@ async def plan_day(market: Market, period: Period, hosted: Sequence[Home], at_ho
                 period.slot_start_s, *planned.by_home(each.home_id for each in hosted)
             )
     view = await until_ended(coordinator, session_id, pass_deadline=pass_deadline)
-    return "; ".join(_describe(view, left_out=len(left_out)))
+    notes = _describe(view, left_out=len(left_out))
+    if beyond:
+        notes += [f"a session takes {MAX_MASKED_HOMES} homes: {len(beyond)} more only follow the price"]
+    return "; ".join(notes)
 
 
-def _joint_plan(
-    market: Market, terms: Terms, hosted: Sequence[Home], stated: Sequence[Limited]
+async def _joint_plan(
+    market: Market, terms: Terms, hosted: ManyHomes | None, stated: Sequence[Limited]
 ) -> HostedPlan | None:
     """Return what hosted homes would plan among themselves; they start the session from that."""
     trading = market.settings.trading
-    if len(hosted) < MIN_HOMES or trading.coordination == "admm":
+    if hosted is None or len(hosted.homes) < MIN_HOMES or trading.coordination == "admm":
         return None
-    parties = [market.town.party(home.home_id) for home in hosted]
-    return plan_hosted(hosted, parties, stated, terms, keeps_peak=not trading.may_raise_peak)
+    parties = [market.town.party(home.home_id) for home in hosted.homes]
+    plan = partial(plan_hosted, hosted, parties, stated, terms, keeps_peak=not trading.may_raise_peak)
+    return plan() if len(parties) < WORTH_A_THREAD else await asyncio.to_thread(plan)
 
 
-def _confirming(terms: Terms, joint: HostedPlan) -> tuple[Terms, dict[str, Int64Array]]:
-    """Return terms and congestion prices with which one iteration confirms a plan that nobody else joins."""
+def _starting_from(joint: HostedPlan, terms: Terms) -> tuple[Terms, dict[str, Int64Array]]:
+    """Return terms and congestion prices that begin at the prices of the hosted homes' plan."""
 
     def in_pico(prices_per_kwh: FloatArray) -> Int64Array:
         return Int64Array(map(to_pico, prices_per_kwh.tolist()))
 
-    confirming = replace(
-        terms,
-        start_price_pico_per_kwh=in_pico(joint.price_per_kwh),
-        rho_nano=to_nano(CONFIRMING_RHO),
-        relaxation_fifths=PLAIN_FIFTHS,
-    )
-    return confirming, {group: in_pico(prices) for group, prices in joint.congestion_per_kwh.items()}
+    starting = replace(terms, start_price_pico_per_kwh=in_pico(joint.price_per_kwh))
+    return starting, {group: in_pico(prices) for group, prices in joint.congestion_per_kwh.items()}
 
 
 async def _yesterdays_prices(market: Market, day: date, period: Period) -> FloatArray:

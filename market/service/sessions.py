@@ -1,24 +1,25 @@
 """The day before: homes plan the next day together, or agree on firm trades for it."""
 
-import asyncio
 import dataclasses
+from collections.abc import Sequence
+from functools import partial
 from typing import Final
 
 import numpy as np
 from msgspec.structs import replace
 
-from chaincode.api import Page
+from chaincode.api import Mandate, Page
+from chaincode.api.errors import UnknownFunction
 from chaincode.metering.billing import prices_of
 from chaincode.metering.records import Period
-from chaincode.registry.records import Client, PageOfAgents
-from chaincode.transactive.terms import Terms
+from chaincode.registry.records import AgentIds, Client, Mandates, PageOfAgents
+from chaincode.transactive.terms import MAX_HOMES, MAX_NUMBERS, Form, Terms
 from market.agents.day_ahead import open_by_admm, plan_together
-from market.agents.household import Household
 from market.agents.outlook import day_problems
 from market.agents.session import HostedHome, HostedSession
 from market.homes.home import Community, Home
 from market.service.agenda import Event
-from market.service.market import Market
+from market.service.market import Market, in_turns
 from market.service.masked_session import plan_day
 from market.service.settlement_mode import plans_only
 from market.transactive.sessions import SessionCoordinator
@@ -27,6 +28,8 @@ from network.client import Refused
 
 LONGEST_STEP_S: Final = 3 * 3_600
 """A session has from noon to midnight."""
+
+ASKED_AT_ONCE: Final = 1_000
 
 NOTHING_KNOWN: Final = "no session: nothing is known of the homes yet"
 
@@ -40,14 +43,20 @@ async def agree_on_day(market: Market, event: Event) -> str:
     if period is None:
         return NOTHING_KNOWN
     metered = plans_only(market.settings.trading, period)
-    limits_wh = await asyncio.gather(*(_limit_wh(market, each) for each in market.homes))
-    trading = [row for row, each in enumerate(market.homes) if each.trades_on(day) and limits_wh[row]]
+    willing = [each for each in market.homes if each.is_hosted and each.trades_on(day)]
+    if not metered and len(willing) > (most := min(MAX_HOMES, MAX_NUMBERS[Form.EXCHANGE] // len(slots))):
+        return (
+            f"no session: firm trades are for at most {most} homes, and {len(willing)} would trade; "
+            "neighbours share after delivery. Metered settlement under rules 2 takes more"
+        )
+    limits_wh = await _limits_wh(market, [each.home for each in willing])
+    trading = [each for each in willing if limits_wh[each.home]]
     at_home = [
         each.home
         for each in market.homes
         if metered and not each.is_hosted and each.trades_on(day) and each.home in market.on_ledger
     ]
-    agents = market.hosting.agents_of([market.homes[row] for row in trading])
+    agents = market.hosting.agents_of(trading)
     unlimited = day_problems(agents, slots, at_s=event.at_s)
     if trading and not unlimited:
         if len(at_home) < 2:
@@ -55,10 +64,7 @@ async def agree_on_day(market: Market, event: Event) -> str:
         return await plan_day(market, period, [], at_home)
     if len(trading) + len(at_home) < 2:
         return "no session: fewer than two homes trade"
-    homes = [
-        dataclasses.replace(home, trade_limit_kwh=min(home.trade_limit_kwh, limits_wh[row] / WH_PER_KWH))
-        for row, home in zip(trading, unlimited, strict=True)
-    ]
+    homes = [_within(home, limits_wh[home.home_id] / WH_PER_KWH) for home in unlimited]
     if metered:
         return await plan_day(market, period, homes, at_home)
     return await _trade_firmly(market, period, homes)
@@ -95,17 +101,35 @@ async def _trade_firmly(market: Market, period: Period, homes: list[Home]) -> st
     return f"{len(bills)} homes trade {traded_wh / WH_PER_KWH:.1f} kWh"
 
 
-async def _limit_wh(market: Market, household: Household) -> int:
-    """Return what a home lets the utility's agent trade in a slot; nothing if the ledger refuses that."""
-    if not household.is_hosted:
-        return 0
-    home = household.home
+def _within(home: Home, limit_kwh: float) -> Home:
+    return home if home.trade_limit_kwh <= limit_kwh else dataclasses.replace(home, trade_limit_kwh=limit_kwh)
+
+
+async def _limits_wh(market: Market, homes: Sequence[str]) -> dict[str, int]:
+    """Return what each home lets the utility's agent trade in a slot; nothing if the ledger refuses that."""
+    mandates: list[Mandate | None] = []
+    for first in range(0, len(homes), ASKED_AT_ONCE):
+        some = homes[first : first + ASKED_AT_ONCE]
+        asked = AgentIds(client_ids=[market.town.agent(home).client_id for home in some])
+        try:
+            mandates += (await market.utility.evaluate("registry:read_mandates", asked, Mandates)).mandates
+        except Refused as refusal:
+            if refusal.code != UnknownFunction.code:
+                raise
+            mandates += await in_turns(map(partial(_own_mandate, market), some, asked.client_ids))
+    return {
+        home: 0 if mandate is None else mandate.limit_wh * market.settings.slot_s // 3_600
+        for home, mandate in zip(homes, mandates, strict=True)
+    }
+
+
+async def _own_mandate(market: Market, home: str, client_id: str) -> Mandate | None:
+    """Return a mandate as its agent reads it; rules 1 show it to nobody else."""
     try:
         agents = await market.agent(home).evaluate("registry:list_agents", PageOfAgents(), Page[Client])
     except Refused:
-        return 0
-    mandate = {each.client_id: each.mandate for each in agents.items}.get(market.town.agent(home).client_id)
-    return 0 if mandate is None else mandate.limit_wh * market.settings.slot_s // 3_600
+        return None
+    return next((each.mandate for each in agents.items if each.client_id == client_id), None)
 
 
 def _at_pace(terms: Terms, pace: int) -> Terms:

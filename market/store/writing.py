@@ -122,7 +122,7 @@ def _sessions(writer: Writer, told: Sequence[Told]) -> None:
             "slot_s": session.slot_s,
             "slots": session.slots,
             "phase": Phase.JOINING.value,
-            "homes": len(session.homes),
+            "homes": len(session.homes) + (session.hosted or 0),
             "iterations": 0,
             "traded_wh": 0,
             "prices_nano_per_wh": (),
@@ -133,7 +133,7 @@ def _sessions(writer: Writer, told: Sequence[Told]) -> None:
             "ended_tx": None,
         }
         for event, session in sessions
-        if any(map(writer.is_own, session.homes))
+        if session.organisation == writer.organisation or any(map(writer.is_own, session.homes))
     ]
     writer.rows.put(tables.sessions, rows)
 
@@ -145,7 +145,7 @@ def _session_steps(writer: Writer, told: Sequence[Told]) -> None:
             case "started":
                 started = event.read(Started)
                 step = {"session_id": started.session_id, "phase": Phase.ITERATING.value}
-                step |= {"homes": len(started.homes)}
+                step |= {"homes": len(started.homes) + (started.hosted or 0)}
             case "duals_updated":
                 updated = event.read(DualsUpdated)
                 step = {"session_id": updated.session_id, "iterations": updated.iteration}

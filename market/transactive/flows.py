@@ -5,39 +5,42 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from chaincode.transactive.masked_records import MaskedView
+from chaincode.transactive.hosted import named_in
+from chaincode.transactive.masked_records import HostedHomes, MaskedView
+from chaincode.transactive.messages import PageOfRecords
 from market.units import Array, from_pico
+from network.client import AsyncClient, list_all_async
 
 if TYPE_CHECKING:
-    from market.homes.home import Home
+    from market.homes.many_homes import ManyHomes
 
 
 class Flows:
-    """The flows of a participant's n homes in a session with G groups."""
+    """The flows of a participant's n homes in a session with G groups; `inside` is that of `memberships`."""
 
-    def __init__(self, homes: Sequence["Home"], parties: Sequence[str]) -> None:
-        from market.homes.flows import FlowSolver  # a participant that only waits needs no solver
+    def __init__(self, solver: "ManyHomes", inside: Array) -> None:
+        self.solver, self._inside = solver, inside
 
-        self.solver, self._parties = FlowSolver(homes), parties
-
-    def prices(self, view: MaskedView) -> Array:
+    def charges(self, price_pico_per_kwh: Sequence[int]) -> Array:
         """Return what each home's flow costs in its plan: the sum of its groups' prices, (n, T), $/kWh."""
-        slots = view.session.terms.slots
-        of_groups = from_pico(view.congestion.price_pico_per_kwh if view.congestion else ())
-        return np.asarray(memberships(view, self._parties).T @ of_groups.reshape(-1, slots))
+        return np.asarray(self._inside.T @ from_pico(price_pico_per_kwh).reshape(len(self._inside), -1))
 
     def rows(self, view: MaskedView, flow_kwh: Array) -> Array:
         """Return the rows that follow the trades in an answer: each group's sum, then that of plans alone."""
-        inside = memberships(view, self._parties)
-        rows = inside @ flow_kwh
-        if not view.masking.keeps_peak:
-            return np.asarray(rows)
-        is_first = view.progress.iteration == 1  # the contract reads it once
-        return np.concatenate([rows, inside @ self.solver.alone_kwh if is_first else np.zeros_like(rows)])
+        rows = self._inside @ flow_kwh
+        if view.masking.keeps_peak and view.progress.iteration <= 1:
+            return np.concatenate([rows, self._inside @ self.solver.alone_kwh])
+        return np.asarray(rows)
 
 
-def memberships(view: MaskedView, parties: Sequence[str]) -> Array:
+async def memberships(
+    client: AsyncClient, view: MaskedView, parties: Sequence[str], *, hosted: bool
+) -> Array:
     """Return 1 where a home's flow is in a group's sum, and else 0; (G, n)."""
-    members = [set(group.homes) for group in view.masking.groups]
-    inside = [[party in each for party in parties] for each in members]
-    return np.array(inside, dtype=np.float64).reshape(len(members), len(parties))
+    groups = view.masking.groups
+    if hosted and groups:
+        asked = PageOfRecords(session_id=view.session.session_id)
+        pages = list_all_async(client, "transactive:list_hosted", asked, HostedHomes)
+        groups = named_in(groups, [each async for each in pages])
+    inside = [[party in members for party in parties] for members in (set(each.homes) for each in groups)]
+    return np.array(inside, dtype=np.float64).reshape(len(groups), len(parties))

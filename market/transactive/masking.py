@@ -36,9 +36,21 @@ class Masks:
         if party_id != host and party_id not in hiding:  # whatever a gateway says
             raise RosterRefused(f"fewer than {MIN_AGENTS} agents cannot hide each other")
         key = session_key(view.session.session_id, private_key)
-        self._party_id = party_id
-        self._secrets = {each: key.agree(public) for each, public in public_keys.items() if each != party_id}
-        self.roster = roster_hash(view)
+        self.roster, self._seen = roster_hash(view), _fixed(view)
+        self._pairs = [
+            (
+                key.agree(public),
+                digest(b"wattloom ledger pair v1", *sorted((party_id.encode(), each.encode()))),
+            )
+            for each, public in public_keys.items()
+            if each != party_id
+        ]
+        self._adds = np.array([party_id < each for each in public_keys if each != party_id], dtype=np.bool_)
+
+    def require_same(self, view: MaskedView) -> None:
+        """Raise `RosterRefused` if terms or participants are not those of the first round."""
+        if _fixed(view) != self._seen:
+            raise RosterRefused("the session's participants have changed")
 
     def cover(self, numbers: Sequence[int], view: MaskedView) -> Int64Array:
         """Return numbers under the masks of the open round.
@@ -48,16 +60,19 @@ class Masks:
         """
         prices = [view.mu_pico_per_kwh, view.pooled_nano_kwh, *([view.congestion] if view.congestion else [])]
         asked = encode([view.round, view.progress.iteration, *prices])
+        question, count = digest(b"wattloom ledger round v2", self.roster, asked), len(numbers)
+        masks = np.empty((len(self._pairs), count), dtype=np.uint64)
+        for row, (secret, names) in enumerate(self._pairs):
+            masks[row] = pair_masks(secret, question + names, count)
         words = np.array(numbers, dtype=np.int64).view(np.uint64)
-        for other, secret in self._secrets.items():
-            pair = (each.encode() for each in sorted((self._party_id, other)))
-            question = digest(b"wattloom ledger round v1", self.roster, asked, *pair)
-            masks = pair_masks(secret, question, words.size)
-            words = words + masks if self._party_id < other else words - masks
+        words = words + masks[self._adds].sum(axis=0) - masks[~self._adds].sum(axis=0)
         return Int64Array(words.view(np.int64).tolist())
 
 
 def roster_hash(view: MaskedView) -> bytes:
     """Return the hash of all that must not change from the first round on."""
-    fixed = [view.session, view.masking, view.progress.participants]
-    return digest(b"wattloom ledger roster v1", encode(fixed))
+    return digest(b"wattloom ledger roster v1", encode(_fixed(view)))
+
+
+def _fixed(view: MaskedView) -> list[object]:
+    return [view.session, view.masking, view.progress.participants]

@@ -4,6 +4,7 @@ It sends the sums of its homes' numbers under masks. Decisions and anchors stay 
 writes them before it sends anything: so after a kill it sends the same again, and no mask hides two values.
 """
 
+import asyncio
 import secrets
 from collections.abc import Iterable, Sequence
 from contextlib import aclosing
@@ -18,15 +19,20 @@ from msgspec.structs import replace
 from chaincode.api import Record
 from chaincode.api.records import organisation_of
 from chaincode.transactive.errors import AlreadyJoined, AlreadySubmitted, ClosedRound, WrongPhase
-from chaincode.transactive.masked_records import NANO_KWH_PER_MWH, JoinMasked, MaskedView, SubmitMasked
+from chaincode.transactive.masked_records import (
+    MAX_MASKED_HOMES,
+    NANO_KWH_PER_MWH,
+    JoinMasked,
+    MaskedView,
+    SubmitMasked,
+)
 from chaincode.transactive.records import Phase
-from chaincode.transactive.terms import MAX_HOMES
 from market.coordination.errors import RosterRefused
 from market.coordination.roster import KEY_BYTES
 from market.local_time import Ints
 from market.transactive.flows import Flows, memberships
-from market.transactive.masking import Masks, roster_hash, session_key
-from market.transactive.waiting import ENDED, Deadline, await_session, read_masked, steps
+from market.transactive.masking import Masks, session_key
+from market.transactive.waiting import ENDED, Deadline, await_session, steps
 from market.units import NANO, Array, from_nano, from_pico, to_wh
 from network.client import AsyncClient, Refused
 from wattloom.errors import WattloomError
@@ -37,8 +43,11 @@ if TYPE_CHECKING:
 
 __all__ = ["DayPlan", "Group", "Memory", "OtherSlots", "Participant", "Standing", "await_session"]
 
-MOST_MOVED: Final = 2**62 // MAX_HOMES
-"""The most that one home reports as its squared movement, mWh^2 (68 kWh), so that no honest sum overflows."""
+MOST_MOVED: Final = 2**62 // MAX_MASKED_HOMES
+"""The most that one home reports as its squared movement, mWh^2 (15 kWh), so that no honest sum overflows."""
+
+WORTH_A_THREAD: Final = 100
+"""So many homes decide in a thread: they would keep a service's other tasks waiting."""
 
 OVERTAKEN: Final = {each.code for each in (AlreadyJoined, AlreadySubmitted, ClosedRound, WrongPhase)}
 
@@ -56,7 +65,7 @@ class Memory(Protocol):
 
 
 class Group(Protocol):
-    """The problems of n homes over T slots, such as a `CommunitySolver`."""
+    """The problems of n homes over T slots, such as `ManyHomes` or a `CommunitySolver`."""
 
     @property
     def homes(self) -> Sequence["Home"]:
@@ -140,10 +149,10 @@ class OtherSlots(WattloomError):
 
 
 class _State(msgspec.Struct, frozen=True, kw_only=True):
-    """A participant's memory. Decisions and anchors, by home, and `numbers` are those of `iteration`.
+    """A participant's memory. `numbers` are those of `iteration`, and so are decisions and anchors.
 
-    Where homes are in a group's sum, a decision has their trades and then their flows, and `charges_per_kwh`
-    has the congestion prices that they have answered.
+    These have a row of 32-bit floats for each of `homes`. Where homes are in a group's sum, a decision has
+    their trades and then their flows, which answer the congestion prices `charged_pico_per_kwh`.
     """
 
     session_id: str
@@ -152,9 +161,18 @@ class _State(msgspec.Struct, frozen=True, kw_only=True):
     roster: bytes = b""
     iteration: int = 0
     numbers: list[int] = []
-    decisions_kwh: dict[str, list[float]] = {}
-    anchors_kwh: dict[str, list[float]] = {}
-    charges_per_kwh: dict[str, list[float]] = {}
+    homes: list[str] = []
+    decided_kwh: bytes = b""
+    anchored_kwh: bytes = b""
+    charged_pico_per_kwh: list[int] = []
+
+    def rows(self, packed: bytes, group: Group, width: int) -> Array:
+        """Return kept rows in the group's order; a home that came to it during a stop begins at zero."""
+        kept = np.zeros((len(self.homes) + 1, width))
+        if self.homes:
+            kept[:-1] = np.frombuffer(packed, dtype="<f4").reshape(len(self.homes), -1)[:, :width]
+        places = {home: row for row, home in enumerate(self.homes)}
+        return kept[[places.get(home.home_id, -1) for home in group.homes]]
 
 
 class Participant:
@@ -191,23 +209,19 @@ class Participant:
         OtherSlots : the homes' slots are not the session's
         SolveFailed : a home's problem has no solution
         """
-        view = await read_masked(self._client, session_id)
-        terms, home = view.session.terms, group.homes[0]
-        if (terms.slots, terms.slot_s) != (home.slots, home.slot_s):
-            raise OtherSlots(
-                f"session {session_id} has {terms.slots} slots of {terms.slot_s} s, and {home.home_id} plans "
-                f"{home.slots} of {home.slot_s} s: check the time zone and the slot length"
-            )
-        start = np.zeros((len(group.homes), terms.slots)) if start_kwh is None else start_kwh
+        start = np.zeros((len(group.homes), group.homes[0].slots)) if start_kwh is None else start_kwh
         self._state, self._masks = self._recall(session_id), None
         self._flows: Flows | None = None
-        self._start_flow_kwh = start_flow_kwh
+        self._start_flow_kwh, masking = start_flow_kwh, None
         async with aclosing(steps(self._client, session_id, pass_deadline=self._pass_deadline)) as views:
             async for view in views:
+                if view.masking is not masking:
+                    _require_slots(view, group.homes[0])
+                    self._flows, masking = await self._flows_of(view, group), view.masking
                 if view.progress.phase not in ENDED:
                     await self._act(view, group, start)
         if self._state.private_key:  # blocks are kept for ever, so the key is not
-            self._keep(replace(self._state, private_key=b"", numbers=[], anchors_kwh={}, charges_per_kwh={}))
+            self._keep(replace(self._state, private_key=b"", numbers=[], anchored_kwh=b""))
         return self._day_plan(view, group, start)
 
     def _recall(self, session_id: str) -> _State:
@@ -247,7 +261,11 @@ class Participant:
                 log.warning("no answer is sent", session_id=state.session_id, reason=str(refused))
                 return
             if state.iteration < view.progress.iteration:
-                self._keep(replace(self._decide(view, group, start), roster=masks.roster))
+                if len(group.homes) < WORTH_A_THREAD:
+                    state = self._decide(view, group, start)
+                else:
+                    state = await asyncio.to_thread(self._decide, view, group, start)
+                self._keep(replace(state, roster=masks.roster))
             if self._state.iteration == view.progress.iteration:  # a gateway that lags asks an old question
                 numbers = masks.cover(self._state.numbers, view)
                 answer = SubmitMasked(session_id=state.session_id, round=view.round, numbers=numbers)
@@ -255,33 +273,36 @@ class Participant:
 
     def _masks_for(self, view: MaskedView) -> Masks:
         """Return the session's masks; raise `RosterRefused` if its participants are not what they were."""
-        if not self._state.private_key or self._state.roster not in (b"", roster_hash(view)):
+        if self._state.private_key and self._masks is None:
+            self._masks = Masks(self._party_id, self._state.private_key, view)
+        if self._masks is None or self._state.roster not in (b"", self._masks.roster):
             raise RosterRefused("the session has ended, or its participants have changed")
-        self._masks = self._masks or Masks(self._party_id, self._state.private_key, view)
+        self._masks.require_same(view)
         return self._masks
 
     def _decide(self, view: MaskedView, group: Group, start: Array) -> _State:
         """Move the anchors by the last sum, and answer the new prices."""
         state, anchors, terms = self._state, start, view.session.terms
-        slots, flows = terms.slots, self._flows_of(view, group)
-        width = slots if flows is None else 2 * slots
-        before, decided = (_rows(each, group, width) for each in (state.anchors_kwh, state.decisions_kwh))
+        slots, flows = terms.slots, self._flows
+        decided = state.rows(state.decided_kwh, group, slots if flows is None else 2 * slots)
         if state.iteration:
+            before = state.rows(state.anchored_kwh, group, slots)
             share = from_nano(view.pooled_nano_kwh) / view.progress.participants
-            anchors = (before + terms.relaxation_fifths / 5 * (decided - before))[:, :slots] - share
-        sums, charges = np.zeros((view.masking.rows - 1, slots)), np.zeros((len(anchors), 0))
+            anchors = before + terms.relaxation_fifths / 5 * (decided[:, :slots] - before) - share
+        charged = list(view.congestion.price_pico_per_kwh) if view.congestion else []
         if flows is None:
             decisions = _answer(view, group, anchors)
+            sums = np.zeros((view.masking.rows(view.progress.iteration) - 1, slots))
         else:
-            charges = flows.prices(view)
+            charges = flows.charges(charged)
             if state.iteration:
-                rise = charges - _rows(state.charges_per_kwh, group, slots)
+                rise = charges - flows.charges(state.charged_pico_per_kwh or charged)
                 held = decided[:, slots:] - rise / (terms.rho_at(state.iteration) / NANO)
             else:
                 held = flows.solver.alone_kwh if self._start_flow_kwh is None else self._start_flow_kwh
             prices = np.hstack([np.broadcast_to(from_pico(view.mu_pico_per_kwh), charges.shape), charges])
             anchors = np.hstack([anchors, held])
-            decisions = flows.solver.solve_exchange(prices, anchors, _rho(view))
+            decisions = flows.solver.solve_with_flows(prices, anchors, _rho(view))
             sums = flows.rows(view, decisions[:, slots:])
         trades = decisions[:, :slots]
         moved = (((decisions - anchors) * NANO / NANO_KWH_PER_MWH) ** 2).sum(axis=1)
@@ -291,28 +312,27 @@ class Participant:
             int(np.maximum(to_wh(trades), 0).sum()),
             view.masking.hosted if self._party_id == view.session.coordinator else 1,
         ]
-        names = [home.home_id for home in group.homes]
         return replace(
             state,
             iteration=view.progress.iteration,
             numbers=numbers,
-            decisions_kwh=dict(zip(names, decisions.tolist(), strict=True)),
-            anchors_kwh=dict(zip(names, anchors.tolist(), strict=True)),
-            charges_per_kwh=dict(zip(names, charges.tolist(), strict=True)),
+            homes=[home.home_id for home in group.homes],
+            decided_kwh=decisions.astype("<f4").tobytes(),
+            anchored_kwh=anchors[:, :slots].astype("<f4").tobytes(),
+            charged_pico_per_kwh=charged,
         )
 
-    def _flows_of(self, view: MaskedView, group: Group) -> Flows | None:
+    async def _flows_of(self, view: MaskedView, group: Group) -> Flows | None:
         """Return the homes' flows, if a group's sum holds one of them."""
-        parties = self._parties(view, group)
-        if not memberships(view, parties).any():
+        is_host, organisation = self._party_id == view.session.coordinator, organisation_of(self._party_id)
+        parties = [f"{organisation}.{home.home_id}" if is_host else self._party_id for home in group.homes]
+        inside = await memberships(self._client, view, parties, hosted=is_host)
+        if not inside.any():
             return None
-        self._flows = self._flows or Flows(group.homes, parties)
-        return self._flows
+        from market.homes.many_homes import ManyHomes  # a participant that only waits needs no solver
 
-    def _parties(self, view: MaskedView, group: Group) -> list[str]:
-        if self._party_id != view.session.coordinator:
-            return [self._party_id] * len(group.homes)
-        return [f"{organisation_of(self._party_id)}.{home.home_id}" for home in group.homes]
+        known = group if self._flows is None else self._flows.solver
+        return Flows(known if isinstance(known, ManyHomes) else ManyHomes(group.homes), inside)
 
     def _day_plan(self, view: MaskedView, group: Group, start: Array) -> DayPlan:
         masking, iterations = view.masking, view.progress.iteration
@@ -333,8 +353,8 @@ class Participant:
         if standing is not Standing.PLANNED:
             return DayPlan(standing, to_wh(_answer(view, group, start)), prices, iterations)
         others = sorted(masking.public_keys.keys() - {self._party_id, view.session.coordinator})
-        slots, has_flows = len(prices), memberships(view, self._parties(view, group)).any()
-        plans = to_wh(_rows(self._state.decisions_kwh, group, 2 * slots if has_flows else slots))
+        slots, has_flows = len(prices), self._flows is not None
+        plans = to_wh(self._state.rows(self._state.decided_kwh, group, 2 * slots if has_flows else slots))
         flows = plans[:, slots:] if has_flows else None
         return DayPlan(standing, plans[:, :slots], prices, iterations, tuple(others), flows)
 
@@ -354,6 +374,10 @@ def _rho(view: MaskedView) -> float:
     return view.session.terms.rho_at(max(view.progress.iteration, 1)) / NANO
 
 
-def _rows(by_home: dict[str, list[float]], group: Group, width: int) -> Array:
-    """Return kept rows in the group's order; a home that came to it during a stop begins at zero."""
-    return np.array([by_home.get(home.home_id, [0.0] * width) for home in group.homes])
+def _require_slots(view: MaskedView, home: "Home") -> None:
+    terms = view.session.terms
+    if (terms.slots, terms.slot_s) != (home.slots, home.slot_s):
+        raise OtherSlots(
+            f"session {view.session.session_id} has {terms.slots} slots of {terms.slot_s} s, and "
+            f"{home.home_id} plans {home.slots} of {home.slot_s} s: check the time zone and the slot length"
+        )

@@ -12,9 +12,10 @@ from typing import Protocol
 from msgspec.structs import replace
 
 from chaincode.api import Int64Array, NotFound
+from chaincode.transactive.masked_records import InviteMasked, OpenMasked
 from chaincode.transactive.messages import OpenSession, PageOfRecords, SessionId, SessionView
 from chaincode.transactive.records import Phase, Residual
-from chaincode.transactive.terms import Terms
+from chaincode.transactive.terms import MAX_HOMES, Terms
 from market.coordination.client import CoordinatorEndpoint, take_part
 from market.coordination.errors import CoordinationError, MaskingError
 from market.coordination.messages import AgreedPrices, Side
@@ -27,6 +28,19 @@ from network.transactions import Signer
 from wattloom.logs import log
 
 PAGE_SIZE = 500
+
+
+async def open_masked(client: AsyncClient, opening: OpenMasked) -> None:
+    """Open a masked session of any number of homes, unless it is open; many homes go ahead in pages."""
+    *pages, last = (opening.homes[at : at + MAX_HOMES] for at in range(0, len(opening.homes) or 1, MAX_HOMES))
+    for number, homes in enumerate(pages):
+        page = InviteMasked(session_id=opening.session_id, page=number, homes=homes)
+        await client.submit("transactive:invite_masked", page)
+    try:
+        await client.submit("transactive:open_masked", replace(opening, homes=last, pages=len(pages)))
+    except Refused as refusal:
+        if refusal.code != "ALREADY_EXISTS":
+            raise
 
 
 class SessionCoordinator:

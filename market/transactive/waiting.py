@@ -5,17 +5,19 @@ from collections.abc import AsyncGenerator, Awaitable, Callable
 from contextlib import aclosing, suppress
 from typing import Final, cast
 
+from msgspec.structs import asdict, replace
+
 from chaincode.api import NotFound
 from chaincode.api.records import organisation_of
 from chaincode.metering.records import Period, PeriodRef
-from chaincode.transactive.masked_records import MaskedView
+from chaincode.transactive.masked_records import MaskedRound, MaskedView
 from chaincode.transactive.messages import SessionId
 from chaincode.transactive.records import Phase
 from network.client import AsyncClient, ClientError, Event, Refused
 
 ENDED: Final = {Phase.SETTLED, Phase.VOID}
 
-LOOK_AGAIN_S: Final = 10.0
+LOOK_AGAIN_S: Final = 20.0
 """Without an event a session is read again after so long: after a failover a gateway may lag behind."""
 
 Deadline = Callable[[int], Awaitable[None]]
@@ -51,7 +53,11 @@ async def read_masked(client: AsyncClient, session_id: str) -> MaskedView:
 async def steps(
     client: AsyncClient, session_id: str, *, pass_deadline: Deadline | None = None
 ) -> AsyncGenerator[MaskedView]:
-    """Yield a session at its present step and at each later one; the last is its end."""
+    """Yield a session at its present step and at each later one; the last is its end.
+
+    The participants are read once for each phase, and `answered` may name nobody but the reader.
+    """
+    view: MaskedView | None = None
     woken, seen = asyncio.Event(), None
     listening = asyncio.ensure_future(
         _listen(client, session_id, (await client.describe()).height + 1, woken)
@@ -60,13 +66,14 @@ async def steps(
     try:
         while seen is None or seen[0] not in ENDED:
             woken.clear()
-            view = await read_masked(client, session_id)
+            view = await _read_again(client, session_id, view)
             if (view.progress.phase, view.round) != seen:
                 if moving is not None:
                     moving.cancel()
                 seen, moving = (view.progress.phase, view.round), None
                 yield view
-                continue
+                if pass_deadline is not None or seen[0] in ENDED:
+                    continue  # no clock is moved if the reader's own answer has ended the step
             if moving is None and pass_deadline is not None:
                 moving = asyncio.ensure_future(pass_deadline(view.progress.deadline_s))
             with suppress(TimeoutError):
@@ -75,6 +82,16 @@ async def steps(
     finally:
         for task in filter(None, (listening, moving)):
             task.cancel()
+
+
+async def _read_again(client: AsyncClient, session_id: str, known: MaskedView | None) -> MaskedView:
+    if known is not None:
+        present = await client.evaluate(
+            "transactive:read_round", SessionId(session_id=session_id), MaskedRound
+        )
+        if present.progress.phase is known.progress.phase:
+            return replace(known, **asdict(present))
+    return await read_masked(client, session_id)
 
 
 async def _listen(client: AsyncClient, session_id: str, height: int, woken: asyncio.Event) -> None:

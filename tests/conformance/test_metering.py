@@ -33,8 +33,16 @@ from chaincode.metering.records import (
     Vouched,
     WithdrawReadings,
 )
-from chaincode.transactive.masked_records import JoinMasked, MaskedView, OpenMasked, SubmitMasked
-from chaincode.transactive.messages import Voided
+from chaincode.transactive.masked_records import (
+    HostedHomes,
+    InviteMasked,
+    JoinMasked,
+    MaskedRound,
+    MaskedView,
+    OpenMasked,
+    SubmitMasked,
+)
+from chaincode.transactive.messages import PageOfRecords, Voided
 from identity.existence.receipts import reading_digest
 from tests.conformance import metering
 from tests.conformance.ledgers import ON_SOLO
@@ -216,9 +224,13 @@ def masked_session(town, **terms):
         "metering:open_period", metering.request(slot_start_s=ref.slot_start_s, slots=1, slot_s=3_600)
     )
     trading = Trading(town, homes, organisation="east", slot_start_s=ref.slot_start_s, metered=True, **terms)
+    first, *last = trading.request().homes
+    page = InviteMasked(session_id=trading.session_id, page=0, homes=[first])
+    trading.coordinator.submit("transactive:invite_masked", page)
     opening = OpenMasked(
         session_id=trading.session_id,
-        homes=trading.request().homes,
+        homes=last,
+        pages=1,
         agents=[],
         terms=trading.terms,
         within_s=3_600,
@@ -234,6 +246,9 @@ def test_a_masked_session_hands_its_price_to_the_period(town):
         answer = SubmitMasked(session_id=session_id, round=1, numbers=Int64Array([0, 0, 900, 2]))
         host.submit("transactive:submit_masked", answer)
         assert home.query("transactive:read_masked", trading.meant, MaskedView).bought_wh == 900
+        assert home.query("transactive:read_round", trading.meant, MaskedRound).bought_wh == 900
+        asked = PageOfRecords(session_id=session_id)
+        assert host.query("transactive:list_hosted", asked, Page[HostedHomes]).items == []
         assert home.query("metering:read_period", ref, Period).plan_nano_per_wh.values == (70_000,)
 
 

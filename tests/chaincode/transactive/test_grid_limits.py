@@ -153,13 +153,13 @@ def test_without_limits_the_first_sum_of_plans_alone_sets_the_peak():
     street = Feeder().opened(keeps_peak=True)
     street.sum_up([0, 0, 3_505 * WH, 0, 1_000 * WH, 3_000 * WH, 0, 0, 5])
     assert (street.masked().congestion.peak_wh, street.prices()) == (3_005, [10**10, 0])
-    street.sum_up([0, 0, 3_005 * WH, 0, 9_000 * WH, 0, 0, 0, 5])
+    street.sum_up([0, 0, 3_005 * WH, 0, 0, 0, 5])
     assert street.day()["all"].plan.peak_wh == 3_005
 
 
 def test_a_stated_limit_takes_the_place_of_the_peak_rule():
     street = Feeder().limit(import_w=9_000).opened(keeps_peak=True)
-    assert (street.masked().masking.keeps_peak, street.masked().masking.rows) == (False, 2)
+    assert (street.masked().masking.keeps_peak, street.masked().masking.rows(1)) == (False, 2)
 
 
 def test_first_congestion_prices_need_one_number_for_each_slot():

@@ -25,7 +25,9 @@ def problems(plan, **more):
 
 
 def test_a_shortfall_is_told_with_its_times_power_and_energy_until_it_is_over():
-    plan = GroupPlan(homes=["a"], flow_wh=[0] * 4, price_nano_per_wh=[0] * 4, shortfall_wh=[0, 500, 250, 0])
+    plan = GroupPlan(
+        size=1, homes=["a"], flow_wh=[0] * 4, price_nano_per_wh=[0] * 4, shortfall_wh=[0, 500, 250, 0]
+    )
     assert problems(plan) == [
         "group north on 1970-01-01: the import limit cannot be kept from 00:15 to 00:45; "
         "the shortfall is 2.00 kW at most, and 0.75 kWh in all"

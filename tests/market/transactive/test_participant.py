@@ -12,6 +12,7 @@ from benchmarks.masked_session import HOST, Kept, MemoryClient, Street, example_
 from chaincode.testing import caller
 from chaincode.transactive.masked_records import JoinMasked, MaskedView
 from chaincode.transactive.messages import SessionId
+from chaincode.transactive.records import Phase
 from market.coordination.errors import RosterRefused
 from market.homes.community_solver import CommunitySolver, solve_central
 from market.homes.devices.loads_and_renewables import MustRun, Renewable
@@ -167,25 +168,32 @@ async def test_a_home_that_comes_too_late_follows_the_price():
     assert (late.standing, late.plans_wh.any()) == (Standing.ABSENT, True)
 
 
-async def test_a_gateway_that_shows_fewer_participants_in_a_later_round_gets_no_answer():
-    day, sent, lies = Day(agents=4), [], []
+@pytest.mark.parametrize("restarts", [False, True])
+async def test_a_gateway_that_shows_fewer_participants_in_a_later_round_gets_no_answer(restarts):
+    day, sent, lies, memory = Day(agents=4), [], [], Kept()
 
     class Lying(dying(sent, in_round=None)):
         async def evaluate(self, function, argument, result):
             view = await super().evaluate(function, argument, result)
             if view.round < 2:
                 return view
+            if result is not MaskedView:  # another phase makes the agent read the participants again
+                return replace(view, progress=replace(view.progress, phase=Phase.JOINING))
             lies.append(view.round)
             keys = {each: key for each, key in view.masking.public_keys.items() if each != "town.dan"}
             return replace(view, masking=replace(view.masking, public_keys=keys))
 
-    runs = [day.start("ann", client=Lying), *map(day.start, ("bob", "cleo", "dan", "host"))]
+    runs = list(map(day.start, ("bob", "cleo", "dan", "host")))
+    if restarts:
+        with pytest.raises(Killed):
+            await day.start("ann", memory=memory, client=dying([], in_round=2))
+    runs.append(day.start("ann", memory=memory, client=Lying))
     while not lies:
         await asyncio.sleep(0)
     for _ in range(4):
         await day.pass_deadline(present=4)
     await asyncio.gather(*runs)
-    assert [each.round for each in sent] == [1]
+    assert [each.round for each in sent] == ([] if restarts else [1])
 
 
 def roster_of(day, public_keys):

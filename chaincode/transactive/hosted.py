@@ -1,0 +1,107 @@
+"""The homes of a masked session, page by page: who is invited, and in which groups hosted homes are.
+
+What every participant reads, and every answer loads, names only the agents. It counts the hosted homes.
+"""
+
+from collections.abc import Collection, Iterable, Sequence
+from itertools import pairwise
+
+from msgspec.structs import replace
+
+from chaincode.api import Context, InvalidArgument, Page
+from chaincode.api.records import organisation_of
+from chaincode.registry.homes import load_home
+from chaincode.transactive import keys
+from chaincode.transactive.grid_records import Limited
+from chaincode.transactive.masked_records import HostedHomes, Invitation, InviteMasked, OpenMasked
+from chaincode.transactive.messages import PageOfRecords
+from chaincode.transactive.terms import MAX_HOMES, MIN_HOMES
+
+
+def invite_masked(ctx: Context, request: InviteMasked) -> None:
+    """Name a page of the homes that the caller's next `open_masked` invites; it replaces the page before.
+
+    Raises
+    ------
+    InvalidArgument : a home is of another organisation
+    NotFound : a home is not registered
+    """
+    invitation = _invitation(ctx, request.session_id, request.homes)
+    ctx.state.put(keys.invitation(ctx.caller.party_id, request.page), invitation)
+
+
+def take_invited(ctx: Context, request: OpenMasked) -> Invitation:
+    """Return the homes of a new session and of its earlier pages as one, and remove the caller's pages.
+
+    Raises
+    ------
+    InvalidArgument : a page is missing, or the homes are unsorted, too few or of another organisation
+    NotFound : a home is not registered
+    """
+    # READ
+    stored = dict(ctx.state.range(Invitation, "invitation", ctx.caller.party_id))
+    pages = []
+    # CHECK
+    for number in range(request.pages):
+        page = stored.get(keys.invitation(ctx.caller.party_id, number))
+        if page is None or page.session_id != request.session_id:
+            raise InvalidArgument(reason=f"page {number} of the homes is missing: call invite_masked first")
+        pages.append(page)
+    pages.append(_invitation(ctx, request.session_id, request.homes))
+    homes = [home for page in pages for home in page.homes]
+    if len(homes) < MIN_HOMES or any(former >= latter for former, latter in pairwise(homes)):
+        raise InvalidArgument(reason=f"homes must be {MIN_HOMES} or more, sorted, without duplicates")
+    # WRITE
+    for key in stored:
+        ctx.state.delete(key)
+    return replace(pages[-1], homes=homes, limit_wh=sum(page.limit_wh for page in pages))
+
+
+def list_hosted(ctx: Context, request: PageOfRecords) -> Page[HostedHomes]:
+    """Show in which groups of a masked session its hosted homes are, page by page."""
+    return ctx.state.page(
+        HostedHomes, "hosted", request.session_id, limit=request.limit, bookmark=request.bookmark
+    )
+
+
+def store(ctx: Context, session_id: str, groups: Sequence[Limited], agents: Collection[str]) -> list[Limited]:
+    """Write the hosted homes of a session's groups; return the groups with their agents, and a count."""
+    named, counted = set(agents), []
+    bits: dict[str, int] = {}
+    for number, group in enumerate(groups):
+        hosted = [home for home in group.homes if home not in named]
+        for home in hosted:
+            bits[home] = bits.get(home, 0) | 1 << number
+        counted.append(
+            replace(group, homes=[home for home in group.homes if home in named], hosted=len(hosted))
+        )
+    before, homes = dict(ctx.state.range(HostedHomes, "hosted", session_id)), sorted(bits)
+    for first in range(0, len(homes), MAX_HOMES):
+        key = keys.hosted(session_id, first // MAX_HOMES)
+        page = HostedHomes(groups={home: bits[home] for home in homes[first : first + MAX_HOMES]})
+        if before.pop(key, None) != page:
+            ctx.state.put(key, page)
+    for key in before:
+        ctx.state.delete(key)
+    return counted
+
+
+def load(ctx: Context, session_id: str, groups: Sequence[Limited]) -> list[Limited]:
+    """Return a session's groups with all their homes named."""
+    return named_in(groups, (page for _, page in ctx.state.range(HostedHomes, "hosted", session_id)))
+
+
+def named_in(groups: Sequence[Limited], pages: Iterable[HostedHomes]) -> list[Limited]:
+    """Return groups with the names of their hosted homes in the place of their count."""
+    bits = [each for page in pages for each in page.groups.items()]
+    return [
+        replace(group, homes=sorted([*group.homes, *(home for home, of in bits if of >> at & 1)]), hosted=0)
+        for at, group in enumerate(groups)
+    ]
+
+
+def _invitation(ctx: Context, session_id: str, homes: list[str]) -> Invitation:
+    limit_wh = sum(load_home(ctx, home).limit_wh for home in homes)
+    if any(organisation_of(home) != ctx.caller.organisation for home in homes):
+        raise InvalidArgument(reason=f"a metered session is for homes of {ctx.caller.organisation}")
+    return Invitation(session_id=session_id, homes=homes, limit_wh=limit_wh)

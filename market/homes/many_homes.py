@@ -1,0 +1,154 @@
+"""Answers of any number of homes to prices, at a cost that follows the homes with something to steer.
+
+A home that only uses and generates needs no solver. With use L and sun R in a slot, its trade x costs
+
+    p max(L - R - x, 0) - f max(R - L + x, 0) + c max(x, 0),        x <= L,  |x| <= trade limit
+
+at the tariff's prices p and f, and the charge c on neighbours' energy. That is convex with two kinks, so the
+answer to a price is one of the three pieces' own answers, or a kink. Its flow is L - R whatever it trades.
+"""
+
+from collections.abc import Sequence
+from functools import cached_property
+
+import numpy as np
+
+from market.homes.checks import FloatArray
+from market.homes.community_solver import CommunitySolver
+from market.homes.devices.loads_and_renewables import MustRun, Renewable
+from market.homes.flows import FlowSolver, JointPlan
+from market.homes.home import Home
+
+BATCH = 100
+"""Plans alone are found for so many homes at a time: a home's solver takes half a megabyte."""
+
+
+def is_fixed(home: Home) -> bool:
+    """Tell whether a home has nothing to steer, and a tariff under which its slots are independent.
+
+    A peak at the meter is the same under every trade that the home can want.
+    """
+    tariff, kinds = home.tariff, [type(each) for each in home.devices]
+    return (
+        kinds in ([MustRun], [MustRun, Renewable])
+        and home.demand_response is None
+        and home.envelope is None
+        and (tariff.peak_at_meter or not tariff.peak_price_per_kw)
+        and bool((tariff.energy_prices(home.slots) >= _surplus_prices(home)).all())
+    )
+
+
+def load_and_sun_kwh(home: Home) -> tuple[FloatArray, FloatArray]:
+    """Return what a home must use, and what it can generate; (T,) each."""
+    load_kwh, sun_kwh = np.zeros((2, home.slots))
+    for device in home.devices:
+        if isinstance(device, MustRun):
+            load_kwh += device.load_kwh
+        elif isinstance(device, Renewable):
+            sun_kwh += device.available_kwh
+    return load_kwh, sun_kwh
+
+
+def _surplus_prices(home: Home) -> FloatArray:
+    """Return what a spare kWh earns, (T,); nothing where the home would rather spill it."""
+    prices = home.tariff.feed_in_prices(home.slots)
+    must_feed_in = any(isinstance(each, Renewable) and not each.curtailable for each in home.devices)
+    return prices if must_feed_in else np.maximum(prices, 0.0)
+
+
+class FixedHomes:
+    """N homes of which `is_fixed` holds; all arrays are (N, T).
+
+    Attributes
+    ----------
+    flow_kwh : use less sun
+    lower_kwh, upper_kwh : bounds of the trade
+    buy_per_kwh, sell_per_kwh, charge_per_kwh : p, f and c
+    """
+
+    def __init__(self, homes: Sequence[Home], slots: int) -> None:
+        arrays = np.zeros((6, len(homes), slots))
+        for row, home in enumerate(homes):
+            (load_kwh, sun_kwh), tariff, limit_kwh = load_and_sun_kwh(home), home.tariff, home.trade_limit_kwh
+            upper_kwh, lower_kwh = np.minimum(load_kwh, limit_kwh), np.full(slots, -limit_kwh)
+            if not tariff.peak_at_meter:  # what it sells beyond its sun comes through its connection
+                lower_kwh = np.maximum(
+                    lower_kwh, load_kwh - sun_kwh - tariff.grid_limit_kw * home.slot_s / 3600
+                )
+            prices = tariff.energy_prices(slots), _surplus_prices(home), tariff.neighbour_charges(slots)
+            arrays[:, row] = load_kwh - sun_kwh, np.minimum(lower_kwh, upper_kwh), upper_kwh, *prices
+        self.flow_kwh, self.lower_kwh, self.upper_kwh = arrays[:3]
+        self.buy_per_kwh, self.sell_per_kwh, self.charge_per_kwh = arrays[3:]
+
+    def solve_exchange(self, prices_per_kwh: FloatArray, anchors_kwh: FloatArray, rho: float) -> FloatArray:
+        """Return each home's argmin F(x) + price.x + (rho/2) ||x - anchor||^2."""
+
+        def answer(price_per_kwh: FloatArray) -> FloatArray:
+            least, most = ((each - price_per_kwh) / rho for each in (self.sell_per_kwh, self.buy_per_kwh))
+            return np.clip(self.flow_kwh, anchors_kwh + least, anchors_kwh + most)
+
+        free_kwh = np.clip(0.0, answer(prices_per_kwh + self.charge_per_kwh), answer(prices_per_kwh))
+        return np.asarray(np.clip(free_kwh, self.lower_kwh, self.upper_kwh))
+
+
+class ManyHomes:
+    """N homes of T slots, of any devices, in the order given. Not for use by several threads.
+
+    Attributes
+    ----------
+    fixed_rows, steered_rows : the places of the homes in `fixed`, and of the others
+    """
+
+    def __init__(self, homes: Sequence[Home]) -> None:
+        self.homes, self._slots = tuple(homes), homes[0].slots
+        fixed = np.array([is_fixed(home) for home in homes])
+        self.fixed_rows, self.steered_rows = np.flatnonzero(fixed), np.flatnonzero(~fixed)
+        self.fixed = FixedHomes([homes[row] for row in self.fixed_rows], self._slots)
+        self._answering, self._held = self.steered_rows, np.zeros((len(homes), 2 * self._slots))
+        self._is_settled = False
+
+    def hold(self, plan: JointPlan, *, but: int) -> None:
+        """Let homes keep a plan whatever they are asked; call this before any answer.
+
+        The fixed homes and `but` of the others, taken evenly, go on answering prices; with zero nobody does.
+        """
+        self._held, self._is_settled = np.hstack([plan.trade_kwh, plan.flow_kwh]), not but
+        count = min(but, self.steered_rows.size)
+        self._answering = self.steered_rows[np.arange(count) * self.steered_rows.size // max(count, 1)]
+
+    def solve_exchange(self, prices_per_kwh: FloatArray, anchors_kwh: FloatArray, rho: float) -> FloatArray:
+        """Return trades (N, T) for prices (T,), as `CommunitySolver.solve_exchange` does."""
+        trades, fixed, rows = self._held[:, : self._slots].copy(), self.fixed_rows, self._answering
+        if not self._is_settled:
+            trades[fixed] = self.fixed.solve_exchange(prices_per_kwh, anchors_kwh[fixed], rho)
+        if rows.size:
+            trades[rows] = self._trading.solve_exchange(prices_per_kwh, anchors_kwh[rows], rho)
+        return trades
+
+    def solve_with_flows(self, prices_per_kwh: FloatArray, anchors_kwh: FloatArray, rho: float) -> FloatArray:
+        """Return trades and flows (N, 2 T), as `FlowSolver.solve_exchange` does."""
+        found, trade, rows = self._held.copy(), (self.fixed_rows, slice(self._slots)), self._answering
+        if not self._is_settled:
+            found[trade] = self.fixed.solve_exchange(prices_per_kwh[trade], anchors_kwh[trade], rho)
+            found[self.fixed_rows, self._slots :] = self.fixed.flow_kwh
+        if rows.size:
+            found[rows] = self._flowing.solve_exchange(prices_per_kwh[rows], anchors_kwh[rows], rho)
+        return found
+
+    @cached_property
+    def alone_kwh(self) -> FloatArray:
+        """The flows of the homes' plans without trade, (N, T); `SolveFailed` if a home has no plan at all."""
+        flows = np.empty((len(self.homes), self._slots))
+        flows[self.fixed_rows] = self.fixed.flow_kwh
+        for first in range(0, self.steered_rows.size, BATCH):
+            rows = self.steered_rows[first : first + BATCH]
+            flows[rows] = FlowSolver([self.homes[row] for row in rows]).alone_kwh
+        return flows
+
+    @cached_property
+    def _trading(self) -> CommunitySolver:
+        return CommunitySolver.of([self.homes[row] for row in self._answering])
+
+    @cached_property
+    def _flowing(self) -> FlowSolver:
+        return FlowSolver([self.homes[row] for row in self._answering])
