@@ -191,7 +191,7 @@ class Agent:
             return
         self.weather, self._weather_s, self.weather_fault = None, start_s, ""
         devices: object = self.devices  # mypy takes two protocols for exclusive
-        if isinstance(devices, Forecasting):
+        if hasattr(devices, "weather") and isinstance(devices, Forecasting):  # the second alone is slow
             try:
                 self.weather = devices.weather(at_s)
             except DeviceError as error:

@@ -3,6 +3,7 @@
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import date, tzinfo
+from functools import cached_property
 from pathlib import Path
 
 import numpy as np
@@ -37,7 +38,7 @@ class MeteredHome:
         return tuple(each for each in (self.load, self.pv) if each is not None)
 
 
-@dataclass(frozen=True, slots=True, eq=False)
+@dataclass(frozen=True, eq=False)
 class MeterFile:
     """All homes of a file, ordered by id, the zone whose clock they live by, and in words how it was read.
 
@@ -51,17 +52,17 @@ class MeterFile:
     faults: Mapping[str, DataError] = field(default_factory=dict)
     account: Account = field(default_factory=Account)
 
-    @property
+    @cached_property
     def start_s(self) -> int:
         """When the first measurement begins."""
         return min(each.start_s for home in self.homes for each in home.series)
 
-    @property
+    @cached_property
     def end_s(self) -> int:
         """When the last measurement ends."""
         return max(each.end_s for home in self.homes for each in home.series)
 
-    @property
+    @cached_property
     def step_s(self) -> int:
         """The longest interval of any home, at least a quarter of an hour."""
         return max(900, *(each.step_s for home in self.homes for each in home.series))

@@ -98,7 +98,7 @@ class Hosting:
 
     async def keep_ticking(self, homes: Sequence[Household]) -> NoReturn:
         """Let agents read and steer real devices, beside the service's duties, until cancelled."""
-        self.agents_of([each for each in homes if each.is_hosted])
+        self._host(homes)
 
         async def tick() -> None:
             async with self._busy:

@@ -118,11 +118,15 @@ def changed_days(
     found = {}
     for day in (today - timedelta(days=back) for back in range(LATE_DAYS, -1, -1)):
         slots = calendar.slots_of(day)
-        if homes := [
-            each for each in after if _on_day(before.get(each.home), day, slots) != _on_day(each, day, slots)
-        ]:
+        if homes := [each for each in after if _differs(before.get(each.home), each, day, slots)]:
             found[day] = homes
     return found
+
+
+def _differs(before: Household | None, after: Household, day: date, slots: range) -> bool:
+    return (
+        after.takes_part(day) if before is None else _on_day(before, day, slots) != _on_day(after, day, slots)
+    )
 
 
 def _on_day(home: Household | None, day: date, slots: range) -> list[MeterPeriod]:
@@ -134,9 +138,10 @@ def reassign(
 ) -> None:
     """Let a day's readings follow homes whose periods have changed, and have the day billed again."""
     with records.day(slots.start, [each.home for each in homes], tuple(Source)) as rows:
-        for each in homes:
+        told = homes if rows else ()  # most days of new homes have no readings at all
+        for each in told:
             _release(rows, each.home, _on_day(before.get(each.home), day, slots), slots)
-        for each in homes:
+        for each in told:
             _claim(rows, each.home, _on_day(each, day, slots), slots)
     if records.is_billed(slots.start):
         records.make_due(slots.start)

@@ -313,7 +313,12 @@ class Records:
 
     def put_report(self, home: str, report: Report, *, at_s: int) -> None:
         """Keep what an agent at home tells the live balance, in the place of its last report."""
-        self._put(live_reports, [{"home": home, "at_s": at_s, "report": _encode(report)}])
+        self.put_reports({home: (at_s, report)})
+
+    def put_reports(self, told: Mapping[str, tuple[int, Report]]) -> None:
+        """Keep the reports of some homes with their times, as `put_report` does, in one transaction."""
+        rows = [{"home": home, "at_s": at_s, "report": _encode(each)} for home, (at_s, each) in told.items()]
+        self._put(live_reports, rows)
 
     def fresh_reports(self, from_s: int) -> dict[str, tuple[int, Report]]:
         """Delete reports from before a time, and return the others with their times, by home."""
