@@ -1,9 +1,12 @@
 """Our application as a stock node calls it: ABCI 2.0's messages on one side, plain values on the other."""
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from importlib.metadata import version
 
+from google.protobuf.timestamp_pb2 import Timestamp
+
+from chaincode.api.execution import Status
 from chaincode.api.records import decode
 from chaincode.genesis import GenesisState
 from chaincode.governance.consensus import Misbehaviour, Offence
@@ -14,6 +17,7 @@ from network.application.execution import BlockResult, DecidedBlock
 from network.block_records import make_record, read_genesis_hash, write_genesis_hash, write_record
 from network.chain.genesis import Genesis
 from network.cometbft.answers import answer_query, block_response, outcome_of
+from network.cometbft.rest import Rest, is_marker
 from network.engine import NewBlock
 from network.pause import Pause
 from network.state.store import Store
@@ -46,6 +50,7 @@ class LedgerApplication(AbciApplication):
     ----------
     indexes_events : whether results carry events, which the engine then stores and indexes
     announce : is called with each block once it is committed, in the thread of the consensus connection
+    rest : judges markers and late transactions by this node's clock; without it block time alone counts
     """
 
     def __init__(
@@ -56,12 +61,14 @@ class LedgerApplication(AbciApplication):
         *,
         indexes_events: bool = True,
         announce: Callable[[NewBlock], None] = lambda _: None,
+        rest: Rest | None = None,
     ) -> None:
         self._application = application
         self._store = store
         self._genesis = genesis
         self._indexes_events = indexes_events
         self._announce = announce
+        self._rest = rest
         self._pause = Pause(blocks=PAUSE_BLOCKS)
         self._finalized: _Finalized | None = None
 
@@ -93,7 +100,11 @@ class LedgerApplication(AbciApplication):
         return answer_query(self._application, request)
 
     def check_tx(self, request: wire.RequestCheckTx) -> wire.ResponseCheckTx:
-        """Judge a transaction against committed state."""
+        """Judge a transaction against committed state, or a marker by what this node wants."""
+        if self._rest and is_marker(request.tx):
+            if self._rest.admits(request.tx):
+                return wire.ResponseCheckTx()
+            return wire.ResponseCheckTx(code=Status.REFUSED, log="this node wants no such block")
         try:
             self._pause.note_arrival(self._application.check(request.tx))
         except Exception as error:  # noqa: BLE001 - a transaction must never end the node
@@ -101,11 +112,15 @@ class LedgerApplication(AbciApplication):
             return wire.ResponseCheckTx(
                 code=outcome.status, data=outcome.data, log=outcome.log, codespace=outcome.code
             )
+        if self._rest:
+            self._rest.arrivals.note(request.tx)
         return wire.ResponseCheckTx()
 
     def prepare_proposal(self, request: wire.RequestPrepareProposal) -> wire.ResponsePrepareProposal:
         """Choose what the proposal holds, of the mempool and of what enters it during the pause."""
-        raws = list(dict.fromkeys([*request.txs, *self._pause.wait()]))
+        raws: Sequence[bytes] = list(dict.fromkeys([*request.txs, *self._pause.wait()]))
+        if self._rest:
+            raws = self._rest.arrivals.timely(raws, time_s=_exact_s(request.time))
         room_bytes = request.max_tx_bytes - TX_FRAMING_BYTES * len(raws)
         chosen, _ = self._application.prepare(raws, time_s=request.time.seconds, max_bytes=room_bytes)
         return wire.ResponsePrepareProposal(txs=chosen)
@@ -113,18 +128,13 @@ class LedgerApplication(AbciApplication):
     def process_proposal(self, request: wire.RequestProcessProposal) -> wire.ResponseProcessProposal:
         """Refuse a proposal that an honest proposer would not have made."""
         self._pause.note_proposal()
-        refusal = self._application.process(request.txs, time_s=request.time.seconds)
-        status = wire.ResponseProcessProposal.PROPOSAL_STATUS_ACCEPT
-        if refusal is not None:
-            status = wire.ResponseProcessProposal.PROPOSAL_STATUS_REJECT
-            log.warning(
-                "proposal refused",
-                height=request.height,
-                proposer=request.proposer_address.hex(),
-                code=refusal.code,
-                reason=str(refusal),
-            )
-        return wire.ResponseProcessProposal(status=status)
+        if (refusal := self._application.process(request.txs, time_s=request.time.seconds)) is not None:
+            return _reject(request, code=refusal.code, reason=str(refusal))
+        if self._rest and self._rest.arrivals.refuses(
+            request.txs, time_s=_exact_s(request.time), validators=len(request.proposed_last_commit.votes)
+        ):
+            return _reject(request, reason="a transaction reached this node long after the block's time")
+        return wire.ResponseProcessProposal(status=wire.ResponseProcessProposal.PROPOSAL_STATUS_ACCEPT)
 
     def finalize_block(self, request: wire.RequestFinalizeBlock) -> wire.ResponseFinalizeBlock:
         """Execute a decided block."""
@@ -177,6 +187,15 @@ class LedgerApplication(AbciApplication):
         seats = {seat.public_key for seat in state.validators}
         if seats != {update.pub_key.ed25519 for update in request.validators}:
             raise GenesisDiffers("the genesis names other validators than its app_state has seats for")
+
+
+def _exact_s(time: Timestamp) -> float:
+    return time.seconds + time.nanos / 1e9
+
+
+def _reject(request: wire.RequestProcessProposal, **why: str) -> wire.ResponseProcessProposal:
+    log.warning("proposal refused", height=request.height, proposer=request.proposer_address.hex(), **why)
+    return wire.ResponseProcessProposal(status=wire.ResponseProcessProposal.PROPOSAL_STATUS_REJECT)
 
 
 def _misbehaviour(found: Iterable[wire.Misbehavior]) -> list[Misbehaviour]:

@@ -2,6 +2,7 @@
 
 `/store/<store>/key`   a value of the state with its proof; `data` is the key (stores: `state_path`)
 `/evaluate`            a signed query of a contract; `data` is the transaction
+`/time`                the ledger's time by this node, Unix seconds in decimal digits
 `/p2p/filter/...`      whether a peer may connect
 """
 
@@ -130,6 +131,8 @@ def answer_query(application: Application, request: wire.RequestQuery) -> wire.R
         if request.path == "/evaluate":
             data, height = application.evaluate(request.data)
             return wire.ResponseQuery(value=data, height=height)
+        if request.path == "/time":
+            return wire.ResponseQuery(value=b"%d" % application.time_s())
         if request.path.startswith(_PEER_ADDRESS):
             return wire.ResponseQuery()  # who a peer is says its id, not where it calls from
         if peer := _PEER_ID.fullmatch(request.path):

@@ -12,6 +12,7 @@ from network.chain.errors import HeightMissing
 from network.chain.genesis import Genesis
 from network.chain.validators import ValidatorSet
 from network.cometbft.chain_reader import ChainReader
+from network.cometbft.rest import Rest
 from network.cometbft.rpc import RpcClient, RpcError, RpcUnavailable
 from network.engine import Behind, Busy, Engine, EngineStopped, NewBlock, ProofUnavailable
 from network.state.store import Store
@@ -78,6 +79,12 @@ class Outbox:
                 if tx.valid_until_s >= time_s:
                     self._waiting.setdefault(tx_id, tx)
                     self._wake.notify()
+
+    def remind(self) -> bool:
+        """Queue again what the mempool may have lost while no block comes; tell whether anything waits."""
+        self.settle(())
+        with self._wake:
+            return bool(self._waiting or self._offered)
 
     def stop(self) -> None:
         """Send no more."""
@@ -146,20 +153,36 @@ class CometEngine(Engine):
     """What a node offers to its gateway.
 
     State and results are the application's own and read at once. Blocks and commits are asked from the stock
-    node's RPC at `rpc_address`.
+    node's RPC at `rpc_address`. `peers` are those of the node's settings.
     """
 
     name = "cometbft"
 
-    def __init__(self, application: Application, store: Store, genesis: Genesis, *, rpc_address: str) -> None:
+    def __init__(
+        self,
+        application: Application,
+        store: Store,
+        genesis: Genesis,
+        *,
+        rpc_address: str,
+        peers: Sequence[str] = (),
+    ) -> None:
         super().__init__(application, store, genesis)
         self._outbox = Outbox(RpcClient(rpc_address), block_time_s=lambda: self.latest()[1])
         self._chain = ChainReader(RpcClient(rpc_address))
+        self.rest = Rest(application, RpcClient(rpc_address), peers=peers, has_unsettled=self._outbox.remind)
+        application.rested_until_s = self.rest.rested_until_s
+        self.rest.start()
 
     def stop(self) -> None:
         """Take no more transactions, and notify every follower that no block follows."""
         self._outbox.stop()
         self._followers.stop()
+        self.rest.stop()
+
+    def notice_time(self) -> None:
+        """Make blocks up to the present soon, if this node is a validator."""
+        self.rest.want_present()
 
     def check(self, raw: bytes) -> SignedTransaction:
         """Judge a transaction.
@@ -167,8 +190,8 @@ class CometEngine(Engine):
         Raises
         ------
         EngineStopped : no block has told the time yet
-        Behind : its validity fits the present, which blocks have not reached: the network has stood still,
-            or this node catches up
+        Behind : its validity fits the present, which the ledger's time has not reached: the network has
+            stood still, or this node catches up
         """
         self._require_time()
         try:
@@ -192,6 +215,7 @@ class CometEngine(Engine):
     def announce(self, block: NewBlock) -> None:
         """Notify every follower of a committed block."""
         self._outbox.settle(result.tx_id for result in block.record.results)
+        self.rest.note_commit()
         self._followers.announce(block)
 
     def _require_time(self) -> None:

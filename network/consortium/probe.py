@@ -33,11 +33,13 @@ class Answer(msgspec.Struct, frozen=True, kw_only=True):
     Attributes
     ----------
     block_time_s : time of its newest block, Unix seconds
+    time_s : the ledger's time, which goes on at rest; None from a release whose nodes never rest
     power : its weight among those that sign; 0 for one that only follows
     """
 
     height: int
     block_time_s: int
+    time_s: int | None = None
     catching_up: bool
     power: int
     peers: int
@@ -118,18 +120,19 @@ def _ask(settings: NodeSettings) -> Answer | None:
             told = status["node_info"]
             if (told["network"], told["moniker"]) != (settings.chain_id, settings.node):
                 return None  # another node has taken the port
-            return _read(status, network, info["response"])
+            return _read(status, network, info["response"], rpc.call("abci_query", path="/time")["response"])
     except (RpcError, KeyError, TypeError, ValueError):
         return None
 
 
-def _read(status: dict[str, Any], network: dict[str, Any], info: dict[str, Any]) -> Answer:
+def _read(status: dict[str, Any], network: dict[str, Any], info: dict[str, Any], told: dict[str, Any]) -> Answer:
     sync = status["sync_info"]
     height = int(info.get("last_block_height", "0"))
     root = base64.b64decode(info.get("last_block_app_hash") or "").hex()
     return Answer(
         height=int(sync["latest_block_height"]),
         block_time_s=max(0, Timestamp.from_rfc3339(sync["latest_block_time"]).seconds),
+        time_s=None if told["code"] else int(base64.b64decode(told["value"])),
         catching_up=bool(sync["catching_up"]),
         power=int(status["validator_info"]["voting_power"]),
         peers=int(network["n_peers"]),

@@ -15,7 +15,7 @@ from network.cometbft.rpc import RpcClient, RpcError
 from wattloom.logs import log
 
 CUT_OFF_S: Final = 100.0
-"""Longer than any heartbeat, and as long as the engine dials often by itself."""
+"""As long as the engine dials often by itself."""
 
 
 class Redialling:
@@ -24,7 +24,7 @@ class Redialling:
     Parameters
     ----------
     peers : `id@host:port` of the nodes that it is to stay connected to
-    height : tells the application's height
+    progress : tells a value that changes while the node makes blocks or rests, and not while it is stalled
     """
 
     def __init__(
@@ -33,9 +33,9 @@ class Redialling:
         *,
         rpc_address: str,
         peers: Sequence[str],
-        height: Callable[[], int],
+        progress: Callable[[], object],
     ) -> None:
-        self._start, self._rpc_address, self._height = start, rpc_address, height
+        self._start, self._rpc_address, self._progress = start, rpc_address, progress
         self._peer_ids = {peer.partition("@")[0] for peer in peers}
         self._process = start()
 
@@ -44,11 +44,11 @@ class Redialling:
         self._process.stop()
 
     async def watch(self) -> None:
-        """Start the engine again whenever no block has come for a long time, and peers are missing."""
+        """Start the engine again whenever a block has been owed for a long time, and peers are missing."""
         while True:
-            height = self._height()
+            before = self._progress()
             await asyncio.sleep(CUT_OFF_S)
-            if self._height() == height and (missing := await asyncio.to_thread(self._missing)):
+            if self._progress() == before and (missing := await asyncio.to_thread(self._missing)):
                 log.warning("no block comes: the engine starts again, to dial its peers", missing=missing)
                 await asyncio.to_thread(self.stop)
                 self._process = self._start()

@@ -54,13 +54,13 @@ class Parameters(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_field
 
     Attributes
     ----------
-    heartbeat_s : an idle chain makes an empty block after so many seconds
+    heartbeat_s : a ledger at rest makes an empty block after so many seconds
     block_max_bytes : size of an encoded block
     snapshot_every_blocks : heights between snapshots for nodes that join; 0 for none
     keep_blocks : how many blocks a node keeps that is no archive
     """
 
-    heartbeat_s: Annotated[int, Meta(ge=1, le=60)] = 2
+    heartbeat_s: Annotated[int, Meta(ge=1, le=3_600)] = 300
     block_max_bytes: Annotated[int, Meta(ge=1 << 20, le=16 << 20)] = 4 << 20
     snapshot_every_blocks: Annotated[int, Meta(ge=0, le=1_000_000)] = 1_000
     keep_blocks: Annotated[int, Meta(ge=EVIDENCE_BLOCKS)] = 100_000

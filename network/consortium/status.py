@@ -12,13 +12,13 @@ from identity.credentials import load_pem
 from identity.errors import IdentityError
 from identity.parsing import load_certificate, to_seconds
 from network.consortium.layout import SAFE_VALIDATORS, NetworkFolder, NodeKind
-from network.consortium.probe import Probe, active_validators, app_hash_of, probe_node
+from network.consortium.probe import Answer, Probe, active_validators, app_hash_of, probe_node
 from wattloom import DAY_S
 
 RENEW_DAYS = 30
 """`status` warns of certificates that end sooner."""
-LATE_HEARTBEATS = 10
-"""A node that has written no block for so many heartbeats is stalled."""
+STALLED_AFTER_S = 10
+"""A node that has owed a block for so long, and has written none, is stalled."""
 
 
 class NodeStatus(msgspec.Struct, frozen=True, kw_only=True):
@@ -26,8 +26,8 @@ class NodeStatus(msgspec.Struct, frozen=True, kw_only=True):
 
     Attributes
     ----------
-    state : running, catching up, stalled (it answers and makes no block), silent (a process that does not
-        answer), stopped, or failed (stopped by itself)
+    state : running (also at rest), catching up, stalled (a block is owed and does not come), silent (a
+        process that does not answer), stopped, or failed (stopped by itself)
     agrees : whether its newest state that a signed header covers is the chain's; None where there is none
     certificate_ends_s : end of its TLS certificate, Unix seconds; 0 where it has none
     """
@@ -122,9 +122,16 @@ def _status(probe: Probe, roots: Mapping[int, str], ends_s: int) -> NodeStatus:
 def _state(probe: Probe) -> str:
     if probe.answer is None:
         return "failed" if probe.stopped else "silent" if probe.running else "stopped"
-    if probe.quiet_s > LATE_HEARTBEATS * probe.settings.heartbeat_s:
+    if _overdue_s(probe, probe.answer) > STALLED_AFTER_S:
         return "stalled"
     return "catching up" if probe.answer.catching_up else "running"
+
+
+def _overdue_s(probe: Probe, answer: Answer) -> int:
+    """Return for how long a node has waited in vain for a block; a second or two at rest."""
+    if answer.time_s is None:
+        return probe.quiet_s - probe.settings.heartbeat_s
+    return min(probe.quiet_s, int(time.time()) - answer.time_s)
 
 
 def _roots(probes: Sequence[Probe]) -> dict[int, str]:

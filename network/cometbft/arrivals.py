@@ -1,0 +1,73 @@
+"""When transactions reached this node, so that none gets into a block whose time lies before that.
+
+A block's time is that of the votes for the block before it. After a rest or an outage it is old, and a
+transaction in that block would pass a gate that has closed since. It waits for the next block, whose time is
+later than its arrival however slow the machines are.
+"""
+
+import threading
+import time
+from collections.abc import Callable, Sequence
+from hashlib import sha256
+
+EARLY_S = 1.0
+"""A proposer takes a transaction into a block whose time is at most so long before its arrival."""
+
+TOLERATED_S = 5.0
+"""The same where another node proposes: its clock may differ, and gossip takes time."""
+
+
+class Arrivals:
+    """The times at which the mempool's transactions were first checked; any thread may call.
+
+    The mempool checks what it still holds after every block, so what is not checked again is forgotten.
+    `clock` returns Unix seconds.
+    """
+
+    def __init__(self, clock: Callable[[], float] = time.time) -> None:
+        self._clock = clock
+        self._turn = threading.Lock()
+        self._since_block: dict[bytes, float] = {}
+        self._before_block: dict[bytes, float] = {}
+        self._refusals = 0
+        self.first_s: float | None = None
+        """Arrival of the oldest transaction that waits; None if there is none."""
+
+    def note(self, raw: bytes) -> None:
+        """Note a transaction that has passed its check."""
+        key = sha256(raw).digest()
+        with self._turn:
+            arrived_s = self._since_block.setdefault(key, self._before_block.get(key, self._clock()))
+            if self.first_s is None:
+                self.first_s = arrived_s
+
+    def note_commit(self) -> None:
+        """Begin the next height."""
+        with self._turn:
+            self._before_block, self._since_block = self._since_block, {}
+            self._refusals, self.first_s = 0, None
+
+    def timely(self, raws: Sequence[bytes], *, time_s: float) -> Sequence[bytes]:
+        """Return the transactions that this node may propose in a block of this time."""
+        return self._arrived_by(raws, time_s + EARLY_S)
+
+    def refuses(self, raws: Sequence[bytes], *, time_s: float, validators: int) -> bool:
+        """Tell whether to vote against a proposal, because a transaction came long after the block's time.
+
+        Validators may judge this differently, and those that are locked on a block vote for no other. So a
+        node gives in once it has refused more proposals of a height than there can be dishonest proposers.
+        """
+        if self._refusals > (validators - 1) // 3:
+            return False
+        is_late = len(self._arrived_by(raws, time_s + TOLERATED_S)) < len(raws)
+        self._refusals += is_late
+        return is_late
+
+    def _arrived_by(self, raws: Sequence[bytes], latest_s: float) -> Sequence[bytes]:
+        now_s = self._clock()
+        if now_s <= latest_s:
+            return raws
+        keys = [sha256(raw).digest() for raw in raws]
+        with self._turn:
+            known = self._before_block | self._since_block
+        return [raw for raw, key in zip(raws, keys, strict=True) if known.get(key, now_s) <= latest_s]
