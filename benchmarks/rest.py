@@ -112,7 +112,12 @@ def main(
         figures = measure(count, idle_s=idle_s, blocks=blocks, samples=samples)
         print(json.dumps({"release": Path.cwd().name, **figures}), flush=True)
         if against:
-            sizes = [f"--validators={count}", f"--idle-s={idle_s}", f"--blocks={blocks}", f"--samples={samples}"]
+            sizes = [
+                f"--validators={count}",
+                f"--idle-s={idle_s}",
+                f"--blocks={blocks}",
+                f"--samples={samples}",
+            ]
             environment = os.environ | {"PYTHONPATH": str(against.resolve())}
             subprocess.run([sys.executable, "-P", __file__, *sizes], cwd=against, env=environment, check=True)
 

@@ -69,13 +69,15 @@ tests:
               summary: Prometheus scrapes no server of Wattloom
               description: No other alert can fire. Add the job wattloom of prometheus.yml.
 
-  - name: a node without new blocks is an alert
+  - name: a stalled node is an alert, and a node at rest is none
     interval: 1m
     input_series:
-      - series: wattloom_ledger_height{instance="a"}
-        values: 0+30x3 90x10
+      - series: wattloom_ledger_time_seconds{instance="a"}
+        values: 0+60x3 180x10
+      - series: wattloom_ledger_time_seconds{instance="b"}
+        values: 0+60x14
       - series: wattloom_ledger_height{instance="b"}
-        values: 0+1x14
+        values: 7x14
     alert_rule_test:
       - {eval_time: 5m, alertname: WattloomNodeStandsStill, exp_alerts: []}
       - eval_time: 9m
@@ -83,5 +85,5 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, instance: a}
             exp_annotations:
-              summary: the node at a gets no new blocks
+              summary: the node at a waits in vain for a block
               description: It is cut off, or a third of the validators or more are down. Run `wattloom network status`.

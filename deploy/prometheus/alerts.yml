@@ -43,12 +43,12 @@ groups:
           summary: Prometheus scrapes no server of Wattloom
           description: No other alert can fire. Add the job wattloom of prometheus.yml.
 
-      # For machines that run a node and no town.
+      # For machines that run a node and no town. At rest the height stands still, and the ledger's time goes on.
       - alert: WattloomNodeStandsStill
-        expr: changes(wattloom_ledger_height[3m]) == 0
+        expr: changes(wattloom_ledger_time_seconds[3m]) == 0
         for: 2m
         labels:
           severity: critical
         annotations:
-          summary: "the node at {{ $labels.instance }} gets no new blocks"
+          summary: "the node at {{ $labels.instance }} waits in vain for a block"
           description: It is cut off, or a third of the validators or more are down. Run `wattloom network status`.

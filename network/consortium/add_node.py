@@ -15,6 +15,7 @@ from chaincode.governance.records import Admission
 from identity import files
 from identity.certificates import BACKDATE_S
 from identity.tls import TlsAuthority
+from network.cometbft.node_application import HEADERS_AFTER
 from network.cometbft.rpc import RpcClient, RpcError
 from network.consortium import topology
 from network.consortium.create import ANYWHERE, sync_tree
@@ -99,11 +100,12 @@ def add_observer(
 def find_state_sync(network: NetworkFolder) -> StateSync | None:
     """Return where a new node takes its state from, trusting a running node's newest header.
 
-    None where no running node has a snapshot: the node then executes the chain from its start.
+    None where no running node offers a snapshot: the node then executes the chain from its start.
     """
     probes = [probe for probe in map(probe_node, network.nodes()) if probe.answer is not None]
     servers = tuple(probe.settings.rpc_url for probe in probes)
-    if not any(probe.snapshots for probe in probes):
+    newest = max((probe.answer.height for probe in probes if probe.answer), default=0)
+    if not any(height + HEADERS_AFTER <= newest for probe in probes for height in probe.snapshots):
         return None
     for probe in probes:
         with suppress(RpcError, KeyError), RpcClient(probe.settings.rpc_url, timeout_s=TIMEOUT_S) as rpc:

@@ -125,7 +125,9 @@ def _ask(settings: NodeSettings) -> Answer | None:
         return None
 
 
-def _read(status: dict[str, Any], network: dict[str, Any], info: dict[str, Any], told: dict[str, Any]) -> Answer:
+def _read(
+    status: dict[str, Any], network: dict[str, Any], info: dict[str, Any], told: dict[str, Any]
+) -> Answer:
     sync = status["sync_info"]
     height = int(info.get("last_block_height", "0"))
     root = base64.b64decode(info.get("last_block_app_hash") or "").hex()

@@ -51,7 +51,9 @@ DEFAULT_LIMITS: Final = Limits()
 class Metrics:
     """The counters of one gateway, in a registry of their own."""
 
-    def __init__(self, *, pending: Callable[[], int], height: Callable[[], int]) -> None:
+    def __init__(
+        self, *, pending: Callable[[], int], height: Callable[[], int], time_s: Callable[[], int]
+    ) -> None:
         self.registry = CollectorRegistry()
         ProcessCollector(registry=self.registry)
         self.calls = Counter(
@@ -75,6 +77,9 @@ class Metrics:
         )
         self._gauge("wattloom_gateway_pending_transactions", "Received and not in a block yet.", pending)
         self._gauge("wattloom_ledger_height", "Height of the last block that the gateway has seen.", height)
+        self._gauge(
+            "wattloom_ledger_time_seconds", "The ledger's time; it stops while a block is owed.", time_s
+        )
 
     def committed(self, status: int, seconds: float) -> None:
         """Count a transaction that a block holds."""

@@ -134,7 +134,9 @@ class GatewayService:
         self._submissions = Submissions(engine, limits)
         self.feed = BlockFeed(engine, self._submissions.settle, self._engine_stopped)
         self.engine_stopped = asyncio.Event()
-        self.metrics = Metrics(pending=lambda: len(self._submissions), height=lambda: self.feed.height)
+        self.metrics = Metrics(
+            pending=lambda: len(self._submissions), height=lambda: self.feed.height, time_s=engine.time_s
+        )
         self._senders: set[SubmissionStream] = set()
         rules, known = engine.rules()
         self._described = rules, msgspec.json.encode(known.describe(rules))

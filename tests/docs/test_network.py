@@ -82,7 +82,7 @@ def test_every_field_of_a_networks_file_is_explained():
 
 def test_every_metric_of_a_node_on_the_page_exists():
     named = set(re.findall(r"^\| `(wattloom_\w+)`", TEXT, re.MULTILINE))
-    served = generate_latest(Metrics(pending=int, height=int).registry).decode()
+    served = generate_latest(Metrics(pending=int, height=int, time_s=int).registry).decode()
     assert named
     assert named <= set(re.findall(r"^# HELP (\w+)", served, re.MULTILINE))
 

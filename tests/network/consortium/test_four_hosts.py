@@ -13,7 +13,7 @@ from chaincode.accounts import keys
 from network.cometbft.rpc import RpcClient, RpcError
 from network.consortium import processes
 from network.consortium.layout import NodeFolder, read_signing_state
-from network.consortium.status import LATE_HEARTBEATS
+from network.consortium.status import STALLED_AFTER_S
 from network.state.history import StateReader
 from network.state.store import Store
 from tests.network.consortium.hosts import hosts
@@ -120,7 +120,7 @@ def test_half_of_the_hosts_decide_nothing_and_all_go_on_as_one_when_the_partitio
 
 
 def stands_still(host):
-    return time.time() - (node_of(host).state_path / "data.mdb").stat().st_mtime > LATE_HEARTBEATS + 1
+    return time.time() - (node_of(host).state_path / "data.mdb").stat().st_mtime > STALLED_AFTER_S + 5
 
 
 def test_a_town_runs_on_the_others_gateways_while_its_own_node_is_restored(four):

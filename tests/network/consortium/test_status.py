@@ -135,8 +135,8 @@ def test_certificates_that_are_missing_expired_or_end_soon_are_told(make):
 
 
 def test_fewer_than_four_validators_and_a_chain_that_stands_still_are_told(make, engine_program, monkeypatch):
-    monkeypatch.setattr(status, "LATE_HEARTBEATS", 3)
-    network = make("{organisations: [a, b], parameters: {heartbeat_s: 1}}")
+    monkeypatch.setattr(status, "STALLED_AFTER_S", 3)
+    network = make("{organisations: [a, b]}")
     try:
         processes.start(network.nodes())
         until(network, lambda found: max(node.height for node in found.nodes) > 2)
