@@ -9,6 +9,7 @@ from network.block_records import oldest_height, prune_records
 from network.chain.encoding import NS_PER_S
 from network.chain.genesis import Genesis
 from network.cometbft.adapter import LedgerApplication
+from network.cometbft.rest import Rest
 from network.cometbft.snapshot_form import SnapshotInfo
 from network.cometbft.snapshots import Snapshots
 from network.engine import NewBlock
@@ -89,6 +90,10 @@ def prune(batch: Batch, below: int, *, before_s: int | None = None) -> int:
     return below if oldest is None else min(below, oldest // STRIDE * STRIDE)
 
 
+HEADERS_AFTER = 2
+"""A joining node checks a snapshot by so many later headers, and rejects it for good without them."""
+
+
 class NodeApplication(SnapshotCalls, LedgerApplication):
     """The ledger under a stock node, with what a node owes its peers and its disk.
 
@@ -96,6 +101,7 @@ class NodeApplication(SnapshotCalls, LedgerApplication):
     ----------
     keep_blocks : how many blocks stay at least; None keeps every block, with an index of its events
     announce : is called with each block once it is committed, in the thread of the consensus connection
+    rest : see `LedgerApplication`
     """
 
     def __init__(
@@ -107,12 +113,25 @@ class NodeApplication(SnapshotCalls, LedgerApplication):
         *,
         keep_blocks: int | None,
         announce: Callable[[NewBlock], None],
+        rest: Rest | None = None,
     ) -> None:
         SnapshotCalls.__init__(self, snapshots)
         LedgerApplication.__init__(
-            self, application, store, genesis, indexes_events=keep_blocks is None, announce=announce
+            self,
+            application,
+            store,
+            genesis,
+            indexes_events=keep_blocks is None,
+            announce=announce,
+            rest=rest,
         )
         self._keep_blocks = keep_blocks
+
+    def list_snapshots(self, request: wire.RequestListSnapshots) -> wire.ResponseListSnapshots:
+        """List the snapshots that a peer can check already; at rest the newest one waits for heartbeats."""
+        newest = self._application.info().height - HEADERS_AFTER
+        kept = super().list_snapshots(request).snapshots
+        return wire.ResponseListSnapshots(snapshots=[each for each in kept if each.height <= newest])
 
     def forget(self, batch: Batch, height: int) -> int:
         """Prune results in small steps; blocks follow, once evidence is too old in blocks and in time.

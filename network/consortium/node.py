@@ -137,7 +137,9 @@ def _run(
             folder.pid_path, ProcessIdentity.of(os.getpid())
         )  # also for `backup`, if a service manager started it
         application = Application(store, rules)
-        engine = CometEngine(application, store, genesis, rpc_address=f"unix://{folder.rpc_socket}")
+        engine = CometEngine(
+            application, store, genesis, rpc_address=f"unix://{folder.rpc_socket}", peers=settings.peers
+        )
         engine.node_name = settings.node
         ending.engine = engine
         stack.callback(engine.stop)
@@ -157,6 +159,7 @@ def _run(
                 snapshots,
                 keep_blocks=None if settings.archive else settings.keep_blocks,
                 announce=engine.announce,
+                rest=engine.rest,
             ),
             f"unix://{folder.app_socket}",
             on_end=lambda error: ending.because(f"the application failed: {error}"),
@@ -166,7 +169,7 @@ def _run(
             partial(_start_engine, program, folder, ending),
             rpc_address=f"unix://{folder.rpc_socket}",
             peers=settings.peers,
-            height=lambda: engine.latest()[0],
+            progress=lambda: (engine.latest(), engine.time_s()),
         )
         stack.callback(process.stop)
         gateway = serve_gateway(

@@ -106,7 +106,7 @@ def starting(tmp_path):
 @pytest.fixture
 def node(starting):
     assert starting.wanted_blocks() == PROBING_BLOCKS
-    starting.rest.look()
+    starting.lag_after(10)
     return starting
 
 
