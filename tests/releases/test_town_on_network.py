@@ -49,7 +49,7 @@ def move_to_network():
 
 def vote_for_rules_2(client):
     run("network readiness net --rules 2 --declare")
-    upgrade = {"type": "upgrade", "version": 2, "from_height": client.describe().height + 45}
+    upgrade = {"type": "upgrade", "version": 2, "from_height": client.describe().height + 60}
     Path("upgrade.json").write_text(json.dumps(upgrade))
     number = run("network propose net upgrade.json --as town").split()[1]
     for member in MEMBERS[:3]:

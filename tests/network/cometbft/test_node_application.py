@@ -163,3 +163,16 @@ def test_an_offer_of_nothing_is_refused(joiner):
         (wire.Snapshot(format=1, height=2**64 - 1, chunks=1), OFFER.RESULT_REJECT_SENDER),
     ):
         assert calls.offer_snapshot(wire.RequestOfferSnapshot(snapshot=snapshot)).result == result
+
+
+def test_a_snapshot_is_offered_once_the_headers_exist_that_check_it(bench, peer):
+    node = NodeApplication(
+        bench.application, bench.store, None, peer.snapshots, keep_blocks=None, announce=print
+    )
+    node.after_commit(1)
+    node.snapshots.wait()
+    offered = []
+    for _ in range(3):
+        offered.append(len(node.list_snapshots(wire.RequestListSnapshots()).snapshots))
+        bench.block()
+    assert offered == [0, 0, 1]

@@ -18,7 +18,7 @@ from tests.network.notes import Name, Note, notes
 from tests.network.waiting import wait_for
 
 KNOWS_BOTH = (THIS, "--upgraded")
-NOTICE_BLOCKS = 45
+NOTICE_BLOCKS = 60
 """The rules ask for 20 after the vote; the rest is room for the proposal and its votes."""
 
 
