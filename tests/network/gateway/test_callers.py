@@ -133,7 +133,7 @@ def written(stub, community, engine):
     """A note in a height that can be proven."""
     tx = community.sign("anna", "notes:write", Note(name="n"))
     height = stub.Submit(wire.SubmitRequest(transaction=tx.raw), timeout=PATIENCE_S).committed.height
-    while engine.latest()[0] <= height + 1:
+    while engine.latest()[0] <= height:
         time.sleep(0.01)
 
 

@@ -159,6 +159,9 @@ def test_a_transaction_whose_validity_passes_in_the_queue_is_refused_at_last(stu
     engine.holds = True
     call = stub.Submit.future(submission(note(valid_for_s=1)), timeout=PATIENCE_S)
     engine.wait_held(1)
+    while not call.done():  # the ledger knows nothing of what is held, and would rest
+        engine.notice_time()
+        time.sleep(0.1)
     with refused_call() as refusal:
         call.result(timeout=PATIENCE_S)
     assert (refusal.code, refusal.reason) == (grpc.StatusCode.FAILED_PRECONDITION, "TRANSACTION_EXPIRED")
