@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from chaincode.api import Context, Int64Array
 from chaincode.metering import firm_trades, keys
 from chaincode.metering.by_meter import let_down_wh
+from chaincode.metering.kept import load_period
 from chaincode.metering.records import (
     NOTHING,
     Missed,
@@ -46,9 +47,9 @@ def read_missed(ctx: Context, request: PeriodRef) -> Missed:
 
     Raises
     ------
-    NotFound : no such period
+    NotFound, Archived : no such period, or it has been dropped
     """
-    period = ctx.state.get(keys.period(request.organisation, request.slot_start_s), Period)
+    period = load_period(ctx, request.organisation, request.slot_start_s)
     slots = period.starts()
     days = firm_trades.days_of(slots)
     found = [

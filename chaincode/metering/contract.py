@@ -9,7 +9,9 @@ from itertools import islice
 from chaincode.api import Context, Contract, InvalidArgument, Page
 from chaincode.api.records import organisation_of
 from chaincode.api.state import MAX_PAGE
-from chaincode.metering import across, firm_trades, keys, periods, readings, settlement
+from chaincode.metering import across, archive, firm_trades, keys, periods, readings, settlement
+from chaincode.metering.archive_records import Archive, PageOfRows, Row
+from chaincode.metering.kept import load_period, require_kept
 from chaincode.metering.records import (
     Commitment,
     Commitments,
@@ -37,13 +39,13 @@ def read_period(ctx: Context, request: PeriodRef) -> Period:
 
     Raises
     ------
-    NotFound : no such period
+    NotFound, Archived : no such period, or it has been dropped
     """
-    return ctx.state.get(keys.period(request.organisation, request.slot_start_s), Period)
+    return load_period(ctx, request.organisation, request.slot_start_s)
 
 
 def list_periods(ctx: Context, request: PageOfPeriods) -> Page[Period]:
-    """Show an organisation's periods, page by page."""
+    """Show an organisation's periods that have not been dropped, page by page."""
     return ctx.state.page(
         Period, "period", request.organisation, limit=request.limit, bookmark=request.bookmark
     )
@@ -54,8 +56,9 @@ def read_sums(ctx: Context, request: SumsRef) -> Sums:
 
     Raises
     ------
-    NotFound : no such version
+    NotFound, Archived : no such version, or the period has been dropped
     """
+    require_kept(ctx, request.organisation, request.slot_start_s)
     return ctx.state.get(keys.sums(request.organisation, request.slot_start_s, request.version), Sums)
 
 
@@ -64,11 +67,11 @@ def read_trades(ctx: Context, request: HomePeriod) -> Trades:
 
     Raises
     ------
-    NotFound : no such period
+    NotFound, Archived : no such period, or it has been dropped
     """
     _require_concerned(ctx, request.party_id)
     organisation = organisation_of(request.party_id)
-    period = ctx.state.get(keys.period(organisation, request.slot_start_s), Period)
+    period = load_period(ctx, organisation, request.slot_start_s)
     return firm_trades.read(ctx, request.party_id, period.starts())
 
 
@@ -77,10 +80,10 @@ def list_trades(ctx: Context, request: PageOfPeriod) -> Page[HomeTrades]:
 
     Raises
     ------
-    NotFound : no such period
+    NotFound, Archived : no such period, or it has been dropped
     """
     _require_utility(ctx, request.organisation)
-    period = ctx.state.get(keys.period(request.organisation, request.slot_start_s), Period)
+    period = load_period(ctx, request.organisation, request.slot_start_s)
     registry = ctx.within("registry").state
     found = registry.page(Home, "home", request.organisation, limit=request.limit, bookmark=request.bookmark)
     listed = [
@@ -97,11 +100,11 @@ def list_traded(ctx: Context, request: PageOfPeriod) -> Page[HomeTrades]:
 
     Raises
     ------
-    NotFound : no such period
+    NotFound, Archived : no such period, or it has been dropped
     InvalidArgument : the limit is not between 1 and 1,000, or the bookmark is of another list
     """
     _require_utility(ctx, request.organisation)
-    slots = ctx.state.get(keys.period(request.organisation, request.slot_start_s), Period).starts()
+    slots = load_period(ctx, request.organisation, request.slot_start_s).starts()
     start, stop = keys.of_homes("traded", request.organisation)
     if not 1 <= request.limit <= MAX_PAGE or not start <= (request.bookmark or start) < stop:
         raise InvalidArgument(reason=f"limit is between 1 and {MAX_PAGE}, and the bookmark of this list")
@@ -115,8 +118,14 @@ def list_traded(ctx: Context, request: PageOfPeriod) -> Page[HomeTrades]:
 
 
 def read_commitments(ctx: Context, request: HomePeriod) -> Commitments:
-    """Show the hashes that a home's meter and a metering agent vouch for, to those concerned."""
+    """Show the hashes that a home's meter and a metering agent vouch for, to those concerned.
+
+    Raises
+    ------
+    Archived : the period has been dropped
+    """
     _require_concerned(ctx, request.party_id)
+    require_kept(ctx, organisation_of(request.party_id), request.slot_start_s)
     found = {}
     for quality in (Quality.SIGNED, Quality.MEASURED):
         key = keys.commitment(request.party_id, request.slot_start_s, quality)
@@ -130,19 +139,56 @@ def read_bill(ctx: Context, request: HomePeriod) -> HomeBill:
 
     Raises
     ------
-    NotFound : no such bill
+    NotFound, Archived : no such bill, or it is paid and its period has been dropped
     """
     _require_concerned(ctx, request.party_id)
-    return ctx.state.get(keys.bill(request.party_id, request.slot_start_s), HomeBill)
+    return settlement.load_bill(ctx, request)
 
 
 def list_bills(ctx: Context, request: PageOfPeriod) -> Page[HomeBill]:
-    """Show a period's bills, page by page, to its organisation's utility, or to an auditor."""
+    """Show a period's bills, page by page, to its organisation's utility, or to an auditor.
+
+    Raises
+    ------
+    Archived : the period has been dropped
+    """
     _require_utility(ctx, request.organisation)
+    require_kept(ctx, request.organisation, request.slot_start_s)
+    return _bills(ctx, request)
+
+
+def list_unpaid(ctx: Context, request: PageOfPeriod) -> Page[HomeBill]:
+    """Show those of `list_bills` of which something is due, also after their period has been dropped.
+
+    A page may be short, or empty, and still have a bookmark.
+    """
+    _require_utility(ctx, request.organisation)
+    page = _bills(ctx, request)
+    return Page(items=[each for each in page.items if each.due_nano], bookmark=page.bookmark)
+
+
+def _bills(ctx: Context, request: PageOfPeriod) -> Page[HomeBill]:
     start = f"{request.slot_start_s:010d}"
     return ctx.state.page(
         HomeBill, "bill", request.organisation, start, limit=request.limit, bookmark=request.bookmark
     )
+
+
+def list_rows(ctx: Context, request: PageOfRows) -> Page[Row]:
+    """Show the leaves of a period's archive, page by page, to its organisation's utility, or to an auditor.
+
+    Raises
+    ------
+    NotFound, Archived : no such period, or it has been dropped
+    """
+    _require_utility(ctx, request.organisation)
+    period = load_period(ctx, request.organisation, request.slot_start_s)
+    return archive.rows_of(ctx, period.organisation, period.starts(), request.bookmark)
+
+
+def list_archives(ctx: Context, request: PageOfPeriods) -> Page[Archive]:
+    """Show the roots of an organisation's archived periods, page by page."""
+    return ctx.state.page(Archive, "archive", request.organisation, limit=request.limit, bookmark=request.bookmark)
 
 
 def _require_utility(ctx: Context, organisation: str) -> None:
@@ -172,9 +218,12 @@ metering.transaction(roles=[METER_AGENT], since=2)(readings.withdraw_readings)
 metering.transaction(roles=[UTILITY])(settlement.state_sums)
 metering.transaction(roles=[UTILITY])(settlement.bill_homes)
 metering.transaction(roles=[HOME, UTILITY])(settlement.pay)
+metering.transaction(roles=[UTILITY], since=2)(archive.archive_period)
 metering.timer(settlement.reconcile)
 metering.timer(settlement.reconcile_bills, since=2)
 metering.timer(firm_trades.free_earnings)
+metering.timer(archive.check_archive, since=2)
+metering.timer(archive.drop_archived, since=2)
 metering.query()(read_period)
 metering.query()(list_periods)
 metering.query()(read_sums)
@@ -185,3 +234,6 @@ metering.query(roles=CONCERNED)(read_bill)
 metering.query(roles=[UTILITY, AUDITOR])(list_trades)
 metering.query(roles=[UTILITY, AUDITOR], since=2)(list_traded)
 metering.query(roles=[UTILITY, AUDITOR])(list_bills)
+metering.query(roles=[UTILITY, AUDITOR], since=2)(list_unpaid)
+metering.query(roles=[UTILITY, AUDITOR], since=2)(list_rows)
+metering.query(since=2)(list_archives)

@@ -12,6 +12,8 @@ ChaincodeError
 |-- AlreadyMeasured       the home has a bill by a better reading
 |-- AmountTooLarge        a bill passes what the home's connection could carry
 |-- BeyondCapacity        the home would promise more energy than its grid connection allows
+|-- NotYetFinal           the period can still change, so it cannot be archived
+|-- Archived              the period has left the state; its utility keeps a copy
 +-- NothingDue            everything is paid
 """
 
@@ -144,6 +146,29 @@ class BeyondCapacity(ChaincodeError):
             f"the home's connection carries {limit_wh} Wh in this time, it has promised {promised_wh}",
             limit_wh=limit_wh,
             promised_wh=promised_wh,
+        )
+
+
+class NotYetFinal(ChaincodeError):
+    """The period's bills can be corrected, or its trades and services may be unsettled."""
+
+    code = "NOT_YET_FINAL"
+
+    def __init__(self, *, final_s: int) -> None:
+        super().__init__(f"the period can change until {final_s}: archive it after that", final_s=final_s)
+
+
+class Archived(ChaincodeError):
+    """The period's records have left the state. Its utility has a copy, and can prove each of them."""
+
+    code = "ARCHIVED"
+
+    def __init__(self, *, organisation: str, slot_start_s: int) -> None:
+        super().__init__(
+            f"the period at {slot_start_s} is archived, and the utility of {organisation} keeps its records: "
+            "get a proof of a bill from its portal, or by `wattloom market proof`",
+            organisation=organisation,
+            slot_start_s=slot_start_s,
         )
 
 

@@ -3,6 +3,28 @@
 from chaincode.api import keys
 from chaincode.api.records import split_party
 
+BY_PERIOD = ("bill", "commitment", "period", "sums", "versions")
+"""Kinds of keys that go on with organisation and start of a period."""
+
+
+def archive(organisation: str, slot_start_s: int) -> str:
+    """`archive/<organisation>/<start>`."""
+    return keys.join("archive", organisation, keys.number(slot_start_s))
+
+
+def of_period(kind: str, organisation: str, slot_start_s: int) -> tuple[str, str]:
+    """Return the range of a period's keys of a kind in `BY_PERIOD`."""
+    return _between(kind, organisation, slot_start_s, slot_start_s + 1)
+
+
+def promises(organisation: str, start_s: int, end_s: int) -> tuple[str, str]:
+    """Return the range of the keys that `services` has for promises in events that begin within a time."""
+    return _between("promise", organisation, start_s, end_s)
+
+
+def _between(kind: str, organisation: str, start_s: int, end_s: int) -> tuple[str, str]:
+    return keys.join(kind, organisation, keys.number(start_s)), keys.join(kind, organisation, keys.number(end_s))
+
 
 def period(organisation: str, slot_start_s: int) -> str:
     """`period/<organisation>/<start>`."""
@@ -16,7 +38,12 @@ def latest(organisation: str) -> str:
 
 def traded(party_id: str, day: int) -> str:
     """`traded/<party>/<day>`, days since 1970."""
-    return keys.join("traded", party_id, keys.number(day))
+    return of_day("traded", party_id, day)
+
+
+def of_day(kind: str, party_id: str, day: int) -> str:
+    """`<kind>/<party>/<day>`, days since 1970."""
+    return keys.join(kind, party_id, keys.number(day))
 
 
 def of_homes(kind: str, organisation: str) -> tuple[str, str]:
@@ -27,7 +54,7 @@ def of_homes(kind: str, organisation: str) -> tuple[str, str]:
 
 def promised(party_id: str, day: int) -> str:
     """`promised/<party>/<day>`, days since 1970."""
-    return keys.join("promised", party_id, keys.number(day))
+    return of_day("promised", party_id, day)
 
 
 def versions(organisation: str, slot_start_s: int) -> str:

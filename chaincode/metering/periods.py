@@ -12,6 +12,7 @@ from chaincode.governance.rules import market_rules, require_within_horizon
 from chaincode.metering import keys
 from chaincode.metering.errors import PeriodHasBegun, PeriodOverlaps, PricesFinal, PriceTooHigh, SessionBound
 from chaincode.metering.prices import prices_of
+from chaincode.metering.kept import load_period
 from chaincode.metering.records import Latest, OpenPeriod, Period, PeriodRef, Rule, SetPrices, Sharing
 
 
@@ -133,8 +134,8 @@ def set_prices(ctx: Context, request: SetPrices) -> Period:
 
 
 def own_period(ctx: Context, slot_start_s: int) -> Period:
-    """Return a period of which the caller is the utility; raise `NotFound` or `Forbidden`."""
-    period = ctx.state.get(keys.period(ctx.caller.organisation, slot_start_s), Period)
+    """Return a period of which the caller is the utility; raise `NotFound`, `Archived` or `Forbidden`."""
+    period = load_period(ctx, ctx.caller.organisation, slot_start_s)
     if ctx.caller.party_id != period.utility:
         raise Forbidden(needed="the utility of the period")
     return period

@@ -8,6 +8,7 @@ from chaincode.api import Context, Forbidden
 from chaincode.api.records import organisation_of
 from chaincode.metering import keys
 from chaincode.metering.errors import MeterSignatureRefused, NotYetDelivered, WindowClosed
+from chaincode.metering.kept import load_period
 from chaincode.metering.records import Commitment, CommitReadings, Period, Quality, Vouched, WithdrawReadings
 from chaincode.registry import homes
 from chaincode.registry.clients import require_own
@@ -31,7 +32,7 @@ def commit_readings(ctx: Context, request: CommitReadings) -> None:
     InvalidArgument : the meter was installed after the period had begun
     """
     # READ
-    period = ctx.state.get(keys.period(ctx.caller.organisation, request.slot_start_s), Period)
+    period = load_period(ctx, ctx.caller.organisation, request.slot_start_s)
     # CHECK
     check_time(ctx, period)
     checked = [(each, _check(ctx, period, each)) for each in request.readings]
@@ -53,7 +54,7 @@ def withdraw_readings(ctx: Context, request: WithdrawReadings) -> None:
     NotYetDelivered, WindowClosed : it is too early or too late for readings
     """
     # READ
-    period = ctx.state.get(keys.period(ctx.caller.organisation, request.slot_start_s), Period)
+    period = load_period(ctx, ctx.caller.organisation, request.slot_start_s)
     # CHECK
     check_time(ctx, period)
     for party_id in request.homes:

@@ -15,6 +15,7 @@ from chaincode.governance.rules import market_rules
 from chaincode.metering import across, firm_trades, keys
 from chaincode.metering.by_meter import kept_wh
 from chaincode.metering.errors import AlreadyMeasured, AmountTooLarge, NothingDue
+from chaincode.metering.kept import is_dropped, load_period, require_kept
 from chaincode.metering.periods import own_period
 from chaincode.metering.readings import check_time
 from chaincode.metering.records import (
@@ -157,22 +158,34 @@ def pay(ctx: Context, request: HomePeriod) -> HomeBill:
     Raises
     ------
     Forbidden : the caller is neither the home nor the utility of the period
-    NotFound : no such bill
+    NotFound, Archived : no such bill, or it is paid and its period has been dropped
     NothingDue : all is paid, or the waiting time has not passed
     InsufficientFunds : the payer has nothing free
     """
     # READ
-    owed = ctx.state.get(keys.bill(request.party_id, request.slot_start_s), HomeBill)
-    period = ctx.state.get(keys.period(organisation_of(owed.party_id), owed.slot_start_s), Period)
+    owed, organisation = load_bill(ctx, request), organisation_of(request.party_id)
+    dropped = is_dropped(ctx, organisation, owed.slot_start_s)
+    pays_s = 0 if dropped else load_period(ctx, organisation, owed.slot_start_s).pays_s
     # CHECK
     if ctx.caller.party_id not in (owed.party_id, owed.utility):
         raise Forbidden(needed="the home or the utility of the bill")
-    if owed.due_nano == 0 or ctx.block_time_s <= period.pays_s:
+    if owed.due_nano == 0 or ctx.block_time_s <= pays_s:
         raise NothingDue(party_id=owed.party_id)
     if transfers.free_nano(ctx, _payer(owed)) == 0:
         raise InsufficientFunds(needed_nano=abs(owed.due_nano), free_nano=0)
     # WRITE
-    return _pay_due(ctx, owed)
+    paid = _pay_due(ctx, owed)
+    if dropped and not paid.due_nano:
+        ctx.state.delete(keys.bill(paid.party_id, paid.slot_start_s))
+    return paid
+
+
+def load_bill(ctx: Context, ref: HomePeriod) -> HomeBill:
+    """Return a bill; raise `NotFound` or `Archived`."""
+    key = keys.bill(ref.party_id, ref.slot_start_s)
+    if not ctx.state.exists(key):
+        require_kept(ctx, organisation_of(ref.party_id), ref.slot_start_s)
+    return ctx.state.get(key, HomeBill)
 
 
 def _check_sums(period: Period, sums: Sums) -> None:

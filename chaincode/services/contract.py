@@ -6,6 +6,7 @@ Every member reads programmes and events. A home reads its own opt-ins and promi
 from chaincode.api import Context, Contract, Page
 from chaincode.api import keys as key_parts
 from chaincode.api.records import organisation_of
+from chaincode.metering.kept import require_kept
 from chaincode.registry.clients import require_own
 from chaincode.services import events, keys, programmes, settlement
 from chaincode.services.messages import (
@@ -71,8 +72,10 @@ def read_promise(ctx: Context, request: HomeEvent) -> Promise:
     Raises
     ------
     NotFound : the home has no part in such an event
+    Archived : the event's metering period has been dropped
     """
     _require_concerned(ctx, request.party_id)
+    _require_kept(ctx, organisation_of(request.party_id), request.event)
     return ctx.state.get(events.promise_key(request.party_id, request.event), Promise)
 
 
@@ -84,11 +87,24 @@ def list_members(ctx: Context, request: PageOfMembers) -> Page[Member]:
 
 
 def list_promises(ctx: Context, request: PageOfPromises) -> Page[Promise]:
-    """Show an event's promises, page by page, to its organisation's overseers, or to an auditor."""
+    """Show an event's promises, page by page, to its organisation's overseers, or to an auditor.
+
+    Raises
+    ------
+    Archived : the event's metering period has been dropped
+    """
     ref = request.event
     _require_overseer(ctx, ref.organisation)
+    _require_kept(ctx, ref.organisation, ref)
     parts = ("promise", ref.organisation, key_parts.number(ref.start_s), ref.programme_id)
     return ctx.state.page(Promise, *parts, limit=request.limit, bookmark=request.bookmark)
+
+
+def _require_kept(ctx: Context, organisation: str, ref: EventRef) -> None:
+    """Raise `Archived` if an event's promises have left the state with its period; the event itself stays."""
+    event = ctx.state.find(keys.event(organisation, ref.start_s, ref.programme_id), GridEvent)
+    if event is not None:
+        require_kept(ctx, organisation, event.period_start_s)
 
 
 def _require_overseer(ctx: Context, organisation: str) -> None:

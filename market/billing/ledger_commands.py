@@ -15,7 +15,7 @@ from identity import files
 from market.billing.collection import Collection, make_collection, record_received
 from market.billing.inputs import paid_per_slot, per_slot, read_billable, read_split, read_trades
 from market.billing.key import SharingKey, make_period, read_key
-from market.billing.proof import MOST_BYTES, MOST_PERIODS, BillProof, make_proof
+from market.billing.proof import MOST_BYTES, MOST_PERIODS, NEWEST_FORMAT, BillProof, make_proof
 from market.billing.proof_report import check_offline, write_proof
 from market.billing.settlement import make_statements, settle
 from market.billing.signed_readings import read_signed, salts_of, vouch
@@ -295,7 +295,7 @@ def read_record(file: Path, kind: type[T]) -> T:
     """Return a file's record; end the command if it has none."""
     try:
         data = file.read_bytes()
-        read_stated(data, file, known=1)
+        read_stated(data, file, known=NEWEST_FORMAT if kind is BillProof else 1)
         return decode(data, kind)
     except OSError as error:
         fail(f"{file}: cannot be read: {error.strerror}")

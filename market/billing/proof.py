@@ -2,7 +2,8 @@
 
 It has the home's statements, the tariffs, and the ledger's records with their proof: bills, periods, the
 community's sums, the home's own trades and its payments for services. The billing transaction itself stays
-out, because it lists other homes' amounts. The bill that it wrote names it.
+out, because it lists other homes' amounts. The bill that it wrote names it. Of a period that the ledger has
+dropped, the records come from the utility's copy, and lead to the root that the ledger keeps (`archive`).
 """
 
 import time
@@ -11,16 +12,19 @@ from dataclasses import dataclass, field
 from datetime import date
 from typing import Annotated, Final, Literal, TypeVar
 
-from msgspec import Meta
+from msgspec import UNSET, Meta, UnsetType
 
 from chaincode.api import NotFound, Record
-from chaincode.api.records import MalformedRecord, decode
+from chaincode.api.records import MalformedRecord, decode, encode
 from chaincode.metering import keys
+from chaincode.metering.archive_records import Archive, ArchivePhase
+from chaincode.metering.errors import Archived
 from chaincode.metering.firm_trades import days_of, in_days
 from chaincode.metering.records import Commitment, HomeBill, Period, Quality, Sums, Traded
 from chaincode.services import keys as services_keys
 from chaincode.services.messages import HomeEvent, PageOfEvents
 from chaincode.services.records import GridEvent, Phase, Promise
+from market.billing.archive import COMMUNITY, Copies, ProvenRow, not_copied, prove_leaves
 from market.billing.billed import BilledPeriod
 from market.billing.home_month import HomeMonth, bill_month
 from market.billing.services import Served, moves_money
@@ -32,7 +36,8 @@ from market.tariffs.invoice import with_producer_vat
 from market.tariffs.sealed import FixedPrices, digest_of, unseal
 from market.tariffs.tariff import Tariff
 from market.units import NANO
-from network.chain.errors import ChainError
+from network.chain import merkle
+from network.chain.errors import ChainError, ProofRejected
 from network.client import Client, NotAnswered, Refused, list_all
 from network.proofs import Lineage, StateProof, verify_state
 from wattloom.errors import WattloomError
@@ -43,6 +48,8 @@ METERING: Final = "metering"
 SERVICES: Final = "services"
 
 MOST_PERIODS: Final = 31
+
+NEWEST_FORMAT: Final = 2
 
 ATTEMPTS, NEXT_BLOCK_S = 10, 0.5
 
@@ -86,14 +93,18 @@ class Invoiced(Record, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class BillProof(Record, frozen=True, kw_only=True):
-    """The file. `total_nano` and `invoice` are what the home was shown; None where it was shown nothing."""
+    """The file. `total_nano` and `invoice` are what the home was shown; None where it was shown nothing.
+
+    Only a file with `archived` rows has format 2, so that earlier releases check all others.
+    """
 
     kind: Literal["bill-proof"] = "bill-proof"
-    format: Literal[1] = 1
+    format: Literal[1, 2] = 1
     total_nano: int | None = None
     invoice: Invoiced | None = None
     periods: Annotated[list[ProvenPeriod], Meta(min_length=1, max_length=MOST_PERIODS)]
     state: StateProof
+    archived: list[ProvenRow] | UnsetType = UNSET
 
 
 class ProvenBill(Record, frozen=True, kw_only=True):
@@ -138,43 +149,93 @@ def make_proof(
     tariff_of: Callable[[Period], str],
     *,
     known: Lineage | None = None,
+    copies: Copies | None = None,
 ) -> BillProof:
     """Return the proof of a home's periods, in their order; `tariff_of` gives each one's sealed tariff.
 
+    Periods that the ledger has dropped need the utility's `copies`.
+
     Raises
     ------
-    ClientError : the ledger is away, has not billed a period, or gives no proof
+    ClientError : the ledger is away, has not billed a period, has dropped it, or gives no proof
     """
     for _ in range(ATTEMPTS):
-        proof, bills = _gather(client, statements, tariff_of, known)
-        proven = {each.key: each.value for each in proof.state.values}
-        if all(
-            key in proven and decode(proven[key].encode(), HomeBill).version == bills[key] for key in bills
-        ):
-            return proof
+        wanted = _Wanted()
+        periods = [
+            ProvenPeriod(statement=each, tariff=tariff_of(wanted.add(client, each, copies))) for each in statements
+        ]
+        served = [(SERVICES, key) for key in _served(client, wanted.kept)]
+        state = client.prove_state([*wanted.keys, *served], known)
+        if wanted.is_in(state):
+            archived = wanted.archived
+            return BillProof(format=2 if archived else 1, periods=periods, state=state, archived=archived or UNSET)
         time.sleep(NEXT_BLOCK_S)  # a new bill can be proven once another block has followed
     raise NotAnswered("the bills are being corrected, or the ledger makes no blocks; try again")
 
 
-def _gather(
-    client: Client, statements: Sequence[Statement], tariff_of: Callable[[Period], str], known: Lineage | None
-) -> tuple[BillProof, dict[str, int]]:
-    """Return a proof, and by their keys the versions of the bills that it should have."""
-    bills, wanted, periods = {}, [], []
-    for each in statements:
-        period = client.evaluate("metering:read_period", each.period, Period)
-        bill = client.evaluate("metering:read_bill", each.home_period, HomeBill)
-        periods.append(ProvenPeriod(statement=each, tariff=tariff_of(period)))
-        bills[keys.bill(each.party_id, each.slot_start_s)] = bill.version
-        wanted += [
-            keys.period(period.organisation, each.slot_start_s),
-            keys.sums(period.organisation, each.slot_start_s, bill.sums),
-            keys.commitment(each.party_id, each.slot_start_s, Quality.SIGNED),
-            *(keys.traded(each.party_id, day) for day in days_of(period.starts())),
-        ]
-    named = [(METERING, key) for key in (*bills, *wanted)]
-    state = client.prove_state([*named, *((SERVICES, key) for key in _served(client, statements))], known)
-    return BillProof(periods=periods, state=state), bills
+@dataclass(slots=True)
+class _Wanted:
+    """What a proof needs: `keys` of the state, the `versions` of bills among them, and `archived` rows.
+
+    `kept` are the statements of periods that the ledger has not dropped.
+    """
+
+    keys: list[tuple[str, str]] = field(default_factory=list)
+    versions: dict[str, int] = field(default_factory=dict)
+    kept: list[Statement] = field(default_factory=list)
+    archived: list[ProvenRow] = field(default_factory=list)
+
+    def add(self, client: Client, told: Statement, copies: Copies | None) -> Period:
+        """Add what proves a statement's bill, and return its period."""
+        try:
+            period = client.evaluate("metering:read_period", told.period, Period)
+            bill = client.evaluate("metering:read_bill", told.home_period, HomeBill)
+        except Refused as refusal:
+            if refusal.code != Archived.code or copies is None:
+                raise
+            return self._add_dropped(told, copies, refusal)
+        self.kept.append(told)
+        self.versions[keys.bill(told.party_id, told.slot_start_s)] = bill.version
+        self.keys += [(METERING, key) for key in _keys_of(period, bill)]
+        return period
+
+    def _add_dropped(self, told: Statement, copies: Copies, refusal: Refused) -> Period:
+        organisation, start_s = told.period.organisation, told.slot_start_s
+        copy = copies.archived(start_s, [COMMUNITY, told.home])
+        leaves = {each.row.key: each for own in copy.leaves.values() for each in own} if copy else {}
+        if copy is None or keys.period(organisation, start_s) not in leaves:
+            raise not_copied(refusal) from refusal
+        if (key := keys.bill(told.party_id, start_s)) not in leaves:
+            raise Refused(NotFound.code, {"key": f"{METERING}:{key}"}, f"the period's archive has no {key}")
+        period = decode(leaves[keys.period(organisation, start_s)].row.value.encode(), Period)
+        needed = _keys_of(period, decode(leaves[key].row.value.encode(), HomeBill))
+        for row in (each.row for each in leaves.values() if each.row.contract == SERVICES):
+            if moves_money(own := decode(row.value.encode(), Promise)):
+                needed.append(row.key)
+                event = own.event
+                self.keys.append((SERVICES, services_keys.event(organisation, event.start_s, event.programme_id)))
+        self.keys.append((METERING, keys.archive(organisation, start_s)))
+        self.archived += prove_leaves(start_s, copy.hashes, [leaves[key] for key in needed if key in leaves])
+        return period
+
+    def is_in(self, state: StateProof) -> bool:
+        """Tell whether a proof has each bill in its version, and no period has been dropped meanwhile."""
+        proven = {each.key: each.value for each in state.values}
+        return all(
+            key in proven and decode(proven[key].encode(), HomeBill).version == version
+            for key, version in self.versions.items()
+        ) and all(keys.period(each.period.organisation, each.slot_start_s) in proven for each in self.kept)
+
+
+def _keys_of(period: Period, bill: HomeBill) -> list[str]:
+    """Return the keys of a bill and of what it is computed from; the state need not have them all."""
+    return [
+        keys.bill(bill.party_id, bill.slot_start_s),
+        keys.period(period.organisation, bill.slot_start_s),
+        keys.sums(period.organisation, bill.slot_start_s, bill.sums),
+        keys.commitment(bill.party_id, bill.slot_start_s, Quality.SIGNED),
+        *(keys.traded(bill.party_id, day) for day in days_of(period.starts())),
+    ]
 
 
 def _served(client: Client, statements: Sequence[Statement]) -> Iterator[str]:
@@ -206,6 +267,7 @@ def check_proof(proof: BillProof, genesis_hash: bytes) -> Verdict:
         header = verify_state(proof.state, genesis_hash)  # (1) the validators have signed the records
         state = {each.key: each.value for each in proof.state.values if each.contract in (METERING, SERVICES)}
         found = _Findings(state)
+        found.take_archived(proof)  # or the roots of their archives
         _require_order([each.statement for each in proof.periods])  # (2) one home, and no period twice
         for each in proof.periods:
             found.add(each)  # (3) statement and tariff have the ledger's hashes, and make its amount
@@ -248,6 +310,19 @@ class _Findings:
     spot: dict[date, Ints] = field(default_factory=dict)
     wrong: list[str] = field(default_factory=list)
     unproven: dict[str, list[date]] = field(default_factory=dict)
+
+    def take_archived(self, proof: BillProof) -> None:
+        """Count the rows of dropped periods as proven values, if each leads to a root that the ledger has checked."""
+        organisation = proof.periods[0].statement.period.organisation
+        for each in proof.archived or ():
+            archive = self._get(keys.archive(organisation, each.slot_start_s), Archive)
+            if archive.phase is ArchivePhase.STATED:
+                raise ProofInvalid(f"the ledger has not checked the archive of {each.row.key}")
+            try:
+                merkle.verify(merkle.Proof.decode(each.path), bytes.fromhex(archive.root), encode(each.row))
+            except ProofRejected as error:
+                raise ProofInvalid(f"the ledger has not archived this value under {each.row.key}") from error
+            self.state[each.row.key] = each.row.value
 
     def add(self, told: ProvenPeriod) -> None:
         """Check one more period."""

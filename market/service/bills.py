@@ -9,6 +9,7 @@ import numpy as np
 from msgspec import UNSET
 from msgspec.structs import replace
 
+from chaincode.metering.errors import Archived
 from chaincode.metering.records import HomeBill, Missed, PageOfPeriod, Period, PeriodRef, Vouched
 from chaincode.metering.records import Quality as Vouching
 from market.agents.alone import relive_alone
@@ -24,6 +25,7 @@ from market.billing.statement import Statement
 from market.data.quality import Quality
 from market.holds.declarations import PrivateTrade
 from market.service.agenda import Event, Incomplete
+from market.service.archive import archive_days
 from market.service.day_readings import readings_of
 from market.service.erasure import erase_due
 from market.service.estimates import estimate_day, estimated_on
@@ -46,12 +48,14 @@ MARGIN_S: Final = 3_600
 RECENT_DAYS: Final = 3
 """On so many mornings from its wait on, a day is searched for silent meters even if all homes have bills."""
 
+TOO_LATE: Final = "readings came too late to correct the bills; homes without one pay the tariff"
+
 MOST_NAMED: Final = 20
 """Meters or homes that a note of the journal names."""
 
 
 async def bill_days(market: Market, event: Event) -> str:
-    """Take new readings, bill yesterday and days that they change, prove events; say what came of it."""
+    """Take new readings, bill yesterday and days that they change, prove events, archive closed days; say how."""
     notes = await asyncio.to_thread(take_inbox, market.town, market.records)
     notes += await asyncio.to_thread(erase_due, market.town, market.records, market.day(event.at_s))
     await _estimate_alone(market, market.day(event.subject_s))
@@ -78,7 +82,7 @@ async def bill_days(market: Market, event: Event) -> str:
                 market.records.settle_day(day_start_s, due[day_start_s])
         is_complete &= not isinstance(note, Incomplete)
         notes.append(note if day_start_s == event.subject_s else f"{market.day(day_start_s)}: {note}")
-    served = await serve_grid(market)
+    served = [*await serve_grid(market), *await archive_days(market)]
     is_complete &= not any(isinstance(note, Incomplete) for note in served)
     told = "; ".join([*reversed(notes), *served])
     return told if is_complete else Incomplete(told)
@@ -145,13 +149,18 @@ async def _estimate_alone(market: Market, day: date) -> None:
 async def bill_day(market: Market, day_start_s: int, private: Sequence[PrivateTrade]) -> str:
     """Bill all homes of a day of which enough is known, or correct their bills; return what came of it."""
     day = market.day(day_start_s)
-    slots, period = market.slots_of(day), await market.period(day)
+    try:
+        slots, period = market.slots_of(day), await market.period(day)
+    except Refused as refusal:
+        if refusal.code != Archived.code:
+            raise
+        return Incomplete(TOO_LATE)
     if period is None:
         has_begun = day >= min(market.town.tariffs.first_days(), default=date.max)
         told = "no bills: the market was not open on that day"
         return Incomplete(f"{told}; invoices bill it by the tariff") if has_begun else told
     if market.clock.seconds() + MARGIN_S > period.closes_s:
-        return Incomplete("readings came too late to correct the bills; homes without one pay the tariff")
+        return Incomplete(TOO_LATE)
     known, missing = await asyncio.to_thread(readings_of, market.town, market.records, day)
     lacking = f"; no readings of {_some(['/'.join(each.meters) for each in missing])}" if missing else ""
     households, before = market.records.households(), await _bills_of(market, day)

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Sequence
+from contextlib import closing
 from datetime import date
 from typing import Final
 
@@ -63,14 +64,15 @@ def prove_bills(
     failures = []
     for address in endpoint.addresses:
         try:
-            with Client(
+            client = Client(
                 [address],
                 ca_certificate=endpoint.ca_certificate,
                 identity=town.member("auditor"),
                 patience_s=patience_s,
                 clock=endpoint.clock,
-            ) as client:
-                return make_proof(client, statements, tariff_of, known=read_lineage(town))
+            )
+            with client, closing(town.records()) as records:
+                return make_proof(client, statements, tariff_of, known=read_lineage(town), copies=records)
         except ClientError as error:
             failures.append(error)
     raise failures[0]

@@ -1,0 +1,195 @@
+"""Archives: a closed period leaves the state, and one Merkle root of its rows stays.
+
+1. The period's utility copies the rows (`list_rows`), and states their root (`archive_period`).
+2. The ledger computes that root itself, in steps. So nothing is dropped of which the utility has a wrong copy.
+3. After `KEPT_S` it drops the rows, in steps. Unpaid bills stay, so that they can be paid.
+
+The tree is that of RFC 6962, as in blocks and state. Its leaves are the encoded `Row`s, in the order of keys.
+"""
+
+from collections.abc import Iterator, Sequence
+from hashlib import sha256
+from typing import Final
+
+from msgspec.structs import replace
+
+from chaincode.api import AlreadyExists, Context, InvalidArgument, Page
+from chaincode.api.keys import SEPARATOR
+from chaincode.api.records import decode, encode
+from chaincode.metering import firm_trades, keys
+from chaincode.metering.archive_records import Archive, ArchivePeriod, ArchivePhase, Checked, Dropped, Row
+from chaincode.metering.errors import NotYetFinal
+from chaincode.metering.periods import own_period
+from chaincode.metering.records import MAX_SLOTS, HomeBill, Period, Traded
+from wattloom import DAY_S
+
+FINAL_S: Final = 30 * DAY_S
+"""So long after a period its trades are settled, and its services are proven or void."""
+
+KEPT_S: Final = 30 * DAY_S
+"""So long archived rows stay in the state: a utility that restores a younger backup copies them again."""
+
+STEP_ROWS, STEP_BYTES, STEP_WORK = 500, 300_000, 2_000
+"""A page of rows, or a timer's step, ends with so many rows or homes, or bytes; and the work of that."""
+
+LONGEST_PERIOD_S: Final = MAX_SLOTS * 3_600
+
+METERING, SERVICES = "metering", "services"
+BY_HOME: Final = ("promised", "traded")
+"""Kinds of rows whose keys are in the order of homes first, and of days (UTC) then."""
+
+
+def final_s(period: Period) -> int:
+    """Return the time after which only payments change a period's rows."""
+    return max(period.closes_s, period.end_s + FINAL_S)
+
+
+def archive_period(ctx: Context, request: ArchivePeriod) -> None:
+    """State the root of a closed period's rows; if it is right, the ledger drops them 30 days later.
+
+    Raises
+    ------
+    NotFound, Archived : no such period, or it has been dropped
+    Forbidden : the caller is not its utility
+    InvalidArgument : it was opened under rules 1
+    NotYetFinal : its bills can be corrected, or it is over for less than 30 days
+    AlreadyExists : it is archived, or a root is being checked
+    """
+    # READ
+    period = own_period(ctx, request.slot_start_s)
+    key = keys.archive(period.organisation, period.slot_start_s)
+    # CHECK
+    if not period.by_meter:
+        raise InvalidArgument(reason="the period was opened under rules 1, which keep everything")
+    if ctx.block_time_s <= final_s(period):
+        raise NotYetFinal(final_s=final_s(period))
+    if ctx.state.exists(key):
+        raise AlreadyExists(key=f"metering:{key}")
+    # WRITE
+    archive = Archive(
+        organisation=period.organisation,
+        slot_start_s=period.slot_start_s,
+        end_s=period.end_s,
+        root=request.root,
+        phase=ArchivePhase.STATED,
+        drops_s=ctx.block_time_s + KEPT_S,
+    )
+    ctx.state.put(key, archive)
+    _go_on(ctx, "check_archive", Checked(period=archive.period))
+
+
+def check_archive(ctx: Context, done: Checked) -> None:
+    """Hash the next rows of a period; after the last, accept or forget the root that its utility has stated."""
+    ctx.take_work(STEP_WORK)
+    key = keys.archive(done.period.organisation, done.period.slot_start_s)
+    archive = ctx.state.get(key, Archive)
+    page = rows_of(ctx, archive.organisation, archive.span, done.bookmark)
+    peaks = _grown(done.peaks, done.rows, page.items)
+    if page.bookmark:
+        rows = done.rows + len(page.items)
+        _go_on(ctx, "check_archive", replace(done, bookmark=page.bookmark, rows=rows, peaks=peaks))
+    elif _root(peaks) != archive.root:
+        ctx.state.delete(key)
+        ctx.emit("archive_rejected", archive)
+    else:
+        archive = replace(archive, phase=ArchivePhase.CHECKED)
+        ctx.state.put(key, archive)
+        ctx.emit("archived", archive)
+        ctx.schedule(archive.drops_s, "drop_archived", Dropped(period=archive.period))
+
+
+def drop_archived(ctx: Context, done: Dropped) -> None:
+    """Drop the next rows of an archived period, but for unpaid bills and for trades that another period needs."""
+    ctx.take_work(STEP_WORK)
+    key = keys.archive(done.period.organisation, done.period.slot_start_s)
+    archive = ctx.state.get(key, Archive)
+    if archive.phase is not ArchivePhase.DROPPED:  # from here on, no query takes the rest for the whole
+        ctx.state.put(key, replace(archive, phase=ArchivePhase.DROPPED))
+        ctx.state.delete(keys.period(archive.organisation, archive.slot_start_s))
+        days = firm_trades.days_of(archive.span)
+        done = replace(done, days=[day for day in days if not _has_period(ctx, archive.organisation, day)])
+    page = _step(_walk(ctx, archive.organisation, archive.span, done.bookmark, dict.fromkeys(BY_HOME, done.days)))
+    for row in page.items:
+        if _as_final(row) == row:  # else money has yet to move
+            ctx.within(row.contract).state.delete(row.key)
+    if page.bookmark:
+        _go_on(ctx, "drop_archived", replace(done, bookmark=page.bookmark))
+
+
+def rows_of(ctx: Context, organisation: str, span: range, bookmark: str) -> Page[Row]:
+    """Return the next leaves of a period's archive; `span` has its slots, or is one slot as long as it."""
+    page = _step(_walk(ctx, organisation, span, bookmark, {"traded": firm_trades.days_of(span)}))
+    return Page(items=[_as_final(row) for row in page.items], bookmark=page.bookmark)
+
+
+def _go_on(ctx: Context, function: str, done: Checked | Dropped) -> None:
+    ctx.schedule(ctx.block_time_s - 1, function, done)  # due in the next block, even within this second
+
+
+def _as_final(row: Row) -> Row:
+    """Return a row as it is once all money has moved, so that no payment changes an archive."""
+    kind = row.key.partition(SEPARATOR)[0]
+    if kind == "bill":
+        bill = decode(row.value.encode(), HomeBill)
+        return replace(row, value=encode(replace(bill, paid_nano=bill.amount_nano, scheduled=False)).decode())
+    if kind == "traded":
+        return replace(row, value=encode(replace(decode(row.value.encode(), Traded), held_nano=0)).decode())
+    return row
+
+
+def _has_period(ctx: Context, organisation: str, day: int) -> bool:
+    """Tell whether the state has a period of an organisation that touches a day (UTC)."""
+    begins_s, ends_s = day * DAY_S, (day + 1) * DAY_S
+    earlier = keys.period(organisation, max(begins_s - LONGEST_PERIOD_S, 0))
+    found = list(ctx.overlay.scan(METERING, earlier, keys.period(organisation, ends_s)))
+    return bool(found) and decode(found[-1][1], Period).end_s > begins_s
+
+
+def _walk(
+    ctx: Context, organisation: str, span: range, bookmark: str, days: dict[str, Sequence[int]]
+) -> Iterator[tuple[list[Row], str]]:
+    """Yield a period's rows from a bookmark on, one or one home's at a time, with the bookmark after them.
+
+    `days` says of which days the kinds in `BY_HOME` are wanted.
+    """
+    ranges = [(*keys.of_period(kind, organisation, span.start), METERING) for kind in keys.BY_PERIOD]
+    ranges += [(*keys.of_homes(kind, organisation), METERING) for kind in days]
+    ranges.append((*keys.promises(organisation, span.start, span.stop), SERVICES))
+    for start, stop, contract in sorted(each for each in ranges if bookmark < each[1]):
+        kind, first = start.partition(SEPARATOR)[0], max(start, bookmark)
+        if kind not in days:
+            for key, value in ctx.overlay.scan(contract, first, stop):
+                yield [Row(contract=contract, key=key, value=value.decode())], key + "!"
+            continue
+        for party_id, rest in firm_trades.homes_in(ctx, first, stop):
+            named = (keys.of_day(kind, party_id, day) for day in days[kind])
+            found = ((key, ctx.overlay.get(contract, key)) for key in named)
+            yield [Row(contract=contract, key=key, value=value.decode()) for key, value in found if value], rest
+
+
+def _step(walk: Iterator[tuple[list[Row], str]]) -> Page[Row]:
+    """Return as much of a walk as one call may do."""
+    rows, size_bytes = list[Row](), 0
+    for count, (found, bookmark) in enumerate(walk, start=1):
+        rows += found
+        size_bytes += sum(len(row.value) for row in found)
+        if count >= STEP_ROWS or size_bytes >= STEP_BYTES:
+            return Page(items=rows, bookmark=bookmark)
+    return Page(items=rows)
+
+
+def _grown(peaks: Sequence[str], leaves: int, rows: Sequence[Row]) -> list[str]:
+    """Return the roots of a tree's full subtrees, largest first, after more leaves."""
+    grown = list(peaks)
+    for count, row in enumerate(rows, start=leaves + 1):
+        grown.append(sha256(b"\x00" + encode(row)).hexdigest())
+        for _ in range((count & -count).bit_length() - 1):  # each trailing zero joins two equal subtrees
+            grown[-2:] = [_root(grown[-2:])]
+    return grown
+
+
+def _root(peaks: Sequence[str]) -> str:
+    root = peaks[-1]
+    for left in reversed(peaks[:-1]):
+        root = sha256(b"\x01" + bytes.fromhex(left + root)).hexdigest()
+    return root

@@ -1,0 +1,25 @@
+"""Reading periods that may have left the state: a dropped record is never taken for one that did not exist."""
+
+from chaincode.api import Context
+from chaincode.metering import keys
+from chaincode.metering.archive_records import Archive, ArchivePhase
+from chaincode.metering.errors import Archived
+from chaincode.metering.records import Period
+
+
+def is_dropped(ctx: Context, organisation: str, slot_start_s: int) -> bool:
+    """Tell whether a period's rows have left the state, or are leaving it; for any contract's context."""
+    archive = ctx.within("metering").state.find(keys.archive(organisation, slot_start_s), Archive)
+    return archive is not None and archive.phase is ArchivePhase.DROPPED
+
+
+def require_kept(ctx: Context, organisation: str, slot_start_s: int) -> None:
+    """Raise `Archived` if a period is dropped; for any contract's context."""
+    if is_dropped(ctx, organisation, slot_start_s):
+        raise Archived(organisation=organisation, slot_start_s=slot_start_s)
+
+
+def load_period(ctx: Context, organisation: str, slot_start_s: int) -> Period:
+    """Return a period; raise `NotFound` or `Archived`."""
+    require_kept(ctx, organisation, slot_start_s)
+    return ctx.state.get(keys.period(organisation, slot_start_s), Period)

@@ -1,0 +1,194 @@
+"""A utility's copy of periods that the ledger drops: making it, proving its rows, and asking it like the ledger.
+
+The ledger keeps the root of a Merkle tree over each period's rows (`chaincode.metering.archive`). The copy has
+the rows by home, and the hashes of all leaves apart. So erasing a home leaves the others' proofs whole.
+"""
+
+import asyncio
+from collections import defaultdict
+from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
+from typing import Final, NamedTuple, Protocol, TypeVar
+
+from chaincode.api import Caller, Context, Record
+from chaincode.api.context import Block, Position
+from chaincode.api.contract import Kind
+from chaincode.api.errors import ChaincodeError
+from chaincode.api.execution import apply
+from chaincode.api.keys import SEPARATOR
+from chaincode.api.records import TimeS, decode, encode, split_party
+from chaincode.api.state import MAX_PAGE, MemoryReader, Overlay
+from chaincode.metering import keys
+from chaincode.metering.archive_records import PageOfRows, Row
+from chaincode.metering.contract import metering
+from chaincode.metering.errors import Archived
+from chaincode.metering.records import HomeBill, PageOfPeriod, PeriodRef
+from chaincode.services.contract import services
+from market.endpoint import LedgerClient
+from network.chain import merkle
+from network.client import Event, Receipt, Refused, list_all_async
+
+T = TypeVar("T", bound=Record)
+
+COMMUNITY: Final = ""
+"""Stands for the home of rows that are no home's: the period and its sums."""
+
+OF_COMMUNITY: Final = ("metering:read_period", "metering:read_sums")
+OF_ONE_HOME: Final = (
+    "metering:read_bill",
+    "metering:read_commitments",
+    "metering:read_trades",
+    "services:read_promise",
+)
+OF_ALL_HOMES: Final = ("metering:list_bills", "metering:list_traded", "services:list_promises")
+"""The queries that a copy answers, by the rows that they need."""
+
+_NAME_AT: Final = {"bill": 3, "commitment": 3, "promise": 4}
+_AUDITOR: Final = Caller(client_id="", party_id="", organisation="", role="auditor")
+
+
+class Leaf(Record, frozen=True, kw_only=True):
+    """A row, and its place in the tree of its period, from 0."""
+
+    index: int
+    row: Row
+
+
+class PeriodCopy(NamedTuple):
+    """The hashes of all leaves of a period, and the leaves by the name of their home."""
+
+    hashes: Sequence[bytes]
+    leaves: Mapping[str, list[Leaf]]
+
+    @property
+    def root(self) -> str:
+        """The root of the tree, hexadecimal."""
+        return merkle.root_of_hashes(self.hashes).hex()
+
+
+class Copies(Protocol):
+    """Where a utility keeps its copies, such as a town's `Records`."""
+
+    def archived(self, slot_start_s: int, homes: Sequence[str] | None = None) -> PeriodCopy | None:
+        """Return a period's copy with the leaves of some homes, or of all; None if there is none."""
+        ...
+
+
+class ProvenRow(Record, frozen=True, kw_only=True):
+    """A row of a dropped period, and its Merkle path to the root that the ledger keeps of that period."""
+
+    slot_start_s: TimeS
+    row: Row
+    path: bytes
+
+
+async def copy_period(client: LedgerClient, ref: PeriodRef) -> PeriodCopy:
+    """Read all rows of a closed period; as its utility, or as an auditor."""
+    asked = PageOfRows(organisation=ref.organisation, slot_start_s=ref.slot_start_s)
+    hashes, leaves = list[bytes](), defaultdict[str, list[Leaf]](list)
+    async for row in list_all_async(client, "metering:list_rows", asked, Row):
+        leaves[_home_of(row)].append(Leaf(index=len(hashes), row=row))
+        hashes.append(merkle.leaf_hash(encode(row)))
+    return PeriodCopy(hashes, leaves)
+
+
+def _home_of(row: Row) -> str:
+    parts = row.key.split(SEPARATOR)
+    if parts[0] == "traded":
+        return split_party(parts[1])[1]
+    return parts[_NAME_AT[parts[0]]] if parts[0] in _NAME_AT else COMMUNITY
+
+
+def prove_leaves(slot_start_s: int, hashes: Sequence[bytes], leaves: Sequence[Leaf]) -> list[ProvenRow]:
+    """Return some leaves of a period with their paths."""
+    paths = merkle.prove_some(hashes, [each.index for each in leaves])
+    return [
+        ProvenRow(slot_start_s=slot_start_s, row=each.row, path=path.encode())
+        for each, path in zip(leaves, paths, strict=True)
+    ]
+
+
+def not_copied(refusal: Refused) -> Refused:
+    """Return the ledger's refusal of a dropped period, for a utility that lacks the copy."""
+    sentence = (
+        f"the ledger has dropped the period at {refusal.details['slot_start_s']}, and the market's records lack "
+        "its copy: they were restored from a backup that is too old, or the home is erased"
+    )
+    return Refused(refusal.code, refusal.details, sentence)
+
+
+class WithArchive:
+    """A `LedgerClient` that also answers for dropped periods: the contracts' queries run on a utility's copies.
+
+    Make one for each piece of work: it remembers the last period's unpaid bills.
+    """
+
+    def __init__(self, client: LedgerClient, copies: Copies) -> None:
+        self._client, self._copies = client, copies
+        self._loaded: tuple[PeriodRef, MemoryReader] | None = None
+
+    async def submit(self, function: str, arguments: Record, result_type: type[T], /) -> Receipt[T]:
+        """Submit a transaction to the ledger."""
+        return await self._client.submit(function, arguments, result_type)
+
+    def events(self, from_height: int, /, *, contract: str, name: str) -> AsyncIterator[Event]:
+        """Yield the ledger's events."""
+        return self._client.events(from_height, contract=contract, name=name)
+
+    async def evaluate(self, function: str, arguments: Record, result_type: type[T], /) -> T:
+        """Run a query; the ledger decides who may ask. Raises `Refused` as it does, `ARCHIVED` without a copy."""
+        try:
+            return await self._client.evaluate(function, arguments, result_type)
+        except Refused as refusal:
+            if refusal.code != Archived.code or function not in (*OF_COMMUNITY, *OF_ONE_HOME, *OF_ALL_HOMES):
+                raise
+            state = await self._state(function, arguments, refusal)
+        return decode(_evaluate(state, function, arguments), result_type)
+
+    async def _state(self, function: str, arguments: Record, refusal: Refused) -> MemoryReader:
+        """Return the rows that a refused query needs."""
+        organisation, start_s = str(refusal.details["organisation"]), int(refusal.details["slot_start_s"])
+        ref, homes = PeriodRef(organisation=organisation, slot_start_s=start_s), [COMMUNITY]
+        if self._loaded is not None and self._loaded[0] == ref:
+            return self._loaded[1]
+        if function in OF_ONE_HOME:
+            homes.append(split_party(arguments.party_id)[1])  # type: ignore[attr-defined]
+        is_whole = function in OF_ALL_HOMES
+        copy = await asyncio.to_thread(self._copies.archived, start_s, None if is_whole else homes)
+        rows = sorted((each for own in copy.leaves.values() for each in own), key=_index) if copy else []
+        state = _reader(each.row for each in rows)
+        if state.get("metering", keys.period(organisation, start_s)) is None:  # or it is of another utility
+            raise not_copied(refusal) from refusal
+        if is_whole:
+            asked = PageOfPeriod(organisation=organisation, slot_start_s=start_s, limit=MAX_PAGE)
+            async for bill in list_all_async(self._client, "metering:list_unpaid", asked, HomeBill):
+                state.apply({"metering": {keys.bill(bill.party_id, start_s): encode(bill)}})
+            self._loaded = ref, state
+        return state
+
+
+def _index(leaf: Leaf) -> int:
+    return leaf.index
+
+
+def _reader(rows: Iterable[Row]) -> MemoryReader:
+    state = MemoryReader()
+    for row in rows:
+        state.apply({row.contract: {row.key: row.value.encode()}})
+    return state
+
+
+def _evaluate(state: MemoryReader, function: str, arguments: Record) -> bytes:
+    ctx = Context(
+        contract="",
+        block=Block(chain_id="", height=0, time_s=0, hash=""),
+        position=Position(height=0, index=0),
+        caller=_AUDITOR,
+        tx_id="",
+        overlay=Overlay(state),
+        read_only=True,
+    )
+    try:
+        contracts = {each.name: each for each in (metering, services)}
+        return apply(contracts, ctx, function, encode(arguments), kind=Kind.QUERY)[0]
+    except ChaincodeError as error:
+        raise Refused(error.code, error.details, str(error)) from error
