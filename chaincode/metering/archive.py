@@ -1,7 +1,7 @@
 """Archives: a closed period leaves the state, and one Merkle root of its rows stays.
 
 1. The period's utility copies the rows (`list_rows`), and states their root (`archive_period`).
-2. The ledger computes that root itself, in steps. So nothing is dropped of which the utility has a wrong copy.
+2. The ledger computes that root itself, in steps. So it drops nothing that was copied wrongly.
 3. After `KEPT_S` it drops the rows, in steps. Unpaid bills stay, so that they can be paid.
 
 The tree is that of RFC 6962, as in blocks and state. Its leaves are the encoded `Row`s, in the order of keys.
@@ -79,7 +79,7 @@ def archive_period(ctx: Context, request: ArchivePeriod) -> None:
 
 
 def check_archive(ctx: Context, done: Checked) -> None:
-    """Hash the next rows of a period; after the last, accept or forget the root that its utility has stated."""
+    """Hash the next rows of a period; after the last, accept or forget the stated root."""
     ctx.take_work(STEP_WORK)
     key = keys.archive(done.period.organisation, done.period.slot_start_s)
     archive = ctx.state.get(key, Archive)
@@ -99,7 +99,7 @@ def check_archive(ctx: Context, done: Checked) -> None:
 
 
 def drop_archived(ctx: Context, done: Dropped) -> None:
-    """Drop the next rows of an archived period, but for unpaid bills and for trades that another period needs."""
+    """Drop the next rows of an archived period, but no unpaid bill, and no trades that a period needs."""
     ctx.take_work(STEP_WORK)
     key = keys.archive(done.period.organisation, done.period.slot_start_s)
     archive = ctx.state.get(key, Archive)
@@ -108,7 +108,9 @@ def drop_archived(ctx: Context, done: Dropped) -> None:
         ctx.state.delete(keys.period(archive.organisation, archive.slot_start_s))
         days = firm_trades.days_of(archive.span)
         done = replace(done, days=[day for day in days if not _has_period(ctx, archive.organisation, day)])
-    page = _step(_walk(ctx, archive.organisation, archive.span, done.bookmark, dict.fromkeys(BY_HOME, done.days)))
+    page = _step(
+        _walk(ctx, archive.organisation, archive.span, done.bookmark, dict.fromkeys(BY_HOME, done.days))
+    )
     for row in page.items:
         if _as_final(row) == row:  # else money has yet to move
             ctx.within(row.contract).state.delete(row.key)
@@ -141,7 +143,7 @@ def _has_period(ctx: Context, organisation: str, day: int) -> bool:
     """Tell whether the state has a period of an organisation that touches a day (UTC)."""
     begins_s, ends_s = day * DAY_S, (day + 1) * DAY_S
     earlier = keys.period(organisation, max(begins_s - LONGEST_PERIOD_S, 0))
-    found = list(ctx.overlay.scan(METERING, earlier, keys.period(organisation, ends_s)))
+    found = list(ctx.state.scan(earlier, keys.period(organisation, ends_s)))
     return bool(found) and decode(found[-1][1], Period).end_s > begins_s
 
 
@@ -158,13 +160,14 @@ def _walk(
     for start, stop, contract in sorted(each for each in ranges if bookmark < each[1]):
         kind, first = start.partition(SEPARATOR)[0], max(start, bookmark)
         if kind not in days:
-            for key, value in ctx.overlay.scan(contract, first, stop):
+            for key, value in ctx.within(contract).state.scan(first, stop):
                 yield [Row(contract=contract, key=key, value=value.decode())], key + "!"
             continue
         for party_id, rest in firm_trades.homes_in(ctx, first, stop):
-            named = (keys.of_day(kind, party_id, day) for day in days[kind])
-            found = ((key, ctx.overlay.get(contract, key)) for key in named)
-            yield [Row(contract=contract, key=key, value=value.decode()) for key, value in found if value], rest
+            named = [keys.of_day(kind, party_id, day) for day in days[kind]]
+            found = ctx.state.scan(named[0], named[-1] + "!") if named else ()
+            rows = [Row(contract=contract, key=key, value=value.decode()) for key, value in found]
+            yield [row for row in rows if row.key in named], rest
 
 
 def _step(walk: Iterator[tuple[list[Row], str]]) -> Page[Row]:

@@ -188,7 +188,9 @@ def list_rows(ctx: Context, request: PageOfRows) -> Page[Row]:
 
 def list_archives(ctx: Context, request: PageOfPeriods) -> Page[Archive]:
     """Show the roots of an organisation's archived periods, page by page."""
-    return ctx.state.page(Archive, "archive", request.organisation, limit=request.limit, bookmark=request.bookmark)
+    return ctx.state.page(
+        Archive, "archive", request.organisation, limit=request.limit, bookmark=request.bookmark
+    )
 
 
 def _require_utility(ctx: Context, organisation: str) -> None:

@@ -104,7 +104,7 @@ def homes_in(ctx: Context, start: str, stop: str) -> Iterator[tuple[str, str]]:
 
     It reads one key of each party, however many days that has.
     """
-    while (first := next(ctx.overlay.scan(ctx.contract, start, stop), None)) is not None:
+    while (first := next(ctx.state.scan(start, stop), None)) is not None:
         kind, party_id, _ = first[0].split(SEPARATOR)
         _, start = prefix_range(kind, party_id)
         yield party_id, start

@@ -1,4 +1,4 @@
-"""Reading periods that may have left the state: a dropped record is never taken for one that did not exist."""
+"""Reading periods that may have left the state: a dropped record is never taken for a missing one."""
 
 from chaincode.api import Context
 from chaincode.metering import keys

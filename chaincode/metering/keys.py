@@ -23,7 +23,9 @@ def promises(organisation: str, start_s: int, end_s: int) -> tuple[str, str]:
 
 
 def _between(kind: str, organisation: str, start_s: int, end_s: int) -> tuple[str, str]:
-    return keys.join(kind, organisation, keys.number(start_s)), keys.join(kind, organisation, keys.number(end_s))
+    return keys.join(kind, organisation, keys.number(start_s)), keys.join(
+        kind, organisation, keys.number(end_s)
+    )
 
 
 def period(organisation: str, slot_start_s: int) -> str:

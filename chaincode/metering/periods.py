@@ -11,8 +11,8 @@ from chaincode.api.records import organisation_of, require_per_slot
 from chaincode.governance.rules import market_rules, require_within_horizon
 from chaincode.metering import keys
 from chaincode.metering.errors import PeriodHasBegun, PeriodOverlaps, PricesFinal, PriceTooHigh, SessionBound
-from chaincode.metering.prices import prices_of
 from chaincode.metering.kept import load_period
+from chaincode.metering.prices import prices_of
 from chaincode.metering.records import Latest, OpenPeriod, Period, PeriodRef, Rule, SetPrices, Sharing
 
 

@@ -13,6 +13,7 @@ from typing import Final
 import numpy as np
 
 from chaincode.accounts.records import Amount
+from chaincode.metering.archive_records import ArchivePhase
 from chaincode.metering.records import HomeBill, PageOfPeriod, PageOfPeriods, Period
 from chaincode.registry import keys
 from chaincode.registry.records import FormerHome, Home, PageOfHomes
@@ -22,6 +23,7 @@ from market.backup.lost_invoices import require_at_least
 from market.billing.key import BillingError, SharingKey, make_period
 from market.endpoint import Endpoint
 from market.local_time import local_time
+from market.service.archive import list_archives
 from market.service.records import Records
 from market.service.renewal import Outcome, Renewal, homes_with_keys, officers_of
 from market.service.town import Town
@@ -45,6 +47,7 @@ class Missed:
     seen_number : the highest invoice number that payments name
     new_homes, left, other_keys : homes that were added, have moved out, or act through an unknown key
     billed_days : they were billed by readings that the backup lacks
+    dropped_days : the ledger has dropped them, and the backup lacks their copies
     other_tariff : the first day that was opened under a tariff that the backup lacks
     """
 
@@ -55,6 +58,7 @@ class Missed:
     other_keys: list[str] = field(default_factory=list)
     billed_days: list[date] = field(default_factory=list)
     other_tariff: date | None = None
+    dropped_days: list[date] = field(default_factory=list)
 
 
 async def catch_up(town: Town, endpoint: Endpoint, facts: Facts, *, last_invoice: int | None) -> Missed:
@@ -89,6 +93,12 @@ async def catch_up(town: Town, endpoint: Endpoint, facts: Facts, *, last_invoice
             async for period in list_all_async(utility, "metering:list_periods", asked, Period):
                 if period.closes_s > missed.now_s:
                     await _match_day(town, records, utility, period, missed)
+            copied = records.archived_roots()
+            missed.dropped_days = [
+                town.settings.calendar.day(each.slot_start_s)
+                for each in await list_archives(utility, town.settings.organisation) or ()
+                if each.phase is ArchivePhase.DROPPED and each.slot_start_s not in copied
+            ]
     return missed
 
 

@@ -1,7 +1,7 @@
-"""A utility's copy of periods that the ledger drops: making it, proving its rows, and asking it like the ledger.
+"""A utility's copy of a period that the ledger drops: making it, proving its rows, and querying it.
 
-The ledger keeps the root of a Merkle tree over each period's rows (`chaincode.metering.archive`). The copy has
-the rows by home, and the hashes of all leaves apart. So erasing a home leaves the others' proofs whole.
+The ledger keeps the root of a Merkle tree over each period's rows (`chaincode.metering.archive`). A copy has
+the rows by home, and the hashes of all leaves apart. So the others' proofs survive a home's erasure.
 """
 
 import asyncio
@@ -110,14 +110,14 @@ def prove_leaves(slot_start_s: int, hashes: Sequence[bytes], leaves: Sequence[Le
 def not_copied(refusal: Refused) -> Refused:
     """Return the ledger's refusal of a dropped period, for a utility that lacks the copy."""
     sentence = (
-        f"the ledger has dropped the period at {refusal.details['slot_start_s']}, and the market's records lack "
-        "its copy: they were restored from a backup that is too old, or the home is erased"
+        f"the ledger has dropped the period at {refusal.details['slot_start_s']}, and the market's records "
+        "lack its copy: they were restored from a backup that is too old"
     )
     return Refused(refusal.code, refusal.details, sentence)
 
 
 class WithArchive:
-    """A `LedgerClient` that also answers for dropped periods: the contracts' queries run on a utility's copies.
+    """A `LedgerClient` that also answers for dropped periods: queries then run on a utility's copies.
 
     Make one for each piece of work: it remembers the last period's unpaid bills.
     """
@@ -135,7 +135,7 @@ class WithArchive:
         return self._client.events(from_height, contract=contract, name=name)
 
     async def evaluate(self, function: str, arguments: Record, result_type: type[T], /) -> T:
-        """Run a query; the ledger decides who may ask. Raises `Refused` as it does, `ARCHIVED` without a copy."""
+        """Run a query; the ledger decides who may ask. Without a copy, it is refused with `ARCHIVED`."""
         try:
             return await self._client.evaluate(function, arguments, result_type)
         except Refused as refusal:

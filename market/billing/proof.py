@@ -162,13 +162,16 @@ def make_proof(
     for _ in range(ATTEMPTS):
         wanted = _Wanted()
         periods = [
-            ProvenPeriod(statement=each, tariff=tariff_of(wanted.add(client, each, copies))) for each in statements
+            ProvenPeriod(statement=each, tariff=tariff_of(wanted.add(client, each, copies)))
+            for each in statements
         ]
         served = [(SERVICES, key) for key in _served(client, wanted.kept)]
         state = client.prove_state([*wanted.keys, *served], known)
         if wanted.is_in(state):
             archived = wanted.archived
-            return BillProof(format=2 if archived else 1, periods=periods, state=state, archived=archived or UNSET)
+            return BillProof(
+                format=2 if archived else 1, periods=periods, state=state, archived=archived or UNSET
+            )
         time.sleep(NEXT_BLOCK_S)  # a new bill can be proven once another block has followed
     raise NotAnswered("the bills are being corrected, or the ledger makes no blocks; try again")
 
@@ -213,7 +216,9 @@ class _Wanted:
             if moves_money(own := decode(row.value.encode(), Promise)):
                 needed.append(row.key)
                 event = own.event
-                self.keys.append((SERVICES, services_keys.event(organisation, event.start_s, event.programme_id)))
+                self.keys.append(
+                    (SERVICES, services_keys.event(organisation, event.start_s, event.programme_id))
+                )
         self.keys.append((METERING, keys.archive(organisation, start_s)))
         self.archived += prove_leaves(start_s, copy.hashes, [leaves[key] for key in needed if key in leaves])
         return period
@@ -312,7 +317,7 @@ class _Findings:
     unproven: dict[str, list[date]] = field(default_factory=dict)
 
     def take_archived(self, proof: BillProof) -> None:
-        """Count the rows of dropped periods as proven values, if each leads to a root that the ledger has checked."""
+        """Count the rows of dropped periods as proven, if each leads to a root which was checked."""
         organisation = proof.periods[0].statement.period.organisation
         for each in proof.archived or ():
             archive = self._get(keys.archive(organisation, each.slot_start_s), Archive)

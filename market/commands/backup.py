@@ -259,6 +259,9 @@ def _what_follows(restored: "Restored", folder: Path) -> Iterator[str]:
         if missed.billed_days:
             days = _all(missed.billed_days)
             yield f"put the meter files of these days into {folder / 'readings'} again: {days}"
+        if missed.dropped_days:
+            days = _all(missed.dropped_days)
+            yield f"restore a newer backup, if any; this one cannot prove or invoice these days: {days}"
         if missed.new_homes:
             yield f"add these homes again, then name each to renew-keys --take-back: {_all(missed.new_homes)}"
         if missed.other_keys:

@@ -9,6 +9,7 @@ import typer
 from chaincode.services.delivery import asked_wh, calls_of
 from chaincode.services.records import GridEvent, Phase, Promise, Service
 from identity.parsing import parse
+from market.billing.archive import WithArchive
 from market.commands.grid_desk import Desk, ProgrammeName, Start, print_record
 from market.grid import operator
 from market.grid.overview import SHOWN_DAYS, GridOverview, Offer, read_overview
@@ -93,7 +94,11 @@ def event(name: ProgrammeName, start: Start, ledger: LedgerOptions, as_json: AsJ
 
     async def read(client: AsyncClient) -> EventReport:
         found = await operator.read_event(client, ref)
-        return EventReport(event=found, promises=await operator.list_promises(client, ref))
+        if not (ledger.town / "keys" / "utility").is_dir():  # only the utility has copies of old days
+            return EventReport(event=found, promises=await operator.list_promises(client, ref))
+        with closing(Town(ledger.town).records()) as records:
+            promises = await operator.list_promises(WithArchive(client, records), ref)
+        return EventReport(event=found, promises=promises)
 
     report = desk.run(read)
     shown = report.event

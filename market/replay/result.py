@@ -15,6 +15,7 @@ from market.agents.ledger import Alone
 from market.agents.saving import day_of, meter_alone_wh, wear_nano
 from market.agents.simulated import Surroundings
 from market.agents.store import Reading, Source, Store
+from market.billing.archive import WithArchive
 from market.billing.billed import BilledPeriod, read_billed
 from market.billing.home_month import bill_month
 from market.homes.checks import FloatArray
@@ -144,7 +145,7 @@ async def result_of(market: Market, first: date, days: int) -> TownResult:
         statements = market.records.statements(
             market.slots_of(month[0]).start, market.slots_of(month[-1]).stop
         )
-        billed = await read_billed(market.utility, statements)
+        billed = await read_billed(WithArchive(market.utility, market.records), statements)
         months.append(month_result(market.homes, ledger, market.records, month, billed))
     return replace(TownResult.of(months), limits=await kept_limits(market, first, days))
 

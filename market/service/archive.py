@@ -31,7 +31,7 @@ async def list_archives(client: LedgerClient, organisation: str) -> list[Archive
 
 
 async def archive_days(market: Market) -> list[str]:
-    """Archive the days that nothing can change, and copy those again that a restore has lost; note failures."""
+    """Archive the days that nothing can change, and copy again what a restore has lost; note failures."""
     organisation, notes = market.settings.organisation, list[str]()
     if (archives := await list_archives(market.utility, organisation)) is None:
         return notes

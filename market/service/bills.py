@@ -55,7 +55,7 @@ MOST_NAMED: Final = 20
 
 
 async def bill_days(market: Market, event: Event) -> str:
-    """Take new readings, bill yesterday and days that they change, prove events, archive closed days; say how."""
+    """Bill yesterday and days that new readings change, prove events, archive closed days; say how."""
     notes = await asyncio.to_thread(take_inbox, market.town, market.records)
     notes += await asyncio.to_thread(erase_due, market.town, market.records, market.day(event.at_s))
     await _estimate_alone(market, market.day(event.subject_s))

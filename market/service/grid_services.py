@@ -15,6 +15,7 @@ from chaincode.services.delivery import calls_of
 from chaincode.services.errors import ReadingsAwaited
 from chaincode.services.messages import FixBaselines, Prove
 from chaincode.services.records import BASELINE_AGE_S, GridEvent
+from market.billing.archive import WithArchive
 from market.billing.billed import read_billed
 from market.data.quality import Quality
 from market.endpoint import LedgerClient
@@ -145,6 +146,7 @@ async def audit_event(
     """Return in sentences where a settled event differs from what the records make of it now."""
     if digest_of(records.baselines(event.baselines.digest)) != event.baselines.digest:
         return ["the baselines in the records do not have the ledger's hash: one is changed, or erased"]
+    client = WithArchive(client, records)
     proof = await proof_of(client, records, settings, event)
     made = {each.party_id: each.delivered_wh for each in proof.deliveries}
     wrong = [

@@ -104,6 +104,21 @@ baselines = Table(
     Column("made_s", BigInteger, nullable=False),
     Column("baseline", LargeBinary, nullable=False),
 )
+archives = Table(
+    "archives",
+    metadata,
+    Column("slot_start_s", BigInteger, primary_key=True, autoincrement=False),
+    Column("root", String(64), nullable=False),
+    Column("hashes", LargeBinary, nullable=False),
+)
+archived_leaves = Table(
+    "archived_leaves",
+    metadata,
+    Column("home", String(64), primary_key=True),
+    Column("slot_start_s", BigInteger, primary_key=True, autoincrement=False),
+    Column("leaves", LargeBinary, nullable=False),
+    Index(None, "slot_start_s"),
+)
 journal = Table(
     "journal",
     metadata,

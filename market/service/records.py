@@ -17,6 +17,7 @@ from chaincode.api.records import decode, encode
 from market.agents.balance import Report, Signal
 from market.agents.household import Household
 from market.agents.store import Plan, Reading, Source
+from market.billing.archive import Leaf, PeriodCopy
 from market.billing.customers import Customer
 from market.billing.statement import Statement
 from market.grid.baselines import Baseline
@@ -31,6 +32,8 @@ from market.service.record_changes import (
     read_households,
 )
 from market.service.record_tables import (
+    archived_leaves,
+    archives,
     baselines,
     customers,
     day_plans,
@@ -47,6 +50,7 @@ from market.service.record_tables import (
     set_aside,
     statements,
 )
+from network.chain.encoding import HASH_BYTES
 from wattloom import databases
 
 __all__ = [
@@ -363,6 +367,47 @@ class Records:
         with self._database.writing() as connection:
             old = baselines.c.made_s < before_s, baselines.c.digest.not_in(sorted(but))
             connection.execute(delete(baselines).where(*old))
+
+    def archived(self, slot_start_s: int, homes: Sequence[str] | None = None) -> PeriodCopy | None:
+        """Return a closed period's copy with the leaves of a few homes, or of all; None if there is none."""
+        asked = select(archived_leaves).where(archived_leaves.c.slot_start_s == slot_start_s)
+        with self._database.reading() as connection:
+            hashes = connection.scalar(
+                select(archives.c.hashes).where(archives.c.slot_start_s == slot_start_s)
+            )
+            rows = connection.execute(
+                asked if homes is None else asked.where(archived_leaves.c.home.in_(homes))
+            )
+            leaves = {row.home: decode(row.leaves, list[Leaf]) for row in rows}
+        if hashes is None:
+            return None
+        return PeriodCopy([hashes[at : at + HASH_BYTES] for at in range(0, len(hashes), HASH_BYTES)], leaves)
+
+    def archived_roots(self) -> dict[int, str]:
+        """Return the root of each period's copy, by the period's start."""
+        rows = self._database.rows(select(archives.c.slot_start_s, archives.c.root))
+        return {row.slot_start_s: row.root for row in rows}
+
+    def archived_of_home(self, home: str) -> list[Leaf]:
+        """Return a home's leaves in all copies, the oldest first."""
+        asked = (
+            select(archived_leaves)
+            .where(archived_leaves.c.home == home)
+            .order_by(*archived_leaves.primary_key)
+        )
+        return [each for row in self._database.rows(asked) for each in decode(row.leaves, list[Leaf])]
+
+    def put_archived(self, slot_start_s: int, copy: PeriodCopy) -> None:
+        """Keep a period's copy in the place of an earlier one; before the ledger hears of its root."""
+        whole = {"slot_start_s": slot_start_s, "root": copy.root, "hashes": b"".join(copy.hashes)}
+        rows = [
+            {"home": home, "slot_start_s": slot_start_s, "leaves": encode(own)}
+            for home, own in copy.leaves.items()
+        ]
+        with self._database.writing() as connection:
+            connection.execute(delete(archived_leaves).where(archived_leaves.c.slot_start_s == slot_start_s))
+            put_rows(connection, archived_leaves, rows)
+            put_rows(connection, archives, [whole])
 
     def last_entry(self) -> Entry | None:
         """Return the newest entry of the journal."""

@@ -5,6 +5,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, closing, suppress
 from typing import Final
 
+from market.billing.archive import WithArchive
 from market.service.market import Market
 from market.service.proofs import keep_lineage
 from market.service.town import Town
@@ -34,7 +35,8 @@ def open_views(town: Town) -> ViewDatabase:
 async def keeping_views(market: Market) -> AsyncIterator[Keeper]:
     """Keep the read model and the validators of proofs up to date for as long as the context lasts."""
     database, tasks = ViewDatabase(market.town.views_url), market.tasks
-    keeper = Keeper(market.utility, database, organisation=market.settings.organisation)
+    archive = WithArchive(market.utility, market.records)
+    keeper = Keeper(market.utility, database, organisation=market.settings.organisation, archive=archive)
 
     async def follow() -> None:
         await asyncio.to_thread(database.migrate)

@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from contextlib import aclosing
 from typing import Final
 
+from market.endpoint import LedgerClient
 from market.store import generations
 from market.store.database import ViewDatabase
 from market.store.told import Told, blocks, with_records
@@ -29,10 +30,19 @@ class Keeper:
     ----------
     client : acts for the organisation's utility, which is also that of its markets
     database : with its tables up to date, see `Database.migrate`
+    archive : also answers for dropped periods; without it, a rebuilt read model lacks their sums
     """
 
-    def __init__(self, client: AsyncClient, database: ViewDatabase, *, organisation: str) -> None:
+    def __init__(
+        self,
+        client: AsyncClient,
+        database: ViewDatabase,
+        *,
+        organisation: str,
+        archive: LedgerClient | None = None,
+    ) -> None:
         self._client = client
+        self._archive = archive
         self._database = database
         self._organisation = organisation
         self._ledger = ""
@@ -91,7 +101,7 @@ class Keeper:
             coming = asyncio.ensure_future(anext(stream))
             try:
                 while True:
-                    told += [await with_records(self._client, event) for event in await coming]
+                    told += [await with_records(self._client, event, self._archive) for event in await coming]
                     coming = asyncio.ensure_future(anext(stream))
                     more, _ = await asyncio.wait([coming], timeout=LINGER_S)
                     if more and len(told) < MOST_EVENTS:

@@ -9,9 +9,11 @@ from typing import Any, Final, NamedTuple, TypeVar
 from chaincode.api import Record
 from chaincode.auction.messages import BookSettled, PageOfOffers, PageOfSlot, RequestClosed, RequestRef
 from chaincode.auction.records import Exposure, Offer, Request
+from chaincode.metering.errors import Archived
 from chaincode.metering.records import Summed, Sums, SumsRef
 from chaincode.transactive.messages import PageOfRecords, Settled
 from chaincode.transactive.records import Bill
+from market.endpoint import LedgerClient
 from network.client import AsyncClient, Event, Refused, list_all_async
 
 T = TypeVar("T", bound=Record)
@@ -36,8 +38,8 @@ async def blocks(client: AsyncClient, from_height: int) -> AsyncGenerator[list[E
             block = []
 
 
-async def with_records(client: AsyncClient, event: Event) -> Told:
-    """Read the records that an event names."""
+async def with_records(client: AsyncClient, event: Event, archive: LedgerClient | None = None) -> Told:
+    """Read the records that an event names; `archive` also answers for dropped periods."""
     match event.contract, event.name:
         case "transactive", "settled":
             session = PageOfRecords(session_id=event.read(Settled).session_id, limit=PAGE)
@@ -49,12 +51,21 @@ async def with_records(client: AsyncClient, event: Event) -> Told:
         case "auction", "request_closed":
             return Told(event, await _request(client, event.read(RequestClosed)))
         case "metering", "summed":
-            stated = event.read(Summed)
-            wanted = SumsRef(
-                organisation=stated.organisation, slot_start_s=stated.slot_start_s, version=stated.version
-            )
-            return Told(event, [await client.evaluate("metering:read_sums", wanted, Sums)])
+            return Told(event, await _sums(archive or client, event.read(Summed)))
     return Told(event)
+
+
+async def _sums(client: LedgerClient, stated: Summed) -> list[Sums]:
+    """Return the sums that were stated; none if they are dropped, and the utility has no copy."""
+    wanted = SumsRef(
+        organisation=stated.organisation, slot_start_s=stated.slot_start_s, version=stated.version
+    )
+    try:
+        return [await client.evaluate("metering:read_sums", wanted, Sums)]
+    except Refused as refusal:
+        if refusal.code != Archived.code:
+            raise
+        return []
 
 
 async def _request(client: AsyncClient, closed: RequestClosed) -> list[Record]:

@@ -97,16 +97,18 @@ class Proof(msgspec.Struct, frozen=True):
 
 def prove_all(leaf_hashes: Sequence[bytes]) -> list[Proof]:
     """One proof per leaf, in order, from one walk over the tree."""
-    tree = list(levels(leaf_hashes))[:-1]
-    return [
-        Proof(len(leaf_hashes), index, leaf, _aunts(tree, index)) for index, leaf in enumerate(leaf_hashes)
-    ]
+    return prove_some(leaf_hashes, range(len(leaf_hashes)))
 
 
 def prove(leaf_hashes: Sequence[bytes], index: int) -> Proof:
     """Prove the leaf at `index`."""
+    return prove_some(leaf_hashes, [index])[0]
+
+
+def prove_some(leaf_hashes: Sequence[bytes], indexes: Sequence[int]) -> list[Proof]:
+    """Prove the leaves at `indexes`, from one walk over the tree."""
     tree = list(levels(leaf_hashes))[:-1]
-    return Proof(len(leaf_hashes), index, leaf_hashes[index], _aunts(tree, index))
+    return [Proof(len(leaf_hashes), index, leaf_hashes[index], _aunts(tree, index)) for index in indexes]
 
 
 def _aunts(tree: Sequence[Sequence[bytes]], index: int) -> tuple[bytes, ...]:

@@ -122,6 +122,7 @@ def _of_home(portal: Portal, household: Household) -> dict[str, object]:
         "bills": [
             version for bill in bills for version in portal.views.bill_versions(party, bill.slot_start_s)
         ],
+        "archived": [each.row for each in records.archived_of_home(name)],
         "baselines": records.baselines_of_home(name),
         "payments": portal.views.movements(party, 0, ALWAYS_S),
         "agents": portal.views.agents(party),

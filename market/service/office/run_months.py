@@ -11,8 +11,9 @@ import numpy as np
 from msgspec.structs import replace
 
 from chaincode.accounts.records import Account
-from chaincode.metering.records import HomePeriod, Period, PeriodRef, Trades
-from market.billing.billed import read_billed
+from chaincode.metering.records import Period, PeriodRef
+from market.billing.archive import WithArchive
+from market.billing.billed import read_billed, read_trades_of
 from market.billing.collection import read_accounts
 from market.billing.months import DAY, Month, days_of, months_later
 from market.billing.other_days import TariffDay
@@ -47,6 +48,11 @@ class Office:
     utility: LedgerClient
     bank: LedgerClient
     now_s: int
+
+    @property
+    def archive(self) -> LedgerClient:
+        """The ledger as the utility, with the days that it has dropped."""
+        return WithArchive(self.utility, self.records)
 
     @property
     def today(self) -> date:
@@ -105,7 +111,7 @@ async def read_month(
     town, records, calendar = office.town, office.records, office.town.settings.calendar
     span = [town.settings.slots_of(day).start for day in (first, months_later(first, 1))]
     statements = await asyncio.to_thread(records.statements, *span)
-    billed = await read_billed(office.utility, statements)
+    billed = await read_billed(office.archive, statements)
     periods = {day: await _period(office, day) for day in days_of(first)}
     stated = {calendar.day(start_s) for start_s in {each.slot_start_s for each in statements}}
     never_opened = [day for day, period in periods.items() if period is None and day not in stated]
@@ -128,7 +134,7 @@ async def read_month(
         except NoPrice as error:
             reasons[day] = str(error)
             continue
-        for home, found in (await _tariff_days(office, day, unbilled, is_opened=day in closed)).items():
+        for home, found in (await _tariff_days(office, day, unbilled, periods[day])).items():
             by_tariff[home][day] = found
     due = {calendar.day(start_s) for start_s in records.due_days()}
     month = Month(first, tariff, billed, by_tariff, reasons, left_out, due, town.settings.organisation)
@@ -146,7 +152,7 @@ def _tariff_of(town: Town, first: date) -> Tariff:
 
 async def _period(office: Office, day: date) -> Period | None:
     try:
-        return await office.utility.evaluate("metering:read_period", _ref(office.town, day), Period)
+        return await office.archive.evaluate("metering:read_period", _ref(office.town, day), Period)
     except Refused as refusal:
         if refusal.code != "NOT_FOUND":
             raise
@@ -171,20 +177,19 @@ def _require_prices(town: Town, tariff: Tariff, day: date, prices: MorePrices) -
 
 
 async def _tariff_days(
-    office: Office, day: date, homes: Sequence[str], *, is_opened: bool
+    office: Office, day: date, homes: Sequence[str], period: Period | None
 ) -> dict[str, TariffDay]:
-    """Return a day of those of the homes whose readings are complete."""
+    """Return a day of those of the homes whose readings are complete; one never opened has no period."""
     town, slots = office.town, office.town.settings.slots_of(day)
     known = (await asyncio.to_thread(readings_of, town, office.records, day)).known
-    served = await read_served(office.utility, _ref(town, day)) if is_opened else {}
+    ledger, read = office.archive, [home for home in homes if home in known]
+    served = await read_served(ledger, _ref(town, day)) if period else {}
+    trades = await read_trades_of(ledger, period, [town.party(home) for home in read]) if period else {}
     found = {}
-    for home in filter(known.__contains__, homes):
+    for home in read:
         party_id, paid_nano = town.party(home), np.zeros(len(slots), dtype=np.int64)
-        if is_opened:
-            asked = HomePeriod(party_id=party_id, slot_start_s=slots.start)
-            paid_nano += (
-                await office.utility.evaluate("metering:read_trades", asked, Trades)
-            ).paid_nano.values
+        if period:
+            paid_nano += trades[party_id].paid_nano.values
         metered_wh = np.array(known[home].net_wh, dtype=np.int64)
         found[home] = TariffDay(
             day, slots, metered_wh, paid_nano, known[home].is_estimated, served.get(party_id, ())
