@@ -1,8 +1,9 @@
 """What a town's result is compared with: the same homes and days under other controls, or other bills."""
 
+import math
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 import numpy as np
 
@@ -23,6 +24,11 @@ from market.local_time import Ints
 from market.tariffs.invoice import SERVICES, Delivered, Invoice, make_invoice
 from market.tariffs.tariff import Tariff
 from market.units import NANO, WH_PER_KWH
+
+ONE_PROBLEM_HOMES: Final = 200
+"""So many homes are planned as one problem; its time and memory grow faster than the homes."""
+
+GROUP_HOMES: Final = 40
 
 
 class Cost(NamedTuple):
@@ -79,8 +85,53 @@ def by_one_planner(tariff: Tariff, homes: Sequence[Situation]) -> tuple[Cost, bo
     """Return the cost of all homes together, had one planner known the days; batteries may resell.
 
     It is the least possible if the second value is true. It may not be where the planner needs stand-ins for
-    the true prices or wear; see `at_one_meter` and `planned_wear`.
+    the true prices or wear; see `at_one_meter` and `planned_wear`. Above `ONE_PROBLEM_HOMES` it plans groups
+    that are each like the whole town, which costs a little more than the least.
     """
+    groups = [homes] if len(homes) <= ONE_PROBLEM_HOMES else like_groups(tariff, homes)
+    found = [_plan_together(tariff, each) for each in groups]
+    return Cost.of([cost for cost, _ in found]), all(is_least for _, is_least in found)
+
+
+def like_groups(tariff: Tariff, homes: Sequence[Situation], size: int = GROUP_HOMES) -> list[list[Situation]]:
+    """Deal homes into groups of at most `size`, by their devices and their need, as one deals sorted cards.
+
+    Where costs are linear, homes with nothing to steer are added up, and each group gets an equal part.
+    """
+    [prices], slots = (
+        tariffs_of(tariff, [homes[0].household], homes[0].around.starts),
+        len(homes[0].around.starts),
+    )
+    buy, sell = prices.energy_prices(slots), prices.feed_in_prices(slots)
+    is_linear = not prices.peak_price_per_kw and bool(np.all((sell >= 0) & (sell <= buy)))
+    fixed = [each for each in homes if is_linear and not each.household.is_flexible]
+    dealt = sorted((each for each in homes if not is_linear or each.household.is_flexible), key=_kind)
+    count = max(math.ceil(len(dealt) / size), 1)
+    part = _part_of(fixed, count) if fixed else []
+    return [[*dealt[first::count], *part] for first in range(count)]
+
+
+def _kind(home: Situation) -> tuple[bool, bool, float, int]:
+    has, need_wh = home.household, int(np.sum(home.around.load_wh) - np.sum(home.around.sun_wh))
+    return bool(has.car), bool(has.heat_pump), has.battery.capacity_kwh if has.battery else 0.0, need_wh
+
+
+def _part_of(fixed: Sequence[Situation], parts: int) -> list[Situation]:
+    """Return a part of what homes lack as one home, and of what they spare as another: only one pays fees."""
+    net_wh = np.array([np.subtract(each.around.load_wh, each.around.sun_wh) for each in fixed])
+    lack_wh, spare_wh = (np.maximum(sign * net_wh, 0).sum(axis=0) / parts for sign in (1, -1))
+    connection_kw = sum(each.household.connection_kw for each in fixed) / parts
+    return [
+        Situation(
+            Household(home=name, meter=name, connection_kw=connection_kw),
+            replace(fixed[0].around, load_wh=load_wh, sun_wh=sun_wh),
+            DeviceState(),
+        )
+        for name, load_wh, sun_wh in (("lacking", lack_wh, 0 * lack_wh), ("sparing", 0 * spare_wh, spare_wh))
+    ]
+
+
+def _plan_together(tariff: Tariff, homes: Sequence[Situation]) -> tuple[Cost, bool]:
     problems, is_least = [], True
     for each in homes:
         around = each.around
