@@ -1,4 +1,4 @@
-"""Billing alone: CPU and bytes of a town's day in quarter hours, of its payment, and of a correction.
+"""Billing alone: CPU and bytes of a town's day in quarter hours, its payment, a correction, its archive.
 
 `python -m benchmarks.billing 10000 [--against CHECKOUT]`. The service bills made-up readings on a solo ledger
 in this process. Accounts are then compared with bills that are computed here, in floats.
@@ -14,6 +14,7 @@ import tempfile
 import time
 from collections.abc import Awaitable
 from datetime import date, timedelta
+from importlib.util import find_spec
 from pathlib import Path
 from typing import Annotated, Any
 
@@ -21,6 +22,7 @@ import numpy as np
 import typer
 
 from chaincode.accounts.records import Account, CreditLimit, Party
+from chaincode.metering import keys
 from chaincode.registry.records import Home
 from market.agents.household import Household
 from market.agents.store import Reading, Source
@@ -33,6 +35,7 @@ from market.service.market import Market, SilentHouses
 from market.service.opening import prepare
 from market.service.settings import TEMPLATE
 from market.service.town import Town
+from wattloom import DAY_S
 
 OPENS, DAY = date(2024, 6, 1), date(2024, 6, 2)
 SLOTS, AT_ONCE = 96, 50
@@ -91,12 +94,27 @@ async def _register(market: Market, names: list[str]) -> None:
     market.on_ledger = set(names)
 
 
-async def _paid(market: Market, at_s: int, homes: int) -> None:
-    """Let time pass, and return once the ledger has paid so many bills."""
+async def _events(market: Market, at_s: int, name: str, count: int) -> None:
+    """Let time pass, and return once the ledger has emitted so many events."""
     height = (await market.utility.describe()).height
     await market.clock.wait_until(at_s)
-    async for _ in market.utility.events(height + 1, contract="metering", name="reconciled"):
-        if not (homes := homes - 1):
+    async for _ in market.utility.events(height + 1, contract="metering", name=name):
+        if not (count := count - 1):
+            return
+
+
+async def _archive(market: Market) -> None:
+    """Archive the billed day alone, and wait until the ledger has dropped its last row."""
+    from market.service.archive import archive_days  # a release to compare with may lack it
+
+    height = (await market.utility.describe()).height
+    await archive_days(market)
+    async for _ in market.utility.events(height, contract="metering", name="archived"):
+        break
+    await market.clock.wait_until(int(market.clock.seconds()) + 31 * DAY_S)
+    async for _ in market.utility.blocks(height):
+        last = ("metering", keys.versions("town", market.slots_of(DAY).start))
+        if not (await market.utility.prove_state([last])).values:
             return
 
 
@@ -122,11 +140,14 @@ async def _measure(market: Market, homes: int) -> dict[str, Any]:
     await market.clock.wait_until(slots.stop + 3_600)
     await step("bill", bill_day(market, slots.start, []))
     pays_s = market.slots_of(DAY + timedelta(days=5)).start
-    await step("pay", _paid(market, pays_s, homes))
+    await step("pay", _events(market, pays_s, "reconciled", homes))
     net_wh[0] += 100
     read(range(1))
     await step("correct", bill_day(market, slots.start, []))
-    await _paid(market, pays_s + 60, 1)
+    await _events(market, pays_s + 60, "reconciled", homes)
+    if find_spec("market.service.archive"):
+        await market.clock.wait_until(slots.stop + 60 * DAY_S + 3_600)
+        await step("archive", _archive(market))
     return figures | await _compare(market, names, expected_nano(net_wh))
 
 

@@ -13,7 +13,6 @@ from typing import Final
 import numpy as np
 
 from chaincode.accounts.records import Amount
-from chaincode.metering.archive_records import ArchivePhase
 from chaincode.metering.records import HomeBill, PageOfPeriod, PageOfPeriods, Period
 from chaincode.registry import keys
 from chaincode.registry.records import FormerHome, Home, PageOfHomes
@@ -23,7 +22,7 @@ from market.backup.lost_invoices import require_at_least
 from market.billing.key import BillingError, SharingKey, make_period
 from market.endpoint import Endpoint
 from market.local_time import local_time
-from market.service.archive import list_archives
+from market.service.archive import copy_again
 from market.service.records import Records
 from market.service.renewal import Outcome, Renewal, homes_with_keys, officers_of
 from market.service.town import Town
@@ -93,12 +92,7 @@ async def catch_up(town: Town, endpoint: Endpoint, facts: Facts, *, last_invoice
             async for period in list_all_async(utility, "metering:list_periods", asked, Period):
                 if period.closes_s > missed.now_s:
                     await _match_day(town, records, utility, period, missed)
-            copied = records.archived_roots()
-            missed.dropped_days = [
-                town.settings.calendar.day(each.slot_start_s)
-                for each in await list_archives(utility, town.settings.organisation) or ()
-                if each.phase is ArchivePhase.DROPPED and each.slot_start_s not in copied
-            ]
+            missed.dropped_days = await copy_again(town, records, utility)
     return missed
 
 

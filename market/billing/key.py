@@ -14,7 +14,7 @@ import numpy as np
 from msgspec import Meta
 
 from chaincode.api import Int64Array
-from chaincode.metering.records import MAX_ROUNDS, MAX_SLOTS, OpenPeriod, Part, Rule, Sharing
+from chaincode.metering.records import MAX_HOMES, MAX_ROUNDS, MAX_SLOTS, OpenPeriod, Part, Rule, Sharing
 from market.local_time import Ints, day_start_s, local_time
 from market.tariffs.charges import HIGHEST_CENTS
 from market.tariffs.tariff import Tariff
@@ -68,6 +68,9 @@ def _refuse_slips(key: SharingKey) -> None:
         raise WrongField(
             "parts", "belong to rounds by `fixed` parts; give both or neither", other=("rounds",)
         )
+    if len(key.parts) > MAX_HOMES:
+        what = f"has {len(key.parts):,} homes, and the ledger takes {MAX_HOMES:,}; share by `use` instead"
+        raise WrongField("parts", what)
     if key.inside_cents_per_kwh and abs(key.inside_cents_per_kwh) > HIGHEST_CENTS:
         what = f"is {key.inside_cents_per_kwh}; write cents per kWh, up to {HIGHEST_CENTS}"
         raise WrongField("inside_cents_per_kwh", what)

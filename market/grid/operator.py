@@ -11,6 +11,7 @@ from chaincode.accounts.errors import InsufficientFunds
 from chaincode.accounts.records import Account, Amount, Party
 from chaincode.api import AlreadyExists, Forbidden, NotFound, Record
 from chaincode.api.errors import UnknownFunction
+from chaincode.metering.errors import Archived
 from chaincode.services.errors import EventTooLate
 from chaincode.services.messages import (
     Announce,
@@ -57,6 +58,8 @@ def explain(refusal: Refused) -> str:
     details, key = refusal.details, str(refusal.details.get("key", ""))
     if refusal.code == UnknownFunction.code:
         return "this ledger has rules 1, which know no services; its members must vote for rules 2"
+    if refusal.code == Archived.code:
+        return "the homes' parts in this event have left the ledger; ask the utility, whose records keep them"
     if refusal.code == InsufficientFunds.code:
         needed, free = (int(details[name]) / NANO for name in ("needed_nano", "free_nano"))
         return f"this needs {needed:.2f}, and {free:.2f} is free; the utility adds money: wattloom grid fund"

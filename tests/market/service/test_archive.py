@@ -18,7 +18,7 @@ from market.billing.archive import WithArchive
 from market.billing.billed import read_billed
 from market.billing.proof import ProofInvalid, _Findings, check_proof
 from market.grid.operator import read_event
-from market.service.archive import archive_days, list_archives
+from market.service.archive import archive_days, copy_again, list_archives
 from market.service.grid_services import audit_event
 from market.service.proofs import latest_invoice
 from market.service.record_tables import archived_leaves, archives
@@ -95,6 +95,7 @@ async def live(folder):
         seen.erased = market.records.archived_of_home("ann")
         seen.proof = replace(await prove(market, "bob"), invoice=latest_invoice(town, "bob", FIRST))
         lose_copies(market.records)
+        seen.lost_days = await copy_again(town, market.records, market.utility)
         seen.lost = (
             await refusal_of(prove(market, "bob")),
             await refusal_of(read_billed(WithArchive(market.utility, market.records), statements)),
@@ -200,3 +201,4 @@ def test_a_root_that_the_utility_has_only_stated_proves_nothing(seen):
 
 def test_a_lost_copy_is_named_and_not_taken_for_a_day_without_bills(seen):
     assert ["lack its copy" in str(each) for each in seen.lost] == [True, True]
+    assert seen.lost_days == DAYS[:4]
