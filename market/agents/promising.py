@@ -25,6 +25,9 @@ from wattloom.logs import log
 AGAIN_S: Final = 3 * 3600
 LAST_SLOTS: Final = 2
 
+WEIGHED_TOGETHER: Final = 64
+"""Each home is solved for several powers; other tasks run after so many homes."""
+
 WITHIN_S: Final = 20
 """So long an answer is awaited; set points must not expire meanwhile."""
 
@@ -92,8 +95,9 @@ async def _weigh(
     found = [
         each.declined(Verdict.NO_DEVICES if each.baseline_wh else Verdict.NO_BASELINE) for each in pledges
     ]
-    rows = [row for row, each in enumerate(agents) if pledges[row].baseline_wh and _can_steer(each)]
-    if rows:
+    steerable = [row for row, each in enumerate(agents) if pledges[row].baseline_wh and _can_steer(each)]
+    for first in range(0, len(steerable), WEIGHED_TOGETHER):
+        rows = steerable[first : first + WEIGHED_TOGETHER]
         able, days = [agents[row] for row in rows], -((start_s - event.end_s) // DAY_S)
         starts = range(start_s, start_s + days * DAY_S, event.slot_s)
         async with asyncio.timeout(WITHIN_S):
@@ -103,6 +107,7 @@ async def _weigh(
             rows, weigh(asked, ledger, foresee(able, starts), exchange, starts), strict=True
         ):
             found[row] = each
+        await asyncio.sleep(0)
     return [replace(each, weighed_s=start_s) for each in found]
 
 
