@@ -214,6 +214,8 @@ class GatewayService:
             raise BadRequest(field="height", reason="is negative")
         caller = self._reader(request.reader).caller
         self._count_question(caller)
+        if request.reader and request.height >= self._engine.latest()[0]:
+            self._engine.notice_time()  # the next header holds this height's root: asking again succeeds
         async with caller.turns.next():
             return await asyncio.to_thread(self._engine.prove, request.contract, request.key, request.height)
 

@@ -1,17 +1,18 @@
 """A solo ledger makes blocks only for work, and its time goes on in between."""
 
 import time
+from contextlib import suppress
 
 import pytest
 
 from chaincode.api.records import encode
 from identity.tls import TlsAuthority, TlsIdentity
-from network.client import Client, CommitUnknown, NotSubmitted
+from network.client import Client, CommitUnknown, NotSubmitted, Refused
 from network.gateway import GatewayThread
 from network.solo import sequencer
 from network.solo.verify import verify_ledger
 from network.transactions import TransactionExpired, sign
-from tests.network.application.trials import WITH_TRIALS, Alarm, Note
+from tests.network.application.trials import WITH_TRIALS, Alarm, Note, key
 from tests.network.community import CHAIN_ID, Community, Waiter, running, submit
 from tests.network.solo.test_sequencer import held
 
@@ -136,6 +137,14 @@ def test_a_client_in_doubt_need_not_wait_for_the_heartbeat(ledger, client):
     doubt = CommitUnknown("no answer", tx_id=lost.tx_id.hex(), raw=lost.raw, valid_until_s=lost.valid_until_s)
     with pytest.raises(NotSubmitted):
         client.resolve(doubt, None)
+
+
+def test_a_proof_of_the_newest_height_brings_the_header_that_it_needs(ledger, client):
+    asked = {"height": ledger.height, "validators": ledger.folder.genesis().validator_set}
+    with suppress(Refused):
+        client.prove("trials", key("n"), **asked)
+    ledger.follower.block_where(lambda block: block.height > ledger.height)
+    assert client.prove("trials", key("n"), **asked).height == ledger.height
 
 
 def test_a_member_who_waits_for_the_next_block_gets_one_unless_it_lets_the_ledger_rest(
