@@ -12,6 +12,7 @@ from market.agents.household import Household
 from market.endpoint import Endpoint
 from market.local_time import local_time
 from market.portal.formats import EXTENSION
+from market.portal.home.live_reports import LiveReports
 from market.portal.people.accounts import Account, Accounts
 from market.portal.people.throttle import Throttle
 from market.portal.today.page_cache import PageCache
@@ -81,8 +82,13 @@ class Portal:
 
     @cached_property
     def reports(self) -> Throttle:
-        """How often an agent at home reports to the live balance; each report is a write."""
+        """How often an agent at home reports to the live balance."""
         return Throttle(most=12, within_s=60)
+
+    @cached_property
+    def live_reports(self) -> LiveReports:
+        """The way to the service's live balance."""
+        return LiveReports(self.records)
 
     @cached_property
     def zone(self) -> tzinfo:

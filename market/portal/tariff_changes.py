@@ -3,6 +3,7 @@
 from flask import Flask, jsonify, render_template, request
 from flask.typing import ResponseReturnValue
 
+from market.agents.pairing import BALANCE
 from market.portal.context import the_portal
 from market.tariffs.tariff import NoPrice, TariffError
 from wattloom.logs import log
@@ -15,6 +16,8 @@ def follow_tariff(app: Flask) -> None:
     @app.before_request
     def look() -> None:
         nonlocal read
+        if request.path == BALANCE:  # most requests of a large town, and they need no price
+            return
         portal = the_portal()
         try:
             folder = portal.town.tariffs.path

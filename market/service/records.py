@@ -315,10 +315,6 @@ class Records:
         """Keep them, before the ledger hears of them."""
         self._put(session_memory, [{"number": 1, "state": state}])
 
-    def put_report(self, home: str, report: Report, *, at_s: int) -> None:
-        """Keep what an agent at home tells the live balance, in the place of its last report."""
-        self.put_reports({home: (at_s, report)})
-
     def put_reports(self, told: Mapping[str, tuple[int, Report]]) -> None:
         """Keep the reports of some homes with their times, as `put_report` does, in one transaction."""
         rows = [{"home": home, "at_s": at_s, "report": _encode(each)} for home, (at_s, each) in told.items()]

@@ -153,10 +153,9 @@ def balance() -> Response:
         return answer(Answer(has_consent=False))
     if not portal.reports.allows(household.home):
         _refuse(429, "too many reports for the live balance; send one every five seconds at most")
-    now_s = int(portal.now_s())
-    portal.records.put_report(household.home, report, at_s=now_s)
-    signal = portal.records.signal()
-    return answer(Answer(signal=signal if signal is not None and signal.is_fresh(now_s) else None))
+    return answer(
+        Answer(signal=portal.live_reports.exchange(household.home, report, at_s=int(portal.now_s())))
+    )
 
 
 @bp.errorhandler(ClientError)
