@@ -1,6 +1,7 @@
 """Masked sessions, day after day on an in-memory ledger: iterations, and distance from the joint optimum.
 
 `python -m benchmarks.masked_session HOMES.CSV` takes measured homes in place of generated ones.
+With `--agents N` or `--hosted N` it holds one session of that size on a real ledger; see `large_session`.
 """
 
 import asyncio
@@ -17,6 +18,7 @@ from typing import Annotated, Any, TypeVar, cast
 import numpy as np
 import typer
 
+from benchmarks import large_session
 from chaincode.accounts.contract import accounts
 from chaincode.accounts.records import Party
 from chaincode.api import Caller, ChaincodeError, Int64Array, Record
@@ -27,11 +29,13 @@ from chaincode.registry.contract import registry
 from chaincode.registry.records import Home as RegisteredHome
 from chaincode.testing import MemoryLedger, caller
 from chaincode.transactive.contract import transactive
-from chaincode.transactive.masked_records import OpenMasked
+from chaincode.transactive.grid_records import MAX_GROUPS
+from chaincode.transactive.masked_records import MAX_AGENTS, OpenMasked
 from market.agents.devices import DeviceState, Outlook
 from market.agents.household import Household, home_over
 from market.coordination.homes import Homes, run_in_process
 from market.data.measurements import MeasuredDays, read_homes
+from market.day.ledgers import EngineName
 from market.homes.checks import FloatArray
 from market.homes.community_solver import CommunitySolver, compile_solvers, solve_central
 from market.homes.home import Home, SlotTariff
@@ -50,6 +54,9 @@ HOST, UTILITY = caller("town.coordinator", "coordinator"), caller("town.utility"
 DAYS, FEED_IN, FEE = 7, 0.07, 0.045
 TOWNS = ((0, 5), (7, 3), (30, 10))
 """Hosted homes, and homes with their own agent."""
+
+MOST_COMPARED = 300
+"""The optimum of more homes takes too long to find."""
 
 
 class Kept:
@@ -249,9 +256,34 @@ def run(file: Path | None = None) -> list[dict[str, Any]]:
     return [measure(measured, *town, from_yesterday=warm) for town in towns for warm in (True, False)]
 
 
-def main(homes: Annotated[Path, typer.Argument(help="File of measured homes with seven days.")]) -> None:
+def run_large(*, agents: int, hosted: int, feeders: int, engine: EngineName) -> dict[str, Any]:
+    """Hold one session on a real ledger; compare a plan under no limit but the peak's with the optimum."""
+    figures, homes, plans_kwh = large_session.hold(
+        example_tariff(large_session.SLOT_S), agents=agents, hosted=hosted, feeders=feeders, engine=engine
+    )
+    imbalance_w = np.abs(plans_kwh.sum(axis=0)).max() * 1_000 * 3_600 / large_session.SLOT_S
+    figures["most_imbalance_w_a_home"] = round(float(imbalance_w) / len(homes), 2)
+    if len(homes) <= MOST_COMPARED and not feeders:
+        lost, possible = lost_and_possible(homes, plans_kwh)
+        figures["lost_percent"] = round(100 * lost / possible, 2)
+    return figures
+
+
+def main(
+    homes: Annotated[Path | None, typer.Argument(help="File of measured homes with seven days.")] = None,
+    *,
+    agents: Annotated[int, typer.Option(min=0, max=MAX_AGENTS, help="Homes with their own agent.")] = 0,
+    hosted: Annotated[int, typer.Option(min=0, help="Homes that the utility plans.")] = 0,
+    feeders: Annotated[int, typer.Option(min=0, max=MAX_GROUPS, help="Groups with grid limits.")] = 0,
+    engine: Annotated[EngineName, typer.Option(help="cometbft runs four validators.")] = EngineName.SOLO,
+) -> None:
     """Print the measurements as JSON."""
-    typer.echo(json.dumps(run(homes), indent=1))
+    found = (
+        run_large(agents=agents, hosted=hosted, feeders=feeders, engine=engine)
+        if agents or hosted
+        else run(homes)
+    )
+    typer.echo(json.dumps(found, indent=1))
 
 
 if __name__ == "__main__":

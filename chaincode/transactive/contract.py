@@ -11,6 +11,7 @@ from chaincode.api.records import organisation_of
 from chaincode.transactive import (
     admm,
     confirming,
+    dropping,
     grid_limits,
     hosted,
     keys,
@@ -48,8 +49,9 @@ def read_session(ctx: Context, request: SessionId) -> SessionView:
 
     Raises
     ------
-    NotFound : no such session
+    NotFound, SessionDropped : no such session, or it is old
     """
+    dropping.require_kept(ctx, request.session_id)
     session_id = request.session_id
     session = ctx.state.get(keys.session(session_id), Session)
     progress = ctx.state.get(keys.progress(session_id), Progress)
@@ -68,6 +70,7 @@ def read_session(ctx: Context, request: SessionId) -> SessionView:
 
 def list_residuals(ctx: Context, request: PageOfRecords) -> Page[Residual]:
     """Show the log of updates, page by page."""
+    dropping.require_kept(ctx, request.session_id)
     return ctx.state.page(
         Residual, "residual", request.session_id, limit=request.limit, bookmark=request.bookmark
     )
@@ -78,10 +81,11 @@ def read_bill(ctx: Context, request: BillRef) -> Bill:
 
     Raises
     ------
-    NotFound : no such bill
+    NotFound, SessionDropped : no such bill, or its session is old
     """
     if request.party_id != ctx.caller.party_id and ctx.caller.role == "home":
         raise Forbidden(needed="the bill's own home, a coordinator or an auditor")
+    dropping.require_kept(ctx, request.session_id)
     return ctx.state.get(keys.bill(request.session_id, request.party_id), Bill)
 
 
@@ -90,6 +94,7 @@ def list_bills(ctx: Context, request: PageOfRecords) -> Page[Bill]:
 
     A page may hold fewer than its limit, even none: go on until the bookmark is empty.
     """
+    dropping.require_kept(ctx, request.session_id)
     page = ctx.state.page(Bill, "bill", request.session_id, limit=request.limit, bookmark=request.bookmark)
     if ctx.caller.role != UTILITY:
         return page
@@ -98,7 +103,7 @@ def list_bills(ctx: Context, request: PageOfRecords) -> Page[Bill]:
 
 
 def list_sessions(ctx: Context, request: PageOfSessions) -> Page[SessionSummary]:
-    """Show all sessions and their progress, page by page."""
+    """Show the sessions in the state and their progress, page by page."""
     page = ctx.state.page(Session, "session", limit=request.limit, bookmark=request.bookmark)
     lines = [
         SessionSummary(session=session, progress=ctx.state.get(keys.progress(session.session_id), Progress))
@@ -109,6 +114,7 @@ def list_sessions(ctx: Context, request: PageOfSessions) -> Page[SessionSummary]
 
 def read_trades(ctx: Context, request: PageOfRecords) -> Page[Trade]:
     """Show proposed, then final trades in whole Wh, home by home, to a coordinator or an auditor."""
+    dropping.require_kept(ctx, request.session_id)
     return ctx.state.page(Trade, "trade", request.session_id, limit=request.limit, bookmark=request.bookmark)
 
 
@@ -171,6 +177,7 @@ transactive.timer(sessions.start)
 transactive.timer(rounds.update_duals)
 transactive.timer(confirming.finalise)
 transactive.timer(limits.forget)
+transactive.timer(dropping.drop_session, since=2)
 transactive.query(roles=MEMBERS)(read_session)
 transactive.query(roles=MEMBERS, since=2)(masked.read_masked)
 transactive.query(roles=MEMBERS, since=2)(masked.read_round)

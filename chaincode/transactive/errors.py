@@ -15,7 +15,8 @@ ChaincodeError
 |-- Overflow            a quantity leaves 64 bits
 |-- ClosedProposal      the proposal is not the one that is open
 |-- SavingTooLarge      more is declared than the session's terms allow
-+-- NotAwaited          no answer of the caller is awaited
+|-- NotAwaited          no answer of the caller is awaited
++-- SessionDropped      the session was settled long ago, and has left the state
 """
 
 from chaincode.api.errors import ChaincodeError
@@ -180,6 +181,20 @@ class NotAwaited(ChaincodeError):
             f"no answer of the caller to proposal {proposal} is awaited, its trade is {status}",
             proposal=proposal,
             status=status,
+        )
+
+
+class SessionDropped(ChaincodeError):
+    """The session was settled, and has left the state five weeks after its delivery."""
+
+    code = "SESSION_DROPPED"
+
+    def __init__(self, *, session_id: str, height: int) -> None:
+        super().__init__(
+            f"session {session_id} has left the state in block {height}: its bills, if any, are in that "
+            "block's events bills_dropped, and its prices in its event planned or settled",
+            session_id=session_id,
+            height=height,
         )
 
 

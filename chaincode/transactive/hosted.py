@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from chaincode.api import Context, InvalidArgument, Page
 from chaincode.api.records import organisation_of
 from chaincode.registry.homes import load_home
-from chaincode.transactive import keys
+from chaincode.transactive import dropping, keys
 from chaincode.transactive.grid_records import Limited
 from chaincode.transactive.masked_records import HostedHomes, Invitation, InviteMasked, OpenMasked
 from chaincode.transactive.messages import PageOfRecords
@@ -59,6 +59,7 @@ def take_invited(ctx: Context, request: OpenMasked) -> Invitation:
 
 def list_hosted(ctx: Context, request: PageOfRecords) -> Page[HostedHomes]:
     """Show in which groups of a masked session its hosted homes are, page by page."""
+    dropping.require_kept(ctx, request.session_id)
     return ctx.state.page(
         HostedHomes, "hosted", request.session_id, limit=request.limit, bookmark=request.bookmark
     )

@@ -8,6 +8,11 @@ def session(session_id: str) -> str:
     return keys.join("session", session_id)
 
 
+def dropped(session_id: str) -> str:
+    """`dropped/<id>`: all that is left of an old settled session."""
+    return keys.join("dropped", session_id)
+
+
 def opened(organisation: str) -> str:
     """`opened/<organisation>`: how much its coordinators have opened."""
     return keys.join("opened", organisation)

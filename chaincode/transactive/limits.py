@@ -46,15 +46,20 @@ def count_out(ctx: Context, session: Session) -> None:
 def forget(ctx: Context, void: SessionId) -> None:
     """Remove a void session from the state; it no longer counts as open."""
     # READ
-    session_id = void.session_id
-    session = ctx.state.get(keys.session(session_id), Session)
-    single = [keys.session, keys.progress, keys.roster, keys.prices, keys.pairs]
-    single += [keys.masking, keys.tally, keys.congestion]
-    found = [key for key in (name(session_id) for name in single) if ctx.state.exists(key)]
-    for part, kind in (("seat", Seat), ("trade", Trade), ("residual", Residual), ("hosted", HostedHomes)):
-        found += [key for key, _ in ctx.state.range(kind, part, session_id)]
+    session = ctx.state.get(keys.session(void.session_id), Session)
+    found = keys_of(ctx, void.session_id)
     ctx.take_work(len(found))
     # WRITE
     for key in found:
         ctx.state.delete(key)
     count_out(ctx, session)
+
+
+def keys_of(ctx: Context, session_id: str) -> list[str]:
+    """Return the keys of all that the state has of a session, but for its bills."""
+    single = [keys.session, keys.progress, keys.roster, keys.prices, keys.pairs]
+    single += [keys.masking, keys.tally, keys.congestion]
+    found = [key for key in (name(session_id) for name in single) if ctx.state.exists(key)]
+    for part, kind in (("seat", Seat), ("trade", Trade), ("residual", Residual), ("hosted", HostedHomes)):
+        found += [key for key, _ in ctx.state.range(kind, part, session_id)]
+    return found

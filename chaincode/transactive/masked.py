@@ -18,7 +18,7 @@ from msgspec.structs import asdict, replace
 from chaincode.api import Context, Int64Array, InvalidArgument
 from chaincode.api.records import INT64_MIN
 from chaincode.metering.connection import HOUR_S
-from chaincode.transactive import congestion, hosted, keys, rounds, sessions
+from chaincode.transactive import congestion, dropping, hosted, keys, rounds, sessions
 from chaincode.transactive.admm import Residuals
 from chaincode.transactive.errors import (
     AlreadyJoined,
@@ -212,8 +212,9 @@ def read_masked(ctx: Context, request: SessionId) -> MaskedView:
 
     Raises
     ------
-    NotFound : no such masked session
+    NotFound, SessionDropped : no such masked session, or it is old
     """
+    dropping.require_kept(ctx, request.session_id)
     session, _, masking = _load(ctx, request.session_id)
     return MaskedView(session=session, masking=masking, **asdict(_round(ctx, request.session_id)))
 
@@ -223,8 +224,9 @@ def read_round(ctx: Context, request: SessionId) -> MaskedRound:
 
     Raises
     ------
-    NotFound : no such masked session
+    NotFound, SessionDropped : no such masked session, or it is old
     """
+    dropping.require_kept(ctx, request.session_id)
     found = _round(ctx, request.session_id)
     return replace(found, answered=[each for each in found.answered if each == ctx.caller.party_id])
 

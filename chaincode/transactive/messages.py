@@ -8,7 +8,7 @@ from chaincode.api import Int64Array, Record
 from chaincode.api.keys import MAX_KEY_BYTES
 from chaincode.api.records import AmountNano, Name, PartyId
 from chaincode.api.versions import since
-from chaincode.transactive.records import Phase, Progress, Residual, Session, TradeStatus
+from chaincode.transactive.records import Bill, Phase, Progress, Residual, Session, TradeStatus
 from chaincode.transactive.terms import MAX_HOMES, MIN_HOMES, Terms
 
 Count = Annotated[int, Meta(ge=1, le=10**6)]
@@ -195,6 +195,15 @@ class Settled(Record, frozen=True, kw_only=True):
     proposal: int
     prices_nano_per_wh: Int64Array
     traded_wh: int
+
+
+class BillsDropped(Record, frozen=True, kw_only=True):
+    """Event: bills that leave the state, without the prices that they share; `left` more follow."""
+
+    session_id: str
+    prices_nano_per_wh: Int64Array
+    bills: list[Bill]
+    left: int
 
 
 class Voided(Record, frozen=True, kw_only=True):

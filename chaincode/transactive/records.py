@@ -27,6 +27,12 @@ class Session(Record, frozen=True, kw_only=True):
     numbers: int
 
 
+class Dropped(Record, frozen=True, kw_only=True):
+    """A settled session has left the state in the block of this height."""
+
+    height: int
+
+
 class OpenSessions(Record, frozen=True, kw_only=True):
     """The sessions of an organisation's coordinators that count against its limits, and their numbers."""
 

@@ -163,7 +163,7 @@ def create(ctx: Context, request: OpenSession, *, has_host: bool = False) -> Ses
     session_id, agreed = request.session_id, request.terms
     market = market_rules(ctx)
     # CHECK
-    if ctx.state.exists(keys.session(session_id)):
+    if ctx.state.exists(keys.session(session_id)) or ctx.state.exists(keys.dropped(session_id)):
         raise AlreadyExists(key=f"transactive:{keys.session(session_id)}")
     if any(former >= latter for former, latter in pairwise(request.homes)):
         raise InvalidArgument(reason="homes must be sorted, without duplicates")

@@ -15,7 +15,7 @@ from chaincode.api import Context, Int64Array
 from chaincode.api.records import organisation_of
 from chaincode.metering import firm_trades, periods
 from chaincode.metering.records import PeriodRef
-from chaincode.transactive import keys, limits, sessions
+from chaincode.transactive import dropping, keys, limits, sessions
 from chaincode.transactive.messages import Settled, WithdrawalsPaid
 from chaincode.transactive.money import money_prices
 from chaincode.transactive.proposals import first_proposal
@@ -134,6 +134,7 @@ def _end(
     progress = replace(progress, phase=Phase.SETTLED, deadline_s=0)
     ctx.state.put(keys.progress(session_id), progress)
     limits.count_out(ctx, session)
+    dropping.drop_later(ctx, session)
     settled = Settled(
         session_id=session_id,
         iterations=progress.iteration,

@@ -16,7 +16,7 @@ import numpy as np
 from market.homes.checks import FloatArray
 from market.homes.community_solver import CommunitySolver
 from market.homes.devices.loads_and_renewables import MustRun, Renewable
-from market.homes.flows import FlowSolver, JointPlan
+from market.homes.flows import FlowSolver
 from market.homes.home import Home
 
 BATCH = 100
@@ -107,12 +107,12 @@ class ManyHomes:
         self._answering, self._held = self.steered_rows, np.zeros((len(homes), 2 * self._slots))
         self._is_settled = False
 
-    def hold(self, plan: JointPlan, *, but: int) -> None:
-        """Let homes keep a plan whatever they are asked; call this before any answer.
+    def hold(self, trade_kwh: FloatArray, flow_kwh: FloatArray, *, but: int) -> None:
+        """Let homes keep a plan (N, T) whatever they are asked; call this before any answer.
 
         The fixed homes and `but` of the others, taken evenly, go on answering prices; with zero nobody does.
         """
-        self._held, self._is_settled = np.hstack([plan.trade_kwh, plan.flow_kwh]), not but
+        self._held, self._is_settled = np.hstack([trade_kwh, flow_kwh]), not but
         count = min(but, self.steered_rows.size)
         self._answering = self.steered_rows[np.arange(count) * self.steered_rows.size // max(count, 1)]
 

@@ -4,16 +4,13 @@ import asyncio
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import date, timedelta
-from functools import partial
 from typing import Final
 
 import numpy as np
 from msgspec.structs import replace
 
-from chaincode.api import Int64Array
 from chaincode.metering.billing import prices_of
 from chaincode.metering.records import Period
-from chaincode.transactive.grid_records import Limited
 from chaincode.transactive.masked_records import (
     MAX_AGENTS,
     MAX_MASKED_HOMES,
@@ -22,28 +19,24 @@ from chaincode.transactive.masked_records import (
     OpenMasked,
 )
 from chaincode.transactive.records import Phase
-from chaincode.transactive.terms import MIN_HOMES, Terms
 from market.grid.limits import read_limits
 from market.homes.checks import FloatArray
 from market.homes.home import Home
 from market.homes.many_homes import ManyHomes
 from market.service.market import Market
 from market.service.records import Records
-from market.transactive.hosted_plan import HostedPlan, plan_hosted
-from market.transactive.participant import WORTH_A_THREAD, Participant
+from market.transactive.hosted_plan import Beginning, begin
+from market.transactive.participant import Participant
 from market.transactive.sessions import open_masked
 from market.transactive.terms import masked_terms
 from market.transactive.waiting import until_ended
-from market.units import NANO, WH_PER_KWH, to_pico
+from market.units import NANO, WH_PER_KWH
 
 WITHIN_S: Final = 600
 """The service's other duties wait for the session, so slow agents get no more iterations after this."""
 
 LONGEST_STEP_S, LONGEST_SESSION_S = 3_600, 6 * 3_600
 """Where contracts live faster than life, all steps must still fit between noon and midnight."""
-
-MOST_SOLVERS: Final = 300
-"""So many hosted homes with something to steer answer the agents' prices; the others keep the joint plan."""
 
 PATIENCE_S: Final = 20.0
 """So long, in life, agents in other processes may take for a step before a replay's clock jumps past it."""
@@ -79,41 +72,39 @@ async def plan_day(market: Market, period: Period, hosted: Sequence[Home], at_ho
         terms = masked_terms(
             market.tariffs(slots)[0], slots, homes=len(homes), start_price_per_kwh=start_price
         )
-        stated = await read_limits(coordinator, market.settings.organisation, slots)
-        many = ManyHomes(hosted) if hosted else None
-        joint = await _joint_plan(market, terms, many, [each.limits for each in stated.groups])
-        congested: dict[str, Int64Array] = {}
-        if many is not None and joint is not None:
-            is_final = len(agents) < MIN_AGENTS
-            many.hold(joint.joint, but=0 if is_final else MOST_SOLVERS)
-            if is_final or len(hosted) >= len(agents):  # today's prices of most homes beat yesterday's of all
-                terms, congested = _starting_from(joint, terms)
-            terms = replace(terms, max_iterations=1) if is_final else terms
+        start, many, trading = (
+            Beginning(terms),
+            ManyHomes(hosted) if hosted else None,
+            market.settings.trading,
+        )
+        keeps_peak = not trading.may_raise_peak
+        if many is not None and trading.coordination != "admm":
+            day_limits = await read_limits(coordinator, market.settings.organisation, slots)
+            parties, stated = (
+                [party(each.home_id) for each in hosted],
+                [each.limits for each in day_limits.groups],
+            )
+            start = await begin(many, parties, stated, terms, agents=len(agents), keeps_peak=keeps_peak)
         pace = market.clock.pace
         opening = OpenMasked(
             session_id=session_id,
             homes=homes,
             agents=agents,
             terms=replace(
-                terms,
+                start.terms,
                 join_s=min(terms.join_s * pace, LONGEST_STEP_S),
                 round_s=min(terms.round_s * pace, LONGEST_STEP_S),
             ),
             within_s=min((terms.join_s + WITHIN_S) * pace, LONGEST_SESSION_S),
-            keeps_peak=not market.settings.trading.may_raise_peak,
-            start_congestion_pico_per_kwh=congested,
+            keeps_peak=keeps_peak,
+            start_congestion_pico_per_kwh=start.congestion_pico_per_kwh,
         )
         await open_masked(coordinator, opening)
         if many is not None:
             host = Participant(
                 coordinator, party("coordinator"), _Memory(market.records), pass_deadline=pass_deadline
             )
-            planned = await host.run(
-                session_id,
-                many,
-                start_kwh=None if joint is None else joint.trade_kwh,
-                start_flow_kwh=None if joint is None else joint.flow_kwh,
-            )
+            planned = await host.run(session_id, many, **start.plans_kwh)
             market.records.put_day_plans(
                 period.slot_start_s, *planned.by_home(each.home_id for each in hosted)
             )
@@ -122,28 +113,6 @@ async def plan_day(market: Market, period: Period, hosted: Sequence[Home], at_ho
     if beyond:
         notes += [f"a session takes {MAX_MASKED_HOMES} homes: {len(beyond)} more only follow the price"]
     return "; ".join(notes)
-
-
-async def _joint_plan(
-    market: Market, terms: Terms, hosted: ManyHomes | None, stated: Sequence[Limited]
-) -> HostedPlan | None:
-    """Return what hosted homes would plan among themselves; they start the session from that."""
-    trading = market.settings.trading
-    if hosted is None or len(hosted.homes) < MIN_HOMES or trading.coordination == "admm":
-        return None
-    parties = [market.town.party(home.home_id) for home in hosted.homes]
-    plan = partial(plan_hosted, hosted, parties, stated, terms, keeps_peak=not trading.may_raise_peak)
-    return plan() if len(parties) < WORTH_A_THREAD else await asyncio.to_thread(plan)
-
-
-def _starting_from(joint: HostedPlan, terms: Terms) -> tuple[Terms, dict[str, Int64Array]]:
-    """Return terms and congestion prices that begin at the prices of the hosted homes' plan."""
-
-    def in_pico(prices_per_kwh: FloatArray) -> Int64Array:
-        return Int64Array(map(to_pico, prices_per_kwh.tolist()))
-
-    starting = replace(terms, start_price_pico_per_kwh=in_pico(joint.price_per_kwh))
-    return starting, {group: in_pico(prices) for group, prices in joint.congestion_per_kwh.items()}
 
 
 async def _yesterdays_prices(market: Market, day: date, period: Period) -> FloatArray:

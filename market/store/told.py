@@ -11,9 +11,9 @@ from chaincode.auction.messages import BookSettled, PageOfOffers, PageOfSlot, Re
 from chaincode.auction.records import Exposure, Offer, Request
 from chaincode.metering.errors import Archived
 from chaincode.metering.records import Summed, Sums, SumsRef
-from chaincode.transactive.messages import PageOfRecords, Settled
-from chaincode.transactive.records import Bill
+from chaincode.transactive.messages import Settled
 from market.endpoint import LedgerClient
+from market.store.dropped_bills import session_bills
 from network.client import AsyncClient, Event, Refused, list_all_async
 
 T = TypeVar("T", bound=Record)
@@ -42,8 +42,7 @@ async def with_records(client: AsyncClient, event: Event, archive: LedgerClient 
     """Read the records that an event names; `archive` also answers for dropped periods."""
     match event.contract, event.name:
         case "transactive", "settled":
-            session = PageOfRecords(session_id=event.read(Settled).session_id, limit=PAGE)
-            return Told(event, await _all(client, "transactive:list_bills", session, Bill))
+            return Told(event, await session_bills(client, event.read(Settled).session_id))
         case "auction", "book_settled":
             book = event.read(BookSettled)
             slot = PageOfSlot(market_id=book.market_id, slot_start_s=book.slot_start_s, limit=PAGE)
@@ -78,9 +77,7 @@ async def _request(client: AsyncClient, closed: RequestClosed) -> list[Record]:
     return [] if request is None else [request, *await _all(client, "auction:list_offers", offers, Offer)]
 
 
-async def _all(
-    client: AsyncClient, function: str, page: PageOfRecords | PageOfSlot | PageOfOffers, kind: type[T]
-) -> list[T]:
+async def _all(client: AsyncClient, function: str, page: PageOfSlot | PageOfOffers, kind: type[T]) -> list[T]:
     """Return the records of all pages; none if they are of another utility's market."""
     try:
         return [each async for each in list_all_async(client, function, page, kind)]

@@ -159,8 +159,8 @@ def _session_steps(writer: Writer, told: Sequence[Told]) -> None:
 
 
 def _sessions_settled(writer: Writer, told: Sequence[Told]) -> None:
-    for event, bills in told:
-        session = event.read(Settled)
+    for event, listed in told:
+        session, bills = event.read(Settled), [bill for bill in listed if writer.is_own(bill.party_id)]
         row = {
             "session_id": session.session_id,
             "phase": Phase.SETTLED.value,

@@ -1,20 +1,30 @@
 """The hosted homes' own joint plan, under the same limits as their session; they start that from it."""
 
+import asyncio
 from collections.abc import Sequence
-from typing import NamedTuple
+from dataclasses import dataclass, field
+from functools import partial
+from typing import Final, NamedTuple
 
 import numpy as np
+from msgspec.structs import replace
 
+from chaincode.api import Int64Array
 from chaincode.transactive import congestion
 from chaincode.transactive.grid_records import Limited
-from chaincode.transactive.terms import Terms
+from chaincode.transactive.masked_records import MIN_AGENTS
+from chaincode.transactive.terms import MIN_HOMES, Terms
 from market.homes.checks import SolveFailed
-from market.homes.flows import JointPlan, SharedLimit
+from market.homes.flows import SharedLimit
 from market.homes.home import Home
 from market.homes.many_homes import ManyHomes
 from market.homes.shards import plan_in_shards
-from market.units import NANO, WH_PER_KWH, Array, from_pico
+from market.transactive.participant import WORTH_A_THREAD
+from market.units import NANO, WH_PER_KWH, Array, from_pico, to_pico
 from wattloom.logs import log
+
+MOST_SOLVERS: Final = 300
+"""So many hosted homes with something to steer answer the agents' prices; the others keep the joint plan."""
 
 
 class HostedPlan(NamedTuple):
@@ -34,11 +44,43 @@ class HostedPlan(NamedTuple):
     groups: list[Limited]
     peak_wh: int | None = None
 
-    @property
-    def joint(self) -> JointPlan:
-        """The same without the groups' names."""
-        congested = np.array(list(self.congestion_per_kwh.values()))
-        return JointPlan(self.trade_kwh, self.flow_kwh, self.price_per_kwh, congested)
+
+@dataclass(frozen=True, slots=True, eq=False)
+class Beginning:
+    """The terms and first congestion prices of a session, and the starts that `Participant.run` takes."""
+
+    terms: Terms
+    congestion_pico_per_kwh: dict[str, Int64Array] = field(default_factory=dict)
+    plans_kwh: dict[str, Array] = field(default_factory=dict)
+
+
+async def begin(
+    homes: ManyHomes,
+    parties: Sequence[str],
+    stated: Sequence[Limited],
+    terms: Terms,
+    *,
+    agents: int,
+    keeps_peak: bool,
+) -> Beginning:
+    """Plan the hosted homes among themselves, and let them and their session with so many agents start there.
+
+    If no agent can take part, the plan stands, and one iteration hands its prices to the ledger.
+    """
+    if len(parties) < MIN_HOMES:
+        return Beginning(terms)
+    planning = partial(plan_hosted, homes, parties, stated, terms, keeps_peak=keeps_peak)
+    plan = planning() if len(parties) < WORTH_A_THREAD else await asyncio.to_thread(planning)
+    if plan is None:
+        return Beginning(terms)
+    plans_kwh, is_final = {"start_kwh": plan.trade_kwh, "start_flow_kwh": plan.flow_kwh}, agents < MIN_AGENTS
+    homes.hold(plan.trade_kwh, plan.flow_kwh, but=0 if is_final else MOST_SOLVERS)
+    if not is_final and len(parties) < agents:  # yesterday's prices of all homes beat today's of a few
+        return Beginning(terms, plans_kwh=plans_kwh)
+    iterations = 1 if is_final else terms.max_iterations
+    terms = replace(terms, start_price_pico_per_kwh=_in_pico(plan.price_per_kwh), max_iterations=iterations)
+    congested = {group: _in_pico(prices) for group, prices in plan.congestion_per_kwh.items()}
+    return Beginning(terms, congested, plans_kwh)
 
 
 def plan_hosted(
@@ -89,6 +131,10 @@ def _under_limits(
 def _bounds_wh(limits_wh: Sequence[int | None]) -> Array:
     """Return limits as numbers, infinite where there is none."""
     return np.array([np.inf if each is None else each for each in limits_wh], dtype=np.float64)
+
+
+def _in_pico(prices_per_kwh: Array) -> Int64Array:
+    return Int64Array(map(to_pico, prices_per_kwh.tolist()))
 
 
 def _nano(energy_kwh: Array) -> list[int]:

@@ -26,6 +26,7 @@ NOT_MET = {
     "SOLD_OUT": "needs receipts for more than was offered, tests/chaincode/escrow",
     "TOO_MANY_OFFERS": "needs a hundred offers, tests/chaincode/escrow",
     "SERVICES_FULL": "needs a thousand homes, or many programmes or events, tests/chaincode/services",
+    "SESSION_DROPPED": "needs a session that is five weeks old, tests/chaincode/transactive",
     "BUSY": "the client waits and sends again, tests/network/gateway",
     "LEDGER_BEHIND": "needs a network that has stood still, tests/network/consortium/test_standstill.py",
     "MEMBER_BUSY": "the client waits and sends again, tests/network/gateway",
@@ -61,6 +62,7 @@ NOT_CALLED = {
     "metering:reconcile": "pays bills that were stated under rules 1, tests/chaincode/metering",
     "metering:free_earnings": "runs days after delivery, tests/chaincode/metering",
     "services:expire": "runs two weeks after an event, tests/chaincode/services",
+    "transactive:drop_session": "runs five weeks after delivery, tests/chaincode/transactive",
     "transactive:forget": "runs a day after a void session, tests/chaincode/transactive",
 }
 """Functions that give no result here, and why."""

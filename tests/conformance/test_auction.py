@@ -32,7 +32,7 @@ from chaincode.auction.records import (
     Tariff,
     Zone,
 )
-from chaincode.registry.records import AgentKey, Client, ClientId, PageOfAgents
+from chaincode.registry.records import AgentIds, AgentKey, Client, ClientId, Mandates, PageOfAgents
 from identity.credentials import AgentIdentity, SigningKey
 from tests.conformance.bidding import FEED_IN, GRID, SLOT_S, Street, ask, bid
 from tests.conformance.ledgers import ON_SOLO
@@ -248,7 +248,11 @@ def test_an_agent_trades_within_its_mandate_until_the_home_revokes_its_key(stand
     agent.submit("auction:cancel_order", standing.meant(order))
     found = anna.query("registry:list_agents", PageOfAgents(), Page[Client]).items
     assert [each.client_id for each in found] == [key.client_id]
+    desk = standing.town.member("mandates", "utility", organisation=anna.party_id.partition(".")[0])
+    asked = AgentIds(client_ids=[key.client_id])
+    assert desk.query("registry:read_mandates", asked, Mandates).mandates == [mandate]
     anna.submit("registry:revoke_agent", ClientId(client_id=key.client_id))
+    assert desk.query("registry:read_mandates", asked, Mandates).mandates == [None]
     assert agent.refusal("auction:place_order", standing.order(bid(10, 200))).code == "CLIENT_REVOKED"
 
 

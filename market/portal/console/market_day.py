@@ -8,8 +8,10 @@ import msgspec
 import numpy as np
 from msgspec.structs import replace
 
+from chaincode.api import NotFound
 from chaincode.auction.messages import SlotRef
 from chaincode.auction.records import Slot
+from chaincode.transactive.errors import SessionDropped
 from chaincode.transactive.messages import PageOfRecords, SessionId, SessionView
 from chaincode.transactive.records import Residual
 from market.agents.store import Reading, Source, metered
@@ -17,7 +19,7 @@ from market.portal.context import Portal
 from market.service.agenda import Duty
 from market.store.records import Book, DayTotals, Session
 from market.tariffs.tariff import TariffError
-from network.client import Client, list_all
+from network.client import Client, Refused, list_all
 
 OPEN_BOOKS: Final = 4
 NOTES: Final = 200
@@ -141,10 +143,16 @@ def _session(portal: Portal, day: date, notes: dict[int, str]) -> DaySession:
     return DaySession(day=day, session=last, note=notes.get(slots.start, ""))
 
 
-def _convergence(client: Client, session_id: str) -> Convergence:
-    view = client.evaluate("transactive:read_session", SessionId(session_id=session_id), SessionView)
+def _convergence(client: Client, session_id: str) -> Convergence | None:
+    """Return a session's residuals; None once it has left the ledger's state."""
     asked = PageOfRecords(session_id=session_id, limit=1_000)
-    residuals = list(list_all(client, "transactive:list_residuals", asked, Residual))
+    try:
+        view = client.evaluate("transactive:read_session", SessionId(session_id=session_id), SessionView)
+        residuals = list(list_all(client, "transactive:list_residuals", asked, Residual))
+    except Refused as refusal:
+        if refusal.code not in (NotFound.code, SessionDropped.code):
+            raise
+        return None
     return Convergence(
         converged=view.progress.converged,
         primal_nano_kwh=[each.primal_nano_kwh for each in residuals],

@@ -27,6 +27,7 @@ def test_every_function_is_described():
         "confirm": "transaction",
         "invite_masked": "transaction",
         "open_masked": "transaction",
+        "drop_session": "timer",
         "list_hosted": "query",
         "read_round": "query",
         "join_masked": "transaction",
