@@ -1,0 +1,64 @@
+"""The one planner of a large town works in groups."""
+
+from datetime import datetime
+
+import numpy as np
+import pytest
+from msgspec.structs import replace
+
+from market.agents.devices import DeviceState
+from market.agents.household import Household
+from market.agents.simulated import Surroundings
+from market.replay.baselines import Situation, by_one_planner, like_groups
+from market.replay.town import BATTERY, EXAMPLE_TARIFF
+from market.tariffs.tariff import read_tariff
+from tests.market.replay.test_result import MORE_CHARGES
+
+TARIFF = read_tariff(EXAMPLE_TARIFF)
+
+
+def town(count):
+    """Return homes of which every second has sun, and every fourth a battery."""
+    first_s, chance = (
+        int(datetime.fromisoformat("2026-05-12T00:00+02:00").timestamp()),
+        np.random.default_rng(1),
+    )
+    starts, sky = range(first_s, first_s + 86_400, 3_600), np.maximum(np.sin((np.arange(24) - 6) / 4), 0)
+    home = Household(home="", meter="")
+    return [
+        Situation(
+            replace(home, home=f"home{n}", battery=None if n % 4 else BATTERY),
+            Surroundings(
+                starts, TARIFF.zone, chance.integers(100, 1_200, 24), (3_000 * sky * (n % 2 == 0)).astype(int)
+            ),
+            DeviceState(),
+        )
+        for n in range(count)
+    ]
+
+
+def test_homes_with_nothing_to_steer_are_added_up_without_changing_the_least_cost():
+    homes = town(8)
+    [merged] = like_groups(TARIFF, homes)
+    assert len(merged) == 2 + 2
+    assert by_one_planner(TARIFF, merged)[0].total == pytest.approx(by_one_planner(TARIFF, homes)[0].total)
+
+
+def test_groups_cost_a_little_more_than_one_problem():
+    homes = town(8)
+    least = by_one_planner(TARIFF, homes)[0].total
+    costs = [by_one_planner(TARIFF, each)[0].total for each in like_groups(TARIFF, homes, 1)]
+    assert len(costs) == 2
+    assert least - 1e-6 <= sum(costs) <= 1.02 * least
+
+
+def test_no_homes_are_added_up_where_each_pays_for_its_own_peak(tmp_path):
+    (file := tmp_path / "tariff.yaml").write_text(
+        EXAMPLE_TARIFF.read_text() + MORE_CHARGES.partition("2.40}")[2]
+    )
+    homes = town(8)
+    groups = like_groups(read_tariff(file), homes, 4)
+    assert sorted(each.household.home for group in groups for each in group) == [
+        each.household.home for each in homes
+    ]
+    assert [sum(each.household.is_flexible for each in group) for group in groups] == [1, 1]

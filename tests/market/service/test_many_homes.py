@@ -1,0 +1,85 @@
+"""Work on many homes goes in chunks, which change no result, wherever a stop comes between them."""
+
+import asyncio
+from contextlib import closing
+
+import pytest
+
+from market.agents.household import HomeBattery, Household
+from market.agents.store import Reading, Source
+from market.service.market import AT_ONCE, in_turns
+from market.service.records import NAMES_AT_ONCE, Records
+from tests.market.service.test_slots import SteadyHouses, live
+from tests.market.service.town import FIRST, make_town, opened
+
+BATTERY = HomeBattery(capacity_kwh=5, power_kw=2)
+HOMES = [Household(home=f"home{n}", meter=f"AT{n}", battery=None if n % 2 else BATTERY) for n in range(5)]
+
+
+class CountingHouses(SteadyHouses):
+    async def counted_wh(self, homes, start_s):
+        return {each.home: start_s % 997 + row for row, each in enumerate(homes)}
+
+
+class Stopped(Exception):
+    pass
+
+
+def test_readings_of_more_homes_than_a_statement_names_are_all_found_and_no_others(tmp_path):
+    days = {f"home{n}": Reading(net_wh=[n]) for n in range(2 * NAMES_AT_ONCE + 2)}
+    with closing(Records(f"sqlite:///{tmp_path / 'records.db'}")) as records:
+        records.put_readings(0, dict.fromkeys(days, Reading(net_wh=[-1])), source=Source.LIVE)
+        records.put_readings(0, days, source=Source.LIVE)
+        del days["home7"]
+        assert records.readings(0, 1, source=Source.LIVE, homes=[*days, "nobody"]) == {0: days}
+        assert records.readings(0, 1, source=Source.LIVE, homes=[]) == {}
+
+
+async def test_calls_for_many_homes_never_pass_what_a_gateway_takes_at_once():
+    under_way, most = set(), []
+
+    async def call(number):
+        under_way.add(number)
+        await asyncio.sleep(0)
+        most.append(len(under_way))
+        under_way.remove(number)
+        return number
+
+    assert await in_turns(map(call, range(2 * AT_ONCE + 1))) == list(range(2 * AT_ONCE + 1))
+    assert max(most) == AT_ONCE
+
+
+async def test_a_stop_between_any_two_chunks_changes_no_reading(tmp_path, monkeypatch):
+    def readings(market):
+        return [market.records.readings(0, 2**40, source=each) for each in (Source.LIVE, Source.METER)]
+
+    hours = range(20, 26)  # over a midnight; each slot has three chunks of each source
+    async with opened(make_town(tmp_path / "whole", HOMES)) as market:
+        market.hosting.houses = CountingHouses()
+        await live(market, hours)
+        expected = readings(market)
+    monkeypatch.setattr("market.agents.history.CHUNK_HOMES", 2)
+    async with opened(make_town(tmp_path / "stopped", HOMES)) as market:
+        market.hosting.houses, put = CountingHouses(), market.records.put_readings
+        for writes, hour in enumerate(hours):
+            allowed = iter(range(writes))
+
+            def put_until_stopped(*arguments, allowed=allowed, **options):
+                if next(allowed, None) is None:
+                    raise Stopped
+                put(*arguments, **options)
+
+            with monkeypatch.context() as patch:
+                patch.setattr(market.records, "put_readings", put_until_stopped)
+                with pytest.raises(Stopped):
+                    await live(market, [hour])
+            market.hosting.close()
+            await live(market, [hour])
+        assert readings(market) == expected
+
+
+async def test_the_service_sees_the_plans_of_a_session_that_ends_after_it_has_asked(tmp_path):
+    async with opened(make_town(tmp_path / "town", HOMES[:2])) as market:
+        assert not (await market.plans(FIRST)).any()
+        market.records.put_day_plans(market.slots_of(FIRST).start, {"home1": list(range(24))})
+        assert (await market.plans(FIRST)).tolist() == [[0] * 24, list(range(24))]
