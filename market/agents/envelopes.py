@@ -61,25 +61,29 @@ def envelopes_of(
             np.array([np.inf if each is None else each for each in both]) / max(limits.size, 1)
             for both in (limits.import_wh, limits.export_wh)
         )
-        beyond_mean = _beyond_mean(group, flows_wh)
-        for row, party in enumerate(parties):
-            if limits.group == ALL or party in listed:
-                own_wh = beyond_mean.get(party, 0.0)
-                found.upper_wh[row] = np.minimum(found.upper_wh[row], own_wh + imports)
-                found.lower_wh[row] = np.maximum(found.lower_wh[row], own_wh - exports)
-                found.groups[row] |= (np.isfinite(imports) | np.isfinite(exports)) << number
-                if group.plan is not None and group.plan.peak_wh is not None and party in beyond_mean:
-                    peak_wh[row] = own_wh + group.plan.peak_wh / group.plan.size
+        rows = [row for row, party in enumerate(parties) if limits.group == ALL or party in listed]
+        summed, own_wh = _beyond_mean(group, [parties[row] for row in rows], flows_wh, slots)
+        found.upper_wh[rows] = np.minimum(found.upper_wh[rows], own_wh + imports)
+        found.lower_wh[rows] = np.maximum(found.lower_wh[rows], own_wh - exports)
+        found.groups[rows] |= (np.isfinite(imports) | np.isfinite(exports)) << number
+        if group.plan is not None and group.plan.peak_wh is not None:
+            peak_wh[[rows[at] for at in summed]] = own_wh[summed] + group.plan.peak_wh / group.plan.size
     return found._replace(upper_wh=np.where(found.groups, found.upper_wh, peak_wh))
 
 
-def _beyond_mean(group: GroupDay, flows_wh: Mapping[str, Sequence[int]]) -> dict[str, FloatArray]:
-    """Return by how much the planned flow of each home in a group's sum is above their mean, (T,)."""
-    if group.plan is None:
-        return {}
-    mean_wh = np.array(group.plan.flow_wh) / group.plan.size
-    summed = flows_wh if group.limits.group == ALL else group.plan.homes
-    return {home: np.array(flows_wh[home]) - mean_wh for home in summed if home in flows_wh}
+def _beyond_mean(
+    group: GroupDay, parties: Sequence[str], flows_wh: Mapping[str, Sequence[int]], slots: int
+) -> tuple[list[int], FloatArray]:
+    """Return which homes are in a group's sum, and by how much their flows are above its mean, (N, T)."""
+    own_wh, plan = np.zeros((len(parties), slots)), group.plan
+    if plan is None:
+        return [], own_wh
+    names = flows_wh if group.limits.group == ALL else set(plan.homes)
+    if summed := [at for at, party in enumerate(parties) if party in names and party in flows_wh]:
+        own_wh[summed] = (
+            np.array([flows_wh[parties[at]] for at in summed]) - np.array(plan.flow_wh) / plan.size
+        )
+    return summed, own_wh
 
 
 @dataclass(slots=True)

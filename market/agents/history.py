@@ -6,7 +6,7 @@ Forecasts come from the days that a home's devices have told, or else from those
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import date, timedelta
-from itertools import chain, islice
+from itertools import chain
 from typing import Final, NamedTuple, TypeVar
 
 import numpy as np
@@ -79,15 +79,16 @@ def state_before(
 
 def _own_sun_wh(days: Mapping[int, Reading], until_s: int, slot_s: int, battery: HomeBattery) -> int:
     """Return how much of the battery's energy its own panels gave; what is older than the days is bought."""
-    slots = chain.from_iterable(
-        islice(
-            zip(day.net_wh, day.load_wh, day.sun_wh, day.stored_wh, strict=False),
-            -((midnight - until_s) // slot_s),
-        )
-        for midnight, day in sorted(days.items())
-        if midnight < until_s
-    )
-    return own_sun_wh(slots, efficiency=battery.efficiency)
+    since_empty = []
+    for midnight, day in sorted(days.items(), reverse=True):
+        stored_wh = day.stored_wh[: max(-((midnight - until_s) // slot_s), 0)]
+        was_empty = 0 in stored_wh  # then nothing earlier counts
+        first = len(stored_wh) - 1 - stored_wh[::-1].index(0) if was_empty else 0
+        rows = (each[first:] for each in (day.net_wh, day.load_wh, day.sun_wh, stored_wh))
+        since_empty.append(zip(*rows, strict=False))
+        if was_empty:
+            break
+    return own_sun_wh(chain.from_iterable(reversed(since_empty)), efficiency=battery.efficiency)
 
 
 def seen_in(days: Mapping[int, Reading], midnight: int, place: int) -> tuple[int, int] | None:
