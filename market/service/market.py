@@ -5,12 +5,13 @@ from collections.abc import Awaitable, Callable, Iterable, Sequence
 from datetime import date
 from functools import partial
 from itertools import islice
-from typing import Final, TypeVar
+from typing import Final, NamedTuple, TypeVar
 
 import numpy as np
 
 from chaincode.api import Record
 from chaincode.metering.records import Period, PeriodRef
+from chaincode.transactive.grid_records import DayLimits
 from market.agents.envelopes import Envelopes, KnownLimits, envelopes_of
 from market.agents.household import Household
 from market.agents.ledger import shared_prices_of, tariffs_of
@@ -156,6 +157,14 @@ class Market:
             return None
 
 
+class _KnownEnvelopes(NamedTuple):
+    """A day's envelopes, each home's row in them, and what they follow from; each slot asks again."""
+
+    basis: tuple[DayLimits, int]
+    rows: dict[str, int]
+    envelopes: Envelopes
+
+
 class HostedLedger:
     """The market as the `Ledger` port of the agents that it hosts."""
 
@@ -164,6 +173,7 @@ class HostedLedger:
         self.calendar = market.settings.calendar
         self._prices: tuple[date | None, FloatArray | None] = None, None
         self._limits = KnownLimits()
+        self._envelopes: dict[date, _KnownEnvelopes] = {}
         self.resale = market.settings.trading.battery_resale
 
     @property
@@ -197,9 +207,16 @@ class HostedLedger:
         limits = await self._limits.of(
             day, market.utility if ask else None, market.settings.organisation, slots
         )
-        planned = market.records.day_flows(slots.start) if limits.groups else {}
-        flows_wh = {market.town.party(home): each for home, each in planned.items()}
-        return envelopes_of(limits, [market.town.party(each.home) for each in homes], flows_wh, len(slots))
+        basis, known = (limits, market.records.sessions_kept), self._envelopes.get(day)
+        if known is None or known.basis != basis or any(each.home not in known.rows for each in homes):
+            names = list(dict.fromkeys(each.home for each in (*market.homes, *homes)))
+            planned = market.records.day_flows(slots.start) if limits.groups else {}
+            flows_wh = {market.town.party(home): each for home, each in planned.items()}
+            found = envelopes_of(limits, list(map(market.town.party, names)), flows_wh, len(slots))
+            known = _KnownEnvelopes(basis, {name: row for row, name in enumerate(names)}, found)
+            near = {each: kept for each, kept in self._envelopes.items() if abs(each - day).days <= 1}
+            self._envelopes = near | {day: known}
+        return known.envelopes.of([known.rows[each.home] for each in homes])
 
 
 async def in_turns(calls: Iterable[Awaitable[T]]) -> list[T]:
