@@ -18,6 +18,7 @@ from market.agents.balance import Balance, Signal
 from market.agents.consent import Purpose
 from market.agents.envelopes import Envelopes
 from market.agents.history import in_chunks, last_days, state_before
+from market.agents.household import Household
 from market.agents.ledger import Exchange, exchange_over, planned_over
 from market.agents.outlook import TOGETHER
 from market.agents.pledges import Pledge
@@ -146,10 +147,14 @@ def live_through(
     slot_s = agents[0].ledger.calendar.slot_s
     times_s = [start_s + slot_s * number // ticks for number in range(ticks + 1)]
     steered = [each for each in agents if _needs_ticks(each)]
-    # In life a battery answers what car and heat pump do within seconds, so the first tick is done twice.
-    for at_s, next_s in [(start_s, times_s[1]), *pairwise(times_s)]:
-        observe(steered, at_s)
-        steer(steered, at_s, until_s=next_s, signal_of=signal_of)
+    # In life a battery answers what car and heat pump do within seconds, so their first tick is done twice.
+    twice = [each for each in steered if _meets_other_devices(each.household)]
+    for some, at_s, next_s in [
+        (twice, start_s, times_s[1]),
+        *((steered, *each) for each in pairwise(times_s)),
+    ]:
+        observe(some, at_s)
+        steer(some, at_s, until_s=next_s, signal_of=signal_of)
     observe(agents, times_s[-1])
 
 
@@ -157,6 +162,10 @@ def _needs_ticks(agent: Agent) -> bool:
     """Tell whether a simulated home steers or reports; else one reading gives the mean of the whole slot."""
     home = agent.household
     return home.is_flexible or agent.set_points is not None or home.allows(Purpose.BALANCE)
+
+
+def _meets_other_devices(home: Household) -> bool:
+    return bool(home.car or home.heat_pump) or home.allows(Purpose.BALANCE)
 
 
 def close_slots(agents: Sequence[Agent], at_s: int) -> None:

@@ -64,17 +64,7 @@ class SimulatedDevices:
         starts, mean_s = self._around.starts, max(at_s - self._at_s, 0)
         if self._at_s < starts.start or max(at_s, self._at_s) > starts.stop:
             raise DeviceError(f"{self._home.home}: the measurements of this simulation have ended")
-        if mean_s:
-            means_w = [0.0] * 5
-            while self._at_s < at_s:
-                until_s = self._points.until_s if self._points.until_s > self._at_s else at_s
-                for_s = min(at_s, until_s, self._ends_s) - self._at_s
-                powers_w = self._powers_w(for_s)
-                means_w = [mean + w * for_s / mean_s for mean, w in zip(means_w, powers_w, strict=True)]
-                self._live(for_s, *powers_w)
-        else:
-            means_w = list(self._powers_w(1))
-        load_w, sun_w, battery_w, car_w, pump_w = means_w
+        load_w, sun_w, battery_w, car_w, pump_w = self._live_until(at_s) if mean_s else self._powers_w(1)
         has_battery, has_car = self._home.battery is not None, self._home.car is not None
         return Telemetry(
             at_s=at_s,
@@ -100,11 +90,25 @@ class SimulatedDevices:
 
     close = release
 
+    def _live_until(self, at_s: int) -> Sequence[float]:
+        """Live on, and return the mean powers meanwhile."""
+        means_w, mean_s = [0.0] * 5, at_s - self._at_s
+        while self._at_s < at_s:
+            until_s = self._points.until_s if self._points.until_s > self._at_s else at_s
+            for_s = min(at_s, until_s, self._ends_s) - self._at_s
+            powers_w = self._powers_w(for_s)
+            self._live(for_s, *powers_w)
+            if for_s == mean_s:
+                return powers_w
+            means_w = [mean + w * for_s / mean_s for mean, w in zip(means_w, powers_w, strict=True)]
+        return means_w
+
     def _begin_slot(self) -> None:
         around, slot_s = self._around, self._around.starts.step
         place = (self._at_s - around.starts.start) // slot_s
         self._ends_s = around.starts.start + (place + 1) * slot_s
-        before, place = (min(max(each, 0), len(around.starts) - 1) for each in (place - 1, place))
+        last = len(around.starts) - 1
+        before, place = min(max(place - 1, 0), last), min(max(place, 0), last)
         self._load_w = float(around.load_wh[place]) * 3600 / slot_s
         self._sun_w = float(around.sun_wh[place]) * 3600 / slot_s
         if around.outdoor_c is not None:  # a slot's mean is reported once it is over: nobody sees the future
