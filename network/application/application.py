@@ -46,8 +46,8 @@ from network.transactions import (
 
 MAX_BLOCK_BYTES = 4 << 20
 
-PLANNED_BLOCK_S = 2
-"""Rules are planned by height. Until they begin the ledger does not rest, so that height tells the time."""
+PLANNED_PAIR_S = 4
+"""Rules are planned by height. Until they begin the ledger makes two blocks so often: height tells time."""
 
 BLOCK_TIME = b"application/block_time_s"
 """Where the store keeps the last block's time: beside the state, which an empty block leaves as it is."""
@@ -474,7 +474,7 @@ def _due_s(overlay: Overlay, height: int, time_s: int, clock: MarketClock | None
     at_s = earliest_timer_s(overlay)
     times_s = [] if at_s is None else [(at_s if clock is None else clock.machine_s(at_s)) + 1]
     if consensus.awaits_rules(overlay, height):
-        times_s.append(time_s + PLANNED_BLOCK_S)
+        times_s.append(time_s + PLANNED_PAIR_S)
     return min(times_s, default=None)
 
 

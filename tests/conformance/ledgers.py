@@ -23,8 +23,7 @@ from network.client import Client, connect
 from network.consortium import processes
 from network.consortium.checks import with_free_ports
 from network.consortium.create import create_network
-from network.consortium.spec import NetworkSpec, Parameters
-from network.solo.sequencer import HEARTBEAT_S
+from network.consortium.spec import NetworkSpec
 from network.solo.start import create_ledger
 from wattloom.ports import free_address
 
@@ -44,8 +43,7 @@ START_PATIENCE_S = 300.0
 class Ledger:
     """A running ledger, as its members and auditors know it; nothing of it runs in this process.
 
-    `heartbeat_s` is how often it makes a block while idle; `pids` names the processes that hold the
-    application, which `paused` stops and continues.
+    `pids` names the processes that hold the application, which `paused` stops and continues.
     """
 
     engine: str
@@ -53,7 +51,6 @@ class Ledger:
     ca_pem: bytes
     genesis: Genesis
     organisations: Mapping[str, Authority]
-    heartbeat_s: float
     pids: Callable[[], Sequence[int]]
     restart: Callable[[], None]
 
@@ -141,7 +138,6 @@ def solo(path: Path) -> Iterator[Ledger]:
             ca_pem=ca_pem,
             genesis=folder.genesis(),
             organisations=organisations,
-            heartbeat_s=HEARTBEAT_S,
             pids=served.pids,
             restart=served.restart,
         )
@@ -152,9 +148,7 @@ def solo(path: Path) -> Iterator[Ledger]:
 @contextmanager
 def cometbft(path: Path) -> Iterator[Ledger]:
     """Run a network of four organisations, with a validator each, under the stock engine."""
-    spec = NetworkSpec(
-        chain_id=CHAIN_ID, organisations=list(ORGANISATIONS), parameters=Parameters(heartbeat_s=1)
-    )
+    spec = NetworkSpec(chain_id=CHAIN_ID, organisations=list(ORGANISATIONS))
     network = create_network(with_free_ports(spec), path / "network")
     nodes = network.nodes()
 
@@ -170,7 +164,6 @@ def cometbft(path: Path) -> Iterator[Ledger]:
             ca_pem=TlsAuthority.load(network.tls_path).ca_pem,
             genesis=network.genesis(),
             organisations={name: Authority.load(network.organisation_path(name)) for name in ORGANISATIONS},
-            heartbeat_s=spec.parameters.heartbeat_s,
             pids=lambda: [mark.pid for node in nodes if (mark := processes.process_of(node))],
             restart=restart,
         )
