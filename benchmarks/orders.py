@@ -16,9 +16,10 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Annotated, Any
 
+import psutil
 import typer
 
-from loadtest.generator.process import Load, running_locust
+from loadtest.generator.process import Generator, Load, running_locust
 from loadtest.report.records import Kind
 from loadtest.testbed.servers import Servers
 from loadtest.testbed.speed import with_verification_us
@@ -93,21 +94,35 @@ def _play_rounds(users: int) -> None:
         with running_locust(file, servers.locust_options, users=users, log=log) as generator:
             typer.echo("ready")
             for line in sys.stdin:
-                meter, load = UsageMeter(servers, generator.pid), Load(users=users, seconds=float(line))
-                counts, unit_us = with_verification_us(lambda load=load: generator.play(load))  # type: ignore[misc]
-                usage, orders = meter.read(), counts.actions.count
-                if counts.failures or counts.refusals or not orders:
-                    sys.exit(f"orders have failed: {[*counts.failures, *counts.refusals]}")
-                cpu_us = usage.cpu_s(Kind.APPLICATION) * 1e6 / orders
-                figure = {
-                    "verifications": cpu_us / unit_us,
-                    "cpu_us": cpu_us,
-                    "verification_us": unit_us,
-                    "orders_per_s": orders / usage.seconds,
-                    "orders_per_block": orders / usage.blocks,
-                    "disk_bytes": usage.disk_bytes / orders,
-                }
-                typer.echo(json.dumps(figure))
+                typer.echo(json.dumps(_play(servers, generator, Load(users=users, seconds=float(line)))))
+
+
+def _play(servers: Servers, generator: Generator, load: Load) -> Figure:
+    """Return a round's figures; CPU time is the ledger's for one order, in verifications unless in µs."""
+    ledger = servers.processes["solo", Kind.APPLICATION]
+    meter, before_s = UsageMeter(servers, generator.pid), _threads_s(ledger)
+    counts, unit_us = with_verification_us(lambda: generator.play(load))
+    used_s = {thread: now_s - before_s.get(thread, 0.0) for thread, now_s in _threads_s(ledger).items()}
+    usage, orders = meter.read(), counts.actions.count
+    if counts.failures or counts.refusals or not orders:
+        sys.exit(f"orders have failed: {[*counts.failures, *counts.refusals]}")
+    all_s, gateway_s = usage.cpu_s(Kind.APPLICATION), used_s.pop(ledger.pid)
+    sequencer_s, unit_s = max(used_s.values()), orders * unit_us / 1e6
+    return {
+        "verifications": all_s / unit_s,
+        "gateway_thread": gateway_s / unit_s,
+        "sequencer_thread": sequencer_s / unit_s,
+        "grpc_threads": (all_s - gateway_s - sequencer_s) / unit_s,
+        "cpu_us": all_s * 1e6 / orders,
+        "verification_us": unit_us,
+        "orders_per_s": orders / usage.seconds,
+        "orders_per_block": orders / usage.blocks,
+    }
+
+
+def _threads_s(process: psutil.Process) -> dict[int, float]:
+    """Return the CPU time of each thread; on Linux the first has the id of the process."""
+    return {thread.id: thread.user_time + thread.system_time for thread in process.threads()}
 
 
 if __name__ == "__main__":

@@ -19,6 +19,8 @@ HOUR_S = 3_600
 ROUNDING_WH = 32
 """Promises are spread over quarter hours in whole Wh; so much may their roundings add up to."""
 
+NO_PROMISE = Promised()
+
 
 class Promise(NamedTuple):
     """Energy that a home promises to buy and to sell, one number for each slot; negative energy is released.
@@ -67,23 +69,24 @@ def promise(ctx: Context, party_id: str, more: Promise) -> None:
     BeyondCapacity : with what it has promised before it would exceed its grid connection limit
     """
     # READ
-    days = days_of(more.slots)
-    found = [_load(ctx, party_id, day) for day in days]
+    state, days = ctx.within("metering").state, days_of(more.slots)
+    day_keys = [keys.promised(party_id, day) for day in days]
+    found = [state.find(key, Promised) or NO_PROMISE for key in day_keys]
+    buying, selling = [each.buying_wh for each in found], [each.selling_wh for each in found]
     # CHECK
-    buying = _with_more(ctx, party_id, more.slots, more.buying_wh, [each.buying_wh for each in found])
-    selling = _with_more(ctx, party_id, more.slots, more.selling_wh, [each.selling_wh for each in found])
+    if any(more.buying_wh):
+        buying = _with_more(ctx, party_id, more.slots, more.buying_wh, buying)
+    if any(more.selling_wh):
+        selling = _with_more(ctx, party_id, more.slots, more.selling_wh, selling)
     # WRITE
-    state = ctx.within("metering").state
-    for day, buying_wh, selling_wh in zip(days, buying, selling, strict=True):
-        state.put(keys.promised(party_id, day), Promised(buying_wh=buying_wh, selling_wh=selling_wh))
+    for key, buying_wh, selling_wh in zip(day_keys, buying, selling, strict=True):
+        state.put(key, Promised(buying_wh=buying_wh, selling_wh=selling_wh))
 
 
 def _with_more(
     ctx: Context, party_id: str, slots: range, energy_wh: Sequence[int], before: Sequence[Int64Array]
-) -> Sequence[Int64Array]:
+) -> list[Int64Array]:
     """Return one side's quarter hours of each day with more energy; raise `BeyondCapacity`."""
-    if not any(energy_wh):
-        return before
     days, shares = days_of(slots), by_day(slots, energy_wh)
     after = [add_shares(quarters, shares.get(day, [])) for day, quarters in zip(days, before, strict=True)]
     if max(energy_wh) > 0:
@@ -101,4 +104,4 @@ def _with_more(
 
 
 def _load(ctx: Context, party_id: str, day: int) -> Promised:
-    return ctx.within("metering").state.find(keys.promised(party_id, day), Promised) or Promised()
+    return ctx.within("metering").state.find(keys.promised(party_id, day), Promised) or NO_PROMISE

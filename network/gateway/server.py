@@ -55,7 +55,7 @@ class GatewayServer:
             calls=self._service.metrics.calls,
             status_of=status_of,
             registry=self._service.metrics.registry,
-            brief=["Submit"],
+            brief=["Submit", "CommitStatus"],
         )
 
     @property
