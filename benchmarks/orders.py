@@ -4,29 +4,38 @@
 
 Each release serves a ledger to the Locust users of its own `loadtest`. They take turns, round by round, so
 both meet the same machine. A block's cost is shared by its orders: compare figures of like block size.
+`hosted` is as many homes over one stream, as a utility's service orders for them.
 """
 
+import asyncio
 import json
 import os
 import statistics
 import subprocess
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
+from itertools import cycle
 from pathlib import Path
 from typing import Annotated, Any
 
 import psutil
 import typer
 
+from chaincode.auction.messages import SlotRef
+from chaincode.auction.records import Side
 from loadtest.generator.process import Generator, Load, running_locust
 from loadtest.report.records import Kind
+from loadtest.testbed.community import Member, random_order
 from loadtest.testbed.servers import Servers
 from loadtest.testbed.speed import with_verification_us
 from loadtest.testbed.usage import UsageMeter
 from wattloom.processes import end_children_with_this_process
 
 HERE = Path(__file__).parents[1]
+
+HOSTED_SLOTS = 5
+"""Each hosted home orders in so many slots in a round."""
 
 Figure = dict[str, float]
 
@@ -37,7 +46,7 @@ def main(
     ] = None,
     users: Annotated[int, typer.Option(min=1, help="Number of homes that order without a pause.")] = 200,
     seconds: Annotated[float, typer.Option(min=0.5, help="Length of a round.")] = 4.0,
-    rounds: Annotated[int, typer.Option(min=1, help="Number of rounds after the warm-up.")] = 5,
+    rounds: Annotated[int, typer.Option(min=1, max=18, help="Number of rounds after the warm-up.")] = 5,
     worker: Annotated[bool, typer.Option(hidden=True)] = False,
 ) -> None:
     """Print the medians over all rounds as JSON."""
@@ -90,11 +99,15 @@ def _play_rounds(users: int) -> None:
     """Start ledger and Locust; play a round for each line of input, which says its seconds."""
     with Servers() as servers:
         servers.start_ledger(1)
+        community = servers.community()
+        homes, first = [community.add_home() for _ in range(users)], community.open_market()
         file, log = Path("loadtest/users/orders.py"), servers.path / "locust.log"
         with running_locust(file, servers.locust_options, users=users, log=log) as generator:
             typer.echo("ready")
-            for line in sys.stdin:
-                typer.echo(json.dumps(_play(servers, generator, Load(users=users, seconds=float(line)))))
+            for number, line in enumerate(sys.stdin):
+                figure = _play(servers, generator, Load(users=users, seconds=float(line)))
+                slots = range(number * HOSTED_SLOTS, (number + 1) * HOSTED_SLOTS)
+                typer.echo(json.dumps(figure | _play_hosted(servers, homes, first, slots)))
 
 
 def _play(servers: Servers, generator: Generator, load: Load) -> Figure:
@@ -117,6 +130,27 @@ def _play(servers: Servers, generator: Generator, load: Load) -> Figure:
         "verification_us": unit_us,
         "orders_per_s": orders / usage.seconds,
         "orders_per_block": orders / usage.blocks,
+    }
+
+
+def _play_hosted(servers: Servers, homes: Sequence[Member], first: SlotRef, slots: range) -> Figure:
+    """Return the figures of homes that order together over one connection, slot after slot."""
+
+    async def order() -> None:
+        async with servers.async_client(homes[0].identity) as shared:
+            clients = [shared.acting_as(home.identity) for home in homes]
+            for slot in slots:
+                wanted = (random_order(first, side, slots_later=slot) for side in cycle(Side))
+                await asyncio.gather(
+                    *(client.submit("auction:place_order", next(wanted)) for client in clients)
+                )
+
+    meter, orders = UsageMeter(servers), len(homes) * len(slots)
+    _, unit_us = with_verification_us(lambda: asyncio.run(order()))
+    usage = meter.read()
+    return {
+        "hosted_verifications": usage.cpu_s(Kind.APPLICATION) * 1e6 / orders / unit_us,
+        "hosted_orders_per_block": orders / usage.blocks,
     }
 
 
