@@ -14,11 +14,8 @@ from chaincode.metering.records import Summed, Sums, SumsRef
 from chaincode.transactive.messages import Settled
 from market.endpoint import LedgerClient
 from market.store.dropped_bills import session_bills
+from market.store.dropped_books import book_results, request_results
 from network.client import AsyncClient, Event, Refused, list_all_async
-
-T = TypeVar("T", bound=Record)
-
-PAGE: Final = 1_000
 
 
 class Told(NamedTuple):
@@ -44,11 +41,9 @@ async def with_records(client: AsyncClient, event: Event, archive: LedgerClient 
         case "transactive", "settled":
             return Told(event, await session_bills(client, event.read(Settled).session_id))
         case "auction", "book_settled":
-            book = event.read(BookSettled)
-            slot = PageOfSlot(market_id=book.market_id, slot_start_s=book.slot_start_s, limit=PAGE)
-            return Told(event, await _all(client, "auction:list_exposures", slot, Exposure))
+            return Told(event, await book_results(client, event))
         case "auction", "request_closed":
-            return Told(event, await _request(client, event.read(RequestClosed)))
+            return Told(event, await request_results(client, event))
         case "metering", "summed":
             return Told(event, await _sums(archive or client, event.read(Summed)))
     return Told(event)
@@ -65,33 +60,3 @@ async def _sums(client: LedgerClient, stated: Summed) -> list[Sums]:
         if refusal.code != Archived.code:
             raise
         return []
-
-
-async def _request(client: AsyncClient, closed: RequestClosed) -> list[Record]:
-    """Return a request and its offers."""
-    asked = RequestRef(
-        market_id=closed.market_id, slot_start_s=closed.slot_start_s, request_id=closed.request_id
-    )
-    request = await _ask(client, "auction:read_request", asked, Request)
-    offers = PageOfOffers(market_id=closed.market_id, request_id=closed.request_id, limit=PAGE)
-    return [] if request is None else [request, *await _all(client, "auction:list_offers", offers, Offer)]
-
-
-async def _all(client: AsyncClient, function: str, page: PageOfSlot | PageOfOffers, kind: type[T]) -> list[T]:
-    """Return the records of all pages; none if they are of another utility's market."""
-    try:
-        return [each async for each in list_all_async(client, function, page, kind)]
-    except Refused as refusal:
-        if refusal.code != "FORBIDDEN":
-            raise
-        return []
-
-
-async def _ask(client: AsyncClient, function: str, asked: Record, kind: type[T]) -> T | None:
-    """Return the answer to a query; None if it is about another utility's market."""
-    try:
-        return await client.evaluate(function, asked, kind)
-    except Refused as refusal:
-        if refusal.code != "FORBIDDEN":
-            raise
-        return None

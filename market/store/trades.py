@@ -7,7 +7,8 @@ from collections.abc import Iterable, Iterator, Sequence
 from operator import add, mul
 from typing import NamedTuple
 
-from chaincode.auction.records import Exposure, Offer, Request, Side
+from chaincode.auction.messages import HomeResult
+from chaincode.auction.records import Offer, Request
 from chaincode.metering.firm_trades import QUARTERS, by_day
 from chaincode.transactive.records import Bill
 from market.store import database as tables
@@ -33,15 +34,9 @@ def of_session(bills: Iterable[Bill]) -> Iterator[HomeTrade]:
         yield HomeTrade(bill.party_id, slots, bill.trades_wh.values, paid_nano)
 
 
-def of_book(slot: range, exposures: Iterable[Exposure]) -> Iterator[HomeTrade]:
+def of_book(slot: range, homes: Iterable[HomeResult]) -> Iterator[HomeTrade]:
     """Yield what homes have traded in a slot's order book; a forfeit is paid for nothing."""
-    for home in exposures:
-        if home.fills:
-            energy_wh = sum(fill.energy_wh for fill in home.fills)
-            paid_nano = sum(fill.amount_nano for fill in home.fills)
-            yield HomeTrade(
-                home.party_id, slot, [energy_wh if home.side is Side.BUY else -energy_wh], [paid_nano]
-            )
+    return (HomeTrade(home.party_id, slot, [home.bought_wh], [home.paid_nano]) for home in homes)
 
 
 def of_request(asked: Request, offers: Iterable[Offer]) -> Iterator[HomeTrade]:
@@ -52,11 +47,9 @@ def of_request(asked: Request, offers: Iterable[Offer]) -> Iterator[HomeTrade]:
         yield HomeTrade(offer.party_id, asked.flow, [-offer.accepted_wh], [-offer.amount_nano])
 
 
-def prepaid_in_book(slot: range, exposures: Iterable[Exposure]) -> Iterator[HomeTrade]:
+def prepaid_in_book(slot: range, homes: Iterable[HomeResult]) -> Iterator[HomeTrade]:
     """Yield the fees that buyers have paid in a slot's order book."""
-    for home in exposures:
-        if fee_nano := sum(fill.fee_nano or 0 for fill in home.fills):
-            yield HomeTrade(home.party_id, slot, [0], [fee_nano])
+    return (HomeTrade(home.party_id, slot, [0], [home.fee_nano]) for home in homes if home.fee_nano)
 
 
 def prepaid_in_request(asked: Request, offers: Iterable[Offer]) -> HomeTrade:

@@ -1,0 +1,70 @@
+"""The results of books and requests: from the state, or from their block once the state has dropped them."""
+
+from collections.abc import AsyncIterator
+from typing import Final
+
+from chaincode.api import Record
+from chaincode.auction.errors import SlotDropped
+from chaincode.auction.messages import (
+    BookResults,
+    BookSettled,
+    HomeResult,
+    PageOfOffers,
+    PageOfSlot,
+    RequestClosed,
+    RequestRef,
+    RequestResults,
+)
+from chaincode.auction.records import Exposure, Offer, Request
+from chaincode.auction.results import results_of
+from network.client import AsyncClient, Event, Refused, list_all_async
+
+PAGE: Final = 1_000
+FORBIDDEN: Final = "FORBIDDEN"
+
+
+async def book_results(client: AsyncClient, settled: Event) -> list[HomeResult]:
+    """Return what homes have traded in a book; nothing if it is of another utility's market."""
+    book = settled.read(BookSettled)
+    page = PageOfSlot(market_id=book.market_id, slot_start_s=book.slot_start_s, limit=PAGE)
+    try:
+        exposures = [each async for each in list_all_async(client, "auction:list_exposures", page, Exposure)]
+    except Refused as refusal:
+        if refusal.code == FORBIDDEN:
+            return []
+        if refusal.code != SlotDropped.code:
+            raise
+    else:
+        return list(results_of(exposures))
+    parts = [event.read(BookResults) async for event in _beside(client, settled, "book_results")]
+    own = (
+        part for part in parts if (part.market_id, part.slot_start_s) == (book.market_id, book.slot_start_s)
+    )
+    return [home for part in own for home in part.homes]
+
+
+async def request_results(client: AsyncClient, event: Event) -> list[Record]:
+    """Return a request and its accepted offers; nothing if it is of another utility's market."""
+    closed = event.read(RequestClosed)
+    asked = RequestRef(
+        market_id=closed.market_id, slot_start_s=closed.slot_start_s, request_id=closed.request_id
+    )
+    page = PageOfOffers(market_id=closed.market_id, request_id=closed.request_id, limit=PAGE)
+    try:
+        # Offers first: their list does not tell if some are dropped, but then the request is refused.
+        offers = [each async for each in list_all_async(client, "auction:list_offers", page, Offer)]
+        request = await client.evaluate("auction:read_request", asked, Request)
+    except Refused as refusal:
+        if refusal.code == FORBIDDEN:
+            return []
+        if refusal.code != SlotDropped.code:
+            raise
+    else:
+        return [request, *(offer for offer in offers if offer.accepted_wh)]
+    told = [each.read(RequestResults) async for each in _beside(client, event, "request_results")]
+    [own] = [each for each in told if each.request.request_id == closed.request_id]
+    return [own.request, *own.accepted]
+
+
+def _beside(client: AsyncClient, event: Event, name: str) -> AsyncIterator[Event]:
+    return client.events(event.height, to_height=event.height, contract="auction", name=name)
