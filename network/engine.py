@@ -178,6 +178,10 @@ class Engine(ABC):
         """Return the ledger's time, which goes on while it rests; see `Application.time_s`."""
         return self._application.time_s()
 
+    def is_stalled(self) -> bool:
+        """Tell whether this node has long owed a block, so that clients are better served by another."""
+        return False
+
     def notice_time(self) -> None:  # noqa: B027
         """Make blocks up to the present soon, although there is no work."""
 

@@ -128,6 +128,8 @@ class LedgerApplication(AbciApplication):
     def process_proposal(self, request: wire.RequestProcessProposal) -> wire.ResponseProcessProposal:
         """Refuse a proposal that an honest proposer would not have made."""
         self._pause.note_proposal()
+        if self._rest:
+            self._rest.arrivals.note_proposal(time_s=_exact_s(request.time))
         if (refusal := self._application.process(request.txs, time_s=request.time.seconds)) is not None:
             return _reject(request, code=refusal.code, reason=str(refusal))
         if self._rest and self._rest.arrivals.refuses(

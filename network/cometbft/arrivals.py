@@ -7,6 +7,7 @@ later than its arrival however slow the machines are.
 
 import threading
 import time
+from collections import deque
 from collections.abc import Callable, Sequence
 from hashlib import sha256
 
@@ -15,6 +16,9 @@ EARLY_S = 1.0
 
 TOLERATED_S = 5.0
 """The same where another node proposes: its clock may differ, and gossip takes time."""
+
+COMPARED_BLOCKS = 4
+"""A node allows for its clock being ahead of block time only by as much as so many blocks in a row show."""
 
 
 class Arrivals:
@@ -30,6 +34,9 @@ class Arrivals:
         self._since_block: dict[bytes, float] = {}
         self._before_block: dict[bytes, float] = {}
         self._refusals = 0
+        self._proposal: tuple[float, float] | None = None  # when it was seen, and its block time
+        self._last_proposed_s: float | None = None
+        self._leads_s = deque([0.0], maxlen=COMPARED_BLOCKS)
         self.first_s: float | None = None
         """Arrival of the oldest transaction that waits; None if there is none."""
 
@@ -41,8 +48,19 @@ class Arrivals:
             if self.first_s is None:
                 self.first_s = arrived_s
 
+    def note_proposal(self, *, time_s: float) -> None:
+        """Note a proposal with its block's time."""
+        self._proposal = self._clock(), time_s
+
     def note_commit(self) -> None:
-        """Begin the next height."""
+        """Begin the next height, and compare the clock with the block's time.
+
+        That time is of votes which followed the proposal before. If it reads earlier, clocks differ.
+        """
+        proposal, self._proposal = self._proposal, None
+        if proposal and self._last_proposed_s is not None:
+            self._leads_s.append(max(0.0, self._last_proposed_s - proposal[1]))
+        self._last_proposed_s = proposal[0] if proposal else None
         with self._turn:
             self._before_block, self._since_block = self._since_block, {}
             self._refusals, self.first_s = 0, None
@@ -64,7 +82,7 @@ class Arrivals:
         return is_late
 
     def _arrived_by(self, raws: Sequence[bytes], latest_s: float) -> Sequence[bytes]:
-        now_s = self._clock()
+        now_s, latest_s = self._clock(), latest_s + min(self._leads_s)
         if now_s <= latest_s:
             return raws
         keys = [sha256(raw).digest() for raw in raws]

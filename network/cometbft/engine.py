@@ -31,6 +31,9 @@ LOST_AFTER_S = 1.0
 """After so long without a block that holds it a transaction is offered again: a mempool that gets full during
 the application's check drops it without a word, and answers cheaply where it has it still."""
 
+STALLED_S = 30
+"""Health checks send clients elsewhere once a block has been owed for so long."""
+
 OFFER = "broadcast_tx_async"
 """The call that does not wait for the application's check; it still tells of a full mempool."""
 
@@ -179,6 +182,10 @@ class CometEngine(Engine):
         self._outbox.stop()
         self._followers.stop()
         self.rest.stop()
+
+    def is_stalled(self) -> bool:
+        """Tell whether the ledger's time is far behind the clock: no quorum, cut off, or catching up."""
+        return time.time() - self.time_s() > STALLED_S
 
     def notice_time(self) -> None:
         """Make blocks up to the present soon, if this node is a validator."""

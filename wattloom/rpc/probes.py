@@ -1,7 +1,8 @@
 """What every server of ours tells any gRPC tool: whether it serves, and which methods it has."""
 
 import asyncio
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
+from contextlib import suppress
 
 from grpc import StatusCode
 from grpc_health.v1.health_pb2 import (
@@ -15,6 +16,9 @@ from grpc_reflection.v1alpha import reflection
 from wattloom.rpc.border import Receive, Send
 from wattloom.rpc.calls import CallRefusal
 
+WATCH_S = 5.0
+"""How soon a watcher hears of a stall."""
+
 
 class UnknownService(CallRefusal):
     """There is no service of this name here."""
@@ -26,9 +30,14 @@ class UnknownService(CallRefusal):
 
 
 class Health:
-    """`grpc.health.v1.Health`; the ready-made one lets a watcher who reads nothing hold up the server."""
+    """`grpc.health.v1.Health`; the ready-made one lets a watcher who reads nothing hold up the server.
+
+    While `is_stalled` holds, the named service does not serve. The server as a whole, whose name is empty,
+    does: a restart would not help.
+    """
 
     def __init__(self, service: str) -> None:
+        self.is_stalled: Callable[[], bool] = lambda: False
         self._known = ("", service)
         self._ended = asyncio.Event()
 
@@ -47,17 +56,21 @@ class Health:
         return HealthListResponse(statuses={name: self._state(name) for name in self._known})
 
     async def Watch(self, request: HealthCheckRequest, send: Send) -> None:  # noqa: N802
-        """Tell it now, and once more when it changes."""
-        await send(self._state(request.service))
-        await self._ended.wait()
+        """Tell it now, at each change, and at the server's end."""
+        told = None
+        while told is None or not self._ended.is_set():
+            if (state := self._state(request.service)) != told:
+                await send(told := state)
+            with suppress(TimeoutError):
+                await asyncio.wait_for(self._ended.wait(), WATCH_S)
         await send(self._state(request.service))
 
     def _state(self, service: str) -> HealthCheckResponse:
         if service not in self._known:
             return HealthCheckResponse(status=HealthCheckResponse.SERVICE_UNKNOWN)
-        ended = self._ended.is_set()
+        is_out = self._ended.is_set() or (bool(service) and self.is_stalled())
         return HealthCheckResponse(
-            status=HealthCheckResponse.NOT_SERVING if ended else HealthCheckResponse.SERVING
+            status=HealthCheckResponse.NOT_SERVING if is_out else HealthCheckResponse.SERVING
         )
 
 

@@ -129,6 +129,10 @@ class RpcServer:
         allow_many_connections()
         await self._server.start()
 
+    def announce_stalls(self, is_stalled: Callable[[], bool]) -> None:
+        """Tell health checks of the service to send nobody here while a condition holds."""
+        self._health.is_stalled = is_stalled
+
     def announce_end(self) -> None:
         """Tell health checks to send nobody here any more."""
         self._health.end()

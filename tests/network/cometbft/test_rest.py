@@ -199,3 +199,14 @@ def test_a_late_transaction_is_voted_down_until_an_honest_proposer_has_had_its_t
     assert [node.accepts(late, time_s=old_s) for _ in range(3)] == [False, False, True]
     node.block()
     assert not node.accepts(late, time_s=node.now_s - 6)
+
+
+@pytest.mark.parametrize(("blocks", "is_proposed"), [(4, False), (5, True)])
+def test_a_clock_that_is_ahead_of_block_after_block_holds_no_transaction_back(node, blocks, is_proposed):
+    for _ in range(blocks):
+        assert node.accepts(time_s=node.now_s - 30)
+        node.block()
+    raw = node.sign()
+    assert node.admits(raw)
+    assert bool(node.proposes(raw, time_s=node.now_s - 30)) is is_proposed
+    assert not node.proposes(raw, time_s=node.now_s - 32)
