@@ -135,7 +135,7 @@ class LedgerApplication(AbciApplication):
         if self._rest and self._rest.arrivals.refuses(
             request.txs, time_s=_exact_s(request.time), validators=len(request.proposed_last_commit.votes)
         ):
-            return _reject(request, reason="a transaction reached this node long after the block's time")
+            return _reject(request, code="LATE", reason="a transaction came long after the block's time")
         return wire.ResponseProcessProposal(status=wire.ResponseProcessProposal.PROPOSAL_STATUS_ACCEPT)
 
     def finalize_block(self, request: wire.RequestFinalizeBlock) -> wire.ResponseFinalizeBlock:
