@@ -80,7 +80,7 @@ def test_what_cannot_be_made_is_refused_and_leaves_nothing(make):
 
 def test_where_others_have_a_snapshot_a_new_node_takes_the_state_from_it(running, make):
     assert find_state_sync(make()) is None
-    until(running, lambda found: any(node.snapshots for node in found.nodes))
+    until(running, lambda _: find_state_sync(running))
     sync = find_state_sync(running)
     assert set(sync.rpc_servers) == {node.settings().rpc_url for node in running.nodes()}
     with RpcClient(sync.rpc_servers[0]) as rpc:
