@@ -72,13 +72,14 @@ class Probe(msgspec.Struct, frozen=True, kw_only=True):
 def probe_node(node: NodeFolder) -> Probe:
     """Ask a node, and read its folder where it does not answer."""
     settings = node.settings()
+    stored = _stored(node)  # first, so that the answer is of a height whose header covers it
     answer = _ask(settings)
     running = answer is not None or process_of(node) is not None
     return Probe(
         settings=settings,
         running=running,
         answer=answer,
-        state_roots=_stored(node) or ([answer.state_root] if answer and answer.state_root else []),
+        state_roots=stored or ([answer.state_root] if answer and answer.state_root else []),
         quiet_s=_quiet_s(node),
         stopped=why_stopped(node),
         snapshots=snapshot_heights(node),
