@@ -57,6 +57,7 @@ class GatewayServer:
             registry=self._service.metrics.registry,
             brief=["Submit", "CommitStatus"],
         )
+        self._rpc.announce_stalls(lambda: engine.is_stalled())
 
     @property
     def address(self) -> str:

@@ -58,6 +58,19 @@ def test_a_stock_health_client_reads_that_it_serves(channel, service):
     assert answer.status == health_pb2.HealthCheckResponse.SERVING
 
 
+def test_a_stalled_node_is_alive_and_does_not_serve_until_it_goes_on(channel, engine, monkeypatch):
+    monkeypatch.setattr("wattloom.rpc.probes.WATCH_S", 0.01)
+    health, answers = health_pb2_grpc.HealthStub(channel), health_pb2.HealthCheckResponse
+    states = health.Watch(health_pb2.HealthCheckRequest(service=SERVICE), timeout=PATIENCE_S)
+    assert next(states).status == answers.SERVING
+    with monkeypatch.context() as stalled:
+        stalled.setattr(engine, "is_stalled", lambda: True)
+        assert next(states).status == answers.NOT_SERVING
+        assert health.Check(health_pb2.HealthCheckRequest(), timeout=PATIENCE_S).status == answers.SERVING
+    assert next(states).status == answers.SERVING
+    states.cancel()
+
+
 def test_a_stock_reflection_client_reads_its_methods(channel):
     database = ProtoReflectionDescriptorDatabase(channel)
     assert set(database.get_services()) == {
