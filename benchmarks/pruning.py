@@ -29,7 +29,7 @@ from network.consortium.spec import NetworkSpec, OrganisationSpec
 from network.engine_binary import find_engine
 
 KEPT_BLOCKS = 100
-EVIDENCE_S = 20
+EVIDENCE_S = 40
 STEPS = 6
 
 
@@ -69,7 +69,8 @@ def _sizes(node: NodeFolder, copy: Path) -> dict[str, int]:
         shutil.copytree(node.engine_data_path / name, copy / "data" / name)
     stores_kb = _kb(copy)
     compact = [find_engine(), "experimental-compact-goleveldb", "--home", copy]
-    subprocess.run(compact, check=True, capture_output=True)
+    for _ in range(2):  # as `compact_stores` does, which an earlier release lacks
+        subprocess.run(compact, check=True, capture_output=True)
     return {
         "engine_stores_kb": stores_kb,
         "compacted_kb": _kb(copy / "data"),
@@ -83,7 +84,7 @@ def _kb(folder: Path) -> int:
 
 
 def main(
-    blocks: Annotated[int, typer.Argument(min=STEPS, help="Height at which the run ends.")] = 6_000,
+    blocks: Annotated[int, typer.Argument(min=STEPS, help="Height at which the run ends.")] = 30_000,
     against: Annotated[Path | None, typer.Option(help="Checkout of another release to measure too.")] = None,
 ) -> None:
     """Measure, and print JSON."""

@@ -1,4 +1,4 @@
-"""The stock `cometbft` as a child process: running a node, or serving the stores of a stopped one.
+"""The stock `cometbft` as a child process: running a node, serving or compacting a stopped one's stores.
 
 Inspecting runs in a scratch home, so that nothing in the node's folder changes: a store's tables, which the
 engine never rewrites, are linked there, and its other files, which are small, are copied.
@@ -154,6 +154,34 @@ def inspect_stores(data: Path, genesis: Path) -> Iterator[RpcClient]:
         except OSError as error:
             raise NodeUnreadable(f"{error.filename} cannot be read: {error.strerror}") from error
         yield stack.enter_context(_serving(program, home))
+
+
+def compact_stores(data: Path) -> tuple[int, int]:
+    """Free the room of pruned blocks in a stopped node's `data` folder; return its stores' bytes, old and new.
+
+    Raises
+    ------
+    NodeRuns, NodeUnreadable, EngineMissing : see `inspect_stores`; what the stores hold is unchanged
+    """
+    program, before = find_engine(), 0
+    for name in STORES:
+        with _held(data / name):
+            before += _bytes_in(data / name)
+    with TemporaryDirectory(prefix="wattloom-compact-") as home:  # without the node's configuration
+        Path(home, "data").symlink_to(data.absolute())
+        command = tied_to_this_thread(program, "experimental-compact-goleveldb", "--home", home)
+        for _ in range(2):  # LevelDB may remove the replaced files only when it is opened again
+            done = subprocess.run(command, capture_output=True, text=True, errors="replace", check=False)  # noqa: S603
+            said = (done.stdout + done.stderr).strip()
+            if done.returncode or "failed to" in said:  # it ends with 0 after an error
+                raise NodeUnreadable(
+                    f"{data} was not compacted, and holds all it did: {said[-SHOWN_LOG_CHARS:]}"
+                )
+    return before, sum(_bytes_in(data / name) for name in STORES)
+
+
+def _bytes_in(store: Path) -> int:
+    return sum(path.stat().st_size for path in store.iterdir())
 
 
 @contextmanager

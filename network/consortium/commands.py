@@ -17,7 +17,7 @@ from network.consortium.governance_commands import Network
 from network.consortium.layout import MAX_PORT, NetworkFolder, NodeFolder, read_signing_state
 from network.consortium.processes import READY_S, STOP_S, tail
 from wattloom.logs import configure as configure_logs
-from wattloom.terminal import AsJson, Commands, fail, show_table, tell, warn
+from wattloom.terminal import AsJson, Commands, fail, show_facts, show_table, tell, warn
 
 NewNetwork = Annotated[Path, typer.Argument(help="New or empty folder for the network, such as valley.")]
 NodeName = Annotated[str, typer.Argument(help="Name of the node, such as north-1.")]
@@ -195,7 +195,7 @@ app = Commands(
         "Set up": ("init", "from-solo", "add-observer", "export", "install-engine"),
         "Found with each organisation's own keys": ("prepare", "assemble", "review", "confirm"),
         "Run": ("up", "down", "start", "stop", "restart", "node", "status", "logs"),
-        "Backup": ("backup", "restore"),
+        "Backup and disk": ("backup", "restore", "compact"),
         "Votes and upgrades": ("proposals", "propose", "vote", "withdraw", "take-seat", "readiness"),
     },
 )
@@ -347,6 +347,22 @@ def node(
         run_node(found, on_ready=lambda at: tell(f"{found.name} serves its clients at {at}"))
     except (NodeStopped, AbciError, ServerNotStarted) as error:
         fail(f"{found.name}: {error}", exit_code=1)
+
+
+@app.command()
+def compact(network: Network, node: NodeName, as_json: AsJson = False) -> None:
+    """Compact a stopped node's block stores, which frees the disk space of pruned blocks at once.
+
+    It needs free space of up to the stores' size.
+    """
+    from network.cometbft.engine_process import compact_stores
+
+    found = NetworkFolder.open(network).node(node)
+    if processes.process_of(found) is not None:
+        fail(f"{node} runs: stop it first, with `wattloom network stop {quote(str(network))} {node}`")
+    tell(f"compacting {node}")
+    before, after = compact_stores(found.engine_data_path)
+    show_facts({"node": node, "bytes_before": before, "bytes_after": after}, as_json=as_json)
 
 
 @app.command("install-engine")
