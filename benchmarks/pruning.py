@@ -36,7 +36,7 @@ STEPS = 6
 def measure(blocks: int) -> list[dict[str, int]]:
     """Return the sizes at some heights."""
     with tempfile.TemporaryDirectory(prefix="wattloom-pruning-") as scratch:
-        network = _create(Path(scratch) / "network")
+        network = create(Path(scratch) / "network")
         [node] = network.nodes()
         [member] = issue_members(Authority.load(network.organisation_path(ORGANISATION)), 1)
         ca_pem, rows, height = TlsAuthority.load(network.tls_path).ca_pem, [], 0
@@ -52,15 +52,16 @@ def measure(blocks: int) -> list[dict[str, int]]:
     return rows
 
 
-def _create(path: Path) -> NetworkFolder:
+def create(path: Path, *, kept_blocks: int = KEPT_BLOCKS, evidence_s: int = EVIDENCE_S) -> NetworkFolder:
+    """Make a network of one validator that prunes, with shorter ages than a specification allows."""
     spec = NetworkSpec(
         organisations=[OrganisationSpec(name=ORGANISATION, archive=False)], accounts=accounts(2)
     )
     network = create_network(with_free_ports(spec), path)
     [node], genesis = network.nodes(), network.genesis()
-    ages = {"evidence_max_age_blocks": KEPT_BLOCKS, "evidence_max_age_ns": EVIDENCE_S * 10**9}
+    ages = {"evidence_max_age_blocks": kept_blocks, "evidence_max_age_ns": evidence_s * 10**9}
     node.genesis_path.write_bytes(replace(genesis, params=replace(genesis.params, **ages)).encode())
-    node.write_settings(replace(node.settings(), keep_blocks=KEPT_BLOCKS, snapshot_every_blocks=KEPT_BLOCKS))
+    node.write_settings(replace(node.settings(), keep_blocks=kept_blocks, snapshot_every_blocks=kept_blocks))
     return network
 
 

@@ -157,7 +157,7 @@ def inspect_stores(data: Path, genesis: Path) -> Iterator[RpcClient]:
 
 
 def compact_stores(data: Path) -> tuple[int, int]:
-    """Free the room of pruned blocks in a stopped node's `data` folder; return its stores' bytes, old and new.
+    """Compact the stores in a stopped node's `data` folder; return their bytes before and after.
 
     Raises
     ------

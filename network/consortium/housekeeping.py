@@ -10,7 +10,7 @@ from network.consortium.layout import NodeFolder
 from wattloom.logs import log
 
 EVERY_S: Final = 20.0
-LOG_BYTES: Final = 16 << 20
+LOG_BYTES: Final = 64 << 20
 
 
 class Housekeeping:
@@ -57,9 +57,9 @@ class Housekeeping:
 
 
 def _rotate(path: Path) -> None:
-    """Move a long log's lines to `NAME.1`; its writers keep the file open, and append to it."""
+    """Move a long log's lines to `NAME.old`; its writers keep the file open, and append to it."""
     if not path.is_file() or path.stat().st_size < LOG_BYTES:
         return
-    with path.open("r+b") as lines, path.with_name(f"{path.name}.1").open("wb") as older:
+    with path.open("r+b") as lines, path.with_name(f"{path.name}.old").open("wb") as older:
         shutil.copyfileobj(lines, older)
         lines.truncate(0)

@@ -25,6 +25,9 @@ MAX_NODES = 100
 EVIDENCE_BLOCKS = 1_000
 """A node keeps at least so many blocks, so that evidence and light clients find theirs."""
 
+SNAPSHOT_AGE_S = 6 * 86_400
+"""A day less than the time for which a joining node's light client trusts a header."""
+
 
 class SomePorts(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """The ports of a node that are not to be the numbered ones."""
@@ -124,12 +127,19 @@ class NetworkSpec(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fiel
     def warnings(self) -> list[str]:
         """Return what is allowed for development and must not stay so."""
         validators = sum(member.validators for member in self.members)
-        if validators >= SAFE_VALIDATORS:
-            return []
-        return [
-            f"organisations: {validators} validator{'s' * (validators != 1)}: the network stops "
-            f"when one fails; have at least {SAFE_VALIDATORS} outside of development"
-        ]
+        found = []
+        if validators < SAFE_VALIDATORS:
+            found.append(
+                f"organisations: {validators} validator{'s' * (validators != 1)}: the network stops "
+                f"when one fails; have at least {SAFE_VALIDATORS} outside of development"
+            )
+        most_blocks = SNAPSHOT_AGE_S // self.parameters.heartbeat_s
+        if self.parameters.snapshot_every_blocks > most_blocks:
+            found.append(
+                "parameters.snapshot_every_blocks: at rest the newest snapshot gets older than six days, and "
+                f"a new node trusts none older than a week; with this heartbeat write at most {most_blocks}"
+            )
+        return found
 
     def _named(self) -> Iterator[tuple[OrganisationSpec, str, NodeKind, bool]]:
         for member in self.members:

@@ -106,9 +106,13 @@ class Batch(View):
             raise self._fault(error) from error
 
     def insert(self, table: str, key: bytes, value: bytes) -> bool:
-        """Write a value unless the key has one; return whether it was written."""
+        """Write a value unless the key has one; return whether it was written.
+
+        A key behind all others is appended: that fills each page, where a usual insert leaves room in it.
+        """
+        put, handle = self._transaction.put, self._handles[table]
         try:
-            return self._transaction.put(key, value, overwrite=False, db=self._handles[table])
+            return put(key, value, append=True, db=handle) or put(key, value, overwrite=False, db=handle)
         except lmdb.Error as error:
             raise self._fault(error) from error
 

@@ -30,6 +30,6 @@ def test_a_long_log_is_rotated_under_its_writer(tmp_path, monkeypatch):
             log.write(line)
             Housekeeping(node, lambda: 0).tidy()
     assert {path.name: path.read_bytes() for path in node.run_path.iterdir()} == {
-        "engine.log.1": b"two\nand three\n",
+        "engine.log.old": b"two\nand three\n",
         "engine.log": b"four\n",
     }

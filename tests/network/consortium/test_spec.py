@@ -135,3 +135,8 @@ def test_a_missing_file_and_one_that_is_no_text_are_told(tmp_path):
 def test_whatever_stands_in_the_file_it_is_read_or_refused(text):
     with suppress(FieldError):
         assert parse_spec(text).nodes()
+
+
+def test_snapshots_that_get_too_old_at_rest_are_warned_of():
+    (warning,) = parse_spec("{organisations: [a, b, c, d], parameters: {heartbeat_s: 3600}}").warnings()
+    assert warning.endswith("write at most 144")
