@@ -44,6 +44,8 @@ class Indexer:
     def _step(self, reader: Reader, ledger: Description) -> bool:
         """Index the next blocks; return whether there may be more."""
         state = self._state()
+        if state is not None and state.height > ledger.height:  # another indexer may have asked later
+            ledger = reader.client.describe()
         if state is not None and _is_foreign(state, ledger):
             self._empty()
             return True
@@ -128,8 +130,7 @@ def entry_of(block: ReadBlock, call: Call, signers: Mapping[str, str]) -> Entry:
 
 def _is_foreign(state: Row[Any], ledger: Description) -> bool:
     """Tell whether the index is of another ledger, or of blocks that a restored solo ledger has lost."""
-    # A network's gateway may only lag. With a slack, because another indexer may have asked later.
-    is_ahead = ledger.engine == "solo" and state.height > ledger.height + MOST_BLOCKS
+    is_ahead = ledger.engine == "solo" and state.height > ledger.height  # a network's gateway may only lag
     return state.ledger != ledger.genesis_hash.hex() or is_ahead
 
 

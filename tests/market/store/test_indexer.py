@@ -85,6 +85,15 @@ def test_a_slower_indexer_writes_nothing_twice(reader, make_database, monkeypatc
     assert places(search.entries(most=ALL)) == on_ledger(reader)
 
 
+def test_the_index_of_a_solo_ledger_that_lost_a_few_blocks_is_built_anew_at_once(reader, make_database):
+    database = make_database()
+    search = indexed(database, reader)
+    with database.writing() as connection:
+        connection.execute(update(explorer_state).values(height=explorer_state.c.height + 200))
+    Indexer(database).catch_up(reader)
+    assert search.indexed().height <= reader.client.describe().height
+
+
 @pytest.mark.long
 @pytest.mark.parametrize("other", [{"ledger": "0"}, {"height": 5, "block_hash": "0"}, {"height": 10**9}])
 def test_the_index_of_another_ledger_or_history_is_built_anew(reader, make_database, other):

@@ -23,7 +23,10 @@ def test_a_node_prunes_and_goes_on_after_its_stores_are_compacted(tmp_path):
     network = pruning.create(tmp_path / "network", kept_blocks=10, evidence_s=1)
     [node] = network.nodes()
     [member] = issue_members(Authority.load(network.organisation_path(ORGANISATION)), 1)
-    ca_pem, command = TlsAuthority.load(network.tls_path).ca_pem, f"network compact {network.path} {node.name}"
+    ca_pem, command = (
+        TlsAuthority.load(network.tls_path).ca_pem,
+        f"network compact {network.path} {node.name}",
+    )
 
     def pay_until(holds):
         processes.start([node])
