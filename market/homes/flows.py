@@ -14,7 +14,7 @@ from market.homes.batch.standard_form import standardise
 from market.homes.checks import FloatArray, SolveFailed
 from market.homes.community_solver import CommunitySolver
 from market.homes.envelope import Envelope
-from market.homes.home import Home
+from market.homes.home import Home, Schedule
 from market.homes.program import QuadraticProgram
 from market.homes.solver import HomeSolver, set_up_piqp
 
@@ -114,6 +114,17 @@ class FlowSolver:
 
         Raises `SolveFailed` if PIQP proves no optimum.
         """
+        return self._together(limits, penalty_per_kwh)[0]
+
+    def schedules_together(self) -> list[Schedule]:
+        """Return what each home does in the cheapest plan without limits; raise as `solve_together`."""
+        variables = self._together([], 0.0)[1]
+        return [solver.schedule(own) for solver, own in zip(self._solvers, variables, strict=True)]
+
+    def _together(
+        self, limits: Sequence[SharedLimit], penalty_per_kwh: float
+    ) -> tuple[JointPlan, list[FloatArray]]:
+        """Return the joint plan, and each home's variables."""
         programs, slots = [each.program for each in self._solvers], self._slots
         starts = np.cumsum([0, *(each.c.size for each in programs)])
         columns = np.array(
@@ -147,7 +158,8 @@ class FlowSolver:
         duals = np.zeros(bounds.size)
         duals[held] = result.z_u[own_g.shape[0] :]
         rising, falling = duals.reshape(2, len(limits), slots)
-        return JointPlan(result.x[trades], result.x[flows], np.array(result.y[-slots:]), rising - falling)
+        plan = JointPlan(result.x[trades], result.x[flows], np.array(result.y[-slots:]), rising - falling)
+        return plan, np.split(result.x[:size], starts[1:-1])
 
 
 def _coupled(solver: HomeSolver) -> npt.NDArray[np.int64]:

@@ -16,10 +16,12 @@ from market.agents.ledger import tariffs_of
 from market.agents.simulated import SimulatedDevices, Surroundings
 from market.billing.billed import BilledPeriod
 from market.billing.statement import Statement
+from market.homes.checks import SolveFailed
 from market.homes.community_solver import solve_central
 from market.homes.devices.loads_and_renewables import MustRun, Renewable
 from market.homes.devices.storage import Battery, planned_wear
-from market.homes.home import Home
+from market.homes.flows import FlowSolver
+from market.homes.home import Home, Schedule
 from market.local_time import Ints
 from market.tariffs.invoice import SERVICES, Delivered, Invoice, make_invoice
 from market.tariffs.tariff import Tariff
@@ -146,11 +148,19 @@ def _plan_together(tariff: Tariff, homes: Sequence[Situation]) -> tuple[Cost, bo
         is_inverted = np.any(prices.feed_in_prices(problem.slots) > prices.energy_prices(problem.slots))
         is_least = is_least and not is_inverted and _has_true_wear(problem)
     costs = []
-    for each, plan in zip(homes, solve_central(problems).schedules, strict=True):
+    for each, plan in zip(homes, _schedules(problems), strict=True):
         battery = each.household.battery
         wear = battery.wear_per_kwh * float(np.abs(plan.net_demand_kwh["battery"]).sum()) if battery else 0.0
         costs.append(Cost(plan.payment - plan.fixed_cost, wear))
     return Cost.of(costs), is_least
+
+
+def _schedules(homes: Sequence[Home]) -> Sequence[Schedule]:
+    """Return the cheapest joint plan: by the homes' compiled programs, or else by the slower cvxpy."""
+    try:
+        return FlowSolver(homes).schedules_together()
+    except SolveFailed:
+        return solve_central(homes).schedules
 
 
 def _with_battery_feed_in(home: Home) -> Home:
