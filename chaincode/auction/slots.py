@@ -5,9 +5,9 @@ markets together its connection bounds that; see `metering.connection`.
 """
 
 from collections.abc import Iterable
-from dataclasses import dataclass
 from typing import Self
 
+from msgspec import Struct
 from msgspec.structs import replace
 
 from chaincode.api import Context, InvalidArgument
@@ -77,8 +77,7 @@ def release_exposure(
     save_exposure(ctx, market_id, slot_start_s, reduce_exposure(before, side, energy_wh))
 
 
-@dataclass(frozen=True, slots=True)
-class HomeSlot:
+class HomeSlot(Struct, frozen=True):
     """A home in one slot of a market: a transaction reads it, changes it, and writes it once."""
 
     market: Market

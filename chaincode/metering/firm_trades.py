@@ -235,7 +235,9 @@ def add_shares(before: Int64Array, shares: Shares) -> Int64Array:
 
 def flows(found: Sequence[Int64Array], days: range, slots: range) -> list[int]:
     """Return what flows in each slot, given the quarter hours of all its days."""
-    quarters = [each for day in found for each in (day.values or ZEROS)]
+    quarters: list[int] = []
+    for day in found:
+        quarters += day.values or ZEROS
     begins = days[0] * QUARTERS
     if slots.start % QUARTER_S == 0 == slots.step % QUARTER_S:
         width, first = slots.step // QUARTER_S, slots.start // QUARTER_S - begins

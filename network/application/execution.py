@@ -133,11 +133,11 @@ class BlockExecution:
             return outcome
         except ChaincodeError as error:
             return refused(error)
+        trial.merge_into(self._overlay)  # a certificate's first use stays, whatever the contract says
         position = Position(height=block.height, index=index)
-        ctx = context_of(trial, block, position, client.caller(), tx)
+        ctx = context_of(self._overlay, block, position, client.caller(), tx)
         outcome = execute(self._contracts, ctx, tx.function, tx.arguments, kind=Kind.TRANSACTION)
-        _remember(trial, tx, outcome)
-        trial.merge_into(self._overlay)
+        _remember(self._overlay, tx, outcome)
         return outcome
 
     def _note(self, tx_id: bytes, outcome: Outcome) -> None:
