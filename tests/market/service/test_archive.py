@@ -19,6 +19,7 @@ from market.billing.billed import read_billed
 from market.billing.proof import ProofInvalid, _Findings, check_proof
 from market.grid.operator import read_event
 from market.service.archive import archive_days, copy_again, list_archives
+from market.service.erasure import _erase
 from market.service.grid_services import audit_event
 from market.service.proofs import latest_invoice
 from market.service.record_tables import archived_leaves, archives
@@ -91,11 +92,12 @@ async def live(folder):
         seen.due = market.records.due_days()
 
         seen.exported = market.records.archived_of_home("ann")
-        market.records.erase("ann")
+        _erase(town, market.records, "ann")
         seen.erased = market.records.archived_of_home("ann")
         seen.proof = replace(await prove(market, "bob"), invoice=latest_invoice(town, "bob", FIRST))
         lose_copies(market.records)
         seen.lost_days = await copy_again(town, market.records, market.utility)
+        seen.copied_again = [bool(market.records.archived_of_home(home)) for home in ("ann", "bob")]
         seen.lost = (
             await refusal_of(prove(market, "bob")),
             await refusal_of(read_billed(WithArchive(market.utility, market.records), statements)),
@@ -202,3 +204,7 @@ def test_a_root_that_the_utility_has_only_stated_proves_nothing(seen):
 def test_a_lost_copy_is_named_and_not_taken_for_a_day_without_bills(seen):
     assert ["lack its copy" in str(each) for each in seen.lost] == [True, True]
     assert seen.lost_days == DAYS[:4]
+
+
+def test_a_day_that_the_ledger_still_has_is_copied_again_without_an_erased_home(seen):
+    assert seen.copied_again == [False, True]
