@@ -283,7 +283,7 @@ def _periods_cancelled(writer: Writer, told: Sequence[Told]) -> None:
 
 
 def _sums(writer: Writer, told: Sequence[Told]) -> None:
-    for event, [sums] in told:
+    for event, sums in ((event, sums) for event, found in told for sums in found):
         stated = event.read(Summed)
         if stated.organisation != writer.organisation:
             continue

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from chaincode.accounts.records import Amount, Party
 from chaincode.api import Int64Array, Page
+from chaincode.metering.archive_records import Archive, ArchivePeriod, PageOfRows, Row
 from chaincode.metering.records import (
     BilledTogether,
     BillHomes,
@@ -163,6 +164,12 @@ def test_bills_and_periods_are_read_page_by_page_by_those_concerned(town, period
     assert home.refusal("metering:list_bills", every, query=True).code == "FORBIDDEN"
     wanted = PeriodRef(organisation="north", slot_start_s=period.slot_start_s)
     assert home.query("metering:read_period", wanted, Period) == period
+    assert all(bill.due_nano for bill in auditor.query("metering:list_unpaid", every, Page[HomeBill]).items)
+    rows = PageOfRows(organisation="north", slot_start_s=period.slot_start_s)
+    assert any(home.party_id in row.value for row in desk.query("metering:list_rows", rows, Page[Row]).items)
+    early = ArchivePeriod(slot_start_s=period.slot_start_s, root="0" * 64)
+    assert desk.refusal("metering:archive_period", early).code == "NOT_YET_FINAL"
+    assert not home.query("metering:list_archives", PageOfPeriods(organisation="north"), Page[Archive]).items
     page = PageOfPeriods(organisation="north", limit=1)
     assert home.query("metering:list_periods", page, Page[Period]).items == [period]
     sums = SumsRef(organisation="north", slot_start_s=period.slot_start_s, version=version)

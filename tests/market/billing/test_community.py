@@ -77,6 +77,9 @@ def test_a_key_is_a_file(tmp_path):
         ("rounds: [even]", r"rounds\[0\]"),
         ("round: [use]", "round: is unknown"),
         ("parts: {ann: 0}\nrounds: [fixed]", "parts"),
+        pytest.param(
+            f"rounds: [fixed]\nparts: { {f'h{n}': 1 for n in range(1_001)} }", "takes 1,000", id="many"
+        ),
     ],
 )
 def test_a_wrong_key_is_refused_by_field(tmp_path, text, problem):
