@@ -108,10 +108,14 @@ def bill_homes(ctx: Context, request: BillHomes) -> BilledTogether:
     # WRITE
     unscheduled = [bill.party_id for bill in written if not _is_scheduled(ctx, bill)]
     for bill in written:
-        ctx.state.put(keys.bill(bill.party_id, bill.slot_start_s), bill)
-        ctx.emit("billed", bill)
+        _save_bill(ctx, bill)
     _schedule(ctx, period, unscheduled)
     return BilledTogether(homes=len(written), amount_nano=sum(bill.amount_nano for bill in written))
+
+
+def _save_bill(ctx: Context, bill: HomeBill) -> None:
+    ctx.state.put(keys.bill(bill.party_id, bill.slot_start_s), bill)
+    ctx.emit("billed", bill)
 
 
 def _is_scheduled(ctx: Context, bill: HomeBill) -> bool:
