@@ -23,8 +23,12 @@ SAVING_LIMIT_NANO = 100 * NANO
 ROUNDING_KWH = 2 / WH_PER_KWH
 """Rounding moves a slot's trade by less: to the whole watt-hour, and one more to balance the slot."""
 
-MASKED_RHO_PER_KW, MASKED_TOLERANCE_KW, MASKED_ITERATIONS = 0.1, 0.001, 100
-"""A masked session: rho, $/kWh for each kW; its tolerance, a root mean square over homes and slots."""
+MASKED_RHO_PER_KW, MASKED_FIFTHS, MASKED_ITERATIONS = 0.15, 7, 100
+"""A masked session: rho, $/kWh for each kW; its over-relaxation; the most iterations."""
+
+MASKED_TOLERANCE_KW = 0.001
+"""A masked session ends when the imbalance is so much for each home, and plans move by so much; both are
+root mean squares. Forecasts are wrong by a hundred times as much."""
 
 MASKED_JOIN_S, MASKED_ROUND_S = 300, 60
 """How long a masked session waits for an agent; by discarded rounds, one has three minutes to restart."""
@@ -116,16 +120,16 @@ def masked_terms(tariff: SlotTariff, slots: range, *, homes: int, start_price_pe
 
     Its plans bind nobody and rest on forecasts, so it ends long before a session of firm trades would.
     """
-    slot_h, spread = slots.step / 3600, (homes * len(slots)) ** 0.5
-    rho = MASKED_RHO_PER_KW / slot_h
-    tolerance_kwh = MASKED_TOLERANCE_KW * slot_h * spread
+    slot_h = slots.step / 3600
+    rho, tolerance_kwh = MASKED_RHO_PER_KW / slot_h, MASKED_TOLERANCE_KW * slot_h * len(slots) ** 0.5
     return Terms(
         slot_start_s=slots.start,
         slot_s=slots.step,  # type: ignore[arg-type]  # 900, 1800 or 3600: the settings have checked it
         slots=len(slots),
         rho_nano=to_nano(rho),
-        primal_tolerance_nano_kwh=to_nano(tolerance_kwh),
-        dual_tolerance_nano_per_kwh=to_nano(rho * tolerance_kwh),
+        relaxation_fifths=MASKED_FIFTHS,
+        primal_tolerance_nano_kwh=to_nano(tolerance_kwh * homes),
+        dual_tolerance_nano_per_kwh=to_nano(rho * tolerance_kwh * homes**0.5),
         max_iterations=MASKED_ITERATIONS,
         join_s=MASKED_JOIN_S,
         round_s=MASKED_ROUND_S,

@@ -8,7 +8,8 @@ from chaincode.api.state import Overlay
 from chaincode.registry.agents import MAX_AGENTS
 from chaincode.registry.errors import CertificateExpired, CertificateRefused, ClientRevoked
 from chaincode.registry.membership import admit
-from chaincode.registry.records import AgentKey, Binding, Client, ClientId, PageOfAgents
+from chaincode.registry.records import AgentIds, AgentKey, Binding, Client, ClientId, Mandates, PageOfAgents
+from chaincode.testing import caller
 from identity.credentials import AgentIdentity, SigningKey
 from tests.chaincode.registry.world import DESK, T0, issue
 
@@ -39,6 +40,19 @@ def test_an_agent_acts_for_its_home_without_a_certificate_until_its_time_is_over
     assert (caller.party_id, caller.role, caller.mandate) == (home.party_id, "home", MANDATE)
     with pytest.raises(CertificateExpired):
         acting(world, agent, at_s=UNTIL_S + 1)
+
+
+def test_a_utility_reads_the_mandates_that_are_in_force_for_its_own_homes(world, home):
+    asked = AgentIds(client_ids=[authorise(world, home).client_id, home.client_id, "0" * 64])
+
+    def mandates(organisation):
+        utility = caller(f"{organisation}.utility", "utility")
+        return world.evaluate(utility, "registry:read_mandates", asked, Mandates).mandates
+
+    assert mandates(home.organisation) == [MANDATE, None, None]
+    assert mandates("elsewhere") == [None] * 3
+    world.advance_to(UNTIL_S + 1)
+    assert mandates(home.organisation) == [None] * 3
 
 
 def test_one_key_serves_several_homes_under_names_that_differ(world, home):

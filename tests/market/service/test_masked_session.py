@@ -11,7 +11,7 @@ import numpy as np
 import pytest
 
 from benchmarks.masked_session import Kept
-from chaincode.registry.records import AgentKey
+from chaincode.registry.records import AgentKey, ClientId
 from identity.credentials import AgentIdentity, SigningKey
 from identity.tls import TlsIdentity
 from market.agents.devices import DeviceState, Outlook
@@ -20,7 +20,7 @@ from market.agents.store import Reading, Source
 from market.homes.checks import SolveFailed
 from market.homes.community_solver import CommunitySolver
 from market.homes.flows import FlowSolver
-from market.service import masked_session
+from market.service import masked_session, sessions
 from market.service.clock import ReplayClock
 from market.service.ledger import running_ledger
 from market.service.market import Market, SilentHouses
@@ -124,8 +124,10 @@ async def everything(market, tap):
 
 def exposed(series, plans_wh):
     """Return the rows of the plans that show in any series, or in the difference of any two alike."""
-    masked = [each for each in series if len(each) == 3 * 24 + 3]  # trade, flow, and flow alone
-    differences = [one - other for at, one in enumerate(masked) for other in masked[:at]]
+    masked = [
+        each for each in series if len(each) in (2 * 24 + 3, 3 * 24 + 3)
+    ]  # trade, flow, once flow alone
+    differences = [one[:48] - other[:48] for at, one in enumerate(masked) for other in masked[:at]]
     windows = np.concatenate(
         [
             np.lib.stride_tricks.sliding_window_view(each, 24)
@@ -186,6 +188,20 @@ async def test_the_ledger_finds_the_plan_that_hosted_homes_do_not_find_among_the
         assert re.match(r"6 homes plan to share [1-9]", note)
         plans_wh = await market.plans(FIRST)
         assert np.abs(plans_wh.sum(axis=0)).max() < 20 < 2_000 < np.abs(plans_wh).sum(axis=1).min()
+
+
+async def test_a_town_beyond_the_limits_of_its_session_is_told_so(tmp_path, monkeypatch):
+    monkeypatch.setattr(masked_session, "MAX_MASKED_HOMES", 4)
+    monkeypatch.setattr(sessions, "MAX_HOMES", 4)
+    async with overheard(tmp_path / "metered", monkeypatch) as (market, _):
+        revoked = ClientId(client_id=market.town.agent("ann").client_id)
+        await market.member("ann").submit("registry:revoke_agent", revoked)
+        _, note = await noon(market, {})
+        assert re.match(r"4 homes plan to share .* takes 4 homes: 1 more only follow the price", note)
+        assert (await market.plans(FIRST)).any(axis=1).tolist() == [False, True, True, True, True, False]
+    async with overheard(tmp_path / "firm", monkeypatch, "firm") as (market, _):
+        _, note = await noon(market, {})
+        assert note.startswith("no session: firm trades are for at most 4 homes, and 6 would trade")
 
 
 async def test_two_agents_at_home_follow_the_price_and_nobody_waits_for_them(tmp_path, monkeypatch):

@@ -8,12 +8,16 @@ from contextlib import contextmanager
 import pytest
 from sqlalchemy import select
 
+from chaincode.transactive.dropping import KEPT_SETTLED_S
+from chaincode.transactive.messages import SessionId, SessionView
+from market.day.ledgers import BlockClock
 from market.store import keeper as keepers
 from market.store.database import VIEWS, generations
 from market.store.generations import OtherLedger, begin
 from market.store.keeper import Keeper
 from market.store.views import Views
-from tests.market.store.town import ORGANISATION, keeping, party
+from network.client import Refused
+from tests.market.store.town import ORGANISATION, SESSION, Town, keeping, party
 
 
 def contents(database):
@@ -41,6 +45,24 @@ async def test_a_view_that_is_built_again_is_the_same(town, kept):
         await building
     assert contents(kept) == before
     assert views.standing().rebuilt_height is None
+
+
+@pytest.mark.long
+async def test_a_view_that_is_built_after_its_session_was_dropped_has_the_same_bills(make_database, tmp_path):
+    town, database = Town(tmp_path / "ledger"), make_database()
+    with town.ledger.running() as town.endpoint:
+        await town.trade(town.endpoint)
+        async with town.endpoint.client(town.identities["grid"]) as client, keeping(town, database) as keeper:
+            await keeper.reached((await client.describe()).height)
+            before = contents(database)
+            await BlockClock(town.clock, client).wait_until(town.end_s + KEPT_SETTLED_S + 1)
+            with pytest.raises(Refused, match="SESSION_DROPPED"):
+                await town.ask("plan", "transactive:read_session", SessionId(session_id=SESSION), SessionView)
+            await keeper.rebuild()
+    after = contents(database)
+    assert sum(SESSION in row for row in after["movements"]) == 3
+    assert set(before["movements"]) <= set(after["movements"])
+    assert [after[name] for name in ("trades", "sessions")] == [before["trades"], before["sessions"]]
 
 
 @pytest.mark.long

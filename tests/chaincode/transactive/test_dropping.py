@@ -1,0 +1,75 @@
+"""A settled session leaves the state five weeks after delivery, and its bills pass into events."""
+
+import pytest
+from msgspec.structs import replace
+
+from chaincode.api import AlreadyExists
+from chaincode.api.records import decode
+from chaincode.transactive import dropping
+from chaincode.transactive.dropping import KEPT_SETTLED_S
+from chaincode.transactive.errors import SessionDropped
+from chaincode.transactive.limits import KEPT_VOID_S
+from chaincode.transactive.messages import BillsDropped, PageOfRecords, SessionId
+from tests.chaincode.transactive.community import AUDITOR, DAY, Community, terms
+from tests.chaincode.transactive.test_grid_limits import Feeder
+
+AGREED = terms(max_iterations=1)
+LAST_S = AGREED.delivery().stop + KEPT_SETTLED_S
+
+
+def settled(rules_version=2):
+    trio = Community(3)
+    trio.rules_version = rules_version
+    trio.begin(AGREED)
+    for home, kwh in zip(trio.homes, (1, 2, -3), strict=True):
+        trio.decide(home, [kwh * 10**9])
+    trio.confirm_all()
+    return trio
+
+
+def test_a_firm_session_leaves_its_bills_in_events_and_only_its_id_in_the_state(monkeypatch):
+    monkeypatch.setattr(dropping, "BILLS_IN_EVENT", 2)
+    trio = settled()
+    trio.advance_to(LAST_S)
+    bills, accounts = list(map(trio.bill, trio.homes)), dict(trio.state()["accounts"])
+    trio.advance_to(LAST_S + 1)
+    pages = [decode(each.payload, BillsDropped) for each in trio.events if each.name == "bills_dropped"]
+    assert [each.left for each in pages] == [1, 0]
+    assert [
+        replace(bill, prices_nano_per_wh=each.prices_nano_per_wh) for each in pages for bill in each.bills
+    ] == bills
+    assert (list(trio.state()["transactive"]), trio.state()["accounts"]) == ([f"dropped/{DAY}"], accounts)
+    with pytest.raises(SessionDropped) as refusal:
+        trio.bill(trio.homes[0])
+    assert refusal.value.details == {"session_id": DAY, "height": trio.height}
+    for query in ("list_bills", "read_trades", "list_residuals"):
+        with pytest.raises(SessionDropped):
+            trio.evaluate(AUDITOR, f"transactive:{query}", PageOfRecords(session_id=DAY), dict)
+    with pytest.raises(AlreadyExists):
+        trio.open(terms(slot_start_s=LAST_S + 86_400))
+
+
+def test_what_was_settled_under_rules_1_stays():
+    trio = settled(rules_version=1)
+    trio.rules_version = 2
+    trio.advance_to(LAST_S + 86_400)
+    assert list(trio.bill(trio.homes[2]).trades_wh) == [-3_000]
+
+
+def test_a_masked_session_is_dropped_with_its_hosted_homes():
+    street = Feeder().opened(keeps_peak=True)
+    street.sum_up([0] * 6 + [0, 0, 5])
+    street.advance_to(street.masked().session.terms.delivery().stop + KEPT_SETTLED_S + 1)
+    assert list(street.state()["transactive"]) == [f"dropped/{DAY}"]
+    assert street.day() == {}
+    for query in ("read_session", "read_masked", "read_round"):
+        with pytest.raises(SessionDropped):
+            street.evaluate(AUDITOR, f"transactive:{query}", SessionId(session_id=DAY), dict)
+
+
+def test_a_void_masked_session_leaves_nothing():
+    street = Feeder().opened(keeps_peak=True)
+    for _ in range(4):
+        street.pass_deadline()
+    street.advance_to(street.time_s + KEPT_VOID_S + 1)
+    assert not street.state()["transactive"]
