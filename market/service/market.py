@@ -1,6 +1,7 @@
 """What all duties share: the town, its ledger through one connection, its homes, and the time."""
 
 import asyncio
+import time
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from datetime import date
 from functools import partial
@@ -33,8 +34,10 @@ __all__ = ["Market", "SilentHouses", "in_turns", "submit_once"]
 
 T = TypeVar("T")
 
-AT_ONCE: Final = 500
-"""Homes whose transactions are under way together: half of what a gateway takes of one member."""
+AT_FIRST, AT_ONCE = 64, 512
+"""Homes whose transactions are under way together; the second is half of what a gateway takes of a member."""
+
+TURN_S: Final = 8
 
 
 class Market:
@@ -219,15 +222,20 @@ class HostedLedger:
         return known.envelopes.of([known.rows[each.home] for each in homes])
 
 
-async def in_turns(calls: Iterable[Awaitable[T]]) -> list[T]:
-    """Await `AT_ONCE` calls at a time, which fills blocks and passes no limit of the gateway.
+async def in_turns(
+    calls: Iterable[Awaitable[T]], *, seconds: Callable[[], float] = time.monotonic
+) -> list[T]:
+    """Await calls a turn at a time: twice as many after a turn within `TURN_S`, and else half as many.
 
-    Give it a generator: after a failure, no further call is begun.
+    Too many would wait so long that their clients send them again, which makes a slow machine slower. Give it a
+    generator: after a failure, no further call is begun.
     """
     results: list[T] = []
-    waiting = iter(calls)
-    while some := list(islice(waiting, AT_ONCE)):
+    waiting, count = iter(calls), AT_FIRST
+    while some := list(islice(waiting, count)):
+        began_s = seconds()
         results += await asyncio.gather(*some)
+        count = min(2 * count, AT_ONCE) if seconds() - began_s < TURN_S else max(count // 2, AT_FIRST)
     return results
 
 

@@ -2,12 +2,13 @@
 
 import asyncio
 from contextlib import closing
+from itertools import count
 
 import pytest
 
 from market.agents.household import HomeBattery, Household
 from market.agents.store import Reading, Source
-from market.service.market import AT_ONCE, in_turns
+from market.service.market import AT_FIRST, AT_ONCE, TURN_S, in_turns
 from market.service.records import NAMES_AT_ONCE, Records
 from tests.market.service.test_slots import SteadyHouses, live
 from tests.market.service.town import FIRST, make_town, opened
@@ -35,8 +36,9 @@ def test_readings_of_more_homes_than_a_statement_names_are_all_found_and_no_othe
         assert records.readings(0, 1, source=Source.LIVE, homes=[]) == {}
 
 
-async def test_calls_for_many_homes_never_pass_what_a_gateway_takes_at_once():
-    under_way, most = set(), []
+@pytest.mark.parametrize(("turn_s", "at_once"), [(1, AT_ONCE), (TURN_S, AT_FIRST)])
+async def test_calls_for_many_homes_go_together_as_far_as_the_ledger_keeps_up(turn_s, at_once):
+    under_way, most, numbers = set(), [], list(range(4 * AT_ONCE))
 
     async def call(number):
         under_way.add(number)
@@ -45,8 +47,8 @@ async def test_calls_for_many_homes_never_pass_what_a_gateway_takes_at_once():
         under_way.remove(number)
         return number
 
-    assert await in_turns(map(call, range(2 * AT_ONCE + 1))) == list(range(2 * AT_ONCE + 1))
-    assert max(most) == AT_ONCE
+    assert await in_turns(map(call, numbers), seconds=count(step=turn_s).__next__) == numbers
+    assert max(most) == at_once
 
 
 async def test_a_stop_between_any_two_chunks_changes_no_reading(tmp_path, monkeypatch):
