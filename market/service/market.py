@@ -227,8 +227,8 @@ async def in_turns(
 ) -> list[T]:
     """Await calls a turn at a time: twice as many after a turn within `TURN_S`, and else half as many.
 
-    Too many would wait so long that their clients send them again, which makes a slow machine slower. Give it a
-    generator: after a failure, no further call is begun.
+    Too many would wait so long that their clients send them again, which makes a slow machine slower. Give it
+    a generator: after a failure, no further call is begun.
     """
     results: list[T] = []
     waiting, count = iter(calls), AT_FIRST
