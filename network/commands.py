@@ -88,7 +88,9 @@ def serve(
     heartbeat_s: Annotated[
         int | None,
         typer.Option(
-            min=1, max=3_600, help="Seconds between the empty blocks of a ledger at rest. Default: 300."
+            min=1,
+            max=3_600,
+            help="Time between the blocks of a ledger at rest, in seconds, such as 60. Default: 300.",
         ),
     ] = None,
 ) -> None:

@@ -8,7 +8,7 @@ from chaincode.api.context import MarketClock
 from network.solo.sequencer import SoloEngine
 
 NS = 1_000_000_000
-POLL_S = 0.002
+POLL_S, ASK_AGAIN_S = 0.002, 0.1
 
 
 class Clock(Protocol):
@@ -115,6 +115,9 @@ class ReplayClock:
             if self._speed and time_s > self._slow_from_s:
                 await asyncio.sleep(ahead_s / self._speed)
             self._now_ns = time_s * NS
+        again_s = 0.0
         while self._engine is not None and self._engine.latest()[1] < time_s:
-            self._engine.notice_time()
+            if time.monotonic() >= again_s:  # each request costs a block
+                self._engine.notice_time()
+                again_s = time.monotonic() + ASK_AGAIN_S
             await asyncio.sleep(POLL_S)
