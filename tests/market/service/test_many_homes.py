@@ -10,6 +10,7 @@ from market.agents.household import HomeBattery, Household
 from market.agents.store import Reading, Source
 from market.service.market import AT_FIRST, AT_ONCE, TURN_S, in_turns
 from market.service.records import NAMES_AT_ONCE, Records
+from tests.identity.postgres import running_postgres
 from tests.market.service.test_slots import SteadyHouses, live
 from tests.market.service.town import FIRST, make_town, opened
 
@@ -26,9 +27,18 @@ class Stopped(Exception):
     pass
 
 
-def test_readings_of_more_homes_than_a_statement_names_are_all_found_and_no_others(tmp_path):
+@pytest.fixture(params=["sqlite", pytest.param("postgresql", marks=pytest.mark.long)])
+def url(request, tmp_path):
+    if request.param == "sqlite":
+        yield f"sqlite:///{tmp_path / 'records.db'}"
+        return
+    with running_postgres() as server:
+        yield server.new_database()
+
+
+def test_readings_of_more_homes_than_a_statement_names_are_all_found_and_no_others(url):
     days = {f"home{n}": Reading(net_wh=[n]) for n in range(2 * NAMES_AT_ONCE + 2)}
-    with closing(Records(f"sqlite:///{tmp_path / 'records.db'}")) as records:
+    with closing(Records(url)) as records:
         records.put_readings(0, dict.fromkeys(days, Reading(net_wh=[-1])), source=Source.LIVE)
         records.put_readings(0, days, source=Source.LIVE)
         del days["home7"]
@@ -51,6 +61,7 @@ async def test_calls_for_many_homes_go_together_as_far_as_the_ledger_keeps_up(tu
     assert max(most) == at_once
 
 
+@pytest.mark.long
 async def test_a_stop_between_any_two_chunks_changes_no_reading(tmp_path, monkeypatch):
     def readings(market):
         return [market.records.readings(0, 2**40, source=each) for each in (Source.LIVE, Source.METER)]
