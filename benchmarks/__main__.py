@@ -13,6 +13,7 @@ from benchmarks import (
     auction,
     backup,
     bids,
+    billing,
     convergence,
     existence,
     explorer,
@@ -72,6 +73,7 @@ MEASUREMENTS: dict[str, tuple[str, Measurement]] = {
     "portal": ("Today of 1,000 homes with a year of data, and 1,000 open pages", portal.run),
     "explorer": ("the explorer's search in a million transactions", explorer.run),
     "at_home": ("`wattloom home run` beside Home Assistant: memory and CPU time", agent_at_home.run),
+    "billing": ("a day of 1,000 homes: billing, paying, correcting and archiving it", billing.run),
     "town": ("a replayed day in quarter hours: CPU by duty, memory, and the ledger's growth", town.run),
     "network": ("signed transfers on a network of validators on this machine", network.run),
 }
@@ -86,6 +88,7 @@ USUAL = [
         "masked",
         "at_home",
         "backup",
+        "billing",
         "meter_file",
         "network",
         "portal",
