@@ -122,7 +122,7 @@ class Billing:
             return [0] * self.period.slots
         return self._allocation.shares(beyond, self._parts.get(home.party_id, 0))
 
-    def costs(self, home: HomeEnergy) -> list[int]:
+    def costs_nano(self, home: HomeEnergy) -> list[int]:
         """Return what a home pays in each slot beyond its trades' money, nano; negative: is paid to it."""
         if not self.period.by_meter:
             return costs(_deviations(home), home.trades, self.shares(home), self.prices)
@@ -159,8 +159,8 @@ def shares_of(period: Period, sums: Sums, home: HomeEnergy) -> list[int]:
 
 
 def costs_of(period: Period, sums: Sums, home: HomeEnergy) -> list[int]:
-    """Return `Billing.costs` of one home."""
-    return Billing(period, sums).costs(home)
+    """Return `Billing.costs_nano` of one home."""
+    return Billing(period, sums).costs_nano(home)
 
 
 def settle_slots(period: Period, sums: Sums, home: HomeEnergy) -> list[SlotBill]:

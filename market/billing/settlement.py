@@ -96,7 +96,7 @@ def _amounts(billing: Billing, told: Sequence[Statement], energy: Sequence[HomeE
             digest=each.digest,
             official_digest=each.official_digest,
             private_digest=each.private_digest,
-            amount_nano=sum(billing.costs(home)),
+            amount_nano=sum(billing.costs_nano(home)),
         )
         for each, home in zip(told, energy, strict=True)
     ]

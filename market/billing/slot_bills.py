@@ -88,7 +88,7 @@ def slot_bills(period: Period, sums: Sums, home: HomeEnergy) -> SlotBills:
     else:
         shared = np.array(billing.shares(home), dtype=np.int64)
         rebate = _priced(np.abs(shared), np.where(shared > 0, shortfall - fee - inside, inside - surplus))
-        agreed_nano, shared_wh, cost = paid, whole_wh(shared.tolist()), np.array(billing.costs(home))
+        agreed_nano, shared_wh, cost = paid, whole_wh(shared.tolist()), np.array(billing.costs_nano(home))
         unkept = undone = np.zeros_like(metered)
     return SlotBills(
         metered_wh=metered,
