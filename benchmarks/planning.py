@@ -65,13 +65,15 @@ def measure(file: Path, homes: int) -> dict[str, float]:
 
 def main(
     homes: Annotated[int, typer.Option(min=3, help="Number of homes.")] = 60,
-    against: Annotated[Path | None, typer.Option(help="Checkout of a release to compare with.")] = None,
+    against: Annotated[
+        Path | None, typer.Option(help="Checkout to compare with; it needs benchmarks/savings.py.")
+    ] = None,
     data: Annotated[Path | None, typer.Option(help="Meter file. Default: generated homes.")] = None,
 ) -> None:
     """Print a line of JSON, and one for the other release."""
     with tempfile.TemporaryDirectory(prefix="wattloom-") as scratch:
         if data is None:
-            from benchmarks.town import write_homes  # earlier releases lack it
+            from benchmarks.town import write_homes  # the other checkout may lack it
 
             write_homes(data := Path(scratch, "homes.csv"), homes, days=LOAD_DAYS + 2)
         print(json.dumps(measure(data, homes)), flush=True)

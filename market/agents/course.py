@@ -140,6 +140,7 @@ def course_of(
     duty: Duty | None = None,
 ) -> Course:
     """Return one home's course; see `courses_of`, whose arrays have a row for each home."""
+    lower_wh, upper_wh, groups = envelope or Envelopes.wide(1, len(starts)).of(0)
     return courses_of(
         [household],
         [planned],
@@ -150,9 +151,7 @@ def course_of(
         trades_wh=trades_wh[None],
         shared_per_kwh=shared_per_kwh,
         may_resell=may_resell,
-        envelopes=Envelopes(*(each[None] for each in envelope))
-        if envelope
-        else Envelopes.wide(1, len(starts)),
+        envelopes=Envelopes(lower_wh[None], upper_wh[None], groups[None]),
         duties=[duty],
     )[0]
 

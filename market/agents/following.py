@@ -13,7 +13,8 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from market.agents.balance import Report, Signal
-from market.agents.course import BatteryCourse, Bounds, Course, Levels
+from market.agents.course import BatteryCourse, Bounds, Course
+from market.agents.levels import Levels
 from market.agents.limiting import Reach, Steered
 from market.agents.pledges import MORE_USE
 from market.agents.ports import SetPoints, Telemetry

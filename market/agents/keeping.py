@@ -62,7 +62,7 @@ def bases_of(
     """
     slots, exact = aims_wh.shape[1], np.stack([aims_wh, trades_wh, *envelopes], axis=2, dtype=np.float64)
     priced = {each: _digests(each, slots) for each in set(tariffs)}
-    needs_wh, is_limited = to_wh(ahead.load_kwh - ahead.sun_kwh).tolist(), envelopes.groups.any(axis=1)
+    needs_wh, is_limited = to_wh(ahead.load_kwh - ahead.sun_kwh).tolist(), envelopes.groups.sum(axis=1)
     found: list[Basis | None] = []
     for row, (home, state, outlook) in enumerate(zip(ahead.homes, ahead.states, ahead.outlooks, strict=True)):
         if not home.is_flexible or home.agent_orders or (is_limited[row] and steers(home, tariffs[row])):
@@ -145,7 +145,7 @@ def _moved_on(plan: Plan, basis: Basis, now: Basis, slot_s: int) -> tuple[Plan, 
 
 
 def _on(row: list[Number], last: Number | None = None) -> list[Number]:
-    return row and [*row[1:], row[-1] if last is None else last]
+    return row[1:] + (row[-1:] if last is None or not row else [last])
 
 
 def _is_near(planned: DeviceState, state: DeviceState, home: Household, within: Tolerances) -> bool:

@@ -43,12 +43,13 @@ class Slot:
     def of(self, rows: list[int], *, slots: int | None = None) -> "Slot":
         """Return what some of the agents are given, of all slots or the first ones."""
         trades_wh, planned_wh, shared_per_kwh, _ = self.exchange
+        lower_wh, upper_wh, groups = self.envelopes
         return Slot(
             [self.agents[row] for row in rows],
             self.starts[:slots],
             [self.tariffs[row] for row in rows],
             Exchange(trades_wh[rows, :slots], planned_wh[rows, :slots], shared_per_kwh),
-            Envelopes(*(each[rows, :slots] for each in self.envelopes)),
+            Envelopes(lower_wh[rows, :slots], upper_wh[rows, :slots], groups[rows, :slots]),
             [self.pledges[row] for row in rows],
             self.faults,
         )
