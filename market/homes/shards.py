@@ -62,7 +62,8 @@ def plan_in_shards(
     if failure is not None and not prices:
         raise failure
     trade_kwh[homes.fixed_rows] = pools.trades_kwh()
-    return JointPlan(trade_kwh, room.flow_kwh, np.median(prices, axis=0), room.prices(penalty_per_kwh))
+    price_per_kwh = pools.bounded(np.median(prices, axis=0))
+    return JointPlan(trade_kwh, room.flow_kwh, price_per_kwh, room.prices(penalty_per_kwh))
 
 
 class _Room:
@@ -146,6 +147,14 @@ class _Pools:
         if len(trade_kwh):
             self._left_kwh = self._left_kwh - np.clip([trade_kwh[0], -trade_kwh[1]], 0.0, self._offered_kwh)
             self._traded_kwh += trade_kwh.sum(axis=0)
+
+    def bounded(self, price_per_kwh: FloatArray) -> FloatArray:
+        """Return prices no lower than those at which homes buy in order to feed their own sun in.
+
+        Nothing else bounds the price of a slot in which nobody needs energy.
+        """
+        floors = self._fixed.sell_per_kwh - self._fixed.charge_per_kwh
+        return np.maximum(price_per_kwh, floors.min(axis=0)) if len(floors) else price_per_kwh
 
     def trades_kwh(self) -> FloatArray:
         """Return each home's trade: one part of every need or spare energy, and an even part of the rest."""

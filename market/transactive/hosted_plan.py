@@ -26,6 +26,9 @@ from wattloom.logs import log
 MOST_SOLVERS: Final = 300
 """So many hosted homes with something to steer answer the agents' prices; the others keep the joint plan."""
 
+HOSTED_FOR_AN_AGENT: Final = 3
+"""With fewer hosted homes, their prices say little of the town's: the session starts from yesterday's."""
+
 
 class HostedPlan(NamedTuple):
     """What n hosted homes plan among themselves.
@@ -75,7 +78,7 @@ async def begin(
         return Beginning(terms)
     plans_kwh, is_final = {"start_kwh": plan.trade_kwh, "start_flow_kwh": plan.flow_kwh}, agents < MIN_AGENTS
     homes.hold(plan.trade_kwh, plan.flow_kwh, but=0 if is_final else MOST_SOLVERS)
-    if not is_final and len(parties) < agents:  # yesterday's prices of all homes beat today's of a few
+    if not is_final and len(parties) < HOSTED_FOR_AN_AGENT * agents:
         return Beginning(terms, plans_kwh=plans_kwh)
     iterations = 1 if is_final else terms.max_iterations
     terms = replace(terms, start_price_pico_per_kwh=_in_pico(plan.price_per_kwh), max_iterations=iterations)

@@ -1,10 +1,13 @@
 """A plan in shards clears, keeps its limits, and costs hardly more than the optimum."""
 
+from dataclasses import replace
+
 import numpy as np
 import pytest
 
 from market.homes.checks import SolveFailed
 from market.homes.community_solver import CommunitySolver, solve_central
+from market.homes.devices.loads_and_renewables import MustRun, Renewable
 from market.homes.flows import FlowSolver, SharedLimit
 from market.homes.many_homes import ManyHomes
 from market.homes.shards import plan_in_shards
@@ -35,6 +38,12 @@ def test_shards_keep_overlapping_limits_that_the_cheapest_plan_passes():
     plan = plan_in_shards(ManyHomes(HOMES), limits, penalty_per_kwh=1, shard=3)
     assert all(plan.flow_kwh[each.rows, 0].sum() < each.upper_kwh[0] + 1e-5 for each in limits)
     assert plan.congestion_per_kwh.sum(axis=0)[0] > 0.001
+
+
+def test_where_nobody_needs_energy_the_price_stays_near_the_feed_in_price():
+    sunny = replace(HOMES[1], devices=(MustRun(np.ones(SLOTS)), Renewable("pv", np.full(SLOTS, 2.0))))
+    plan = plan_in_shards(ManyHomes([sunny, sunny]), [], penalty_per_kwh=1)
+    assert plan.price_per_kwh == pytest.approx(0.04, abs=0.0101)
 
 
 def test_a_group_in_which_nobody_steers_pays_the_penalty_beyond_its_limit():
