@@ -18,6 +18,7 @@ HOMES = [Household(home=f"h{number}", meter=f"AT{number}", agent_orders=True) fo
 
 @pytest.fixture
 async def market(tmp_path, monkeypatch):
+    monkeypatch.setattr(markets, "AT_FIRST", 1)
     monkeypatch.setattr(markets, "AT_ONCE", 1)
     async with opened(make_town(tmp_path / "town", HOMES)) as market:
         yield market
