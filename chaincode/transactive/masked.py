@@ -46,6 +46,7 @@ from chaincode.transactive.masked_records import (
 )
 from chaincode.transactive.messages import (
     DualsUpdated,
+    Opened,
     OpenSession,
     Receipt,
     SessionId,
@@ -107,8 +108,9 @@ def open_masked(ctx: Context, request: OpenMasked) -> Receipt:
     joining = Progress(phase=Phase.JOINING, awaited=len(_invited(session, masking)))
     progress = _open_round(ctx, session, joining, masking, 0)
     _await_deadline(ctx, session.session_id, progress)
-    opened = sessions.announcement(session, agents, progress)
-    ctx.emit("opened", replace(opened, hosted=count, organisation=ctx.caller.organisation))
+    opened: Opened = sessions.announcement(session, agents, progress)
+    opened = replace(opened, hosted=count, organisation=ctx.caller.organisation)
+    ctx.emit("opened", opened)
     if masking.too_few_agents and masking.hosted < MIN_HOMES:
         progress = sessions.void_session(ctx, session, progress, reason="too-few-homes")
     return Receipt(session_id=session.session_id, progress=progress)

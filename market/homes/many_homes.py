@@ -85,7 +85,7 @@ class FixedHomes:
 
         def answer(price_per_kwh: FloatArray) -> FloatArray:
             least, most = ((each - price_per_kwh) / rho for each in (self.sell_per_kwh, self.buy_per_kwh))
-            return np.clip(self.flow_kwh, anchors_kwh + least, anchors_kwh + most)
+            return np.asarray(np.clip(self.flow_kwh, anchors_kwh + least, anchors_kwh + most))
 
         free_kwh = np.clip(0.0, answer(prices_per_kwh + self.charge_per_kwh), answer(prices_per_kwh))
         return np.asarray(np.clip(free_kwh, self.lower_kwh, self.upper_kwh))
@@ -103,7 +103,7 @@ class ManyHomes:
         self.homes, self._slots = tuple(homes), homes[0].slots
         fixed = np.array([is_fixed(home) for home in homes])
         self.fixed_rows, self.steered_rows = np.flatnonzero(fixed), np.flatnonzero(~fixed)
-        self.fixed = FixedHomes([homes[row] for row in self.fixed_rows], self._slots)
+        self.fixed = FixedHomes([homes[row] for row in self.fixed_rows.tolist()], self._slots)
         self._answering, self._held = self.steered_rows, np.zeros((len(homes), 2 * self._slots))
         self._is_settled = False
 
