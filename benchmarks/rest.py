@@ -28,6 +28,8 @@ from network.client import Client
 from network.consortium.spec import Parameters
 from network.solo import sequencer
 
+SIZES = (1, 4)
+IDLE_S, BLOCKS, SAMPLES = 30.0, 100, 5
 YEAR_S = 365 * 86_400
 REST_S = 3.3
 """Long enough for the last block's time to be too old, and no multiple of a heartbeat."""
@@ -35,7 +37,14 @@ WARM_S = 0.25
 """Long enough for the proof block, and too short for a rest."""
 
 
-def measure(validators: int, *, idle_s: float, blocks: int, samples: int) -> dict[str, Any]:
+def run() -> list[dict[str, Any]]:
+    """Return the figures of a solo ledger and of four validators."""
+    return [measure(count) for count in SIZES]
+
+
+def measure(
+    validators: int, *, idle_s: float = IDLE_S, blocks: int = BLOCKS, samples: int = SAMPLES
+) -> dict[str, Any]:
     """Return the figures of one ledger; one validator is a solo ledger."""
     heartbeat_s = vars(sequencer)["HEARTBEAT_S"] if validators == 1 else Parameters().heartbeat_s
     with Servers() as servers:
@@ -100,15 +109,15 @@ def main(
     validators: Annotated[
         list[int] | None, typer.Option(min=1, help="Size of a ledger, repeatable. Default: 1 and 4.")
     ] = None,
-    idle_s: Annotated[float, typer.Option(min=1, help="Seconds in which idle CPU is measured.")] = 30,
-    blocks: Annotated[int, typer.Option(min=0, help="Empty blocks whose bytes are measured.")] = 100,
-    samples: Annotated[int, typer.Option(min=1, help="Number of rests and of timers.")] = 5,
+    idle_s: Annotated[float, typer.Option(min=1, help="Seconds in which idle CPU is measured.")] = IDLE_S,
+    blocks: Annotated[int, typer.Option(min=0, help="Empty blocks whose bytes are measured.")] = BLOCKS,
+    samples: Annotated[int, typer.Option(min=1, help="Number of rests and of timers.")] = SAMPLES,
     against: Annotated[
         Path | None, typer.Option(exists=True, file_okay=False, help="Checkout of a release to compare with.")
     ] = None,
 ) -> None:
     """Measure idle ledgers, and print a line of JSON for each."""
-    for count in validators or (1, 4):
+    for count in validators or SIZES:
         figures = measure(count, idle_s=idle_s, blocks=blocks, samples=samples)
         print(json.dumps({"release": Path.cwd().name, **figures}), flush=True)
         if against:
