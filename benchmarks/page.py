@@ -25,15 +25,23 @@ def machine() -> str:
     return f"{os.cpu_count()} cores ({processor}), {platform.system()}, Python {platform.python_version()}"
 
 
+def markdown(columns: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
+    """Return a table."""
+    lines = [[column.replace("_", " ") for column in columns], ["---"] * len(columns), *rows]
+    return "".join(f"| {' | '.join(cells)} |\n" for cells in lines)
+
+
 def write_table(
     page: Path, name: str, columns: Sequence[str], rows: Sequence[Sequence[str]], *, command: str
 ) -> None:
     """Replace the table of one benchmark, and the sentence below it that says how it was measured."""
-    lines = [[column.replace("_", " ") for column in columns], ["---"] * len(columns), *rows]
-    table = "".join(f"| {' | '.join(cells)} |\n" for cells in lines)
-    block = f"\n{table}\nMeasured with `{command}` on {machine()}.\n\n"
+    write_block(page, name, f"{markdown(columns, rows)}\nMeasured with `{command}` on {machine()}.\n")
+
+
+def write_block(page: Path, name: str, text: str) -> None:
+    """Replace what stands in the place of one benchmark."""
 
     def replaced(place: re.Match[str]) -> str:
-        return place[1] + block + place[3] if place[2] == name else place[0]
+        return f"{place[1]}\n{text}\n{place[3]}" if place[2] == name else place[0]
 
     page.write_text(_PLACE.sub(replaced, page.read_text("utf-8")), encoding="utf-8")

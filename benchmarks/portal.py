@@ -18,13 +18,11 @@ from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 from typing import Any, Final
 
-from flask import Flask
-from flask.sessions import SecureCookieSessionInterface
-from sqlalchemy import delete, insert, update
+from sqlalchemy import insert, update
 
 from benchmarks.load import cpu_s, latencies_ms
 from benchmarks.portal_town import large_town, traded_town
-from market.portal.database import MIGRATIONS, accounts
+from loadtest.testbed.town import sign_in_all
 from market.service import records
 from market.service.town import Town
 from market.service.views import open_views
@@ -98,19 +96,8 @@ def _listens(port: int) -> bool:
 
 
 def _sessions(town: Town) -> list[str]:
-    """Return a session's cookie for each home; to hash a thousand passwords would take minutes."""
     with closing(town.records()) as known:
-        homes = [each.home for each in known.households()]
-    rows = [{"name": home, "home": home, "role": "home", "password": "", "sessions": 0} for home in homes]
-    with closing(Database(town.accounts_url, migrations=MIGRATIONS)) as kept, kept.writing() as connection:
-        connection.execute(delete(accounts))
-        connection.execute(insert(accounts), rows)
-    app = Flask(__name__)
-    app.secret_key = (town.keys / "portal.key").read_bytes()
-    signer = SecureCookieSessionInterface().get_signing_serializer(app)
-    assert signer is not None
-    session = {"_permanent": True, "number": 0, "day": int(time.time()) // DAY_S}
-    return [signer.dumps({**session, "account": home}) for home in homes]
+        return sign_in_all(town, [each.home for each in known.households()])
 
 
 def _make_news(town: Town, *, is_billed: bool) -> None:

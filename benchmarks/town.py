@@ -107,13 +107,18 @@ def _of_steps(steps: list[dict[str, Any]], cpu_s: float, *, homes: int, days: in
     spent["between"] = cpu_s - spent.total()  # type: ignore[assignment]  # a counter adds floats as well
     slots, bills = ([each for each in steps if each["name"] == name] for name in ("slot", "bill"))
     # The first bills are those of the day before the first; from there to the last, whole days pass.
-    grown_bytes = bills[-1]["ledger_bytes"] - bills[0]["ledger_bytes"]
+    first, last = bills[0], bills[-1]
+    days_cpu_s = last["began_cpu_s"] + last["cpu_s"] - first["began_cpu_s"] - first["cpu_s"]
     return {
         **{f"{name}_cpu_s": round(each, 1) for name, each in spent.items()},
         "longest_slot_cpu_s": round(max(each["cpu_s"] for each in slots), 2),
         "longest_slot_s": round(max(each["wall_s"] for each in slots), 2),
         "ledger_bytes_per_home_at_start": steps[0]["ledger_bytes"] // homes,
-        "ledger_bytes_per_home_and_day": grown_bytes // (homes * days),
+        "cpu_s_per_home_and_day": round(days_cpu_s / (homes * days), 4),
+        **{
+            f"{name}_per_home_and_day": (last[name] - first[name]) // (homes * days)
+            for name in ("ledger_bytes", "records_bytes", "views_bytes")
+        },
     }
 
 

@@ -5,9 +5,11 @@ Usage: python -P town_probe.py FIGURES.json LEDGER_FOLDER ARGUMENTS...
 
 import json
 import resource
+import sqlite3
 import sys
 import time
 from collections.abc import Awaitable, Callable
+from contextlib import closing
 from pathlib import Path
 from typing import Any
 
@@ -20,6 +22,13 @@ def cpu_s() -> float:
     """Return the CPU time of this process, and of its children that have ended."""
     both = map(resource.getrusage, (resource.RUSAGE_SELF, resource.RUSAGE_CHILDREN))
     return sum(each.ru_utime + each.ru_stime for each in both)
+
+
+def database_bytes(file: Path) -> int:
+    """Return the size of an SQLite database, with the pages that are still in its log."""
+    with closing(sqlite3.connect(file)) as database:
+        [(size,)] = database.execute("SELECT page_count * page_size FROM pragma_page_count, pragma_page_size")
+    return int(size)
 
 
 def timed(
@@ -40,6 +49,8 @@ def timed(
                     "wall_s": time.perf_counter() - began_s,
                     "peak_kib": resource.getrusage(resource.RUSAGE_SELF).ru_maxrss,
                     "ledger_bytes": sum(512 * each.stat().st_blocks for each in ledger.rglob("*")),
+                    "records_bytes": database_bytes(ledger.with_name("records.db")),
+                    "views_bytes": database_bytes(ledger.with_name("views.db")),
                 }
             )
 

@@ -1,24 +1,27 @@
 """`wattloom loadtest`: measure throughput and latency, compare reports, and size machines."""
 
+import math
 import time
 from collections.abc import Sequence
 from pathlib import Path
-from typing import Annotated
+from typing import Annotated, NoReturn
 
-import msgspec
 import typer
-from msgspec.structs import replace
+from msgspec.structs import asdict, replace
 
 from loadtest.generator.arrivals import Arrivals, Pattern, check_rate
+from loadtest.generator.traffic import AT_HOME_PERCENT, VIEWS_A_DAY, Traffic
 from loadtest.report import sizing, tables
-from loadtest.report.checks import AGAINST, TOLERANCE_PERCENT, check_targets, compare_runs
-from loadtest.report.records import Check, Report, read_report
+from loadtest.report.checks import AGAINST, TOLERANCE_PERCENT, check_targets, check_town_targets, compare_runs
+from loadtest.report.records import Check, Report, Setup, TownRun, read_report
+from loadtest.report.town_sizing import check_town, find_limits, fit_town, size_town
 from wattloom.terminal import (
     AsJson,
     Commands,
     fail,
     require_file,
     show_checks,
+    show_json,
     show_progress,
     show_table,
     tell,
@@ -31,6 +34,7 @@ app = Commands("loadtest", help="Measure throughput and latency, and size machin
 MAX_VALIDATORS = 40
 MAX_ARRIVALS = 5_000_000
 SECONDS = 4
+TOWN_HOMES = 100
 PAGE = Path("loadtest.html")
 
 Seconds = Annotated[
@@ -48,6 +52,15 @@ Against = Annotated[
 Tolerance = Annotated[
     int, typer.Option(min=0, max=99, help="Tolerance in percent by which a figure may be worse than before.")
 ]
+AtHome = Annotated[
+    float, typer.Option(min=0, max=100, help="Share of a town's homes that run their own agent, in percent.")
+]
+Views = Annotated[
+    float,
+    typer.Option(
+        min=0, max=1_000, help="Portal pages that a town's home reads in a day, a fifth in one hour."
+    ),
+]
 
 
 @app.command()
@@ -55,7 +68,7 @@ def run(
     scenario: Annotated[
         str,
         typer.Argument(
-            help="Scenario to run: transfers, orders, sessions, readings, holds, portal, or your own "
+            help="Scenario to run: town, transfers, orders, sessions, readings, holds, portal, or your own "
             "Locust file such as users.py."
         ),
     ],
@@ -106,23 +119,38 @@ def run(
         float | None,
         typer.Option(
             min=0,
-            help="Target for the 95th percentile of latency at --rate, in milliseconds, such as 100. "
-            "Default: no target.",
+            help="Target for the 95th percentile of latency at --rate, or of each request in a town, in "
+            "milliseconds, such as 100. Default: no target.",
         ),
     ] = None,
     against: Against = None,
     tolerance: Tolerance = TOLERANCE_PERCENT,
     out: Out = PAGE,
+    homes: Annotated[
+        int | None,
+        typer.Option(min=1, help=f"Number of homes of a town, such as 1000. Default: {TOWN_HOMES}."),
+    ] = None,
+    at_home_percent: AtHome = AT_HOME_PERCENT,
+    views_a_day: Views = VIEWS_A_DAY,
 ) -> None:
-    """Start test servers, load them up to their limit, and write a report.
+    """Start test servers, load them, and write a report.
 
-    This takes about a minute, and touches no running market. The exit code is 1 if a request fails or a
-    target is missed.
+    A town gets the load of its homes; all other scenarios go up to the servers' limit. This takes a minute
+    or two, and touches no running market. The exit code is 1 if a request fails or a target is missed.
     """
     from loadtest.runs.matrix import make_report
-    from loadtest.runs.scenario import run_scenario, setup_of
+    from loadtest.runs.scenario import TOWN, run_scenario, setup_of
 
     setup, due = setup_of(scenario, validators, users=users, small=small), Arrivals.of(arrivals, day)
+    traffic = _traffic(homes or TOWN_HOMES, at_home_percent, views_a_day)
+    if scenario == TOWN:
+        others = {"--small": small or None, "--rate": rate, "--min-rate": min_rate, "--against": against}
+        others["--arrivals"] = None if arrivals is Pattern.POISSON else True
+        if given := [name for name, value in others.items() if value is not None]:
+            fail(f"{given[0]}: does not apply to `town`, whose load follows from --homes; leave it out")
+        _run_town(setup, traffic, seconds=seconds, max_p95_ms=max_p95_ms, out=out)
+    if homes is not None or traffic != Traffic(homes=TOWN_HOMES):
+        fail("--homes, --at-home-percent and --views-a-day are for the scenario `town`; try --users")
     if rate is not None:
         check_rate(rate)
         if rate * seconds > MAX_ARRIVALS:
@@ -175,8 +203,36 @@ def compare(
     The exit code is 1 if a figure has become worse, or a check failed in the later run.
     """
     before, after = read_report(earlier), read_report(later)
+    if before.towns or after.towns:
+        fail("these are reports of towns; compare them with `wattloom loadtest check`")
     missed = [check for check in after.checks if not check.holds and AGAINST not in check.name]
     _end_with([*missed, *compare_runs(before.runs, after.runs, tolerance)])
+
+
+@app.command()
+def check(
+    fitted: Annotated[Path, typer.Argument(help="Report of a town to fit the costs to, such as small.json.")],
+    measured: Annotated[Path, typer.Argument(help="Report of a larger town, such as large.json.")],
+    factor: Annotated[
+        float, typer.Option(min=1, help="Factor by which a prediction may be too high or too low.")
+    ] = 2.0,
+    as_json: AsJson = False,
+) -> None:
+    """Check the calculator: predict one town's CPU and bytes from the costs of another.
+
+    The exit code is 1 if a prediction is off by more than the factor.
+    """
+    small, large = _town_in(fitted), _town_in(measured)
+    if small.setup.ledger != large.setup.ledger:
+        fail(f"{measured}: ran on {large.setup.ledger}, not {small.setup.ledger}; use the same --validators")
+    found = check_town(large, fit_town([small]))
+    off = [each.name for each in found if not 1 / factor <= each.ratio <= factor]
+    if as_json:
+        show_json([{**asdict(each), "ratio": each.ratio} for each in found])
+        raise typer.Exit(1 if off else 0)
+    show_table(*tables.deviations(found))
+    detail = f"off by more than {factor:g} times: {'; '.join(off)}" if off else f"all within {factor:g} times"
+    _end_with([Check(name=f"{large}, from {small.traffic.homes:,} homes", holds=not off, detail=detail)])
 
 
 @app.command()
@@ -190,10 +246,10 @@ def size(
         ),
     ] = None,
     report: Annotated[
-        Path | None,
+        list[Path] | None,
         typer.Option(
-            help="Report of the scenario `orders` on your machine, such as loadtest.json. "
-            "Default: the measurements that come with Wattloom."
+            help="Report of the scenario `town` or `orders` on your machine, such as loadtest.json; repeat "
+            "it for several. Default: the measurements that come with Wattloom."
         ),
     ] = None,
     window_s: Annotated[
@@ -203,32 +259,68 @@ def size(
         ),
     ] = sizing.WINDOW_S,
     as_json: AsJson = False,
+    at_home_percent: AtHome = AT_HOME_PERCENT,
+    views_a_day: Views = VIEWS_A_DAY,
 ) -> None:
-    """Estimate the ledgers, cores, disk and bandwidth for homes that place orders every quarter hour.
+    """Estimate the cores, memory and disk that a town needs, and where one ledger ends.
 
-    The estimate covers orders only, not the planning and billing of `wattloom market serve`.
+    A second table is for homes that also place an order every quarter hour.
     """
-    if report is None:
-        costs = sizing.our_costs()
-    else:
-        orders = [each for each in read_report(report).runs if each.quarter_hour]
-        if not orders:
-            fail(f"--report {report}: has no orders; make one with `wattloom loadtest run orders`")
-        costs = sizing.fit_costs(orders[0])
-    sizes = [sizing.size_for(each, costs, window_s) for each in homes or sizing.HOMES]
-    most = costs.most_homes(window_s)
+    reports = {path: read_report(path) for path in report or ()}
+    for path, each in reports.items():
+        if not (each.towns or any(run.quarter_hour for run in each.runs)):
+            fail(f"--report {path}: has no town and no orders; make one with `wattloom loadtest run town`")
+    costs, shares = sizing.costs_of(list(reports.values())), _traffic(1, at_home_percent, views_a_day)
+    homes = homes or list(sizing.HOMES)
+    towns = [size_town(replace(shares, homes=each), costs.town, costs.hosted) for each in homes]
+    limits, most = find_limits(shares, costs.town, costs.hosted), costs.most_homes(window_s)
+    sizes = [sizing.size_for(each, costs, window_s) for each in homes]
     if as_json:
-        typer.echo(
-            msgspec.json.format(msgspec.json.encode({"most_homes": most, "sizes": sizes, "costs": costs}))
-        )
+        show_json({"most_homes": most, "sizes": sizes, "costs": costs, "towns": towns, "limits": limits})
         return
+    typer.echo(
+        f"A town on {costs.town.ledger}, in which {at_home_percent:g} % of the homes run their own agent:"
+    )
+    show_table(*tables.town_sizes(towns))
+    typer.echo("Figures are for one market; cores hold in its busiest minutes. One market ends at:")
+    show_table(*tables.limits(limits))
+    typer.echo(f"If all homes also order every quarter hour within {window_s} s, a validator needs besides:")
     show_table(*tables.sizes(sizes))
     typer.echo(
-        f"One ledger ({costs.ledger}) carries about {most:,} homes whose orders arrive within {window_s} s.\n"
-        "Figures are for one validator of one ledger; orders/s, cores and Mbit/s hold while orders arrive.\n"
-        f"They are derived from a machine that verifies a signature in {costs.verification_us:.0f} µs, "
-        f"where a validator took {costs.memory_mb:.0f} MB."
+        f"One ledger ({costs.ledger}) carries about {most:,} such homes. Cores hold while they order.\n"
+        f"The costs are from machines that verify a signature in {costs.town.verification_us:.0f} µs (town) "
+        f"and {costs.verification_us:.0f} µs (orders)."
     )
+
+
+def _traffic(homes: int, at_home_percent: float, views_a_day: float) -> Traffic:
+    if math.isnan(at_home_percent + views_a_day):
+        fail("--at-home-percent and --views-a-day must be numbers, such as 10")
+    return Traffic(homes=homes, at_home_percent=at_home_percent, views_a_day=views_a_day)
+
+
+def _run_town(
+    setup: Setup, traffic: Traffic, *, seconds: int, max_p95_ms: float | None, out: Path
+) -> NoReturn:
+    from loadtest.runs.matrix import make_report
+    from loadtest.runs.town import check_traffic, run_town
+
+    check_traffic(traffic)
+    _prepare(out, None)
+    began_s = time.time()
+    with show_progress() as shown:
+        found = run_town(setup, traffic, seconds=seconds, tell=shown.begin)
+    show_table(*tables.town_requests(found))
+    show_table(*tables.town_servers(found))
+    if found.doubts:
+        warn(f"{found}: {'; '.join(found.doubts)}")
+    checks = check_town_targets(found, max_p95_ms=max_p95_ms)
+    _finish(make_report(began_s, [], checks, towns=[found]), None, 0, out)
+
+
+def _town_in(path: Path) -> TownRun:
+    towns = read_report(path).towns
+    return towns[0] if towns else fail(f"{path}: has no town; make one with `wattloom loadtest run town`")
 
 
 def _prepare(out: Path, against: Path | None) -> Report | None:
@@ -243,13 +335,14 @@ def _prepare(out: Path, against: Path | None) -> Report | None:
     return earlier
 
 
-def _finish(report: Report, earlier: Report | None, tolerance: int, out: Path) -> None:
+def _finish(report: Report, earlier: Report | None, tolerance: int, out: Path) -> NoReturn:
     from loadtest.report.page import write_report
 
     if earlier:
         report = replace(report, checks=[*report.checks, *compare_runs(earlier.runs, report.runs, tolerance)])
     write_report(report, out)
-    show_table(*tables.overview(report.runs))
+    if report.runs:
+        show_table(*tables.overview(report.runs))
     for each in report.runs:
         if each.doubts:
             warn(f"{each.setup}: {'; '.join(each.doubts)}")
@@ -257,6 +350,6 @@ def _finish(report: Report, earlier: Report | None, tolerance: int, out: Path) -
     _end_with(report.checks)
 
 
-def _end_with(checks: Sequence[Check]) -> None:
+def _end_with(checks: Sequence[Check]) -> NoReturn:
     show_checks(checks)
     raise typer.Exit(0 if all(check.holds for check in checks) else 1)

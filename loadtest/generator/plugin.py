@@ -4,6 +4,7 @@ import logging
 import sys
 import time
 from argparse import ArgumentParser
+from collections import deque
 from itertools import islice
 from pathlib import Path
 from typing import Any
@@ -26,6 +27,8 @@ LEAD_S = 0.05
 
 tally = Tally()
 pace = Pace(tally)
+script: deque[str] = deque()
+"""What is left of `Load.script`."""
 log = logging.getLogger("loadtest")
 console = logging.getLogger("locust.stats_logger")
 

@@ -31,11 +31,27 @@ class RunFailed(WattloomError):
 
 
 class Load(msgspec.Struct, frozen=True, kw_only=True):
-    """So many users act for so long: at `due_s` from the start, or else each as soon as it has its answer."""
+    """So many users act for so long: at `due_s` from the start, or else each as soon as it has its answer.
+
+    Attributes
+    ----------
+    script : what is due at each of those times, for users that do several things
+    goes_on : the load before is continued, with its start and its counts
+    """
 
     users: int
     seconds: float
     due_s: list[float] | None = None
+    script: Sequence[str] = ()
+    goes_on: bool = False
+
+
+class Residents(msgspec.Struct, frozen=True, kw_only=True):
+    """For the users of a town: its portal's URL, its agents' key files by home, and each home's cookie."""
+
+    portal: str
+    agent_keys: dict[str, str]
+    cookies: list[str]
 
 
 class Generator:

@@ -18,7 +18,7 @@ from locust.runners import Runner
 
 from loadtest.generator.measured_user import MeasuredUser
 from loadtest.generator.pace import AT_ONCE
-from loadtest.generator.plugin import LEAD_S, pace, tally, wait_for_users
+from loadtest.generator.plugin import LEAD_S, pace, script, tally, wait_for_users
 from loadtest.generator.process import SOCKET, Load
 
 
@@ -33,9 +33,15 @@ def _serve(runner: Runner) -> None:
         with socket.socket(fileno=int(os.environ[SOCKET])) as link, link.makefile("rb") as lines:
             wait_for_users(runner)
             _answer(link)
+            start_s = 0.0
             for line in lines:
                 load = msgspec.json.decode(line, type=Load)
-                pace.play(_due(load), users=load.users)
+                if not load.goes_on:
+                    tally.clear()
+                    start_s = time.perf_counter()
+                script.clear()
+                script.extend(load.script)
+                pace.play(_due(load, start_s), users=load.users)
                 _answer(link)
     finally:
         runner.quit()
@@ -43,11 +49,9 @@ def _serve(runner: Runner) -> None:
 
 def _answer(link: socket.socket) -> None:
     link.sendall(msgspec.json.encode(tally.counts()) + b"\n")
-    tally.clear()
 
 
-def _due(load: Load) -> Iterator[float]:
-    start_s = time.perf_counter()
+def _due(load: Load, start_s: float) -> Iterator[float]:
     if load.due_s is not None:
         yield from (start_s + LEAD_S + each for each in load.due_s)
         return

@@ -4,7 +4,8 @@ from collections import Counter, defaultdict
 from typing import Any
 
 from hdrh.histogram import HdrHistogram
-from msgspec import Struct
+from msgspec import Struct, field
+from msgspec.structs import replace
 
 LONGEST_US = 3_600_000_000
 ACTION, LATE = "whole action", "generator's delay"
@@ -36,6 +37,7 @@ class Counts(Struct, frozen=True, kw_only=True):
     late : how long after its due time a free user began an action
     queued : actions that found no free user when they were due
     refusals, failures : how often the rules said no, and how often an answer was missing or wrong; by reason
+    received : bytes of the answers to each kind of request, where users count them
     """
 
     actions: Latency
@@ -44,6 +46,17 @@ class Counts(Struct, frozen=True, kw_only=True):
     queued: int
     refusals: dict[str, int]
     failures: dict[str, int]
+    received: dict[str, int] = field(default_factory=dict)
+
+    def with_requests_of(self, other: "Counts") -> "Counts":
+        """Return these counts with those of other kinds of requests."""
+        return replace(
+            self,
+            requests=self.requests | other.requests,
+            refusals=self.refusals | other.refusals,
+            failures=self.failures | other.failures,
+            received=self.received | other.received,
+        )
 
     @property
     def is_served(self) -> bool:
@@ -72,6 +85,7 @@ class Tally:
         self._times: dict[str, HdrHistogram] = defaultdict(lambda: HdrHistogram(1, LONGEST_US, 3))
         self._failures: Counter[str] = Counter()
         self.refusals: Counter[str] = Counter()
+        self.received: Counter[str] = Counter()
         self.queued = 0
 
     def record(self, name: str, seconds: float) -> None:
@@ -111,6 +125,7 @@ class Tally:
             queued=self.queued,
             refusals=dict(self.refusals),
             failures=dict(self._failures),
+            received=dict(self.received),
         )
 
     def _latency(self, name: str) -> Latency:

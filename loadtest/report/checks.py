@@ -1,10 +1,11 @@
 """Holds runs against stated targets, and against an earlier report."""
 
+import math
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from typing import NamedTuple
 
-from loadtest.report.records import SERVERS, Check, Kind, Run
+from loadtest.report.records import SERVERS, Check, Kind, Run, Step, TownRun
 
 AGAINST = "against the earlier run"
 TOLERANCE_PERCENT = 20
@@ -39,11 +40,7 @@ FIGURES = (
 
 def check_targets(run: Run, *, min_rate: float | None = None, max_p95_ms: float | None = None) -> list[Check]:
     """Return whether a run had no failures, and meets the targets that are given."""
-    failures: Counter[str] = Counter()
-    for step in run.steps:
-        failures.update(step.counts.failures)
-    worst = "; ".join(f"{count} times {reason}" for reason, count in failures.most_common(3))
-    found = [Check(name=str(run.setup), holds=not failures, detail=worst or "no request failed")]
+    found = [_none_failed(str(run.setup), run.steps)]
     if min_rate is not None:
         knee = run.knee_per_s or 0.0
         detail = f"{knee:,.1f} actions a second at the knee, wanted {min_rate:g}"
@@ -55,6 +52,29 @@ def check_targets(run: Run, *, min_rate: float | None = None, max_p95_ms: float 
         detail += "" if counts.is_served else "; others were refused or failed"
         found.append(Check(name="--max-p95-ms", holds=holds, detail=detail))
     return found
+
+
+def check_town_targets(run: TownRun, *, max_p95_ms: float | None = None) -> list[Check]:
+    """Return whether a town had no failures, its agents have planned, and no kind of request was too slow."""
+    detail = f"{run.planned} of {run.traffic.invited} agents at home have planned, in {run.rounds} rounds"
+    found = [
+        _none_failed(str(run), run.steps),
+        Check(name="the session", holds=run.planned == run.traffic.invited, detail=detail),
+    ]
+    if max_p95_ms is not None:
+        requests = [each for step in (run.session, run.busiest) for each in step.counts.requests.items()]
+        p95_ms, name = max(((times.p95_ms, name) for name, times in requests), default=(math.inf, "nothing"))
+        detail = f"{p95_ms:,.1f} ms for {name}, wanted {max_p95_ms:g}"
+        found.append(Check(name="--max-p95-ms", holds=p95_ms <= max_p95_ms, detail=detail))
+    return found
+
+
+def _none_failed(name: str, steps: Sequence[Step]) -> Check:
+    failures: Counter[str] = Counter()
+    for step in steps:
+        failures.update(step.counts.failures)
+    worst = "; ".join(f"{count} times {reason}" for reason, count in failures.most_common(3))
+    return Check(name=name, holds=not failures, detail=worst or "no request failed")
 
 
 def compare_runs(earlier: Sequence[Run], later: Sequence[Run], tolerance_percent: float) -> list[Check]:

@@ -7,10 +7,12 @@ from pathlib import Path
 import msgspec
 from matplotlib.axes import Axes
 from matplotlib.ticker import FuncFormatter, LogLocator, NullFormatter
+from msgspec.structs import replace
 
 from loadtest.generator.arrivals import LoadError
 from loadtest.report import sizing, tables
 from loadtest.report.records import Kind, Report, Run
+from loadtest.report.town_sizing import find_limits, size_town
 from market.pages import (
     ALONE,
     INK,
@@ -36,12 +38,18 @@ def write_report(report: Report, page: Path) -> None:
             costs = sizing.fit_costs(run)
             sizes = [sizing.size_for(homes, costs) for homes in sizing.HOMES]
             models.append((costs, sizes, sizing.check_model(run, costs)))
+    towns = []
+    for town in report.towns:
+        costs = sizing.costs_of([replace(report, runs=[], towns=[town])])
+        needs = [size_town(replace(town.traffic, homes=n), costs.town, costs.hosted) for n in sizing.HOMES]
+        towns.append((town, needs, find_limits(town.traffic, costs.town, costs.hosted)))
     transfers = [run for run in report.runs if run.setup.scenario == "transfers"]
     text = render_page(
         TEMPLATE,
         report=report,
         tables=tables,
         models=models,
+        towns=towns,
         window_s=sizing.WINDOW_S,
         plots=[_plots(run, _latency, _cpu) for run in report.runs],
         paper_plots=_plots(transfers, _rates, _confirmations) if len(transfers) > 1 else [],

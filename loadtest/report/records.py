@@ -1,5 +1,6 @@
 """What load tests have measured; the JSON beside a report's page is one `Report`."""
 
+from collections.abc import Sequence
 from enum import StrEnum
 from pathlib import Path
 from statistics import mean
@@ -10,12 +11,14 @@ from msgspec import Meta, Struct, field
 
 from loadtest.generator.arrivals import LoadError
 from loadtest.generator.tally import Counts
+from loadtest.generator.traffic import Activity, Traffic
 
 Positive = Annotated[float, Meta(gt=0)]
 
 MAX_REPORT_BYTES = 50_000_000
 QUIET_CORES, EVEN_SPEED = 0.2, 1.2
 """A machine is not quiet if other work takes more cores, or if its speed varies by a larger factor."""
+BUSY_AGENTS = 0.5
 
 
 class Kind(StrEnum):
@@ -25,19 +28,22 @@ class Kind(StrEnum):
     ENGINE = "engine"
     HOLD_NODE = "hold node"
     PORTAL = "portal"
+    SERVICE = "service"
     GENERATOR = "generator"
+    AGENTS = "agents"
 
 
-SERVERS = tuple(kind for kind in Kind if kind is not Kind.GENERATOR)
+SERVERS = tuple(kind for kind in Kind if kind not in (Kind.GENERATOR, Kind.AGENTS))
 
 
 class ProcessUsage(Struct, frozen=True, kw_only=True):
-    """A process's CPU time, and its resident memory at the end."""
+    """A process's CPU time, its resident memory at the end, and what it has written to disks."""
 
     node: str
     kind: Kind
     cpu_s: float
     memory_mb: int
+    written_bytes: int = 0
 
 
 class Usage(Struct, frozen=True, kw_only=True):
@@ -47,7 +53,7 @@ class Usage(Struct, frozen=True, kw_only=True):
     ----------
     other_cpu_s : of the machine's other work
     chain_bytes : of whole blocks, with headers and the validators' signatures
-    peer_bytes, disk_bytes : what one validator, an archive, has sent to its peers and added to its stores
+    peer_bytes, disk_bytes : what one validator, an archive, has sent to its peers and keeps for good
     """
 
     seconds: Positive
@@ -178,19 +184,11 @@ class Run(Struct, frozen=True, kw_only=True):
     @property
     def doubts(self) -> list[str]:
         """Reasons to read the figures with care."""
-        used = [step.usage for step in self.steps]
-        others = sum(each.other_cpu_s for each in used) / sum(each.seconds for each in used)
-        refused = sum(sum(step.counts.refusals.values()) for step in self.steps)
-        units_us = sorted(step.verification_us for step in self.steps)
         limit = self.full.generator_limit
         found = {
             f"at full load {limit}, so the servers may carry more": limit,
             "the rate at full load did not become steady": not self.is_steady,
-            f"the machine's speed varied: a verification took {units_us[0]:.0f} to {units_us[-1]:.0f} µs": (
-                units_us[-1] > EVEN_SPEED * units_us[0]
-            ),
-            f"other work took {others:.1f} cores of the machine": others > QUIET_CORES,
-            f"the rules refused {refused} requests, which count for no rate or time": refused,
+            **_doubts_of_machine(self.steps),
         }
         if self.asked:
             found[f"at the stated rate {self.asked.generator_limit}"] = self.asked.generator_limit
@@ -200,6 +198,76 @@ class Run(Struct, frozen=True, kw_only=True):
 def median_round(rounds: list[Step]) -> Step:
     """Return the one of the last three rounds whose rate is in the middle."""
     return sorted(rounds[-3:], key=lambda step: step.per_s)[1]
+
+
+class TownStep(Step, frozen=True, kw_only=True):
+    """A step of a town; `done` counts its activities, but for those of a session."""
+
+    done: dict[Activity, int]
+
+    @property
+    def amounts(self) -> dict[Activity, float]:
+        """The same with the blocks that were made; a transaction may take several."""
+        return {**self.done, Activity.BLOCK: self.usage.blocks}
+
+
+class TownRun(Struct, frozen=True, kw_only=True):
+    """One town on one ledger.
+
+    Attributes
+    ----------
+    planned : agents at home that have planned in the session
+    rounds : of the session, with joining
+    session, busiest : the session, and the start of a slot, each amid reports and visitors
+    alone : each activity by itself
+    """
+
+    setup: Setup
+    traffic: Traffic
+    planned: int
+    rounds: Annotated[int, Meta(gt=0)]
+    session: TownStep
+    busiest: TownStep
+    idle: TownStep
+    alone: dict[Activity, TownStep]
+
+    def __post_init__(self) -> None:
+        if missing := {*self.traffic.busiest(), Activity.BLOCK} - self.alone.keys():
+            raise ValueError(f"lacks the step `{min(missing)} alone`")
+
+    @property
+    def steps(self) -> list[TownStep]:
+        """All steps."""
+        return [self.session, self.busiest, self.idle, *self.alone.values()]
+
+    @property
+    def doubts(self) -> list[str]:
+        """Reasons to read the figures with care."""
+        found = _doubts_of_machine(self.steps)
+        for step in (self.session, self.busiest):
+            found[f"{step.name}: {step.generator_limit}"] = step.generator_limit
+        cores = self.session.usage.cores(Kind.AGENTS)
+        found[f"the agents share one process, which took {cores:.0%} of a core and slowed the session"] = (
+            cores > BUSY_AGENTS
+        )
+        return [doubt for doubt, holds in found.items() if holds]
+
+    def __str__(self) -> str:
+        return f"town of {self.traffic.homes:,} homes on {self.setup.ledger}"
+
+
+def _doubts_of_machine(steps: Sequence[Step]) -> dict[str, object]:
+    used = [step.usage for step in steps]
+    others = sum(each.other_cpu_s for each in used) / sum(each.seconds for each in used)
+    refused = sum(sum(step.counts.refusals.values()) for step in steps)
+    units_us = sorted(step.verification_us for step in steps)
+    return {
+        f"the machine's speed varied: a verification took {units_us[0]:.0f} to {units_us[-1]:.0f} µs": (
+            units_us[-1] > EVEN_SPEED * units_us[0]
+        ),
+        f"other work took {others:.1f} cores of the machine": others > QUIET_CORES,
+        f"the rules refused {refused} requests, which count for no rate or time": refused,
+    }
 
 
 class Check(Struct, frozen=True, kw_only=True):
@@ -217,6 +285,7 @@ class Report(Struct, frozen=True, kw_only=True):
     minutes: float
     machine: str
     runs: list[Run]
+    towns: list[TownRun] = field(default_factory=list)
     trades: list[dict[str, Any]] = field(default_factory=list)
     checks: list[Check] = field(default_factory=list)
 

@@ -2,24 +2,27 @@
 
 Each resource is taken to cost so much for a block and so much for an order. Two steps of the scenario
 `orders` give both: one user makes many blocks with few orders, and full load the opposite. Its other steps
-and its real quarter hour check the model.
+and its real quarter hour check the model. `town_sizing` does the same for a whole town.
 """
 
 import math
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from pathlib import Path
 
 import msgspec
 from msgspec import Struct
+from msgspec.structs import replace
 
 from chaincode.auction.records import MAX_ORDERS
 from loadtest.generator.arrivals import LoadError
-from loadtest.report.records import Run, Usage
+from loadtest.report.records import Report, Run, Usage
+from loadtest.report.town_sizing import HostedCosts, TownCosts, fit_town
 from loadtest.testbed.community import SLOT_S
+from network.engine import HEARTBEAT_S
 from wattloom import DAY_S
 
 OUR_COSTS = Path(__file__).with_name("costs.json")
-"""The `costs` of `wattloom loadtest size --json`, from the matrix in docs/reference/performance.md."""
+"""All fitted costs; `python -m benchmarks.capacity` writes them."""
 
 HOMES = (100, 1_000, 10_000, 100_000)
 WINDOW_S = 60
@@ -48,6 +51,7 @@ class Costs(Struct, frozen=True, kw_only=True):
     seconds : the time by the clock; it tells how many blocks are made
     clearing_s : CPU time for each order of a book whose gate has closed
     disk_factor : bytes in an archive's stores for each byte of its blocks
+    town, hosted : the model of a whole town
     """
 
     ledger: str
@@ -60,6 +64,8 @@ class Costs(Struct, frozen=True, kw_only=True):
     clearing_s: float
     disk_factor: float
     memory_mb: float
+    town: TownCosts
+    hosted: HostedCosts
 
     def each_second(self, cost: Cost, orders_per_s: float) -> float:
         """Return what a validator uses in a second, while orders arrive at random.
@@ -108,11 +114,20 @@ class Prediction(Struct, frozen=True, kw_only=True):
     cpu: float | None
     chain: float | None
     peers: float | None
+    disk: float | None
 
 
 def our_costs() -> Costs:
-    """Return the costs that the project has measured on four validators."""
+    """Return the costs that the project has measured."""
     return msgspec.json.decode(OUR_COSTS.read_bytes(), type=Costs)
+
+
+def costs_of(reports: Sequence[Report]) -> Costs:
+    """Return our costs, with all that these reports have measured in their place; raise `LoadError`."""
+    orders = [run for report in reports for run in report.runs if run.quarter_hour]
+    towns = [run for report in reports for run in report.towns]
+    costs = fit_costs(orders[0]) if orders else our_costs()
+    return replace(costs, town=fit_town(towns)) if towns else costs
 
 
 def fit_costs(run: Run) -> Costs:
@@ -132,14 +147,19 @@ def fit_costs(run: Run) -> Costs:
             idle=used(run.idle) / run.idle.seconds,
         )
 
-    steps = [step.usage for step in run.steps]
-    return Costs(
+    def fit_bytes(used: Callable[[Usage], float]) -> Cost:
+        cost = fit(used)  # an idle step is too short to see the heartbeat
+        return replace(cost, idle=cost.block / HEARTBEAT_S)
+
+    steps = [step.usage for step in run.rounds]
+    return replace(
+        our_costs(),
         ledger=run.setup.ledger,
         verification_us=run.full.verification_us,
         seconds=fit(lambda usage: usage.seconds),
         cpu_s=fit(Usage.cpu_s),
-        chain_bytes=fit(lambda usage: usage.chain_bytes),
-        peer_bytes=fit(lambda usage: usage.peer_bytes),
+        chain_bytes=fit_bytes(lambda usage: usage.chain_bytes),
+        peer_bytes=fit_bytes(lambda usage: usage.peer_bytes),
         knee_per_s=run.knee_per_s,
         clearing_s=max(0.0, traded.clearing.cpu_s() - run.idle.cores() * traded.clearing.seconds)
         / traded.homes,
@@ -166,8 +186,8 @@ def size_for(homes: int, costs: Costs, window_s: float = WINDOW_S) -> Size:
         cores=round(costs.each_second(costs.cpu_s, per_s), 2),
         mbit_per_s=round(costs.each_second(costs.peer_bytes, per_s) * 8e-6, 1),
         clearing_s=round(each * costs.clearing_s, 1),
-        chain_gb_a_year=round(365 * day_bytes / 1e9),
-        archive_gb_a_year=round(365 * day_bytes * costs.disk_factor / 1e9),
+        chain_gb_a_year=round(365 * day_bytes / 1e9, 1),
+        archive_gb_a_year=round(365 * day_bytes * costs.disk_factor / 1e9, 1),
     )
 
 
@@ -185,8 +205,9 @@ def _predict(name: str, usage: Usage, costs: Costs) -> Prediction:
         (costs.cpu_s, usage.cpu_s()),
         (costs.chain_bytes, usage.chain_bytes),
         (costs.peer_bytes, usage.peer_bytes),
+        (costs.chain_bytes, max(0, usage.disk_bytes) / costs.disk_factor),
     )
-    cpu, chain, peers = (
+    cpu, chain, peers, disk = (
         costs.each_second(cost, per_s) * usage.seconds / used if used else None for cost, used in pairs
     )
-    return Prediction(name=name, orders_per_s=per_s, cpu=cpu, chain=chain, peers=peers)
+    return Prediction(name=name, orders_per_s=per_s, cpu=cpu, chain=chain, peers=peers, disk=disk)

@@ -1,12 +1,14 @@
 """The tables of a report, for the terminal and the page alike."""
 
-from collections.abc import Iterable, Sequence
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from msgspec.structs import astuple
 
-from loadtest.report.records import Kind, Run
+from loadtest.report.records import Kind, Run, TownRun
 from loadtest.report.sizing import Prediction, Size
+from loadtest.report.town_sizing import Deviation, Server, TownSize
 
 PAPER_PER_S, PAPER_MS = 150, 76.6
 PAPER_CPU_PERCENT, PAPER_MEMORY_MB, PAPER_BLOCK_BYTES = 1.2, 565, 157e6 / 33_846
@@ -116,13 +118,97 @@ def trades(rows: Sequence[dict[str, Any]]) -> Table:
 def sizes(found: Sequence[Size]) -> Table:
     """Return a row for each number of homes."""
     names = "homes|ledgers|books|orders/s|cores|Mbit/s|clearing, s|blocks, GB a year|archive, GB a year"
-    return _table(dict(zip(names.split("|"), astuple(size), strict=True)) for size in found)
+    return Table(names.split("|"), [[f"{each:,}" for each in astuple(size)] for size in found])
 
 
 def predictions(found: Sequence[Prediction]) -> Table:
     """Return a row for each load that checks the model."""
-    names = ("load", "orders/s", "CPU", "chain bytes", "bytes to peers")
+    names = ("load", "orders/s", "CPU", "chain bytes", "bytes to peers", "archive's disk")
     return _table(dict(zip(names, astuple(each), strict=True)) for each in found)
+
+
+def town_requests(run: TownRun) -> Table:
+    """Return a row for each kind of request in a town's session and new slot."""
+    rows: list[dict[str, Cell]] = []
+    for step in (run.session, run.busiest):
+        counts = step.counts
+        reasons = [*counts.failures.items(), *counts.refusals.items()]
+        failed = Counter[str]()
+        for reason, times in reasons:
+            failed[reason.partition(": ")[0].removesuffix(_code(reason))] += times
+        for name in sorted({*counts.requests, *failed}):
+            times_ms, received = counts.requests.get(name), counts.received.get(name)
+            rows.append(
+                {
+                    "step": step.name,
+                    "request": name,
+                    "count": times_ms.count if times_ms else 0,
+                    "errors": failed[name],
+                    "p50 ms": times_ms.p50_ms if times_ms else None,
+                    "p95 ms": times_ms.p95_ms if times_ms else None,
+                    "max ms": times_ms.max_ms if times_ms else None,
+                    "bytes each": received // times_ms.count if received and times_ms else None,
+                }
+            )
+    return _table(rows)
+
+
+def _code(reason: str) -> str:
+    """Return the end of a refusal's reason, such as " BOOK_FULL"; nothing of a failure's."""
+    return "" if ": " in reason else f" {reason.rpartition(' ')[2]}"
+
+
+def town_servers(run: TownRun) -> Table:
+    """Return a row for each server in a town's session, new slot and idle time."""
+    rows: list[dict[str, Cell]] = []
+    for step in (run.session, run.busiest, run.idle):
+        usage, received = step.usage, step.counts.received
+        by_portal = sum(size for name, size in received.items() if name.startswith("/"))
+        answered = {Server.PORTAL: by_portal, Server.VALIDATOR: sum(received.values()) - by_portal}
+        rows += [
+            {
+                "step": step.name,
+                "seconds": usage.seconds,
+                "server": server,
+                "cores": server.used(usage, "cpu_s") / usage.seconds,
+                "memory, MB": server.used(usage, "memory_mb"),
+                "answers, kB": answered[server] / 1e3 if server in answered else None,
+                "disk writes, kB": server.used(usage, "written_bytes") / 1e3,
+                "blocks, kB": usage.chain_bytes / 1e3 if server is Server.VALIDATOR else None,
+            }
+            for server in Server
+        ]
+    return _table(rows)
+
+
+def town_sizes(found: Sequence[TownSize]) -> Table:
+    """Return a row for each number of homes and each server."""
+    return _table(
+        {
+            "homes": f"{size.homes:,}",
+            "markets": size.markets,
+            "server": server,
+            "cores": needs.cores,
+            "mean cores": needs.mean_cores,
+            "memory, MB": needs.memory_mb,
+            "disk, GB a year": f"{needs.disk_gb_a_year:,}",
+        }
+        for size in found
+        for server, needs in size.servers.items()
+    )
+
+
+def limits(found: Mapping[str, int]) -> Table:
+    """Return a row for each limit of a market."""
+    return _table({"homes": f"{homes:,}", "limit": limit} for limit, homes in found.items())
+
+
+def deviations(found: Sequence[Deviation]) -> Table:
+    """Return a row for each figure that checks the model of a town."""
+    return _table(
+        {"figure": each.name, "predicted": each.predicted, "measured": each.measured, "ratio": each.ratio}
+        for each in found
+    )
 
 
 def _table(rows: Iterable[dict[str, Cell]]) -> Table:

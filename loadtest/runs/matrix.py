@@ -13,7 +13,7 @@ import psutil
 
 from loadtest.generator.arrivals import Arrivals
 from loadtest.report.checks import check_targets
-from loadtest.report.records import Check, Report, Run, Setup
+from loadtest.report.records import Check, Report, Run, Setup, TownRun
 from loadtest.runs.scenario import run_scenario, setup_of
 from loadtest.runs.trades import PUBLISHED, TRADES, compare_trades
 from network.consortium.layout import SAFE_VALIDATORS
@@ -51,7 +51,11 @@ def run_matrix(validators: Sequence[int], *, seconds: float) -> Report:
 
 
 def make_report(
-    began_s: float, runs: list[Run], checks: list[Check], trades: Sequence[dict[str, Any]] = ()
+    began_s: float,
+    runs: list[Run],
+    checks: list[Check],
+    trades: Sequence[dict[str, Any]] = (),
+    towns: Sequence[TownRun] = (),
 ) -> Report:
     """Return the report of runs on this machine, which began at a Unix time and have just ended."""
     hardware = (
@@ -63,6 +67,7 @@ def make_report(
         minutes=round((time.time() - began_s) / 60, 1),
         machine=f"{hardware}, {software}",
         runs=runs,
+        towns=list(towns),
         trades=list(trades),
         checks=checks,
     )

@@ -21,6 +21,9 @@ from network.consortium.layout import SAFE_VALIDATORS
 USERS = {"transfers": 200, "orders": 200, "sessions": 64, "readings": 16, "holds": 16, "portal": 16}
 """Our scenarios, each a file in `loadtest/users`, and how many users keep a ledger busy."""
 
+TOWN = "town"
+"""The scenario of `loadtest.runs.town`, whose rates follow from its homes."""
+
 CROWDED = 10
 """More validators on one machine are so slow that a quarter of the users keeps them busy."""
 
@@ -41,15 +44,15 @@ Tell = Callable[[str], None]
 
 def setup_of(scenario: str, validators: int, *, users: int | None = None, small: bool = False) -> Setup:
     """Return a setup that can run; the scenario is one of ours or a Locust file. Raise `LoadError`."""
-    if scenario not in USERS and not (scenario.endswith(".py") and Path(scenario).is_file()):
-        raise LoadError(f"{scenario}: choose one of {', '.join(USERS)}, or name a Locust file")
+    if scenario not in (*USERS, TOWN) and not (scenario.endswith(".py") and Path(scenario).is_file()):
+        raise LoadError(f"{scenario}: choose one of {', '.join(USERS)}, {TOWN}, or name a Locust file")
     if 1 < validators < SAFE_VALIDATORS:
         raise LoadError(
             f"--validators {validators}: choose 1 for a solo ledger, or {SAFE_VALIDATORS} or more"
         )
     if scenario == "portal" and (validators > 1 or small):
         raise LoadError("portal: pages read a database and no validator; leave out --validators and --small")
-    usual = USERS.get(scenario, 64) // (4 if validators > CROWDED else 1)
+    usual = USERS.get(scenario, 64) // (4 if validators > CROWDED and scenario != TOWN else 1)
     return Setup(scenario=scenario, validators=validators, users=users or usual, small=small)
 
 

@@ -137,6 +137,12 @@ class Community:
         return SlotRef(market_id=market_id, slot_start_s=first_s)
 
 
+def wait_for_time(client: Client, time_s: int) -> None:
+    """Wait until the ledger's contracts have reached a time; a resting ledger makes no block for that."""
+    while client.describe().block_time_s < time_s:
+        time.sleep(0.1)
+
+
 def random_order(slot: SlotRef, side: Side, *, slots_later: int = 0) -> PlaceOrder:
     """Return an order of 50 Wh at a price between those of the grid."""
     price_nano_per_wh = random.randint(FEED_IN_NANO_PER_WH, GRID_NANO_PER_WH)

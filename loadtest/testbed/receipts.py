@@ -11,6 +11,7 @@ from identity.certificates import BACKDATE_S, Authority
 from identity.credentials import MeterIdentity
 from identity.digests import enrolment_statement
 from identity.existence.witness_keys import WitnessKey
+from loadtest.testbed.community import wait_for_time
 from loadtest.testbed.servers import CHAIN_ID, Servers
 from market.meter.meter import Meter
 from market.meter.outbox import queue_tree
@@ -75,7 +76,7 @@ class ReceiptOffice:
                 self.meter.mark_published(tree.root)
             published = Relay(outbox, relay).run()
             assert published.trees == trees, published
-            next(block for block in relay.blocks(opened.height) if block.block_time_s >= epoch.starts_at_s)
+            wait_for_time(relay, epoch.starts_at_s)
 
     def _decide(self, action: Action, number: int) -> None:
         for name in ELECTORS:

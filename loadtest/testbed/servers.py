@@ -1,4 +1,4 @@
-"""Servers for one load test, as processes of this machine: a ledger, hold nodes, the portal."""
+"""Servers for one load test, as processes of this machine: a ledger, hold nodes, service, portal."""
 
 import subprocess
 import sys
@@ -96,9 +96,9 @@ class Servers:
     def start_hold_nodes(self) -> None:
         """Start a hold node for each organisation, and open their term."""
         for name in ORGANISATIONS:
-            self._start(name, Kind.HOLD_NODE, "hold", "serve", str(self._make_hold_node(name)))
+            self.start(name, Kind.HOLD_NODE, "hold", "serve", str(self._make_hold_node(name)))
         for name in ORGANISATIONS:
-            self._wait_for(name, Kind.HOLD_NODE, "holding money at")
+            self.wait_for(name, Kind.HOLD_NODE, "holding money at")
         with self.client(self.member(HOMES_OF, "clerk", "participant")) as clerk:
             opened = clerk.submit("escrow:open_term", None, Term)
             next(clerk.events(opened.height, contract="escrow", name="series_opened"))
@@ -106,11 +106,29 @@ class Servers:
     def start_portal(self) -> None:
         """Start the town of `make serve`, at life's speed, with its own ledger."""
         address, town = free_address(), self.path / "town"
-        self._start(
-            "town", Kind.PORTAL, "market", "demo", f"--address={address}", f"--to={town}", "--speed=1"
-        )
-        self._wait_for("town", Kind.PORTAL, "sign in as")
+        self.start("town", Kind.PORTAL, "market", "demo", f"--address={address}", f"--to={town}", "--speed=1")
+        self.wait_for("town", Kind.PORTAL, "sign in as")
         self.locust_options.append(f"--portal=http://{address}")
+
+    def start(self, name: str, kind: Kind, *arguments: str) -> None:
+        """Start a `wattloom` command as a server."""
+        process = self._stack.enter_context(_running(*arguments, log=self._log(name, kind)))
+        self.processes[name, kind] = psutil.Process(process.pid)
+
+    def wait_for(self, name: str, kind: Kind, words: str) -> None:
+        """Wait until a server has printed some words; raise `RunFailed`."""
+        until_s = time.monotonic() + START_S
+        while words.encode() not in self._log(name, kind).read_bytes():
+            self.require_running(name, kind)
+            if time.monotonic() > until_s:
+                raise RunFailed(f"the {kind} of {name} has not started within {START_S:g} s")
+            time.sleep(0.05)
+
+    def require_running(self, name: str, kind: Kind) -> None:
+        """Raise `RunFailed`, with its last words, if a server has ended."""
+        if self.processes[name, kind].status() == psutil.STATUS_ZOMBIE:
+            said = " ".join(processes.last_lines(self._log(name, kind), 1))
+            raise RunFailed(f"the {kind} of {name} has ended: {said}")
 
     def member(self, organisation: str, name: str, role: str) -> ClientIdentity:
         """Return a new member."""
@@ -185,18 +203,8 @@ class Servers:
             admin.submit("escrow:register_hold_node", HoldFolder.create(folder, settings).registration())
         return folder
 
-    def _start(self, name: str, kind: Kind, *arguments: str) -> None:
-        process = self._stack.enter_context(_running(*arguments, log=self.path / f"{name}.log"))
-        self.processes[name, kind] = psutil.Process(process.pid)
-
-    def _wait_for(self, name: str, kind: Kind, words: str) -> None:
-        log, until_s = self.path / f"{name}.log", time.monotonic() + START_S
-        while words.encode() not in log.read_bytes():
-            if self.processes[name, kind].status() == psutil.STATUS_ZOMBIE or time.monotonic() > until_s:
-                raise RunFailed(
-                    f"the {kind} of {name} does not start: {' '.join(processes.last_lines(log, 1))}"
-                )
-            time.sleep(0.05)
+    def _log(self, name: str, kind: Kind) -> Path:
+        return self.path / f"{name} {kind}.log"
 
 
 @contextmanager

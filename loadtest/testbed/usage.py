@@ -1,10 +1,8 @@
 """Measures what servers use: CPU and memory of each process, and bytes on chain, disk and network."""
 
-import os
 import time
 from contextlib import closing, suppress
 from http.client import HTTPConnection
-from pathlib import Path
 
 import psutil
 from msgspec.structs import replace
@@ -13,19 +11,24 @@ from loadtest.generator.process import RunFailed
 from loadtest.report.records import Kind, ProcessUsage, Usage
 from loadtest.testbed.quota import cpu_s
 from loadtest.testbed.servers import Servers
+from network.block_records import TABLES
 from network.chain.block import Block
+from network.solo.folder import LedgerFolder
+from network.state.store import Store
 
 SENT = b"cometbft_p2p_message_send_bytes_total"
-BOUNDED = {"cs.wal", "run", "snapshots"}
-"""Folders of a node that do not grow with its chain."""
 
 
 class UsageMeter:
     """Counts from now on. The generator is another process, or this one; raises `RunFailed` if one ends."""
 
-    def __init__(self, servers: Servers, generator_pid: int | None = None) -> None:
+    def __init__(
+        self, servers: Servers, generator_pid: int | None = None, *, has_agents: bool = False
+    ) -> None:
         self._servers = servers
         self._processes = {**servers.processes, ("load", Kind.GENERATOR): psutil.Process(generator_pid)}
+        if has_agents:
+            self._processes["load", Kind.AGENTS] = psutil.Process()
         self._peer_bytes, self._disk_bytes = _peer_bytes(servers), _disk_bytes(servers)
         self._height = self._read_height()
         self._before, self._machine_s, self._began_s = (
@@ -38,7 +41,11 @@ class UsageMeter:
         """Return what was used so far. Blocks are fetched last, so that this work is not counted."""
         seconds, machine_s = time.perf_counter() - self._began_s, _machine_s() - self._machine_s
         used = [
-            replace(now, cpu_s=round(now.cpu_s - before.cpu_s, 3))
+            replace(
+                now,
+                cpu_s=round(now.cpu_s - before.cpu_s, 3),
+                written_bytes=now.written_bytes - before.written_bytes,
+            )
             for before, now in zip(self._before, self._read_processes(), strict=True)
         ]
         height, servers = self._read_height(), self._servers
@@ -72,8 +79,14 @@ class UsageMeter:
 def _so_far(node: str, kind: Kind, process: psutil.Process) -> ProcessUsage:
     with suppress(psutil.NoSuchProcess):
         if process.status() != psutil.STATUS_ZOMBIE:
-            memory_mb = round(process.memory_info().rss / 1e6)
-            return ProcessUsage(node=node, kind=kind, cpu_s=cpu_s(process), memory_mb=memory_mb)
+            family = [process, *(process.children(recursive=True) if kind is Kind.SERVICE else ())]
+            return ProcessUsage(
+                node=node,
+                kind=kind,
+                cpu_s=sum(map(cpu_s, family)),
+                memory_mb=round(sum(each.memory_info().rss for each in family) / 1e6),
+                written_bytes=process.io_counters().write_bytes if hasattr(process, "io_counters") else 0,
+            )
     raise RunFailed(f"the {kind} of {node} has ended; it may have run out of memory or disk")
 
 
@@ -94,11 +107,15 @@ def _peer_bytes(servers: Servers) -> int:
 
 
 def _disk_bytes(servers: Servers) -> int:
-    """Return what the stores of the first validator, an archive, take on the disk."""
-    total = 0
-    for folder, below, names in os.walk(servers.nodes[0].path if servers.nodes else servers.ledger_path):
-        below[:] = set(below) - BOUNDED
-        for name in names:
-            with suppress(FileNotFoundError):  # the engine merges its tables
-                total += Path(folder, name).stat().st_blocks * 512
+    """Return what the first validator, an archive, keeps for good: blocks, results and their indexes.
+
+    The state and the engine's log stay bounded; in a short run they would be most of the growth.
+    """
+    node = servers.nodes[0] if servers.nodes else None
+    path = node.state_path if node else LedgerFolder(servers.ledger_path).data_path
+    with Store(path, TABLES, read_only=True) as store:
+        total = sum(map(store.table_bytes, TABLES))
+    for file in node.engine_data_path.glob("*.db/*") if node else ():
+        with suppress(FileNotFoundError):  # the engine merges its tables
+            total += file.stat().st_blocks * 512
     return total

@@ -8,6 +8,7 @@ import requests
 from locust import events, task
 from locust.env import Environment
 
+from loadtest.generator.browser import new_browser, read_page
 from loadtest.generator.measured_user import MeasuredUser
 from loadtest.testbed.community import PATIENCE_S
 
@@ -38,15 +39,12 @@ class Visitor(MeasuredUser):
         self._read("/money")
 
     def _read(self, path: str) -> None:
-        get, url = self.browser.get, self.environment.parsed_options.portal + path
-        with self.measure("GET", path, lambda: get(url, allow_redirects=False, timeout=PATIENCE_S)) as page:
-            assert page.status_code == 200, f"the portal answers {page.status_code}"
-            assert b"</main>" in page.content, "the page is cut off"
+        read_page(self, self.browser, self.environment.parsed_options.portal, path)
 
 
 def _browser() -> requests.Session:
-    browser = requests.Session()
-    browser.cookies, browser.trust_env = cookies, False  # a proxy would be measured, too
+    browser = new_browser()
+    browser.cookies = cookies
     browser.headers["Cache-Control"] = "no-cache"  # all visit one home, whose page would always be cached
     return browser
 

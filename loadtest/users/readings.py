@@ -12,7 +12,7 @@ from chaincode.metering.errors import PeriodOverlaps
 from chaincode.metering.records import CommitReadings, OpenPeriod, PageOfPeriods, Period, Vouched
 from identity.existence.receipts import reading_digest
 from loadtest.generator.ledger_user import LedgerUser
-from loadtest.testbed.community import FEED_IN_NANO_PER_WH, GRID_NANO_PER_WH, Community
+from loadtest.testbed.community import FEED_IN_NANO_PER_WH, GRID_NANO_PER_WH, Community, wait_for_time
 from network.client import Refused
 from wattloom import DAY_S
 
@@ -65,5 +65,5 @@ def past_period(community: Community) -> Period:
             raise
         first = PageOfPeriods(organisation=community.organisation)
         period = grid.evaluate("metering:list_periods", first, Page[Period]).items[0]
-    next(block for block in grid.blocks() if community.market_s(block.block_time_s) >= period.end_s)
+    wait_for_time(grid, period.end_s)
     return period

@@ -145,6 +145,15 @@ class Store:
             raise self._fault(error) from error
         return snapshot
 
+    def table_bytes(self, table: str) -> int:
+        """Return what a table's pages take of the file."""
+        try:
+            with self._gate, self._begin() as transaction:
+                found = transaction.stat(self._handles[table])
+        except lmdb.Error as error:
+            raise self._fault(error) from error
+        return found["psize"] * (found["branch_pages"] + found["leaf_pages"] + found["overflow_pages"])
+
     def copy_to(self, folder: Path) -> None:
         """Write a compact copy of what is durable now into an empty folder; others may write meanwhile."""
         try:

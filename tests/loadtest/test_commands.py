@@ -1,12 +1,14 @@
-import json
 import subprocess
 import sys
 
 import pytest
 from typer.testing import CliRunner
 
+from benchmarks.capacity import size_tables
+from benchmarks.page import markdown
 from loadtest.commands import app
 from loadtest.report.records import Kind, read_report
+from loadtest.report.sizing import our_costs
 from loadtest.runs.matrix import plan_matrix
 from loadtest.runs.scenario import USERS
 from loadtest.runs.trades import compare_trades
@@ -27,6 +29,12 @@ def load(tmp_path, *arguments, code=0):
     ("arguments", "sentence"),
     [
         ("run transfer", "choose one of transfers, orders"),
+        ("run town --homes 20", "needs 3 agents at home, and this town has 2"),
+        ("run town --homes 9999999", "a session takes at most"),
+        ("run town --rate 5", "--rate: does not apply"),
+        ("run orders --homes 50", "are for the scenario `town`"),
+        ("size --views-a-day nan", "must be numbers"),
+        ("check other.json other.json", "other.json: is not a report"),
         ("run transfers --validators 3", "choose 1 for a solo ledger"),
         ("run portal --validators 4", "leave out --validators"),
         ("run transfers --rate nan", "--rate nan: choose from"),
@@ -48,8 +56,7 @@ def test_a_mistake_is_named_before_any_server_starts(arguments, sentence, tmp_pa
 
 def test_the_guide_shows_what_the_calculator_says():
     guide = (ROOT / "docs/how-to/operator/capacity.md").read_text()
-    for size in json.loads(CliRunner().invoke(app, ["size", "--json"]).stdout)["sizes"]:
-        assert f"| {' | '.join(f'{each:,}' for each in size.values())} |" in guide
+    assert all(markdown(*table) in guide for table in size_tables(our_costs()).values())
 
 
 def test_the_matrix_has_every_scenario_and_every_size():

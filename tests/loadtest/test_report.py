@@ -98,8 +98,13 @@ def test_the_calculator_promises_no_more_than_the_knee():
     assert fit_costs(replace(run(), knee_per_s=50.0)).most_homes(60) == 3_000
 
 
-def test_a_ledger_of_one_home_stores_little_more_than_its_empty_blocks():
-    assert size_for(1, fit_costs(run())).chain_gb_a_year == round(365 * 86_400 * BLOCK_BYTES / 2e9)
+def test_a_ledger_of_one_home_stores_its_heartbeats_and_two_blocks_for_each_order():
+    day_bytes = 86_400 / 300 * BLOCK_BYTES + 104 * (2 * BLOCK_BYTES + ORDER_BYTES)
+    size = size_for(1, fit_costs(run()))
+    assert (size.chain_gb_a_year, size.archive_gb_a_year) == (
+        round(365 * day_bytes / 1e9, 1),
+        round(2 * 365 * day_bytes / 1e9, 1),
+    )
 
 
 def test_the_page_escapes_what_servers_said_and_its_json_reads_back(tmp_path):

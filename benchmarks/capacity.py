@@ -1,0 +1,77 @@
+"""Fits the calculator of `wattloom loadtest size`, and writes its tables into the capacity guide.
+
+    python -m benchmarks.capacity small.json large.json orders.json --hosted towns.jsonl
+
+Costs that no file has measured stay as they are.
+"""
+
+import json
+from pathlib import Path
+from typing import Annotated, Final
+
+import msgspec
+import typer
+from msgspec.structs import replace
+
+from benchmarks.page import PERFORMANCE, machine, markdown, write_block
+from loadtest.generator.traffic import Traffic
+from loadtest.report import sizing, tables
+from loadtest.report.records import read_report
+from loadtest.report.town_sizing import HostedCosts, check_town, find_limits, size_town
+
+GUIDE: Final = PERFORMANCE.parents[1] / "how-to" / "operator" / "capacity.md"
+HOMES: Final = (100, 1_000, 10_000)
+
+
+def size_tables(costs: sizing.Costs) -> dict[str, tables.Table]:
+    """Return the tables of the guide that follow from the costs, by the name of their place."""
+    town, hosted = costs.town, costs.hosted
+    return {
+        "towns": tables.town_sizes([size_town(Traffic(homes=each), town, hosted) for each in HOMES]),
+        "limits": tables.limits(find_limits(Traffic(homes=1), town, hosted)),
+        "orders": tables.sizes([sizing.size_for(each, costs) for each in HOMES]),
+    }
+
+
+def hosted_costs(file: Path) -> HostedCosts:
+    """Return the costs of the largest town in the output of `benchmarks.town`; memory takes two sizes."""
+    lines = map(json.loads, file.read_text(encoding="utf-8").splitlines())
+    towns = {each["homes"]: each for each in lines if each["release"] == "this" and "failed" not in each}
+    if len(towns) < 2:
+        raise typer.BadParameter(f"{file}: needs towns of two sizes")
+    small, large = towns[min(towns)], towns[max(towns)]
+    home_mb = max(0, large["peak_mb"] - small["peak_mb"]) / (large["homes"] - small["homes"])
+    daily = ("cpu_s", "ledger_bytes", "records_bytes", "views_bytes")
+    return HostedCosts(
+        memory_mb=round(small["peak_mb"] - home_mb * small["homes"]),
+        home_memory_mb=round(home_mb, 3),
+        **{name: large[f"{name}_per_home_and_day"] for name in daily},
+    )
+
+
+def main(
+    reports: Annotated[
+        list[Path] | None, typer.Argument(help="Reports of `wattloom loadtest run town` and `orders`.")
+    ] = None,
+    hosted: Annotated[Path | None, typer.Option(help="Output of `python -m benchmarks.town`.")] = None,
+) -> None:
+    """Write the costs and the guide's tables, and print the costs as JSON."""
+    read = [read_report(each) for each in reports or ()]
+    costs = sizing.costs_of(read)
+    if hosted:
+        costs = replace(costs, hosted=hosted_costs(hosted))
+    sizing.OUR_COSTS.write_bytes(text := msgspec.json.format(msgspec.json.encode(costs)) + b"\n")
+    notes = {"towns": f"\nFitted on {costs.town.ledger}.\n", "orders": f"\nFitted on {costs.ledger}.\n"}
+    for name, table in size_tables(costs).items():
+        write_block(GUIDE, name, markdown(*table) + notes.get(name, ""))
+    towns = [town for report in read for town in report.towns]
+    large = max(towns, key=lambda town: town.traffic.homes, default=None)
+    if large is not None and large.traffic.homes > costs.town.homes:
+        found = markdown(*tables.deviations(check_town(large, costs.town)))
+        said = f"A {large}, predicted from {costs.town.homes:,} homes. Measured on {machine()}."
+        write_block(GUIDE, "check", f"{found}\n{said}\n")
+    typer.echo(text, nl=False)
+
+
+if __name__ == "__main__":
+    typer.run(main)

@@ -1,0 +1,298 @@
+"""What a town's servers need: each costs so much while it idles, and so much for each activity.
+
+A run of the scenario `town` gives both, from its steps with one activity alone and from its session. What
+hosted homes cost in a whole day comes from a replay. A larger town checks the model.
+"""
+
+import math
+from collections.abc import Callable, Mapping, Sequence
+from enum import StrEnum
+from typing import Final
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from chaincode.transactive.masked_records import MAX_MASKED_HOMES
+from loadtest.generator.traffic import Activity, Traffic
+from loadtest.report.records import Kind, TownRun, TownStep, Usage
+from network.engine import HEARTBEAT_S
+from network.gateway.load import Limits
+from wattloom import DAY_S
+
+MOST_CORES: Final = 0.5
+"""A server works on one core, and should keep half of it free."""
+
+SESSION_S: Final = 600
+"""After so long a session gets no more iterations."""
+
+LOOK_SHARE: Final = 1 / 3
+"""A look at a round is an event and a query; a new slot is six queries."""
+
+Amounts = Mapping[Activity, float]
+
+
+class Server(StrEnum):
+    """What an operator runs; on solo the service holds the validator, so add the two."""
+
+    VALIDATOR = "validator"
+    SERVICE = "service"
+    PORTAL = "portal"
+
+    def used(self, usage: Usage, figure: str) -> float:
+        """Return a figure of `ProcessUsage`; of the validators the largest, since homes share a gateway."""
+        kinds = (Kind.APPLICATION, Kind.ENGINE) if self is Server.VALIDATOR else (Kind(self.value),)
+        own = [each for each in usage.processes if each.kind in kinds]
+        nodes = {each.node for each in own}
+        return max(float(sum(getattr(each, figure) for each in own if each.node == node)) for node in nodes)
+
+
+SERVED: Final = {
+    Server.VALIDATOR: (Activity.BLOCK, Activity.NEWS, Activity.SLOT, Activity.VIEW),
+    Server.SERVICE: (Activity.BLOCK,),
+    Server.PORTAL: (Activity.BLOCK, Activity.REPORT, Activity.NEWS, Activity.VIEW),
+}
+"""What costs each server CPU outside a session. Service and portal follow the blocks."""
+
+
+class ServerCosts(Struct, frozen=True, kw_only=True):
+    """One server: its CPU while it idles and for each activity, and its memory with what a home adds."""
+
+    idle_cores: float
+    cpu_s: dict[Activity, float]
+    memory_mb: float
+    home_memory_mb: float = 0.0
+
+    def cpu_of(self, amounts: Amounts, seconds: float = 1.0) -> float:
+        """Return the CPU seconds of so many activities in a time; of rates, the cores."""
+        return self.idle_cores * seconds + sum(self.cpu_s.get(each, 0.0) * n for each, n in amounts.items())
+
+
+class Bytes(Struct, frozen=True, kw_only=True):
+    """For a block, and for an answer in the session."""
+
+    block: float
+    answer: float
+
+    def of(self, amounts: Amounts) -> float:
+        """Return the bytes of so many activities."""
+        return self.block * amounts[Activity.BLOCK] + self.answer * amounts[Activity.ANSWER]
+
+
+class TownCosts(Struct, frozen=True, kw_only=True):
+    """The model of a town on one machine.
+
+    Attributes
+    ----------
+    homes : of the run that it was fitted to
+    rounds, blocks : of a session
+    chain_bytes, disk_bytes, peer_bytes : as in `Usage`
+    """
+
+    ledger: str
+    homes: int
+    rounds: int
+    blocks: int
+    verification_us: float
+    servers: dict[Server, ServerCosts]
+    chain_bytes: Bytes
+    disk_bytes: Bytes
+    peer_bytes: Bytes
+
+
+class HostedCosts(Struct, frozen=True, kw_only=True):
+    """What a home costs its utility in a day of quarter hours, by `python -m benchmarks.town`.
+
+    Attributes
+    ----------
+    cpu_s : of the service with its solo ledger: slots, session and bill
+    memory_mb, home_memory_mb : the peak of both, and what a home adds
+    ledger_bytes, records_bytes, views_bytes : growth of the ledger, the utility's records, and the read model
+    """
+
+    cpu_s: float
+    memory_mb: float
+    home_memory_mb: float
+    ledger_bytes: float
+    records_bytes: float
+    views_bytes: float
+
+
+class Needs(Struct, frozen=True, kw_only=True):
+    """What one server needs; `cores` holds in its busiest minutes, and `mean_cores` over a day."""
+
+    cores: float
+    mean_cores: float
+    memory_mb: int
+    disk_gb_a_year: float
+
+
+class TownSize(Struct, frozen=True, kw_only=True):
+    """The markets for a number of homes, each with its own ledger, and what the servers of one need."""
+
+    homes: int
+    markets: int
+    servers: dict[Server, Needs]
+
+
+class Deviation(Struct, frozen=True, kw_only=True):
+    """A figure of a town that the model was not fitted to."""
+
+    name: str
+    predicted: float
+    measured: float
+
+    @property
+    def ratio(self) -> float:
+        """Predicted over measured."""
+        return self.predicted / self.measured
+
+
+def fit_town(runs: Sequence[TownRun]) -> TownCosts:
+    """Return the costs of the smallest of some towns; the largest tells how memory and sessions grow."""
+    small, large = (pick(runs, key=lambda run: run.traffic.homes) for pick in (min, max))
+    lone, session = small.alone[Activity.BLOCK].usage, small.session.usage
+
+    def fit(used: Callable[[Usage], int]) -> Bytes:
+        block = max(0, used(lone)) / max(lone.blocks, 1)
+        rest = max(0.0, used(session) - block * session.blocks)
+        return Bytes(block=round(block), answer=round(rest / _in_session(small)[Activity.ANSWER]))
+
+    return TownCosts(
+        ledger=small.setup.ledger,
+        homes=small.traffic.homes,
+        rounds=large.rounds,
+        blocks=large.session.usage.blocks,
+        verification_us=small.session.verification_us,
+        servers={server: _fit_server(server, small, large) for server in Server},
+        chain_bytes=fit(lambda usage: usage.chain_bytes),
+        disk_bytes=fit(lambda usage: usage.disk_bytes),
+        peer_bytes=fit(lambda usage: usage.peer_bytes),
+    )
+
+
+def _fit_server(server: Server, run: TownRun, large: TownRun) -> ServerCosts:
+    more_homes = large.traffic.homes - run.traffic.homes
+    least_mb, most_mb = (server.used(each.busiest.usage, "memory_mb") for each in (run, large))
+    home_mb = max(0.0, most_mb - least_mb) / more_homes if more_homes else 0.0
+    costs = ServerCosts(
+        idle_cores=_digits(server.used(run.idle.usage, "cpu_s") / run.idle.usage.seconds),
+        cpu_s={},
+        memory_mb=round(least_mb - home_mb * run.traffic.homes),
+        home_memory_mb=_digits(home_mb),
+    )
+
+    def learn(activity: Activity, step: TownStep, count: float) -> None:
+        known_s = costs.cpu_of(step.amounts, step.usage.seconds)
+        costs.cpu_s[activity] = _digits(max(0.0, server.used(step.usage, "cpu_s") - known_s) / max(count, 1))
+
+    for activity in SERVED[server]:
+        learn(activity, run.alone[activity], run.alone[activity].amounts[activity])
+    if server is not Server.PORTAL:
+        activity = Activity.ANSWER if server is Server.VALIDATOR else Activity.HOSTED
+        learn(activity, run.session, _in_session(run)[activity])
+    if server is Server.VALIDATOR:
+        costs.cpu_s[Activity.LOOK] = _digits(LOOK_SHARE * costs.cpu_s[Activity.SLOT])
+    return costs
+
+
+def _in_session(run: TownRun) -> Amounts:
+    return run.session.amounts | run.traffic.in_session(run.rounds)
+
+
+def check_town(run: TownRun, costs: TownCosts) -> list[Deviation]:
+    """Return what the model predicts for a town's steps, given their seconds, rounds and blocks.
+
+    CPU is corrected for the machine's speed.
+    """
+    session, amounts = run.session.usage, _in_session(run)
+
+    def cpu(server: Server, step: TownStep, amounts: Amounts) -> Deviation:
+        predicted_s = costs.servers[server].cpu_of(amounts, step.usage.seconds)
+        return Deviation(
+            name=f"{step.name}: {server}'s CPU, s",
+            predicted=predicted_s * step.verification_us / costs.verification_us,
+            measured=server.used(step.usage, "cpu_s"),
+        )
+
+    def size(name: str, each: Bytes, measured: float) -> Deviation:
+        return Deviation(
+            name=f"session: {name}, kB", predicted=each.of(amounts) / 1e3, measured=measured / 1e3
+        )
+
+    found = [
+        *(cpu(server, run.session, amounts) for server in Server),
+        *(cpu(server, run.busiest, run.busiest.amounts) for server in (Server.VALIDATOR, Server.PORTAL)),
+        size("blocks", costs.chain_bytes, session.chain_bytes),
+        size("an archive's disk", costs.disk_bytes, session.disk_bytes),
+        size("sent to peers", costs.peer_bytes, session.peer_bytes),
+    ]
+    return [each for each in found if each.measured > 0]
+
+
+def needs_of(traffic: Traffic, costs: TownCosts, hosted: HostedCosts) -> dict[Server, Needs]:
+    """Return what the servers of one market need."""
+    homes, session = traffic.homes, traffic.in_session(costs.rounds)
+    session[Activity.BLOCK] = min(costs.blocks, session[Activity.ANSWER])
+    during = {**traffic.steady(), **{each: n / SESSION_S for each, n in session.items()}}
+    daily = session | {Activity.BLOCK: session[Activity.BLOCK] + DAY_S / HEARTBEAT_S, Activity.HOSTED: 0}
+    mean = {**traffic.mean(), **{each: n / DAY_S for each, n in daily.items()}}
+    day_bytes = {
+        Server.VALIDATOR: costs.disk_bytes.of(daily) + homes * hosted.ledger_bytes,
+        Server.SERVICE: homes * hosted.records_bytes,
+        Server.PORTAL: homes * hosted.views_bytes,
+    }
+    found = {}
+    for server, own in costs.servers.items():
+        hosting_cores, memory_mb = 0.0, own.memory_mb + homes * own.home_memory_mb
+        if server is Server.SERVICE:
+            hosting_cores = homes * hosted.cpu_s / DAY_S
+            memory_mb = max(memory_mb, hosted.memory_mb + homes * hosted.home_memory_mb)
+        found[server] = Needs(
+            cores=hosting_cores + max(own.cpu_of(traffic.busiest()), own.cpu_of(during)),
+            mean_cores=hosting_cores + own.cpu_of(mean),
+            memory_mb=10 * math.ceil(memory_mb / 10),
+            disk_gb_a_year=round(365 * day_bytes[server] / 1e9, 1),
+        )
+    return found
+
+
+def find_limits(shares: Traffic, costs: TownCosts, hosted: HostedCosts) -> dict[str, int]:
+    """Return the most homes that one market can have by each of its limits, the narrowest first."""
+
+    def most(fits: Callable[[Traffic], bool]) -> int:
+        low, high = 1, 10**8
+        while low < high:
+            middle = (low + high + 1) // 2
+            low, high = (middle, high) if fits(replace(shares, homes=middle)) else (low, middle - 1)
+        unit = 10 ** max(len(str(low)) - 2, 0)
+        return int(low // unit * unit)  # more digits were not measured
+
+    def has_time(server: Server) -> Callable[[Traffic], bool]:
+        return lambda traffic: needs_of(traffic, costs, hosted)[server].cores <= MOST_CORES
+
+    streams = Limits().streams
+    found = {
+        "the homes of a session": MAX_MASKED_HOMES,
+        f"a gateway's {streams:,} streams for agents at home": most(lambda each: each.agents <= streams),
+        **{f"half a core of the {server}": most(has_time(server)) for server in Server},
+    }
+    return dict(sorted(found.items(), key=lambda limit: limit[1]))
+
+
+def size_town(traffic: Traffic, costs: TownCosts, hosted: HostedCosts) -> TownSize:
+    """Return what a town needs; one beyond the limits is split into equal markets."""
+    markets = math.ceil(traffic.homes / min(find_limits(traffic, costs, hosted).values()))
+    needs = needs_of(replace(traffic, homes=math.ceil(traffic.homes / markets)), costs, hosted)
+    servers = {
+        server: replace(each, cores=_rounded_up(each.cores), mean_cores=_rounded_up(each.mean_cores))
+        for server, each in needs.items()
+    }
+    return TownSize(homes=traffic.homes, markets=markets, servers=servers)
+
+
+def _digits(value: float) -> float:
+    return float(f"{value:.3g}")
+
+
+def _rounded_up(cores: float) -> float:
+    return math.ceil(100 * cores) / 100

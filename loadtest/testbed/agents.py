@@ -1,0 +1,153 @@
+"""Agents at home as a ledger sees them: the code of `wattloom home run`, with a client that measures.
+
+They run beside Locust and not in it, because gRPC's asyncio client does not run under gevent.
+"""
+
+import asyncio
+import time
+from collections.abc import AsyncIterator, Awaitable, Iterator
+from contextlib import aclosing, contextmanager
+from typing import Any, Final, TypeVar
+
+from chaincode.api import NotFound
+from chaincode.api.records import encode
+from loadtest.generator.tally import Tally
+from loadtest.testbed.community import PATIENCE_S
+from loadtest.testbed.servers import CHAIN_ID, Servers
+from loadtest.testbed.town import SLOTS, House, NoonTown
+from market.agents.devices import DeviceState, Outlook
+from market.agents.household import home_over
+from market.agents.ledger import OwnLedger, exchange_over
+from market.agents.services import OwnServices
+from market.homes.many_homes import ManyHomes
+from market.transactive.participant import DayPlan, Participant, await_session
+from network.client import AsyncClient, ClientError, Refused
+from network.transactions import Signer
+from wattloom import DAY_S
+
+T = TypeVar("T")
+
+NEW_SLOT: Final = "all queries of a slot"
+TURN_S: Final = 0.001
+
+
+class MeasuredClient(AsyncClient):
+    """Counts latencies and the bytes of answers, by function.
+
+    After an answer agents take turns, so that other answers are timed before the next agent computes.
+    """
+
+    def __init__(self, servers: Servers, identity: Signer, tally: Tally, turn: asyncio.Lock) -> None:
+        super().__init__(
+            servers.addresses,
+            ca_certificate=servers.ca_pem,
+            identity=identity,
+            chain_id=CHAIN_ID,
+            patience_s=PATIENCE_S,
+        )
+        self._tally, self._turn = tally, turn
+        self.takes_turns = False
+
+    async def submit(self, function: str, *arguments: Any, **options: Any) -> Any:  # noqa: ANN401
+        """Submit, and measure until the transaction is committed."""
+        return await self._measure(function, super().submit(function, *arguments, **options))
+
+    async def evaluate(self, function: str, *arguments: Any, **options: Any) -> Any:  # noqa: ANN401
+        """Query, and measure."""
+        answer = await self._measure(function, super().evaluate(function, *arguments, **options))
+        self._tally.received[function] += len(encode(answer))
+        return answer
+
+    async def describe(self) -> Any:  # noqa: ANN401
+        """Ask for the ledger's height and time, and measure."""
+        return await self._measure("describe", super().describe())
+
+    async def events(self, *arguments: Any, **options: Any) -> AsyncIterator[Any]:  # noqa: ANN401
+        """Follow events, and count their bytes."""
+        async with aclosing(super().events(*arguments, **options)) as events:  # type: ignore[type-var]
+            async for event in events:
+                self._tally.received["events"] += len(event.payload)
+                yield event
+
+    async def _measure(self, name: str, call: Awaitable[T]) -> T:
+        began_s = time.perf_counter()
+        try:
+            answer = await call
+        except Refused as refusal:
+            if refusal.code == NotFound.code:  # such as a home without firm trades
+                self._tally.record(name, time.perf_counter() - began_s)
+            else:
+                self._tally.refusals[f"{name} {refusal.code}"] += 1
+            raise
+        self._tally.record(name, time.perf_counter() - began_s)
+        if self.takes_turns:
+            async with self._turn:
+                await asyncio.sleep(TURN_S)
+        return answer
+
+
+class HomeAgent:
+    """One agent with its own connection; it is the `Memory` of its participant, too."""
+
+    def __init__(
+        self, servers: Servers, made: NoonTown, house: House, tally: Tally, turn: asyncio.Lock
+    ) -> None:
+        town, self._home, self._tally = made.town, house.household, tally
+        self._party_id, self._slots = town.party(self._home.home), made.tomorrow
+        self.client = MeasuredClient(servers, town.agent(self._home.home), tally, turn)
+        self._ledger = OwnLedger(
+            town.settings.calendar, town.tariff(), self.client, self._party_id, lambda _: None
+        )
+        self._services = OwnServices(self.client, self._party_id, lambda _: asyncio.sleep(0))
+        problem = home_over(
+            self._home,
+            self._ledger.tariffs([self._home], self._slots)[0],
+            Outlook(self._slots, town.settings.zone, None),
+            load_kwh=house.load_kwh[-SLOTS:],
+            sun_kwh=house.sun_kwh[-SLOTS:],
+            state=DeviceState(),
+        )
+        self._solver = ManyHomes([problem])
+        self._state: bytes | None = None
+
+    def load(self) -> bytes | None:
+        """Return the participant's state."""
+        return self._state
+
+    def save(self, state: bytes) -> None:
+        """Replace the participant's state."""
+        self._state = state
+
+    async def take_part(self) -> DayPlan | None:
+        """Take part in tomorrow's session until it has ended; return None after a failure."""
+        plan, self.client.takes_turns = None, True
+        with self._counting_failures("session"):
+            session_id = await await_session(self.client, self._party_id, self._slots.start)
+            plan = await Participant(self.client, self._party_id, self).run(session_id, self._solver)
+        self.client.takes_turns = False
+        return plan
+
+    async def await_next_session(self) -> None:
+        """Keep a stream of events open, as an agent does each morning."""
+        with self._counting_failures("waiting for a session"):
+            await await_session(self.client, self._party_id, self._slots.stop)
+
+    async def begin_slot(self, due_s: float) -> None:
+        """Ask what the plan from tomorrow's noon on needs: a new town has not opened today."""
+        noon_s = self._slots[SLOTS // 2]
+        with self._counting_failures(NEW_SLOT):
+            await exchange_over(self._ledger, [self._home], range(noon_s, noon_s + DAY_S, self._slots.step))
+            await self._services.invitations([self._home], noon_s)
+            self._tally.record(NEW_SLOT, time.perf_counter() - due_s)
+
+    async def ask_time(self) -> None:
+        """Ask for the ledger's time."""
+        with self._counting_failures("describe"):
+            await self.client.describe()
+
+    @contextmanager
+    def _counting_failures(self, name: str) -> Iterator[None]:
+        try:
+            yield
+        except ClientError as error:
+            self._tally.fail(f"{name}: {type(error).__name__}: {error}")

@@ -1,0 +1,196 @@
+"""A town's rates and sizes, on results whose answers are known; and one real town."""
+
+import json
+import subprocess
+import sys
+from collections import Counter
+
+import msgspec
+import pytest
+from msgspec.structs import replace
+from typer.testing import CliRunner
+
+from loadtest.commands import app
+from loadtest.generator import traffic as rates
+from loadtest.generator.tally import Tally
+from loadtest.generator.traffic import Activity, Traffic, schedule
+from loadtest.report import tables, town_sizing
+from loadtest.report.checks import check_town_targets
+from loadtest.report.records import Kind, ProcessUsage, Setup, TownRun, TownStep, Usage, read_report
+from loadtest.report.sizing import Costs, our_costs
+from loadtest.report.town_sizing import HostedCosts, Server, check_town, find_limits, fit_town, size_town
+from loadtest.runs.matrix import make_report
+
+IDLE_CORES, ROUNDS = 0.01, 40
+CPU_S = {
+    Kind.APPLICATION: {
+        Activity.NEWS: 0.001,
+        Activity.SLOT: 0.01,
+        Activity.ANSWER: 0.005,
+        Activity.BLOCK: 0.02,
+    },
+    Kind.SERVICE: {Activity.HOSTED: 0.0005},
+    Kind.PORTAL: {Activity.REPORT: 0.002, Activity.NEWS: 0.004, Activity.VIEW: 0.02},
+}
+HOSTED = HostedCosts(
+    cpu_s=0.0864,
+    memory_mb=300,
+    home_memory_mb=0.3,
+    ledger_bytes=5_000,
+    records_bytes=4_000,
+    views_bytes=2_000,
+)
+
+
+def step(name, homes, done, *, session=None, slower=1.0, unit_us=100.0):
+    """Twenty seconds. An answer has 1,000 bytes and a block 500, and twice that on the disk."""
+    amounts = Counter(done) + Counter(session) + Counter({Activity.BLOCK: 3 * ROUNDS * bool(session)})
+    answers, blocks = amounts[Activity.ANSWER], amounts[Activity.BLOCK]
+    processes = [
+        ProcessUsage(
+            node="north",
+            kind=kind,
+            cpu_s=slower * (20 * IDLE_CORES + sum(amounts[each] * cpu_s for each, cpu_s in costs.items())),
+            memory_mb=100 + homes // 100,
+        )
+        for kind, costs in CPU_S.items()
+    ]
+    usage = Usage(
+        seconds=20,
+        processes=[*processes, ProcessUsage(node="east", kind=Kind.APPLICATION, cpu_s=0.1, memory_mb=90)],
+        other_cpu_s=0,
+        blocks=blocks,
+        transactions=answers,
+        transaction_bytes=1_000 * answers,
+        chain_bytes=1_000 * answers + 500 * blocks,
+        peer_bytes=0,
+        disk_bytes=2_000 * answers + 1_000 * blocks,
+    )
+    return TownStep(
+        name=name, due_per_s=1, counts=Tally().counts(), usage=usage, verification_us=unit_us, done=done
+    )
+
+
+def town(homes, **machine):
+    traffic = Traffic(homes=homes)
+    steady, busiest = (
+        Counter(each for _, each in schedule(due, 0, 20)) for due in (traffic.steady(), traffic.busiest())
+    )
+    return TownRun(
+        setup=Setup(scenario="town", validators=4, users=64),
+        traffic=traffic,
+        planned=traffic.agents,
+        rounds=ROUNDS,
+        session=step("session", homes, dict(steady), session=traffic.in_session(ROUNDS), **machine),
+        busiest=step("new slot", homes, dict(busiest), **machine),
+        idle=step("idle", homes, {}, **machine),
+        alone={
+            each: step(each, homes, {each: 100}, **machine) for each in (*traffic.busiest(), Activity.BLOCK)
+        },
+    )
+
+
+def saved(path, run):
+    path.write_bytes(msgspec.json.encode(make_report(0, [], [], towns=[run])))
+    return str(path)
+
+
+def test_rates_follow_from_homes_and_shares():
+    due = schedule(Traffic(homes=9_000, at_home_percent=20, views_a_day=4).busiest(), 0, 20)
+    assert Counter(each for _, each in due) == {"report": 2_400, "news": 60, "slot": 1_800, "view": 40}
+    assert due == sorted(due)
+    assert 0 <= due[0][0] <= due[-1][0] <= 20
+
+
+def test_a_step_in_parts_has_as_much_as_a_whole_one():
+    steady = Traffic(homes=700).steady()
+    parts = [each for from_s in range(0, 60, 2) for _, each in schedule(steady, from_s, from_s + 2)]
+    assert Counter(parts) == Counter(each for _, each in schedule(steady, 0, 60))
+
+
+def test_the_model_finds_each_cost_of_the_busiest_validator_the_service_and_the_portal():
+    costs = fit_town([town(1_000), town(100)])
+    assert (costs.homes, costs.disk_bytes) == (100, town_sizing.Bytes(block=1_000, answer=2_000))
+    del costs.servers[Server.VALIDATOR].cpu_s[Activity.LOOK]
+    for own, stated in zip(costs.servers.values(), CPU_S.values(), strict=True):
+        assert {each: cpu_s for each, cpu_s in own.cpu_s.items() if cpu_s > 1e-9} == pytest.approx(stated)
+        assert (own.idle_cores, own.memory_mb, own.home_memory_mb) == (IDLE_CORES, 100, 0.01)
+
+
+@pytest.mark.parametrize(
+    ("machine", "cpu"), [({}, 1), ({"slower": 2}, 0.5), ({"slower": 2, "unit_us": 200}, 1)]
+)
+def test_the_check_tells_a_wrong_model_from_a_slow_machine(machine, cpu):
+    found = check_town(town(1_000, **machine), fit_town([town(100)]))
+    assert [each.ratio for each in found] == pytest.approx([cpu] * 5 + [1, 1])
+
+
+def test_sizes_are_those_of_a_calculation_by_hand():
+    size = size_town(Traffic(homes=1_000), fit_town([town(100)]), HOSTED)
+    validator, service, portal = size.servers.values()
+    assert (size.markets, validator.cores, portal.cores) == (
+        1,
+        0.07,
+        0.03,
+    )  # 5 slots and 6.7 reports a second
+    assert validator.disk_gb_a_year == round(365 * (288e3 + 5e6 + ROUNDS * (101 * 2_000 + 3_000)) / 1e9, 1)
+    assert (service.memory_mb, service.disk_gb_a_year, portal.disk_gb_a_year) == (600, 1.5, 0.7)
+
+
+def test_a_town_is_split_at_its_narrowest_limit():
+    costs, shares = fit_town([town(100)]), Traffic(homes=1, at_home_percent=50)
+    assert next(iter(find_limits(shares, costs, HOSTED).items())) == ("half a core of the validator", 1_900)
+    assert [size_town(replace(shares, homes=n), costs, HOSTED).markets for n in (1_900, 1_901)] == [1, 2]
+
+
+def test_errors_stand_beside_their_request_and_fail_the_run():
+    tally, run = Tally(), town(100)
+    tally.record("/today", 0.5)
+    tally.fail("/today: the portal answers 500")
+    tally.refusals["transactive:join_masked WRONG_PHASE"] += 2
+    run = replace(run, planned=9, busiest=replace(run.busiest, counts=tally.counts()))
+    assert [row[1:4] for row in tables.town_requests(run).rows] == [
+        ["/today", "1", "1"],
+        ["transactive:join_masked", "0", "2"],
+    ]
+    assert [check.holds for check in check_town_targets(run, max_p95_ms=400)] == [False] * 3
+
+
+@pytest.mark.parametrize(("slower", "code"), [(1.5, 0), (3, 1), (0.4, 1)])
+def test_the_check_fails_beyond_its_factor(slower, code, tmp_path):
+    files = saved(tmp_path / "a.json", town(100)), saved(tmp_path / "b.json", town(1_000, slower=slower))
+    ended = CliRunner().invoke(app, ["check", *files, "--json"])
+    assert (ended.exit_code, json.loads(ended.stdout)[0]["ratio"]) == (code, pytest.approx(1 / slower))
+
+
+def test_a_report_replaces_only_the_costs_that_it_has_measured(tmp_path):
+    ended = CliRunner().invoke(app, ["size", "--report", saved(tmp_path / "a.json", town(100)), "--json"])
+    costs = msgspec.convert(json.loads(ended.stdout)["costs"], Costs)
+    assert costs == replace(our_costs(), town=fit_town([town(100)]))
+
+
+@pytest.mark.long
+def test_the_pauses_are_those_of_an_agent_at_home_and_of_the_service():
+    from market.at_home import run
+    from market.at_home.settings import HomeSettings
+    from market.service.masked_session import WITHIN_S
+
+    [tick_s] = (each.default for each in msgspec.structs.fields(HomeSettings) if each.name == "tick_s")
+    ours = [rates.REPORT_S, rates.NEWS_S, rates.NEWS_S, rates.TICK_S, town_sizing.SESSION_S]
+    assert ours == [run.BALANCE_S, run.PORTAL_S, run.LEDGER_S, tick_s, WITHIN_S]
+
+
+@pytest.mark.long
+def test_a_real_town_plans_reports_and_reads_its_pages(tmp_path):
+    command = "-m wattloom loadtest run town --homes=6 --at-home-percent=50 --seconds=1 --users=4"
+    ended = subprocess.run([sys.executable, *command.split()], capture_output=True, text=True, cwd=tmp_path)
+    assert (ended.returncode, "Traceback" in ended.stderr) == (0, False), ended.stdout + ended.stderr
+    [run] = read_report(tmp_path / "loadtest.json").towns
+    session, slot = run.session.counts.requests, run.busiest.counts.requests
+    assert (run.planned, session["transactive:join_masked"].count) == (3, 3)
+    assert (
+        run.session.usage.transactions >= session["transactive:submit_masked"].count >= 3 * (run.rounds - 1)
+    )
+    assert (slot["/agent/balance"].count, slot["all queries of a slot"].count) == (4, 3)
+    assert all(server.used(run.session.usage, "memory_mb") > 0 for server in Server)
+    assert "What a town needs" in (tmp_path / "loadtest.html").read_text()
