@@ -12,6 +12,7 @@ from market.endpoint import Endpoint
 from market.service.clock import Clock, LedgerClock, LiveClock, ReplayClock
 from market.service.health.heartbeat import read_heartbeat
 from market.service.town import Town
+from network.engine import HEARTBEAT_S
 from network.gateway.server import GatewayThread
 from network.solo.sequencer import SoloEngine, present_ns
 from wattloom.logs import log
@@ -28,7 +29,9 @@ async def running_ledger(town: Town, clock: Clock) -> AsyncIterator[Endpoint]:
     extend_certificate(town)
     folder = town.ledger()
     replayed = clock if isinstance(clock, ReplayClock) else None
-    engine = SoloEngine(folder, clock=present_ns if replayed is None else replayed.ns)
+    engine = SoloEngine(
+        folder, heartbeat_s=HEARTBEAT_S, clock=present_ns if replayed is None else replayed.ns
+    )
     try:
         if told := engine.take_up_rules():
             log.warning(told)

@@ -16,7 +16,7 @@ from network.chain.encoding import Timestamp
 from network.chain.header import BlockID
 from network.chain.validators import Commit, vote_time
 from network.chain.verify import make_block, next_time
-from network.engine import HEARTBEAT_S, Busy, Engine, EngineStopped, NewBlock, ProofUnavailable
+from network.engine import Busy, Engine, EngineStopped, NewBlock, ProofUnavailable
 from network.pause import Pause
 from network.solo.folder import LedgerFolder
 from network.solo.start import record_results_hash, resume, with_rules
@@ -55,7 +55,8 @@ class SoloEngine(Engine):
 
     One thread makes blocks; every other call may come from any thread. `clock` returns Unix nanoseconds; a
     simulated day may move it forward. `resumed_at_s` is the time of the first block after this start.
-    A block is made for a transaction, a due timer, the proof of a change, and after `heartbeat_s` of rest.
+    A block is made for a transaction, a due timer, the proof of a change, and after `heartbeat_s` of rest;
+    whoever runs a ledger for long gives `network.engine.HEARTBEAT_S`.
     """
 
     name = "solo"
@@ -65,7 +66,7 @@ class SoloEngine(Engine):
         folder: LedgerFolder,
         *,
         rules: RuleBook | None = None,
-        heartbeat_s: float = HEARTBEAT_S,
+        heartbeat_s: float = 1.0,
         clock: Callable[[], int] = present_ns,
     ) -> None:
         genesis = folder.genesis()

@@ -59,7 +59,9 @@ def ledger(tmp_path, community, monkeypatch):
     monkeypatch.setattr(sequencer, "LOOK_AGAIN_S", 0.01)
     found = Resting(community)
     found.folder = community.create_ledger(tmp_path / "ledger", accounts=("ann",))
-    with running(found.folder, rules=WITH_TRIALS, clock=lambda: found.now_s * 10**9) as found.engine:
+    with running(
+        found.folder, rules=WITH_TRIALS, heartbeat_s=HOUR_S, clock=lambda: found.now_s * 10**9
+    ) as found.engine:
         found.follower = Waiter(found.engine)
         found.height = found.settle(found.note())
         yield found
