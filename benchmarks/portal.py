@@ -23,7 +23,7 @@ from sqlalchemy import insert, update
 from benchmarks.load import cpu_s, latencies_ms
 from benchmarks.portal_town import large_town, traded_town
 from loadtest.testbed.town import sign_in_all
-from market.service import records
+from market.service import record_tables, records
 from market.service.town import Town
 from market.service.views import open_views
 from market.store.database import bills
@@ -114,7 +114,7 @@ def _make_news(town: Town, *, is_billed: bool) -> None:
         kept.writing() as connection,
     ):
         connection.execute(
-            insert(records.journal), last._asdict() | {"at_s": last.at_s + 1, "duty": int(last.duty)}
+            insert(record_tables.journal), last._asdict() | {"at_s": last.at_s + 1, "duty": int(last.duty)}
         )
 
 

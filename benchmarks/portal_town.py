@@ -13,7 +13,7 @@ from market.agents.forecasts import LOAD_DAYS
 from market.replay.generated import FIRST, write_generated
 from market.replay.run import replay
 from market.replay.town import EXAMPLE_TARIFF, open_town
-from market.service import records
+from market.service import record_tables, records
 from market.service.agenda import Event
 from market.service.town import SETTINGS, Town
 from market.store import database as views
@@ -64,7 +64,12 @@ def large_town(small: Town, path: Path, urls: Mapping[str, str], *, homes: int, 
     names = [{"copy": name, "model": model.home} for name, model in copies.items()]
     names += [{key: town.party(name) for key, name in row.items()} for row in names]
     for module, source_url, url, of_homes in (
-        (records, small.records_url, town.records_url, (records.plans, records.readings, records.statements)),
+        (
+            records,
+            small.records_url,
+            town.records_url,
+            (record_tables.plans, record_tables.readings, record_tables.statements),
+        ),
         (views, small.views_url, town.views_url, (views.homes, views.trades, views.bills, views.movements)),
     ):
         source, target = (Database(each, migrations=module.MIGRATIONS) for each in (source_url, url))

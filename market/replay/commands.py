@@ -92,9 +92,11 @@ def replay(
     from market.replay.run import replay as run_replay
     from market.replay.town import EXAMPLE_TARIFF, open_town
     from market.service.run import SKIPPED
+    from market.service.serving import collect_garbage_rarely
 
     if any(kw is not None and math.isnan(kw) for kw in (import_limit_kw, export_limit_kw)):
         fail("a limit must be a number of kW, such as 12")
+    collect_garbage_rarely()
     network_speed = int(speed) if engine == "cometbft" else None
     file = generated_homes(to, homes=homes, days=days) if data is None else data
     with show_progress() as shown:

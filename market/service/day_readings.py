@@ -31,7 +31,7 @@ def readings_of(
     """Return what is known of a day's homes, or some: by their meters, else their devices, else estimates."""
     slots = town.settings.slots_of(day)
     names = None if homes is None else [each.home for each in homes]
-    told = {
+    told: dict[Source, dict[str, Reading]] = {
         source: records.readings(slots.start, slots.start + 1, source=source, homes=names).get(
             slots.start, {}
         )

@@ -11,7 +11,7 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 from msgspec.structs import replace
-from sqlalchemy import Column, ColumnElement, Executable, Row, Table, bindparam, delete, insert, select
+from sqlalchemy import Column, ColumnElement, Executable, Table, bindparam, delete, insert, select
 
 from chaincode.api.records import decode, encode
 from market.agents.balance import Report, Signal
@@ -442,7 +442,7 @@ class Records:
 
     def _rows_of(
         self, homes: Collection[str], asked: Executable, values: Mapping[str, object]
-    ) -> Iterable[Row[Any]]:
+    ) -> Iterable[Sequence[Any]]:
         """Yield the rows of a statement that names homes."""
         names = iter(homes)
         while some := list(islice(names, NAMES_AT_ONCE)):

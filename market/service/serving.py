@@ -1,6 +1,7 @@
 """The process of `wattloom market serve`: the agenda, and beside it all other tasks, each supervised."""
 
 import asyncio
+import gc
 from collections.abc import Callable
 from contextlib import AsyncExitStack, closing
 from typing import Final
@@ -27,6 +28,8 @@ from wattloom.supervision import Supervisor, Task, running
 LOOK_S: Final = 60
 """So often the service makes all checks, so that a fault has its date even if nobody asks."""
 
+YOUNG_OBJECTS: Final = 20_000
+
 WATCHING: Final = Task(
     Part.MARKET,
     "watching",
@@ -37,6 +40,11 @@ WATCHING: Final = Task(
 )
 
 
+def collect_garbage_rarely() -> None:
+    """Let the collector wait until the readings of a chunk of homes are gone: it saves a quarter of a slot."""
+    gc.set_threshold(YOUNG_OBJECTS)
+
+
 async def serve_market(
     town: Town, houses: Houses, *, metrics_port: int | None, tell: Callable[[str], None]
 ) -> None:
@@ -45,6 +53,7 @@ async def serve_market(
     It starts only if records and ledger answer, so that a wrong setting is told at once. From then on no
     fault of theirs ends it.
     """
+    collect_garbage_rarely()
     tasks, registry = Supervisor(), CollectorRegistry()
     ProcessCollector(registry=registry)
     async with AsyncExitStack() as stack:
