@@ -316,7 +316,7 @@ class Records:
         self._put(session_memory, [{"number": 1, "state": state}])
 
     def put_reports(self, told: Mapping[str, tuple[int, Report]]) -> None:
-        """Keep the reports of some homes with their times, as `put_report` does, in one transaction."""
+        """Keep the reports of some homes with their times, in one transaction."""
         rows = [{"home": home, "at_s": at_s, "report": _encode(each)} for home, (at_s, each) in told.items()]
         self._put(live_reports, rows)
 

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Final
 
-from market.service.agenda import TOO_LATE, WAITS, Duty, Event, agenda, events_of, outcome_of
+from market.service.agenda import TOO_LATE, WAITS, Duty, Event, Incomplete, agenda, events_of, outcome_of
 from market.service.bills import bill_days
 from market.service.grid_limits import check_limits
 from market.service.invoices import write_held_back, write_invoices
@@ -147,9 +147,10 @@ async def _live(market: Market, event: Event) -> str:
         await open_days(market)
     notes = await set_prices(market)
     with market.slot_work.timing():
-        await live_slot(market, event)
+        ordered = await live_slot(market, event)
     await check_limits(market, event.at_s)
-    return "; ".join(notes)
+    told = "; ".join(filter(None, [ordered, *notes]))
+    return Incomplete(told) if isinstance(ordered, Incomplete) else told
 
 
 async def _count_payments(market: Market) -> None:

@@ -1,15 +1,18 @@
 """The journal tells of each order of a hosted home that is not in the book."""
 
 import pytest
+from msgspec.structs import replace
 
 from chaincode.auction import places
 from chaincode.auction.messages import SlotRef
 from chaincode.auction.records import Slot
 from market.agents.household import Household
+from market.agents.store import Plan
 from market.service import market as markets
 from market.service import orders
-from market.service.agenda import Incomplete
+from market.service.agenda import INCOMPLETE, Duty, Incomplete
 from market.service.orders import place_orders
+from market.service.run import run
 from tests.market.service.town import FIRST, make_town, opened, start_s
 
 NOON_S = start_s(FIRST) + 12 * 3_600
@@ -52,3 +55,22 @@ async def test_the_note_counts_orders_that_are_refused_displaced_or_late(market,
     assert (note, demand_wh) == ("0 of 5 orders are in the book: 5 came too late", 0)
     blocks = market.utility.blocks(height + 1, to_height=(await market.utility.describe()).height)
     assert sum([len(block.results) async for block in blocks]) == 1, "the others are not even sent"
+
+
+async def test_the_slots_entry_in_the_journal_has_the_note(market, monkeypatch):
+    async def end_slot(homes, start_s):
+        agents = market.hosting.agents_of(homes)
+        for agent in agents:
+            agent.plan = Plan(from_s=start_s + market.settings.slot_s, net_wh=[], stored_wh=[], order_wh=100)
+        return agents
+
+    trading = replace(market.settings.trading, market="town")
+    monkeypatch.setattr(market, "settings", replace(market.settings, trading=trading))
+    monkeypatch.setattr(market.hosting, "end_slot", end_slot)
+    for module in (places, orders):
+        monkeypatch.setattr(module, "MAX_ORDERS", 3)
+
+    await run(market, from_s=NOON_S - 1, until_s=NOON_S, only=lambda event: event.duty is Duty.SLOT)
+
+    [entry] = market.records.entries(INCOMPLETE)
+    assert entry.note == "3 of 5 orders are in the book: 2 found no place among the 3 of a full book"
