@@ -21,14 +21,13 @@ from market.service.town import Town
 from market.service.views import keeping_views
 from market.store.database import ViewDatabase
 from market.store.views import Views
+from network.gateway.server import YOUNG_OBJECTS
 from wattloom.health import Part, State
 from wattloom.monitoring import serving_metrics
 from wattloom.supervision import Supervisor, Task, running
 
 LOOK_S: Final = 60
 """So often the service makes all checks, so that a fault has its date even if nobody asks."""
-
-YOUNG_OBJECTS: Final = 20_000
 
 WATCHING: Final = Task(
     Part.MARKET,
@@ -41,7 +40,7 @@ WATCHING: Final = Task(
 
 
 def collect_garbage_rarely() -> None:
-    """Let the collector wait until the readings of a chunk of homes are gone: it saves a quarter of a slot."""
+    """Let the collector wait until a chunk's readings are gone, which saves a quarter of a slot's CPU."""
     gc.set_threshold(YOUNG_OBJECTS)
 
 
