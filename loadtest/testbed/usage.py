@@ -111,6 +111,8 @@ def _disk_bytes(servers: Servers) -> int:
 
     The state and the engine's log stay bounded; in a short run they would be most of the growth.
     """
+    if not servers.gateways:  # a portal alone
+        return 0
     node = servers.nodes[0] if servers.nodes else None
     path = node.state_path if node else LedgerFolder(servers.ledger_path).data_path
     with Store(path, TABLES, read_only=True) as store:
