@@ -135,7 +135,10 @@ def _day_limits(ctx: Context, request: LimitsOfDay) -> DayLimits:
     is_over = bool(session_id) and (progress is None or progress.phase in (Phase.SETTLED, Phase.VOID))
     stated = limits_over(ctx, organisation, slots)
     if not session_id or progress is None or progress.phase is not Phase.SETTLED:
-        return DayLimits(groups=[GroupDay(limits=each) for each in stated], is_over=is_over)
+        is_dropped = is_over and ctx.state.exists(keys.dropped(session_id))
+        return DayLimits(
+            groups=[GroupDay(limits=each) for each in stated], is_over=is_over, is_dropped=is_dropped
+        )
     masking = ctx.state.find(keys.masking(session_id), Masking)
     congestion = ctx.state.find(keys.congestion(session_id), Congestion)
     summed = hosted.load(ctx, session_id, masking.groups) if masking else []

@@ -125,7 +125,14 @@ class GroupDay(Record, frozen=True, kw_only=True):
 
 
 class DayLimits(Record, frozen=True, kw_only=True):
-    """All groups of an organisation on a day; `is_over` tells that the day's session is settled or void."""
+    """All groups of an organisation on a day.
+
+    Fields
+    ------
+    is_over : the day's session is settled or void
+    is_dropped : it was settled, and has left the state with its plans
+    """
 
     groups: list[GroupDay]
     is_over: bool = False
+    is_dropped: bool = False

@@ -58,6 +58,7 @@ def figures_of(limits: DayLimits, slots: range, zone: tzinfo, *, from_s: int = 0
         if (
             plan is None
             and limits.is_over
+            and not limits.is_dropped
             and any((each.import_kw, each.export_kw) != (None, None) for each in ahead)
         ):
             problems = ["no session has planned its limit, so each home only aims at an even share"]

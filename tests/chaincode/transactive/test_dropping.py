@@ -8,10 +8,11 @@ from chaincode.api.records import decode
 from chaincode.transactive import dropping
 from chaincode.transactive.dropping import KEPT_SETTLED_S
 from chaincode.transactive.errors import SessionDropped
+from chaincode.transactive.grid_records import DayLimits, LimitsOfDay
 from chaincode.transactive.limits import KEPT_VOID_S
 from chaincode.transactive.messages import BillsDropped, PageOfRecords, SessionId
 from tests.chaincode.transactive.community import AUDITOR, DAY, Community, terms
-from tests.chaincode.transactive.test_grid_limits import Feeder
+from tests.chaincode.transactive.test_grid_limits import START_S, TOWN, Feeder
 
 AGREED = terms(max_iterations=1)
 LAST_S = AGREED.delivery().stop + KEPT_SETTLED_S
@@ -61,7 +62,8 @@ def test_a_masked_session_is_dropped_with_its_hosted_homes():
     street.sum_up([0] * 6 + [0, 0, 5])
     street.advance_to(street.masked().session.terms.delivery().stop + KEPT_SETTLED_S + 1)
     assert list(street.state()["transactive"]) == [f"dropped/{DAY}"]
-    assert street.day() == {}
+    day = LimitsOfDay(organisation=TOWN, slot_start_s=START_S, slot_s=3_600, slots=2)
+    assert street.evaluate(AUDITOR, "transactive:read_limits", day, DayLimits).is_dropped
     for query in ("read_session", "read_masked", "read_round"):
         with pytest.raises(SessionDropped):
             street.evaluate(AUDITOR, f"transactive:{query}", SessionId(session_id=DAY), dict)

@@ -18,9 +18,9 @@ from tests.market.replay.days import TARIFF
 from wattloom.ports import free_address
 
 
-def problems(plan, **more):
+def problems(plan, *, is_dropped=False, **more):
     limits = Limited(group="north", homes=[], size=3, import_wh=[1_000] * 4, export_wh=[None] * 4)
-    day = DayLimits(groups=[GroupDay(limits=limits, plan=plan)], is_over=True)
+    day = DayLimits(groups=[GroupDay(limits=limits, plan=plan)], is_over=True, is_dropped=is_dropped)
     return figures_of(day, range(0, 3_600, 900), UTC, **more)[0].problems
 
 
@@ -34,6 +34,7 @@ def test_a_shortfall_is_told_with_its_times_power_and_energy_until_it_is_over():
     ]
     assert problems(plan, from_s=2_700) == []
     assert "no session has planned its limit" in problems(None)[0]
+    assert problems(None, is_dropped=True) == []
 
 
 async def test_a_grid_operator_names_a_group_limits_it_and_sees_the_limit(tmp_path):
