@@ -4,18 +4,15 @@ Such records are never changed after their event, so it makes no difference when
 """
 
 from collections.abc import AsyncGenerator, Sequence
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
-from chaincode.api import Record
-from chaincode.auction.messages import BookSettled, PageOfOffers, PageOfSlot, RequestClosed, RequestRef
-from chaincode.auction.records import Exposure, Offer, Request
 from chaincode.metering.errors import Archived
 from chaincode.metering.records import Summed, Sums, SumsRef
 from chaincode.transactive.messages import Settled
 from market.endpoint import LedgerClient
 from market.store.dropped_bills import session_bills
 from market.store.dropped_books import book_results, request_results
-from network.client import AsyncClient, Event, Refused, list_all_async
+from network.client import AsyncClient, Event, Refused
 
 
 class Told(NamedTuple):
