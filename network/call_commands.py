@@ -13,7 +13,7 @@ from chaincode.api.contract import Kind
 from chaincode.api.records import MalformedRecord, Record, decode
 from chaincode.registry.membership import claimed_organisation
 from identity.parsing import parse
-from network.client import Client, ClientError, Receipt
+from network.client import Client, ClientError, CommitUnknown, Receipt
 from network.describing.arguments import as_argument, read_object
 from network.describing.examples import example
 from network.describing.functions import explain_function, find_function, list_functions, tomorrow_s
@@ -58,7 +58,14 @@ def submit(
     """Submit a transaction to a contract, and show its result once it is committed."""
     name, given, result_type = _call(Kind.TRANSACTION, function, argument)
     with ledger.client() as client:
-        done = client.submit(name, given)
+        try:
+            done = client.submit(name, given)
+        except CommitUnknown as unknown:
+            fail(
+                f"{unknown}. The ledger may have executed it, or may still do so: look for its effect once "
+                "the ledger makes blocks again. Repeating this command could execute it twice",
+                exit_code=unknown.exit_code,
+            )
         events = _events(client, done) if with_events else []
     if not with_events:
         _show(done.data, result_type, as_json=as_json, empty="done")

@@ -67,6 +67,10 @@ class CheckpointFolder:
         """Make or take the folder, and give an empty scratch store in it; raise `CheckpointUnusable`."""
         scratch = self.path / "checkpoint.scratch"
         with self._faults():
+            if self.path.is_file():
+                raise CheckpointUnusable(
+                    f"{self.path} is a file, and cannot keep a checkpoint: name a folder"
+                )
             self.path.mkdir(mode=0o700, parents=True, exist_ok=True)
             if foreign := {each.name for each in self.path.iterdir()} - _OWN_NAMES - {"lost+found"}:
                 raise CheckpointUnusable(

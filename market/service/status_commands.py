@@ -105,7 +105,7 @@ def _facts(town: Town, checks: Mapping[str, Check]) -> dict[str, Any]:
 
 
 def _start(town: Town) -> str:
-    return f"{'replay or demo with --to' if town.is_simulated else 'serve'} {town.path}"
+    return f"replay --to {town.path} (or demo)" if town.is_simulated else f"serve {town.path}"
 
 
 def _of_records(town: Town) -> dict[str, Any]:

@@ -6,6 +6,7 @@ import pytest
 from typer.testing import CliRunner
 
 from identity.tls import TlsIdentity
+from network.client import Client, CommitUnknown
 from network.gateway import GatewayThread
 from tests.network.community import Community, running
 from wattloom.cli import app
@@ -109,3 +110,12 @@ def test_functions_are_listed_and_explained_without_a_ledger(tmp_path, monkeypat
     told = run("submit", "registry:register_home")
     assert "energy in an hour, whole watt-hours; 0 to 10^6" in told
     assert """wattloom submit registry:register_home '{"party_id": "north.ann", "limit_wh": 1000}'""" in told
+
+
+def test_an_unknown_outcome_warns_against_repeating_the_command(town, monkeypatch):
+    def unanswered(*_):
+        raise CommitUnknown("no answer", tx_id="ab", raw=b"", valid_until_s=0)
+
+    monkeypatch.setattr(Client, "submit", unanswered)
+    pay = ("submit", "accounts:transfer", '{"payee": "hills.ann", "amount_nano": 1}')
+    assert "could execute it twice" in run(*pay, "--town", town, "--as", "ben", exit_code=1)
