@@ -14,18 +14,14 @@ def archive(organisation: str, slot_start_s: int) -> str:
 
 def of_period(kind: str, organisation: str, slot_start_s: int) -> tuple[str, str]:
     """Return the range of a period's keys of a kind in `BY_PERIOD`."""
-    return _between(kind, organisation, slot_start_s, slot_start_s + 1)
+    stem = keys.join(kind, organisation, keys.number(slot_start_s))
+    return stem, stem + chr(ord(keys.SEPARATOR) + 1)
 
 
 def promises(organisation: str, start_s: int, end_s: int) -> tuple[str, str]:
     """Return the range of the keys that `services` has for promises in events that begin within a time."""
-    return _between("promise", organisation, start_s, end_s)
-
-
-def _between(kind: str, organisation: str, start_s: int, end_s: int) -> tuple[str, str]:
-    return keys.join(kind, organisation, keys.number(start_s)), keys.join(
-        kind, organisation, keys.number(end_s)
-    )
+    first, stop = (keys.join("promise", organisation, keys.number(each)) for each in (start_s, end_s))
+    return first, stop
 
 
 def period(organisation: str, slot_start_s: int) -> str:
