@@ -282,7 +282,10 @@ def size(
         f"A town on {costs.town.ledger}, in which {at_home_percent:g} % of the homes run their own agent:"
     )
     show_table(*tables.town_sizes(towns))
-    typer.echo("Figures are for one market; cores hold in its busiest minutes. One market ends at:")
+    typer.echo(
+        "A row is one server of one market, and cores hold in its busiest minutes. Give each server at "
+        "least one core.\nOne market ends at:"
+    )
     show_table(*tables.limits(limits))
     typer.echo(f"If all homes also order every quarter hour within {window_s} s, a validator needs besides:")
     show_table(*tables.sizes(sizes))
