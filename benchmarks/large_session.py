@@ -45,7 +45,7 @@ from market.transactive.participant import DayPlan, Participant
 from market.transactive.sessions import open_masked
 from market.transactive.terms import masked_terms
 from market.transactive.waiting import until_ended
-from network.client import AsyncClient
+from network.client import AsyncClient, CommitUnknown, NotAnswered, NotSubmitted
 from wattloom import DAY_S
 
 SLOT_S, KINDS, SESSION = 900, 300, "day"
@@ -63,7 +63,7 @@ class _File:
     path: Path
 
     def load(self) -> bytes | None:
-        return None
+        return self.path.read_bytes() if self.path.exists() else None
 
     def save(self, state: bytes) -> None:
         with self.path.open("wb") as out:
@@ -113,6 +113,7 @@ class _Day:
     agents: int
     slots: range
     scratch: Path
+    retries: int = 0
 
     async def run(
         self, endpoint: Endpoint, authority: Authority, feeders: int
@@ -138,6 +139,7 @@ class _Day:
             "homes": view.progress.participants,
             "iterations": view.progress.iteration,
             "discarded_rounds": view.round - view.progress.iteration,
+            "retries": self.retries,
             "converged": view.progress.converged,
             "seconds": round(seconds, 1),
             "this_process_cpu_s": round(cpu_s[0], 1),
@@ -197,13 +199,22 @@ class _Day:
         )
         await open_masked(host, opening)
         CommunitySolver.uses_batches = many is not None  # an agent at home solves without them
-        runs = [self._participant(clients, each.home_id).run(SESSION, ManyHomes([each])) for each in at_home]
+        runs = [self._take_part(clients, each) for each in at_home]
         if many is not None:
             runs.append(self._participant(clients, "coordinator").run(SESSION, many, **start.plans_kwh))
         try:
             return await asyncio.gather(*runs)
         finally:
             CommunitySolver.uses_batches = True
+
+    async def _take_part(self, clients: dict[str, AsyncClient], home: Home) -> DayPlan:
+        """Go on after a call without an answer, as an agent at home does."""
+        group = ManyHomes([home])
+        while True:
+            try:
+                return await self._participant(clients, home.home_id).run(SESSION, group)
+            except (CommitUnknown, NotAnswered, NotSubmitted):
+                self.retries += 1
 
     def _participant(self, clients: dict[str, AsyncClient], name: str) -> Participant:
         return Participant(clients[name], f"{ORGANISATION}.{name}", _File(self.scratch / f"{name}.memory"))
