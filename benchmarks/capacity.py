@@ -22,6 +22,9 @@ from loadtest.report.town_sizing import HostedCosts, check_town, find_limits, si
 GUIDE: Final = PERFORMANCE.parents[1] / "how-to" / "operator" / "capacity.md"
 HOMES: Final = (100, 1_000, 10_000)
 
+PAYING_BYTES: Final = 1_380
+"""A replay ends before its day is paid. This is what paying adds for a home, by `benchmarks.billing`."""
+
 
 def size_tables(costs: sizing.Costs) -> dict[str, tables.Table]:
     """Return the tables of the guide that follow from the costs, by the name of their place."""
@@ -41,10 +44,11 @@ def hosted_costs(file: Path) -> HostedCosts:
         raise typer.BadParameter(f"{file}: needs towns of two sizes")
     small, large = towns[min(towns)], towns[max(towns)]
     home_mb = max(0, large["peak_mb"] - small["peak_mb"]) / (large["homes"] - small["homes"])
-    daily = ("cpu_s", "ledger_bytes", "records_bytes", "views_bytes")
+    daily = ("cpu_s", "records_bytes", "views_bytes")
     return HostedCosts(
         memory_mb=round(small["peak_mb"] - home_mb * small["homes"]),
         home_memory_mb=round(home_mb, 3),
+        ledger_bytes=large["ledger_bytes_per_home_and_day"] + PAYING_BYTES,
         **{name: large[f"{name}_per_home_and_day"] for name in daily},
     )
 

@@ -24,9 +24,9 @@ from chaincode.escrow.agreements import Deploy
 from loadtest.report.records import Kind
 from loadtest.testbed.servers import Servers
 from loadtest.testbed.usage import UsageMeter
+from network import engine
 from network.client import Client
 from network.consortium.spec import Parameters
-from network.solo import sequencer
 
 SIZES = (1, 4)
 IDLE_S, BLOCKS, SAMPLES = 30.0, 100, 5
@@ -46,7 +46,7 @@ def measure(
     validators: int, *, idle_s: float = IDLE_S, blocks: int = BLOCKS, samples: int = SAMPLES
 ) -> dict[str, Any]:
     """Return the figures of one ledger; one validator is a solo ledger."""
-    heartbeat_s = vars(sequencer)["HEARTBEAT_S"] if validators == 1 else Parameters().heartbeat_s
+    heartbeat_s = getattr(engine, "HEARTBEAT_S", 1) if validators == 1 else Parameters().heartbeat_s
     with Servers() as servers:
         servers.start_ledger(validators, accounts=accounts(2))
         with servers.client(issue_members(servers.authorities[ORGANISATION], 1)[0]) as client:
