@@ -276,7 +276,8 @@ def find_limits(shares: Traffic, costs: TownCosts, hosted: HostedCosts) -> dict[
         f"a gateway's {streams:,} streams for agents at home": most(lambda each: each.agents <= streams),
         **{f"half a core of the {server}": most(has_time(server)) for server in Server},
     }
-    return dict(sorted(found.items(), key=lambda limit: limit[1]))
+    near = (limit for limit in found.items() if limit[1] <= 10 * MAX_MASKED_HOMES)  # the others say nothing
+    return dict(sorted(near, key=lambda limit: limit[1]))
 
 
 def size_town(traffic: Traffic, costs: TownCosts, hosted: HostedCosts) -> TownSize:
