@@ -35,7 +35,7 @@ def test_the_first_transaction_after_a_rest_is_judged_at_the_present(town):
     anna = town.member("anna")
     sent_s = time.time()
     receipt = anna.submit("accounts:open", Party(party_id=anna.party_id), Account, valid_for_s=590)
-    assert receipt.block_time_s >= max(before.block_time_s, int(sent_s) - 1)
+    assert max(before.block_time_s, int(sent_s) - 1) <= receipt.block_time_s <= time.time()
 
 
 def test_an_id_is_known_for_good_also_after_its_validity(town):
