@@ -202,7 +202,8 @@ class AsyncClient:
                     message = await call.read()
                 except (*FOREIGN, asyncio.CancelledError) as error:
                     call, budget = None, budget or self._steps.budget()
-                    await self._pause(pause_after(self._failed(gateway, error), budget))
+                    failure = self._steps.of_reading(self._failed(gateway, error))
+                    await self._pause(pause_after(failure, budget))
                     continue
                 if message is grpc.aio.EOF:
                     return

@@ -198,6 +198,10 @@ class RetryBudget:
         """Return the time limit of the next try."""
         return max(min(ATTEMPT_S, self._ends_s - monotonic()), 0.001)
 
+    def is_spent(self) -> bool:
+        """Tell whether no time is left for another try."""
+        return monotonic() + LEAST_ATTEMPT_S > self._ends_s
+
     def pause_s(self, failure: Failure) -> float | None:
         """Count a failure and return how long to wait before the next try; None ends the call."""
         self._failures += 1

@@ -1,11 +1,12 @@
 """Steps that gather a `StateProof` from a gateway; no proof is returned that does not verify."""
 
 from collections.abc import Iterable
+from functools import partial
 
 from network.chain.errors import ChainError
 from network.chain.header import Header
 from network.chain.validators import Commit, ValidatorSet
-from network.client._steps import ClientSteps, Steps, ask_until_answered
+from network.client._steps import ClientSteps, Steps
 from network.client.errors import ProofRefused, Refused
 from network.proofs import (
     Handover,
@@ -93,8 +94,9 @@ def _handover(steps: ClientSteps, validators: ValidatorSet, low: int, high: int)
 
 
 def _signers(steps: ClientSteps, height: int) -> Steps[wire.SignersResponse]:
-    request = wire.SignersRequest(height=height, reader=(yield from steps.reader()))
-    return (yield from ask_until_answered("Signers", request, wire.SignersResponse, steps.budget()))
+    return (
+        yield from steps.read("Signers", partial(wire.SignersRequest, height=height), wire.SignersResponse)
+    )
 
 
 def _signed(answer: wire.SignersResponse) -> SignedHeader:

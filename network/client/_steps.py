@@ -6,7 +6,8 @@ everything: what is safe to repeat, and which error the caller sees.
 
 import time
 from collections.abc import Callable, Generator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from functools import partial
 from typing import Any, TypeAlias, TypeVar
 
 from google.protobuf.message import Message
@@ -288,8 +289,7 @@ class ClientSteps:
 
     def describe_node(self) -> Steps[records.NodeDescription | None]:
         """Ask, as a member, what node this is."""
-        request = wire.DescribeRequest(reader=(yield from self.reader()))
-        found = yield from ask_until_answered("Describe", request, wire.DescribeResponse, self.budget())
+        found = yield from self.read("Describe", wire.DescribeRequest, wire.DescribeResponse)
         if not found.HasField("node"):
             return None
         return records.NodeDescription(
@@ -298,9 +298,22 @@ class ClientSteps:
 
     def prove(self, contract: str, key: str, height: int) -> Steps[wire.ProveResponse]:
         """Ask for a value with its proof."""
-        reader = yield from self.reader()
-        request = wire.ProveRequest(contract=contract, key=key, height=height, reader=reader)
-        return (yield from ask_until_answered("Prove", request, wire.ProveResponse, self.budget()))
+        request = partial(wire.ProveRequest, contract=contract, key=key, height=height)
+        return (yield from self.read("Prove", request, wire.ProveResponse))
+
+    def read(self, method: str, request: Callable[..., Message], answer: type[M]) -> Steps[M]:
+        """Call a method for members; `request` makes its message from a `reader`."""
+
+        def signed() -> Steps[Message]:
+            return request(reader=(yield from self.reader()))
+
+        return (yield from self._ask_signed(method, signed, answer, self.budget()))
+
+    def of_reading(self, failure: Failure) -> Failure:
+        """Return what a failure means to a stream: it goes on if only its reader has to be signed again."""
+        if self._expired_on_its_way(failure):
+            return replace(failure, effect=Effect.NOT_TAKEN, retryable=True)
+        return failure
 
     def reader(self) -> Steps[bytes]:
         """Return a signed request to read; nothing for a client without identity."""
@@ -330,10 +343,34 @@ class ClientSteps:
     def _evaluate(
         self, function: str, arguments: Arguments, budget: RetryBudget, *, introduce: bool
     ) -> Steps[bytes]:
-        query = yield from self._signed(function, arguments, 60, introduce=introduce)
-        request = wire.EvaluateRequest(transaction=query.raw)
-        found = yield from ask_until_answered("Evaluate", request, wire.EvaluateResponse, budget)
+        def signed() -> Steps[Message]:
+            query = yield from self._signed(function, arguments, 60, introduce=introduce)
+            return wire.EvaluateRequest(transaction=query.raw)
+
+        found = yield from self._ask_signed("Evaluate", signed, wire.EvaluateResponse, budget)
         return found.data
+
+    def _ask_signed(
+        self, method: str, signed: Callable[[], Steps[Message]], answer: type[M], budget: RetryBudget
+    ) -> Steps[M]:
+        """Ask, and sign again what expires on its way; a question changes nothing, so that is safe."""
+        while True:
+            request = yield from signed()
+            try:
+                return (yield from ask_until_answered(method, request, answer, budget))
+            except Refused as refused:
+                if budget.is_spent() or not self._expired_on_its_way(refused):
+                    raise
+
+    def _expired_on_its_way(self, refusal: Refused | Failure) -> bool:
+        """Tell whether our own clock has passed the validity, too: it was set, or a replay's has jumped.
+
+        If it has not, the clocks differ, and a new signature would fare no better.
+        """
+        until_s = refusal.details.get("valid_until_s")
+        return (
+            refusal.code == TransactionExpired.code and isinstance(until_s, int) and self._clock() > until_s
+        )
 
     def _ask_status(
         self, tx_id: bytes, wait_s: float, budget: RetryBudget

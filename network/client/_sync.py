@@ -226,7 +226,8 @@ class Client:
                     return
                 except FOREIGN as error:
                     call, budget = None, budget or self._steps.budget()
-                    self._closed.wait(pause_after(self._failed(gateway, error), budget))
+                    failure = self._steps.of_reading(self._failed(gateway, error))
+                    self._closed.wait(pause_after(failure, budget))
                     continue
                 budget = None
                 found = cursor.accept(message)
