@@ -62,9 +62,10 @@ class LedgerFolder:
         try:
             return Genesis.decode(self.genesis_path.read_bytes())
         except FileNotFoundError:
-            raise LedgerFolderError(
-                f"{self.path} holds no ledger (no genesis.json): make one with `wattloom ledger init`"
-            ) from None
+            inner = LedgerFolder(self.path / "ledger")  # where a market keeps its own
+            is_inside = inner.genesis_path.is_file()
+            remedy = f"name {inner.path}" if is_inside else "make one with `wattloom ledger init`"
+            raise LedgerFolderError(f"{self.path} holds no ledger (no genesis.json): {remedy}") from None
         except ChainError as error:
             raise LedgerFolderError(f"{self.genesis_path}: {error}") from error
 

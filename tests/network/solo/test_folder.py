@@ -50,7 +50,9 @@ def test_no_ledger_is_made_where_anything_stands(folder, community):
 
 def test_a_folder_without_a_ledger_and_one_without_blocks_say_what_to_do(tmp_path, folder):
     with pytest.raises(LedgerFolderError, match="wattloom ledger init"):
-        SoloEngine(LedgerFolder(tmp_path))
+        SoloEngine(LedgerFolder(tmp_path / "elsewhere"))
+    with pytest.raises(LedgerFolderError, match=r"holds no ledger .*: name .*/ledger$"):
+        LedgerFolder(tmp_path).genesis()
     with pytest.raises(LedgerFolderError, match="wattloom ledger serve"):
         folder.read_store()
 
