@@ -101,9 +101,7 @@ class Outbox:
         while (batch := self._next_batch()) is not None:
             kept = self._send(batch)
             with self._wake:
-                for tx in batch:
-                    done_with = self._offered if tx.tx_id in kept else self._waiting
-                    done_with.pop(tx.tx_id, None)
+                self._note_offered(tx for tx in batch if tx.tx_id not in kept)
                 if kept and not self._stopped:
                     self._wake.wait(AGAIN_AFTER_S)
 
@@ -119,15 +117,15 @@ class Outbox:
                 if batch and size_bytes > BATCH_BYTES:
                     break
                 batch.append(tx)
-            self._note_offered(batch)
             return batch
 
-    def _note_offered(self, batch: list[SignedTransaction]) -> None:
-        """Note the offers before they are made, lest the block that holds them is heard of earlier."""
+    def _note_offered(self, taken: Iterable[SignedTransaction]) -> None:
+        """Await a block for what the mempool has taken, unless that block was quicker than its answer."""
         now_s = time.monotonic()
-        for tx in batch:
-            self._offered[tx.tx_id] = tx, now_s
-            self._offered.move_to_end(tx.tx_id)
+        for tx in taken:
+            if self._waiting.pop(tx.tx_id, None):
+                self._offered[tx.tx_id] = tx, now_s
+                self._offered.move_to_end(tx.tx_id)
 
     def _send(self, batch: list[SignedTransaction]) -> set[bytes]:
         """Offer transactions to the mempool; return the ids of those that have to be offered again."""

@@ -17,15 +17,21 @@ AWAY = RpcUnavailable("unix:///run/rpc.sock", "no such file")
 
 
 class Node:
-    """A mempool that the test can close: it answers `answer` to what it is offered while that is set."""
+    """A mempool that the test can close: it answers `answer` to what it is offered while that is set.
+
+    `meanwhile` is what happens before each of its next answers.
+    """
 
     def __init__(self):
         self.answer = TAKEN
         self.offered = []
         self.batches = []
+        self.meanwhile = []
         self._news = threading.Condition()
 
     def batch(self, method, calls):
+        if self.meanwhile:
+            self.meanwhile.pop(0)()
         with self._news:
             self.offered += [call["tx"] for call in calls]
             self.batches.append(len(calls))
@@ -124,3 +130,25 @@ def test_a_stopped_outbox_takes_nothing(node, transactions):
         pass
     with pytest.raises(EngineStopped):
         it.put(transactions[0])
+
+
+def test_what_the_mempool_loses_is_offered_again_also_after_a_slow_offer(node, transactions, monkeypatch):
+    monkeypatch.setattr("network.cometbft.engine.LOST_AFTER_S", -1)
+    lost, later = transactions[:2]
+    with outbox(node) as it:
+        node.meanwhile = [it.remind]
+        it.put(lost)
+        node.wait_offered(1)
+        it.put(later)
+        node.wait_for(later)
+        it.settle([later.tx_id])
+        node.wait_offered(3)
+    assert node.offered == [lost.raw, later.raw, lost.raw]
+
+
+def test_what_a_block_holds_before_the_mempool_has_answered_is_settled(node, transactions):
+    with outbox(node) as it:
+        node.meanwhile = [lambda: it.settle([transactions[0].tx_id])]
+        it.put(transactions[0])
+        node.wait_offered(1)
+    assert not it.remind()
