@@ -10,7 +10,7 @@ from market.agents.pairing import MOST_SKEW_S
 from market.at_home.utility import clock_sentence
 
 OLDEST_BLOCK_S: Final = 120
-"""A running ledger's newest block is younger: it makes one in a minute at least."""
+"""A running ledger's time is never so far behind; it goes on at rest."""
 
 SHORTEST_PAUSE_S: Final = 0.25
 

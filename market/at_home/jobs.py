@@ -6,11 +6,15 @@ from typing import Final
 
 from market.at_home.clock import HomeClock
 from market.at_home.utility import NotAdmitted
+from market.transactive.terms import MASKED_ROUND_S
 from wattloom.errors import WattloomError
 from wattloom.logs import log
 
 RETRY_S: Final = 10
 """Pause after a job has failed; it doubles each time, up to the job's own."""
+
+LONGEST_ABSENCE_S: Final = MASKED_ROUND_S // 2
+"""A job that waits for news is back so soon, however often it fails: a session breaks off without it."""
 
 WELL_AFTER_S: Final = 15
 """A job that waits for news has found its server if it has not failed within so many real seconds."""
@@ -27,7 +31,7 @@ class Jobs:
 
     async def repeat(self, name: str, job: Job, pause_s: int, *, waits: bool = False) -> None:
         """Do a job with pauses by the market's clock; one that `waits` lasts for hours while all is well."""
-        retry_s = RETRY_S
+        retry_s, longest_s = RETRY_S, LONGEST_ABSENCE_S if waits else pause_s
         while True:
             healing = asyncio.get_running_loop().call_later(WELL_AFTER_S, self.faults.pop, name, "")
             if not waits:
@@ -35,7 +39,7 @@ class Jobs:
             is_done = await self.attempt(name, job)
             healing.cancel()
             await self._clock.sleep(pause_s if is_done else retry_s)
-            retry_s = RETRY_S if is_done else min(2 * retry_s, pause_s)
+            retry_s = RETRY_S if is_done else min(2 * retry_s, longest_s)
 
     async def attempt(self, name: str, job: Job) -> bool:
         """Do a job once, and tell whether it went well; raise only `NotAdmitted`, which ends the agent."""
