@@ -9,6 +9,9 @@ from tests.network.waiting import wait_for
 
 REST_S = 4
 
+VALID_S = 10
+"""A transaction needs a block of its own time; on a busy machine that takes seconds."""
+
 
 def rested(client):
     """Return the ledger's description once its time is well past its newest block."""
@@ -40,8 +43,8 @@ def test_the_first_transaction_after_a_rest_is_judged_at_the_present(town):
 
 def test_an_id_is_known_for_good_also_after_its_validity(town):
     anna = town.member("anna")
-    receipt = anna.submit("accounts:open", Party(party_id=anna.party_id), Account, valid_for_s=1)
-    end_s = time.time() + 1
+    receipt = anna.submit("accounts:open", Party(party_id=anna.party_id), Account, valid_for_s=VALID_S)
+    end_s = time.time() + VALID_S
     past = next(block for block in town.client().blocks(receipt.height) if block.block_time_s > end_s)
     town.saw(past.height)
     status = anna.client.status(receipt.tx_id)

@@ -3,6 +3,7 @@
 import dataclasses
 import json
 import shutil
+from itertools import count
 from pathlib import Path
 
 import pytest
@@ -31,12 +32,16 @@ def made(tmp_path_factory):
     """A ledger in the morning with its checkpoint, and two different evenings of it."""
     path, community = tmp_path_factory.mktemp("made"), Community()
     morning = make_day(path / "morning", community)
+    least_height = 0
     for name in ("evening", "fork"):
         with SoloEngine(
             LedgerFolder(shutil.copytree(morning.path, path / name)), rules=WITH_TRIALS
         ) as engine:
-            for number in range(4 if name == "fork" else 2):
+            for number in count(1):
                 submit(engine, community.sign("bob", "trials:write", Note(name=f"{name} {number}")))
+                if number >= 2 and engine.latest()[0] > least_height:  # the fork is the longer one
+                    break
+        least_height = engine.latest()[0]
     return path, verify_ledger(morning, rules=WITH_TRIALS, checkpoint=path / "checked").height
 
 

@@ -51,9 +51,9 @@ async def test_a_view_that_is_built_again_is_the_same(town, kept):
 async def test_a_view_that_is_built_after_its_session_was_dropped_has_the_same_bills(make_database, tmp_path):
     town, database = Town(tmp_path / "ledger"), make_database()
     with town.ledger.running() as town.endpoint:
-        await town.trade(town.endpoint)
+        height = await town.trade(town.endpoint)
         async with town.endpoint.client(town.identities["grid"]) as client, keeping(town, database) as keeper:
-            await keeper.reached((await client.describe()).height)
+            await keeper.reached(height)
             before = contents(database)
             await BlockClock(town.clock, client).wait_until(town.end_s + KEPT_SETTLED_S + 1)
             with pytest.raises(Refused, match="SESSION_DROPPED"):

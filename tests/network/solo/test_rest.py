@@ -22,8 +22,9 @@ HOUR_S = 3_600
 class Resting:
     """A ledger whose clock stands until the test moves it."""
 
-    def __init__(self, community):
-        self.community, self.now_s = community, int(time.time()) + 5
+    def __init__(self, community, path):
+        self.community, self.folder = community, community.create_ledger(path, accounts=("ann",))
+        self.now_s = int(time.time()) + 5
 
     def note(self, function="trials:write", arguments=None, *, valid_for_s=590):
         return sign(
@@ -57,8 +58,7 @@ def community():
 @pytest.fixture
 def ledger(tmp_path, community, monkeypatch):
     monkeypatch.setattr(sequencer, "LOOK_AGAIN_S", 0.01)
-    found = Resting(community)
-    found.folder = community.create_ledger(tmp_path / "ledger", accounts=("ann",))
+    found = Resting(community, tmp_path / "ledger")
     with running(
         found.folder, rules=WITH_TRIALS, heartbeat_s=HOUR_S, clock=lambda: found.now_s * 10**9
     ) as found.engine:

@@ -124,7 +124,7 @@ def test_a_transaction_whose_validity_passed_in_the_queue_is_dropped_with_the_re
 
 
 def test_an_id_whose_validity_has_passed_stays_refused(engine, follower, community):
-    tx = note(community, valid_for_s=1)
+    tx = note(community, valid_for_s=5)
     first = submit(engine, tx)
     follower.block_where(lambda block: block.time_s > tx.valid_until_s)
     with pytest.raises(TransactionExpired):
