@@ -51,15 +51,24 @@ TARIFF_COLUMN = "billed_by_tariff"
 """Follows all these in a month with days that the ledger cannot bill: what their slots cost by the tariff."""
 
 
-def read_issued(folder: Path) -> list[IssuedInvoice]:
-    """Return all invoices that were sent, by number; raise `BillingError`."""
+def read_issued(folder: Path, *, since: date = date.min) -> list[IssuedInvoice]:
+    """Return the invoices of the days from `since` on, and each home's latest, by number.
+
+    Raises
+    ------
+    BillingError : an invoice is damaged, however old it is
+    """
     INVOICES_FOLDER.require(folder)
-    found = []
+    found, latest = list[IssuedInvoice](), dict[str, IssuedInvoice]()
     for file in (folder / ISSUED).glob("*.json"):
         try:
-            found.append(decode(file.read_bytes(), IssuedInvoice))
+            issued = decode(file.read_bytes(), IssuedInvoice)
         except MalformedRecord as error:
             raise BillingError(f"{file}: is not an invoice: {error}; restore it from a backup") from error
+        latest[issued.home] = max(issued, latest.get(issued.home, issued), key=lambda each: each.number)
+        if issued.first >= since:
+            found.append(issued)
+    found += [each for each in latest.values() if each.first < since]
     return sorted(found, key=lambda each: each.number)
 
 
@@ -102,11 +111,12 @@ def remove_unsent(folder: Path) -> None:
 
 def slots_table(new: NewInvoice, tariff: Tariff) -> bytes:
     """Return a CSV table with a row for each slot of the month."""
-    delivered, text = new.figures.delivered, io.StringIO()
+    figures, text = new.figures, io.StringIO()
+    delivered = figures.delivered
     table = csv.writer(text, lineterminator="\n")
     spot_cells = _spot_cells(tariff, delivered.starts_s)
-    services_nano = by_slot(new.figures.served)
-    more = {SERVICES_COLUMN: services_nano, TARIFF_COLUMN: new.figures.by_tariff_nano}
+    services_nano = by_slot(figures.served)
+    more = {SERVICES_COLUMN: services_nano, TARIFF_COLUMN: figures.by_tariff_nano}
     more = {name: by_start for name, by_start in more.items() if by_start}
     table.writerow((*COLUMNS, *(SPOT_COLUMNS if spot_cells else ()), *more))
     rows = zip(
@@ -116,8 +126,8 @@ def slots_table(new: NewInvoice, tariff: Tariff) -> bytes:
         delivered.neighbours_nano.tolist(),
         delivered.from_utility_wh.tolist(),
         delivered.fed_in_wh.tolist(),
-        new.figures.ledger_nano.tolist(),
-        new.figures.rebates_nano.tolist(),
+        figures.ledger_nano.tolist(),
+        figures.rebates_nano.tolist(),
         strict=True,
     )
     for start_s, metered, neighbours, paid_nano, drawn, fed_in, ledger_nano, rebate_nano in rows:

@@ -4,6 +4,8 @@ A number is used once, and none is left out. A correction is a new document with
 asks for the difference to the version before. A small difference waits for the home's next invoice instead.
 """
 
+import pickle
+import zlib
 from collections import defaultdict
 from collections.abc import Container, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -29,12 +31,31 @@ from market.tariffs.tariff import Tariff
 __all__ = ["Difference", "IssuedInvoice", "Issuer", "MonthOfInvoices", "NewInvoice", "make_month"]
 
 
-@dataclass(frozen=True, slots=True, eq=False)
+class _Packed:
+    """A home's month, compressed: a run keeps those of all homes, and each has 150 kB of slots."""
+
+    __slots__ = ("_packed",)
+
+    def __init__(self, figures: HomeMonth) -> None:
+        self._packed = zlib.compress(pickle.dumps(figures), level=1)
+
+    def unpack(self) -> HomeMonth:
+        figures: HomeMonth = pickle.loads(zlib.decompress(self._packed))  # noqa: S301 - it never left memory
+        return figures
+
+
 class NewInvoice:
     """An invoice to be stored, with the figures of each slot."""
 
-    issued: IssuedInvoice
-    figures: HomeMonth
+    __slots__ = ("_figures", "issued")
+
+    def __init__(self, issued: IssuedInvoice, figures: HomeMonth) -> None:
+        self.issued, self._figures = issued, _Packed(figures)
+
+    @property
+    def figures(self) -> HomeMonth:
+        """A new copy of the figures."""
+        return self._figures.unpack()
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,12 +76,11 @@ class MonthOfInvoices:
 
 
 class _Small(NamedTuple):
-    """A difference that waits, and what a correction for it is made from."""
+    """A difference that waits, and what a correction for it is made from; None if it is too small for one."""
 
     difference: Difference
-    is_change: bool
     tariff: Tariff
-    figures: HomeMonth
+    figures: _Packed | None
 
 
 class Issuer:
@@ -133,9 +153,11 @@ class Issuer:
         for home, small in sorted(self._small.items()):
             until = self._customers.homes[home].until
             has_had_last = until is not None and until <= max(each.last for each in self.sent[home])
-            for each in (each for each in small if each.is_change):
+            for each in small:
+                if each.figures is None:
+                    continue
                 if has_had_last or each.difference.month <= last_chance:
-                    self._issue(home, each.difference.month, each.tariff, each.figures)
+                    self._issue(home, each.difference.month, each.tariff, each.figures.unpack())
                 else:
                     waiting[home].append(each.difference)
         self._small.clear()
@@ -154,7 +176,9 @@ class Issuer:
         if needs_document or (self._pays_rest and self._has_rest(home, month.first, figures)):
             self._issue(home, month.first, month.tariff, figures)
         elif is_change or difference.ledger_nano:
-            self._small[home].append(_Small(difference, is_change, month.tariff, figures))
+            self._small[home].append(
+                _Small(difference, month.tariff, _Packed(figures) if is_change else None)
+            )
 
     def _customer(self, home: str, first: date) -> Customer:
         """Return a home's customer with the VAT status of a month."""

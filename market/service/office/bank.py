@@ -4,6 +4,7 @@ Each change holds the lock of the invoices, first asks the ledger what it has co
 journal, and last counts that on the ledger. The next one, or the service, does what a crash has left.
 """
 
+import asyncio
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
@@ -211,7 +212,7 @@ async def catch_up(folder: Path, client: LedgerClient, today: date, *, count: bo
     if not (folder / BANK).is_dir() or read_gap(folder).held_since_s is not None:
         return None
     with writing(folder):
-        books = Books(folder)
+        books = await asyncio.to_thread(Books, folder)  # it reads all invoices, while agents must tick
         await counting.learn(books, client, today)
         for sentence in await counting.count(books, client) if count else ():
             log.warning("the ledger lacks a payment", reason=sentence)

@@ -109,8 +109,9 @@ async def read_month(
     invoiced : days that invoices have billed by the tariff; no later setting takes them back
     """
     town, records, calendar = office.town, office.records, office.town.settings.calendar
-    span = [town.settings.slots_of(day).start for day in (first, months_later(first, 1))]
-    statements = await asyncio.to_thread(records.statements, *span)
+    statements = []
+    for slots in map(town.settings.slots_of, days_of(first)):  # the rows of a whole month take much memory
+        statements += await asyncio.to_thread(records.statements, slots.start, slots.stop)
     billed = await read_billed(office.archive, statements)
     periods = {day: await _period(office, day) for day in days_of(first)}
     stated = {calendar.day(start_s) for start_s in {each.slot_start_s for each in statements}}

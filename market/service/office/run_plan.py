@@ -58,7 +58,8 @@ async def make_plan(office: Office, customers: Customers, through: date, progres
 
     town, folder, last = office.town, office.town.invoices, last_run(office.town)
     through = through if last is None else max(through, last.through)
-    gap, issued = require_resumed(folder), await asyncio.to_thread(read_issued, folder)
+    months, oldest = _months(through, last, customers), months_later(through, 1 - MONTHS)
+    gap, issued = require_resumed(folder), await asyncio.to_thread(read_issued, folder, since=months[0])
     homes = {each.home: each for each in office.records.households()}
     issuer = Issuer(
         customers,
@@ -71,7 +72,6 @@ async def make_plan(office: Office, customers: Customers, through: date, progres
             homes[home].meters_between(start_s, end_s) if home in homes else ()
         ),
     )
-    months, oldest = _months(through, last, customers), months_later(through, 1 - MONTHS)
     by_hand = _months_by_hand(office, months, issued, last)
     plan = Plan(
         Run(today=office.today, through=through, by_hand=by_hand), [], {}, MorePrices(town.spot_prices)
@@ -100,6 +100,7 @@ async def make_plan(office: Office, customers: Customers, through: date, progres
             run.warnings.append(
                 f"{', '.join(name_days(due))}: the next morning's bills may change these days"
             )
+        del found  # two months of all homes' readings would double the run's memory
     for home, waiting in issuer.finish(last_chance=oldest).items():
         run.small.extend(Pending(home=home, month=each.month, cents=each.total_cents) for each in waiting)
     plan.new.extend(issuer.new)
