@@ -58,9 +58,9 @@ MOST_OFF_NANO = 100_000
 """The ledger rounds each slot's price to a whole nano per Wh; this is a hundredth of a cent."""
 
 
-def made_up_wh(homes: int) -> Ints:
+def made_up_wh(homes: int, *, seed: int = 1) -> Ints:
     """Return a day's import less export, (N, T); a third of the homes have solar panels."""
-    random = np.random.default_rng(1)
+    random = np.random.default_rng(seed)
     sun = np.maximum(np.sin((np.arange(SLOTS) - 24) / 52 * np.pi), 0)
     panels = random.uniform(200, 1_200, homes) * (np.arange(homes) % 3 == 0)
     return (random.integers(20, 250, (homes, SLOTS)) - np.outer(panels, sun)).astype(np.int64)
@@ -78,7 +78,7 @@ def expected_nano(net_wh: Ints) -> Any:  # noqa: ANN401 - an array of floats
     return drawn @ pays - given @ earns
 
 
-async def _register(market: Market, names: list[str]) -> None:
+async def register(market: Market, names: list[str]) -> None:
     """Bring homes to records and ledger; billing needs none of their keys."""
     registrar = market.member("registrar")
 
@@ -135,7 +135,7 @@ async def _measure(market: Market, homes: int) -> dict[str, Any]:
         figures[f"{name}_cpu_ms_per_home"] = round((time.process_time() - cpu_s) / homes * 1e3, 2)
         figures[f"{name}_bytes_per_home"] = (file.stat().st_size - size) // homes
 
-    await _register(market, names)
+    await register(market, names)
     read(range(homes))
     await market.clock.wait_until(slots.stop + 3_600)
     await step("bill", bill_day(market, slots.start, []))

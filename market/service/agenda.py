@@ -44,6 +44,9 @@ class Event:
 WAITS: Final = "waits"
 """What the journal says of a duty that fails or lacks prices: it is tried again after each other one."""
 
+UNDER_WAY: Final = "are being written"
+"""The note of invoices that a live service has begun. They wait until done, so no stop loses them."""
+
 INCOMPLETE: Final = "incomplete"
 """What it says of one that has run, but has left homes without their bill or invoice."""
 
@@ -57,8 +60,16 @@ class Incomplete(str):
     __slots__ = ()
 
 
+class Waiting(str):
+    """The note of a duty whose outcome is `WAITS`."""
+
+    __slots__ = ()
+
+
 def outcome_of(note: str) -> str:
     """Return what the journal says of a duty that has run."""
+    if isinstance(note, Waiting):
+        return WAITS
     return INCOMPLETE if isinstance(note, Incomplete) else "done"
 
 

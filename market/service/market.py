@@ -24,6 +24,7 @@ from market.local_time import Ints, local_time
 from market.service.clock import Clock
 from market.service.hosted_services import HostedServices
 from market.service.hosting import Hosting, Houses, SilentHouses
+from market.service.invoicing import Invoicing
 from market.service.pace import SLOTS_JUDGED, Stopwatch, judge_slots
 from market.service.records import Records
 from market.service.town import Town
@@ -52,6 +53,7 @@ class Market:
     on_ledger : names of the homes that the ledger knows
     connections_kw : the connection of each of them, as the ledger was last told
     before_planning : awaited with the time at the end of each slot; a replay's grid operator acts then
+    invoicing : writes a live service's invoices beside its agenda; without it, as in a replay, duties wait
     lacks_days : whether one of the days to come could not be opened
     spot_asked : when the source of spot prices was last asked in vain, and why it had none
     """
@@ -78,6 +80,7 @@ class Market:
         self.on_ledger: set[str] = set()
         self.connections_kw: dict[str, float] = {}
         self.before_planning: Callable[[int], Awaitable[None]] | None = None
+        self.invoicing: Invoicing | None = None
         self.lacks_days = False
         self.spot_asked = 0.0, ""
         self.tariff = town.tariff()
@@ -86,8 +89,10 @@ class Market:
         self._members: dict[str, AsyncClient] = {}
 
     async def close(self) -> None:
-        """Return all devices to their normal mode, and let the connection go."""
+        """Return all devices to their normal mode, break off invoices, and let the connection go."""
         self.hosting.close()
+        if self.invoicing is not None:
+            await self.invoicing.close()
         await self.utility.close()
 
     def member(self, name: str) -> AsyncClient:

@@ -80,10 +80,12 @@ async def run(
 
 
 def _waiting(market: Market) -> list[Event]:
-    """Return the duties that have failed, and may still be done."""
+    """Return the duties that have failed, and may still be done; bills and invoices not during a run."""
+    is_writing = market.invoicing is not None and market.invoicing.is_busy
     return [
         event
         for entry in market.records.entries(WAITS)
+        if not (is_writing and entry.duty in (Duty.BILL, Duty.INVOICES))
         for event in events_of(market.settings, market.day(entry.at_s))
         if (event.at_s, event.duty) == (entry.at_s, entry.duty)
     ]
@@ -163,6 +165,8 @@ async def _count_payments(market: Market) -> None:
 
 
 async def _bill(market: Market, event: Event) -> str:
+    if market.invoicing is not None:
+        await market.invoicing.ended()  # bills would change what a run reads
     note = await bill_days(market, event)
     await _count_payments(market)
     await write_held_back(market, event)

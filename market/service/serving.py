@@ -13,6 +13,7 @@ from market.service.clock import LedgerClock, LiveClock
 from market.service.health.checks import Health
 from market.service.health.heartbeat import beating
 from market.service.hosting import Houses
+from market.service.invoicing import Invoicing
 from market.service.ledger import clock_of, running_ledger
 from market.service.live_balance import open_transformer
 from market.service.market import Market
@@ -63,6 +64,7 @@ async def serve_market(
         beat.gateways, beat.clock = endpoint.addresses, clock.rule if isinstance(clock, LedgerClock) else None
         market = Market(town, records, endpoint, clock, houses, tasks)
         stack.push_async_callback(market.close)
+        market.invoicing = Invoicing(town, endpoint.addresses)
         market.hosting.balance.meter = open_transformer(town.settings, town.path)
         await stack.enter_async_context(keeping_views(market))
         health = Health(town, records, Views(stack.enter_context(closing(ViewDatabase(town.views_url)))))

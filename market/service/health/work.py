@@ -5,7 +5,7 @@ from datetime import date, timedelta
 from typing import Final, NamedTuple
 
 from market.agents.household import Household
-from market.service.agenda import INCOMPLETE, TOO_LATE, WAITS, Duty, moment_s
+from market.service.agenda import INCOMPLETE, TOO_LATE, UNDER_WAY, WAITS, Duty, moment_s
 from market.service.day_readings import readings_of
 from market.service.health.moment import Moment, some_of
 from market.service.records import Entry, Records
@@ -76,7 +76,8 @@ def failing_duties(town: Town, records: Records) -> list[FailingDuty]:
     failed += [
         each
         for each in records.entries(WAITS, from_s=since_s - OPEN_DAYS * DAY_S)
-        if each.duty is not Duty.SESSION or calendar.day(each.subject_s) not in awaited
+        if each.note != UNDER_WAY
+        and (each.duty is not Duty.SESSION or calendar.day(each.subject_s) not in awaited)
     ]
     by_duty = {duty: sorted(each for each in failed if each.duty is duty) for duty in Duty}
     return [FailingDuty(duty, len(own), own[0].at_s, own[-1].note) for duty, own in by_duty.items() if own]
@@ -92,8 +93,17 @@ def check_journal(moment: Moment, records: Records) -> Iterator[Check]:
             yield INVOICES.failing(f"some are held back: {entry.note}", since_s=entry.at_s)
         elif entry.outcome == "done":
             yield INVOICES.ok(entry.note)
+        elif entry.note == UNDER_WAY:
+            yield _under_way(moment, entry)
         else:
             yield INVOICES.failing(f"are not written: {entry.note}", since_s=entry.at_s)
+
+
+def _under_way(moment: Moment, entry: Entry) -> Check:
+    if moment.market_s - entry.at_s < STUCK_S:
+        return INVOICES.ok(UNDER_WAY)
+    remedy = "After a stop, wait while the service writes the rest. If no new invoice appears, restart it."
+    return INVOICES.warning(f"are late, and {UNDER_WAY}", since_s=entry.at_s + STUCK_S, remedy=remedy)
 
 
 def _duties(moment: Moment, last: Entry, failing: Sequence[FailingDuty]) -> Check:

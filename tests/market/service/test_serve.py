@@ -17,7 +17,7 @@ from pathlib import Path
 
 import pytest
 
-from market.service.agenda import Duty
+from market.service.agenda import WAITS, Duty
 from market.service.town import Town
 from market.service.views import open_views
 from market.store.views import Views
@@ -204,6 +204,8 @@ def serve(folder, homes, *, days):
             if first <= day <= LAST + DAY:
                 hand_in(town, homes, hours_of(day - DAY, 1), since)
             live_until(day, 14)
+        with closing(town.records()) as records:
+            wait_for(lambda: records.last_of(Duty.INVOICES).outcome != WAITS, "the invoices are written")
     return town
 
 
