@@ -19,6 +19,7 @@ from market.homes.devices.loads_and_renewables import MustRun, Renewable
 from market.homes.home import Home
 from market.transactive.masking import Masks, session_key
 from market.transactive.participant import OtherSlots, Participant, Standing
+from network.client import CommitUnknown
 
 SLOTS = range(1_700_006_400, 1_700_092_800, 3_600)
 TARIFF = example_tariff(3_600)
@@ -100,6 +101,34 @@ async def test_after_a_kill_the_same_mask_hides_the_same_numbers_though_the_fore
     private_key = during.partition(b"private_key")[2][2:34]
     assert session_key(day.session_id, private_key).public_key in day.view().masking.public_keys.values()
     assert private_key not in memory.state
+
+
+@pytest.mark.parametrize("is_late", [False, True], ids=["at once", "before its second copy"])
+async def test_an_agent_that_never_hears_of_its_transactions_arrival_gets_the_same_plan(is_late):
+    calm = Day()
+    wanted, *_ = await asyncio.gather(*map(calm.start, ("bob", "ann", "cleo", "host")))
+    day, memory, on_their_way, doubts, plan = Day(), Kept(), [], 0, None
+
+    class Unanswered(MemoryClient):
+        async def submit(self, function, argument):
+            if on_their_way:
+                await super().submit(*on_their_way.pop())
+                return await super().submit(function, argument)
+            if is_late:
+                on_their_way.append((function, argument))
+            else:
+                await super().submit(function, argument)
+            raise CommitUnknown("no answer", tx_id="ab", raw=b"", valid_until_s=0)
+
+    others = list(map(day.start, ("ann", "cleo", "host")))
+    while plan is None:
+        try:
+            plan = await day.start("bob", memory=memory, client=Unanswered)
+        except CommitUnknown:
+            doubts += 1
+    await asyncio.gather(*others)
+    assert (plan.standing, doubts) == (Standing.PLANNED, 1 + wanted.iterations)
+    assert plan.plans_wh.tolist() == wanted.plans_wh.tolist()
 
 
 async def test_a_discarded_round_is_answered_under_new_masks_and_changes_no_plan():
