@@ -5,6 +5,11 @@
 
 A replay of one day runs for 47 hours: from the morning before the day until its bills. So it has two sessions
 and 188 slots, and its CPU per home counts all of that, with start, registration and the closing comparison.
+
+The ledger's file first fills pages that are free, so its growth can hide that of the tables, which is given
+for the last day. A day is paid three days after its end: with `--days 4` the last day has every duty.
+
+    python -m benchmarks.town 60 --days 4 --slot-minutes 30
 """
 
 import json
@@ -26,7 +31,6 @@ from market.data.synthetic import LOAD_KWH, SUN_KWH
 from market.replay.generated import FIRST
 
 HERE: Final = Path(__file__).resolve().parent
-SLOTS: Final = 96
 
 WARM_UP: Final = "from market.homes.community_solver import compile_solvers; compile_solvers()"
 """A machine compiles the solvers once, which is not the town's cost."""
@@ -36,6 +40,7 @@ def run(
     sizes: Sequence[int] = (100, 1_000),
     *,
     days: int = 1,
+    slot_minutes: int = 15,
     against: Path | None = None,
     keep: Path | None = None,
 ) -> list[dict[str, Any]]:
@@ -46,25 +51,28 @@ def run(
         folder = (keep or Path(scratch)).resolve()
         folder.mkdir(parents=True, exist_ok=True)
         for homes in sizes:
-            write_homes(file := folder / f"homes-{homes}.csv", homes, days=LOAD_DAYS + 1 + days)
+            file = folder / f"homes-{homes}.csv"
+            write_homes(file, homes, days=LOAD_DAYS + 1 + days, slot_minutes=slot_minutes)
             for name, source in releases.items():
                 measured = _replay(source, file, folder / f"{name}-{homes}", homes=homes, days=days)
                 figures.append({"release": name, "homes": homes} | measured)
     return figures
 
 
-def write_homes(file: Path, homes: int, *, days: int) -> None:
-    """Write quarter hours after `market.data.synthetic`; every third home has sun, and so gets a battery."""
-    chance, hours = np.random.default_rng(1), np.arange(days * SLOTS) // 4
-    sky = chance.uniform(0.8, 1.2, days).repeat(SLOTS) * chance.uniform(0.7, 1.3, len(hours))
+def write_homes(file: Path, homes: int, *, days: int, slot_minutes: int = 15) -> None:
+    """Write slots after `market.data.synthetic`; every third home has sun, and so gets a battery."""
+    per_hour = 60 // slot_minutes
+    chance, hours = np.random.default_rng(1), np.arange(days * 24 * per_hour) // per_hour
+    sky = chance.uniform(0.8, 1.2, days).repeat(24 * per_hour) * chance.uniform(0.7, 1.3, len(hours))
     midnight = datetime.combine(FIRST, time())
-    times = [f"{midnight + timedelta(minutes=15 * slot):%Y-%m-%dT%H:%M}+02:00" for slot in range(len(hours))]
+    starts = (midnight + timedelta(minutes=slot_minutes * slot) for slot in range(len(hours)))
+    times = [f"{each:%Y-%m-%dT%H:%M}+02:00" for each in starts]
     with file.open("w", encoding="utf-8") as out:
         out.write("slot_start,home_id,load_kwh,pv_kwh\n")
         for number in range(homes):
-            usual = chance.uniform(0.6, 1.4) * LOAD_KWH[(hours + chance.integers(-2, 3)) % 24] / 4
+            usual = chance.uniform(0.6, 1.4) * LOAD_KWH[(hours + chance.integers(-2, 3)) % 24] / per_hour
             load = usual * chance.lognormal(-(0.45**2) / 2, 0.45, len(hours))
-            sun = (number % 3 == 0) * chance.uniform(4, 9) * SUN_KWH[hours % 24] * sky / 4
+            sun = (number % 3 == 0) * chance.uniform(4, 9) * SUN_KWH[hours % 24] * sky / per_hour
             rows = zip(times, load.round(3).tolist(), sun.round(3).tolist(), strict=True)
             out.writelines(f"{at},m{number:05d},{used},{shone}\n" for at, used, shone in rows)
 
@@ -119,12 +127,17 @@ def _of_steps(steps: list[dict[str, Any]], cpu_s: float, *, homes: int, days: in
             f"{name}_per_home_and_day": (last[name] - first[name]) // (homes * days)
             for name in ("ledger_bytes", "records_bytes", "views_bytes")
         },
+        "last_day_table_bytes_per_home": {
+            name: (size - bills[-2]["table_bytes"][name]) // homes
+            for name, size in last["table_bytes"].items()
+        },
     }
 
 
 def main(
     sizes: Annotated[list[int], typer.Argument(min=2, help="Numbers of homes, such as 100 1000.")],
     days: Annotated[int, typer.Option(min=1, help="Number of days to trade.")] = 1,
+    slot_minutes: Annotated[int, typer.Option(help="Length of a slot: 15, 30 or 60.")] = 15,
     against: Annotated[
         Path | None, typer.Option(exists=True, file_okay=False, help="Checkout of a release to compare with.")
     ] = None,
@@ -134,8 +147,10 @@ def main(
     ] = None,
 ) -> None:
     """Replay towns, and print what each has cost as a line of JSON."""
+    if slot_minutes not in (15, 30, 60):
+        raise typer.BadParameter("must be 15, 30 or 60", param_hint="--slot-minutes")
     for homes in sizes:
-        for figure in run([homes], days=days, against=against, keep=keep):
+        for figure in run([homes], days=days, slot_minutes=slot_minutes, against=against, keep=keep):
             print(json.dumps(figure), flush=True)
 
 

@@ -13,9 +13,16 @@ from contextlib import closing
 from pathlib import Path
 from typing import Any
 
+import lmdb
+
 from market.replay import run as replay
 from market.service import run as service
 from wattloom.cli import main
+
+TABLES = {"blocks": (b"blocks", b"transactions"), "state": (b"state", b"buckets"), "undo": (b"undo",)}
+
+stores: list[lmdb.Environment] = []
+"""Those that the command has opened; a process must not open one twice."""
 
 
 def cpu_s() -> float:
@@ -31,6 +38,29 @@ def database_bytes(file: Path) -> int:
     return int(size)
 
 
+def table_bytes() -> dict[str, int]:
+    """Return what the ledger's tables take of its file, which also has free pages."""
+    store = stores[-1]
+    handles = {table: store.open_db(table, create=False) for tables in TABLES.values() for table in tables}
+    with store.begin() as view:
+        found = {table: view.stat(handle) for table, handle in handles.items()}
+    used = {
+        table: each["psize"] * (each["branch_pages"] + each["leaf_pages"] + each["overflow_pages"])
+        for table, each in found.items()
+    }
+    return {name: sum(used[table] for table in tables) for name, tables in TABLES.items()}
+
+
+def sizes(ledger: Path) -> dict[str, Any]:
+    """Return what a town has on disk."""
+    return {
+        "ledger_bytes": sum(512 * each.stat().st_blocks for each in ledger.rglob("*")),
+        "table_bytes": table_bytes(),
+        "records_bytes": database_bytes(ledger.with_name("records.db")),
+        "views_bytes": database_bytes(ledger.with_name("views.db")),
+    }
+
+
 def timed(
     name: str, work: Callable[..., Awaitable[Any]], steps: list[dict[str, Any]], ledger: Path
 ) -> Callable[..., Awaitable[Any]]:
@@ -41,18 +71,14 @@ def timed(
         try:
             return await work(*arguments)
         finally:
-            steps.append(
-                {
-                    "name": name,
-                    "began_cpu_s": began_cpu_s,
-                    "cpu_s": cpu_s() - began_cpu_s,
-                    "wall_s": time.perf_counter() - began_s,
-                    "peak_kib": resource.getrusage(resource.RUSAGE_SELF).ru_maxrss,
-                    "ledger_bytes": sum(512 * each.stat().st_blocks for each in ledger.rglob("*")),
-                    "records_bytes": database_bytes(ledger.with_name("records.db")),
-                    "views_bytes": database_bytes(ledger.with_name("views.db")),
-                }
-            )
+            step = {
+                "name": name,
+                "began_cpu_s": began_cpu_s,
+                "cpu_s": cpu_s() - began_cpu_s,
+                "wall_s": time.perf_counter() - began_s,
+                "peak_kib": resource.getrusage(resource.RUSAGE_SELF).ru_maxrss,
+            }
+            steps.append(step if name == "slot" else step | sizes(ledger))
 
     return measured
 
@@ -60,6 +86,13 @@ def timed(
 def probe(figures: Path, ledger: Path) -> None:
     """Run the command, and write its steps even if it fails."""
     steps: list[dict[str, Any]] = []
+    open_store = lmdb.open
+
+    def opened(*arguments: Any, **options: Any) -> lmdb.Environment:  # noqa: ANN401
+        stores.append(open_store(*arguments, **options))
+        return stores[-1]
+
+    setattr(lmdb, "open", opened)  # noqa: B010 - it is a class to the type checker
     for duty, work in service.DUTIES.items():
         service.DUTIES[duty] = timed(duty.name.lower(), work, steps, ledger)
     for module, function, name in ((service, "prepare", "registration"), (replay, "result_of", "comparison")):

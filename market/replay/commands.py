@@ -1,6 +1,8 @@
 """`wattloom market replay`: a market lives through measured days."""
 
 import asyncio
+import atexit
+import gc
 import math
 from collections.abc import Sequence
 from datetime import timedelta
@@ -85,6 +87,7 @@ def replay(
     The comparison is with each home alone with the same forecasts and devices, with an inverter's
     self-consumption rule, with sharing alone, and with one planner who knows the days.
     """
+    _spare_collector()
     from market.homes.community_solver import compile_solvers
     from market.replay.generated import generated_homes
     from market.replay.grid import standing_limit
@@ -92,11 +95,9 @@ def replay(
     from market.replay.run import replay as run_replay
     from market.replay.town import EXAMPLE_TARIFF, open_town
     from market.service.run import SKIPPED
-    from market.service.serving import collect_garbage_rarely
 
     if any(kw is not None and math.isnan(kw) for kw in (import_limit_kw, export_limit_kw)):
         fail("a limit must be a number of kW, such as 12")
-    collect_garbage_rarely()
     network_speed = int(speed) if engine == "cometbft" else None
     file = generated_homes(to, homes=homes, days=days) if data is None else data
     with show_progress() as shown:
@@ -148,6 +149,14 @@ def replay(
         tell(_changes(records.households()))
         records.close()
     _show(found, f"{replayed.first} to {last}", as_json=as_json)
+
+
+def _spare_collector() -> None:
+    """Collect garbage as rarely as the service, already during imports, and not at the exit: 1.5 s of CPU."""
+    from network.gateway.server import YOUNG_OBJECTS
+
+    gc.set_threshold(YOUNG_OBJECTS)
+    atexit.register(gc.freeze)
 
 
 def _changes(homes: "Sequence[Household]") -> str:

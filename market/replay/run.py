@@ -13,7 +13,7 @@ from market.service.agenda import Event
 from market.service.clock import Clock, ReplayClock
 from market.service.health.heartbeat import Heartbeat, beating
 from market.service.hosting import Houses
-from market.service.ledger import clock_of, running_ledger
+from market.service.ledger import HEARTBEAT_S, clock_of, running_ledger
 from market.service.market import Market
 from market.service.run import Told, run
 from market.service.town import Town
@@ -49,14 +49,14 @@ class Simulation:
 
 @asynccontextmanager
 async def simulating(
-    town: Town, houses: Houses, *, start_s: int, speed: float = 0.0, slow_from_s: int = 0
+    town: Town, houses: Houses, *, start_s: int, speed: float = 0.0, slow_from_s: int = 0, rest_s: int = 0
 ) -> AsyncIterator[Simulation]:
     """Start ledger and service where the town was stopped, or at `start_s`; see `ReplayClock`."""
     async with AsyncExitStack() as stack:
         records = stack.enter_context(closing(town.records()))
         last = records.last_entry()
         clock: Clock = ReplayClock(
-            start_s if last is None else last.at_s, speed=speed, slow_from_s=slow_from_s
+            start_s if last is None else last.at_s, speed=speed, slow_from_s=slow_from_s, rest_s=rest_s
         )
         endpoint = await stack.enter_async_context(running_ledger(town, clock))
         if town.settings.ledger.gateways:
@@ -83,8 +83,16 @@ async def replay(
 
     `reached` is told where the ledger is; `grid` is what a grid operator does meanwhile.
     """
+    # Catching up takes two blocks, so these are as many as a live ledger's heartbeats. At a speed, agents
+    # at home may follow, and they take their time from the blocks.
+    rest_s = 0 if speed else 2 * HEARTBEAT_S - 1
     async with simulating(
-        replayed.town, replayed.houses, start_s=replayed.start_s, speed=speed, slow_from_s=slow_from_s
+        replayed.town,
+        replayed.houses,
+        start_s=replayed.start_s,
+        speed=speed,
+        slow_from_s=slow_from_s,
+        rest_s=rest_s,
     ) as simulation:
         reached(simulation.endpoint)
         market = simulation.market

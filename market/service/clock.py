@@ -80,14 +80,16 @@ class ReplayClock:
     ----------
     speed : multiple of real time; 0: as fast as possible
     slow_from_s : until then it runs as fast as possible in any case
+    rest_s : a jump makes no block unless a timer is due, or the newest block would be older than this
     """
 
     pace = 1
 
-    def __init__(self, start_s: int, *, speed: float = 0.0, slow_from_s: int = 0) -> None:
+    def __init__(self, start_s: int, *, speed: float = 0.0, slow_from_s: int = 0, rest_s: int = 0) -> None:
         self._now_ns = start_s * NS
         self._slow_from_s = slow_from_s
         self._speed = speed
+        self._rest_s = rest_s
         self._engine: SoloEngine | None = None
 
     async def drive(self, engine: SoloEngine) -> None:
@@ -95,6 +97,10 @@ class ReplayClock:
         self._engine = engine
         self._now_ns = max(self._now_ns, engine.resumed_at_s * NS)
         await self.wait_until(engine.resumed_at_s)
+
+    def height(self) -> int:
+        """Return the height of the ledger that it drives; 0 if there is none."""
+        return 0 if self._engine is None else self._engine.latest()[0]
 
     def ns(self) -> int:
         """Return Unix nanoseconds, for a ledger."""
@@ -115,9 +121,13 @@ class ReplayClock:
             if self._speed and time_s > self._slow_from_s:
                 await asyncio.sleep(ahead_s / self._speed)
             self._now_ns = time_s * NS
-        again_s = 0.0
-        while self._engine is not None and self._engine.latest()[1] < time_s:
+        engine, again_s = self._engine, 0.0
+        # The ledger's time follows a jump only if it rests, and no timer is due on the way.
+        if engine is None or (engine.time_s() >= time_s and engine.latest()[1] >= time_s - self._rest_s):
+            await asyncio.sleep(0)
+            return
+        while engine.latest()[1] < time_s:
             if time.monotonic() >= again_s:  # each request costs a block
-                self._engine.notice_time()
+                engine.notice_time()
                 again_s = time.monotonic() + ASK_AGAIN_S
             await asyncio.sleep(POLL_S)

@@ -3,6 +3,7 @@
 import time
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
+from typing import Final
 
 from chaincode.governance.errors import UpgradePlanned
 from identity.credentials import load_roots
@@ -12,11 +13,13 @@ from market.endpoint import Endpoint
 from market.service.clock import Clock, LedgerClock, LiveClock, ReplayClock
 from market.service.health.heartbeat import read_heartbeat
 from market.service.town import Town
-from network.engine import HEARTBEAT_S
 from network.gateway.server import GatewayThread
 from network.solo.sequencer import SoloEngine, present_ns
 from wattloom.logs import log
 from wattloom.rpc.server import ANY_PORT
+
+HEARTBEAT_S: Final = 3_600
+"""Of a market's own ledger; a block every five minutes would take as much disk as 100 homes do."""
 
 
 @asynccontextmanager

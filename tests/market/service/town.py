@@ -49,9 +49,9 @@ def write_readings(file, day=FIRST, *, meters=("AT1", "AT2"), kwh="0.5", status=
 
 
 @asynccontextmanager
-async def opened(town):
+async def opened(town, clock=None):
     """Run the town's ledger, and open its first days."""
-    clock, records = ReplayClock(start_s(OPENS) + 3_600), town.records()
+    clock, records = clock or ReplayClock(start_s(OPENS) + 3_600), town.records()
     async with running_ledger(town, clock) as endpoint:
         market = Market(town, records, endpoint, clock, SilentHouses())
         await prepare(market)

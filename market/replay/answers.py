@@ -1,0 +1,51 @@
+"""Answers that a replay keeps: each slot asks the ledger the same, and most slots pass without a block."""
+
+from collections.abc import AsyncIterator, Callable
+from typing import Any, TypeVar
+
+from chaincode.api import Record
+from chaincode.api.errors import NotFound
+from chaincode.api.records import encode
+from market.endpoint import LedgerClient
+from network.client import Event, Receipt, Refused
+
+T = TypeVar("T", bound=Record)
+
+
+class KeptAnswers:
+    """A `LedgerClient` that sends each query once per block. Callers share an answer, and must not change it.
+
+    An answer follows from the newest block alone. `height` tells the ledger's height without delay, so a
+    transaction that has been answered is always seen.
+    """
+
+    def __init__(self, client: LedgerClient, height: Callable[[], int]) -> None:
+        self._client, self._height = client, height
+        self._kept_height = 0
+        self._kept: dict[tuple[str, bytes, type], Any] = {}
+
+    async def submit(self, function: str, arguments: Record, result_type: type[T], /) -> Receipt[T]:
+        """Submit a transaction to the ledger."""
+        return await self._client.submit(function, arguments, result_type)
+
+    def events(self, from_height: int, /, *, contract: str, name: str) -> AsyncIterator[Event]:
+        """Yield the ledger's events."""
+        return self._client.events(from_height, contract=contract, name=name)
+
+    async def evaluate(self, function: str, arguments: Record, result_type: type[T], /) -> T:
+        """Return the answer to a query; of all errors, only `NOT_FOUND` is kept."""
+        if (height := self._height()) != self._kept_height:
+            self._kept_height, self._kept = height, {}
+        kept = self._kept  # an answer that a block overtakes must not count for that block
+        key = (function, encode(arguments), result_type)
+        if key not in kept:
+            try:
+                kept[key] = await self._client.evaluate(function, arguments, result_type)
+            except Refused as refusal:
+                if refusal.code != NotFound.code:
+                    raise
+                kept[key] = refusal
+        answer: T | Refused = kept[key]
+        if isinstance(answer, Refused):
+            raise answer.with_traceback(None)
+        return answer
