@@ -100,5 +100,7 @@ async def replay(
             last = market.records.last_entry()
             grid.attach(market, done_s=0 if last is None else last.at_s - market.settings.slot_s)
         async with own_agents(market, replayed.houses):
+            if slow_from_s:  # from then on people look at pages and checks: the read model catches up first
+                await simulation.run_until(slow_from_s - 1, told)
             await simulation.run_until(replayed.end_s, told)
         return await result_of(market, replayed.first, replayed.days)
