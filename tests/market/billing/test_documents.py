@@ -3,6 +3,7 @@
 import csv
 import json
 import xml.etree.ElementTree as ET
+from datetime import date
 from decimal import Decimal
 
 import pytest
@@ -10,7 +11,7 @@ from msgspec.structs import replace
 
 from chaincode.accounts.records import Transfer
 from chaincode.api import Record
-from chaincode.api.records import decode
+from chaincode.api.records import decode, encode
 from chaincode.testing import caller
 from identity.errors import KeyFileError
 from market.billing.bank.files import write_bank_files
@@ -37,6 +38,15 @@ async def write_month(hamlet, folder):
     for each in made.new:
         write_invoice(folder, each, hamlet.tariff)
     return made
+
+
+async def test_of_earlier_months_only_each_homes_latest_invoice_is_kept(hamlet, tmp_path):
+    ann, bob, _ = (each.issued for each in (await hamlet.month([])).new)
+    (tmp_path / "issued").mkdir()
+    for number, (issued, month) in enumerate([(ann, 1), (bob, 1), (bob, 2), (ann, 3), (ann, 4), (ann, 1)], 1):
+        sent = replace(issued, number=number, first=date(2020, month, 1))
+        (tmp_path / f"issued/{number}.json").write_bytes(encode(sent))
+    assert [each.number for each in read_issued(tmp_path, since=date(2020, 3, 1))] == [3, 4, 5, 6]
 
 
 def amounts(file):

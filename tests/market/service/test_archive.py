@@ -1,9 +1,10 @@
 """Days that the ledger has dropped are still proven, invoiced, audited and shown, from the utility's copy."""
 
 import asyncio
-from contextlib import aclosing
+from contextlib import ExitStack, aclosing
 from datetime import date
 from types import SimpleNamespace
+from unittest.mock import patch
 
 import pytest
 from msgspec.structs import replace
@@ -23,9 +24,11 @@ from market.service.erasure import _erase
 from market.service.grid_services import audit_event
 from market.service.proofs import latest_invoice
 from market.service.record_tables import archived_leaves, archives
+from market.service.settings import TEMPLATE
 from market.service.views import keeping_views, open_views
 from market.store.views import Views
 from network.client import Refused
+from tests.identity.postgres import running_postgres
 from tests.market.service.test_grid_services import DAYS, EVENT, at, serve, small_town
 from tests.market.service.test_invoices import invoices_of
 from tests.market.service.test_proofs import prove, with_value
@@ -106,9 +109,18 @@ async def live(folder):
     return seen
 
 
-@pytest.fixture(scope="module")
-def seen(tmp_path_factory):
-    return asyncio.run(live(tmp_path_factory.mktemp("archived")))
+@pytest.fixture(scope="module", params=["sqlite", "postgresql"])
+def seen(request, tmp_path_factory):
+    with ExitStack() as stack:
+        settings = TEMPLATE.template
+        if request.param == "postgresql":
+            postgres = stack.enter_context(running_postgres())
+            urls = "".join(f'{name} = "{postgres.new_database()}"\n' for name in ("records", "views"))
+            settings += f"[databases]\n{urls}"
+        with patch.object(TEMPLATE, "template", settings):
+            seen = asyncio.run(live(tmp_path_factory.mktemp("archived")))
+        assert seen.town.records_url.startswith(request.param)
+        yield seen
 
 
 def test_the_copies_answer_as_the_ledger_did_with_trades_services_and_unpaid_bills(seen):
