@@ -14,6 +14,7 @@ from network.client._answers import (
 )
 from network.client._pages import list_all, list_all_async
 from network.client._steps import Clock, sign_offline
+from network.client._streaming import StreamingClient
 from network.client._sync import Client, connect
 from network.client.errors import (
     ClientError,
@@ -42,6 +43,7 @@ __all__ = [
     "Receipt",
     "Refused",
     "State",
+    "StreamingClient",
     "TransactionResult",
     "TransactionStatus",
     "UnexpectedAnswer",

@@ -103,7 +103,7 @@ ENDED: Final = Failure(
     Effect.UNKNOWN, retryable=True, code="UNAVAILABLE", sentence="the gateway ended the call", details={}
 )
 
-Answer = asyncio.Future[wire.SubmitResponse | Failure]
+Answer = wire.SubmitResponse | Failure
 
 
 class SubmissionStream:
@@ -113,17 +113,17 @@ class SubmissionStream:
         open_call: Any = stub.SubmitStream  # the stubs know only the blocking form
         self._call = open_call()
         self._numbers = count(1)
-        self._open: dict[int, Answer] = {}
+        self._open: dict[int, asyncio.Future[Answer]] = {}
         self._unsent: list[wire.Submission] = []
         self._news = asyncio.Event()
         self._writing = asyncio.create_task(self._write())
         self._reading = asyncio.create_task(self._read())
         self.ended = False
 
-    async def submit(self, raw: bytes, timeout_s: float) -> wire.SubmitResponse | Failure:
+    async def submit(self, raw: bytes, timeout_s: float) -> Answer:
         """Send a transaction and return its answer, as Submit would."""
         number = next(self._numbers)
-        answer: Answer = asyncio.get_running_loop().create_future()
+        answer: asyncio.Future[Answer] = asyncio.get_running_loop().create_future()
         self._open[number] = answer
         self._unsent.append(wire.Submission(number=number, transaction=raw))
         self._news.set()
@@ -146,7 +146,7 @@ class SubmissionStream:
                 await self._news.wait()
                 self._news.clear()
                 unsent, self._unsent = self._unsent, []
-                for message in _messages(unsent):
+                for message in split_submissions(unsent):
                     await self._call.write(message)
         except FOREIGN:
             return  # reading ends with the reason
@@ -168,15 +168,11 @@ class SubmissionStream:
 
     def _settle(self, submitted: wire.Submitted) -> None:
         answer = self._open.get(submitted.number)
-        if answer is None or answer.done():
-            return
-        if submitted.refusal:
-            answer.set_result(_failure(submitted.refusal))
-        else:
-            answer.set_result(wire.SubmitResponse(committed=submitted.committed))
+        if answer is not None and not answer.done():
+            answer.set_result(read_answer(submitted))
 
 
-def _messages(submissions: Sequence[wire.Submission]) -> Iterator[wire.SubmitStreamRequest]:
+def split_submissions(submissions: Sequence[wire.Submission]) -> Iterator[wire.SubmitStreamRequest]:
     """Yield submissions in their order, no more in a message than the size of the largest transaction.
 
     A gateway takes twice that, which leaves room for the framing, and ends the stream at a larger message.
@@ -191,8 +187,11 @@ def _messages(submissions: Sequence[wire.Submission]) -> Iterator[wire.SubmitStr
     yield wire.SubmitStreamRequest(submissions=submissions[first:])
 
 
-def _failure(refusal: bytes) -> Failure:
+def read_answer(submitted: wire.Submitted) -> Answer:
+    """Return a stream's answer to one transaction, as Submit would have given it."""
+    if not submitted.refusal:
+        return wire.SubmitResponse(committed=submitted.committed)
     try:
-        return failure_of_status(Status.FromString(refusal))
+        return failure_of_status(Status.FromString(submitted.refusal))
     except DecodeError:
         return ENDED

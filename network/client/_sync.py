@@ -238,7 +238,9 @@ class Client:
                 call.cancel()
 
     def _failed(self, gateway: int, error: Exception) -> Failure:
-        failure = failure_of(error)
+        return self._leave(gateway, failure_of(error))
+
+    def _leave(self, gateway: int, failure: Failure) -> Failure:
         if self._closed.is_set():
             return replace(failure, retryable=False)
         self._route.leave(gateway, failure)
