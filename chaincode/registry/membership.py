@@ -85,7 +85,7 @@ def find_client(reader: Reader, creator: bytes) -> Client | None:
     return None if known is None else _decode_client(known)
 
 
-@lru_cache(maxsize=10_000)
+@lru_cache(maxsize=20_000)  # 10,000 homes and their agents
 def _decode_client(value: bytes) -> Client:
     """Read a record that every transaction of its client needs, and whose patterns are slow to check."""
     return decode(value, Client)
@@ -127,9 +127,8 @@ def _is_authorised(overlay: Overlay, client: Client) -> bool:
     """Tell whether an agent's home still acts through the client that has authorised the agent."""
     if client.mandate is None:
         return True
-    state = State(overlay, REGISTRY, read_only=True)
-    home = state.find(keys.client(client.authorised_by), Client)
-    return home is not None and home.status is ClientStatus.ACTIVE
+    home = overlay.get(REGISTRY, keys.client(client.authorised_by))
+    return home is not None and _decode_client(home).status is ClientStatus.ACTIVE
 
 
 def _first_use(overlay: Overlay, creator: bytes, chain: Sequence[bytes], *, at_s: int) -> Client:
