@@ -2,7 +2,8 @@
 
     python -m benchmarks.capacity small.json large.json orders.json --hosted towns.jsonl
 
-Costs that no file has measured stay as they are.
+Costs that no file has measured stay as they are. So the report of `wattloom loadtest run orders`, or of
+`wattloom loadtest matrix`, fits the costs of orders alone.
 """
 
 import json

@@ -15,11 +15,12 @@ from typing import Any
 
 from benchmarks.load import Act, cpu_s, in_verifications, introduce, keep_busy, latencies_ms, transfer
 from benchmarks.members import Bench
-from identity.credentials import ClientIdentity, SigningKey
+from identity.credentials import SigningKey
 from identity.tls import TlsAuthority
 from loadtest.testbed.servers import serving
 from network.client import AsyncClient
 from network.state.store import Store
+from network.transactions import Signer
 
 CLIENTS = (1, 16, 64, 200)
 SECONDS = 6.0
@@ -41,7 +42,7 @@ def run(clients: tuple[int, ...] = CLIENTS, seconds: float = SECONDS) -> list[di
 
 
 async def measure(
-    members: Sequence[ClientIdentity],
+    members: Sequence[Signer],
     address: str,
     ca_pem: bytes,
     server_pid: int,

@@ -1,10 +1,9 @@
-"""CPU time of an order on a solo ledger under Locust, beside another release in the same run.
+"""CPU time of an order on a solo ledger for each way of sending, beside another release in the same run.
 
     python -m benchmarks.orders --against ../wattloom-861bf0a
 
-Each release serves a ledger to the Locust users of its own `loadtest`. They take turns, round by round, so
-both meet the same machine. A block's cost is shared by its orders: compare figures of like block size.
-`hosted` is as many homes over one stream, as a utility's service orders for them.
+Each release serves a ledger to the same users, those of this checkout. They take turns, round by round, so
+all meet the same machine. A block's cost is shared by its orders: compare figures of like block size.
 """
 
 import asyncio
@@ -13,113 +12,180 @@ import os
 import statistics
 import subprocess
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
-from itertools import cycle
+from enum import StrEnum
+from functools import partial
+from itertools import count, cycle
 from pathlib import Path
+from time import perf_counter
 from typing import Annotated, Any
 
+import msgspec
 import psutil
 import typer
 
-from chaincode.auction.messages import SlotRef
 from chaincode.auction.records import Side
+from identity.certificates import Authority
 from loadtest.generator.process import Generator, Load, running_locust
 from loadtest.report.records import Kind
-from loadtest.testbed.community import Member, random_order
+from loadtest.testbed.community import SLOT_S, Community, random_order
 from loadtest.testbed.servers import Servers
 from loadtest.testbed.speed import with_verification_us
-from loadtest.testbed.usage import UsageMeter
+from network.client import AsyncClient, Client
+from wattloom import DAY_S
 from wattloom.processes import end_children_with_this_process
 
 HERE = Path(__file__).parents[1]
 
-HOSTED_SLOTS = 5
-"""Each hosted home orders in so many slots in a round."""
-
 Figure = dict[str, float]
+
+Play = Callable[[float], int]
+"""Lets all homes order without a pause for so many seconds, and returns the number of orders."""
+
+
+class Way(StrEnum):
+    """How orders reach the gateway."""
+
+    HOSTED = "hosted"
+    """Locust's users share a stream, as the homes of a utility's service do."""
+    STREAMS = "streams"
+    """Each agent has an `AsyncClient`, and so a stream of its own. It does not run under Locust."""
+    CALLS = "calls"
+    """Each of Locust's users has a `Client`, which makes a call for each order."""
+
+
+class Ledger(msgspec.Struct, frozen=True, kw_only=True):
+    """A solo ledger that a release serves; `path` is the scratch folder of its `Servers`."""
+
+    pid: int
+    address: str
+    ca_pem: bytes
+    path: str
+    locust_options: list[str]
 
 
 def main(
     against: Annotated[
         Path | None, typer.Option(exists=True, file_okay=False, help="Checkout of another release.")
     ] = None,
+    way: Annotated[
+        list[Way] | None, typer.Option(help="Way of sending; repeat it for several. Default: all.")
+    ] = None,
     users: Annotated[int, typer.Option(min=1, help="Number of homes that order without a pause.")] = 200,
     seconds: Annotated[float, typer.Option(min=0.5, help="Length of a round.")] = 4.0,
     rounds: Annotated[int, typer.Option(min=1, max=18, help="Number of rounds after the warm-up.")] = 5,
-    worker: Annotated[bool, typer.Option(hidden=True)] = False,
+    serve: Annotated[bool, typer.Option(hidden=True)] = False,
 ) -> None:
     """Print the medians over all rounds as JSON."""
-    if worker:
-        _play_rounds(users)
+    if serve:
+        _serve()
         return
     end_children_with_this_process()
     folders = {"this": HERE} | ({} if against is None else {"against": against.resolve()})
+    found = {each.value: _compare(folders, each, users, seconds, rounds) for each in way or Way}
+    typer.echo(json.dumps({"users": users, **found}, indent=2))
+
+
+def _compare(folders: dict[str, Path], way: Way, users: int, seconds: float, rounds: int) -> dict[str, Any]:
+    """Measure one way of sending on a new ledger of each release."""
     with ExitStack() as stack:
-        workers = {name: stack.enter_context(_worker(folder, users)) for name, folder in folders.items()}
-        played = [{name: _round(each, seconds) for name, each in workers.items()} for _ in range(rounds + 1)]
-    medians = {name: _medians([each[name] for each in played[1:]]) for name in folders}
-    typer.echo(json.dumps({"users": users, **medians}, indent=2))
+        measures = {}
+        for name, folder in folders.items():
+            ledger = stack.enter_context(_served(folder))
+            homes = _agents(ledger, users) if way is Way.STREAMS else _locust(ledger, users, way)
+            client = stack.enter_context(Client([ledger.address], ca_certificate=ledger.ca_pem))
+            play = partial(stack.enter_context(homes), seconds)
+            measures[name] = partial(_measure, psutil.Process(ledger.pid), client, play)
+        played = [{name: measure() for name, measure in measures.items()} for _ in range(rounds + 1)]
+    return {name: _medians([each[name] for each in played[1:]]) for name in folders}
 
 
 @contextmanager
-def _worker(folder: Path, users: int) -> Iterator[subprocess.Popen[str]]:
+def _served(folder: Path) -> Iterator[Ledger]:
     """Run this file over the packages of a checkout; it ends with its input."""
     with subprocess.Popen(
-        [sys.executable, "-P", __file__, "--worker", f"--users={users}"],
+        [sys.executable, "-P", __file__, "--serve"],
         cwd=folder,
         env={**os.environ, "PYTHONPATH": str(folder)},
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
-        text=True,
     ) as process:
-        _answer(process)
-        yield process
+        if not (process.stdout and (line := process.stdout.readline())):
+            sys.exit(f"{folder}: serves no ledger; see its error above")
+        yield msgspec.json.decode(line, type=Ledger)
 
 
-def _round(worker: subprocess.Popen[str], seconds: float) -> Figure:
-    print(seconds, file=worker.stdin, flush=True)
-    figure: Figure = json.loads(_answer(worker))
-    return figure
-
-
-def _answer(worker: subprocess.Popen[str]) -> str:
-    line = worker.stdout.readline() if worker.stdout else ""
-    if not line:
-        sys.exit("a release has stopped: see its error above")
-    return line
-
-
-def _medians(figures: list[Figure]) -> dict[str, Any]:
-    medians = {name: round(statistics.median(each[name] for each in figures), 1) for name in figures[0]}
-    return {**medians, "verifications_by_round": [round(each["verifications"], 1) for each in figures]}
-
-
-def _play_rounds(users: int) -> None:
-    """Start ledger and Locust; play a round for each line of input, which says its seconds."""
+def _serve() -> None:
     with Servers() as servers:
         servers.start_ledger(1)
-        community = servers.community()
-        homes, first = [community.add_home() for _ in range(users)], community.open_market()
-        file, log = Path("loadtest/users/orders.py"), servers.path / "locust.log"
-        with running_locust(file, servers.locust_options, users=users, log=log) as generator:
-            typer.echo("ready")
-            for number, line in enumerate(sys.stdin):
-                figure = _play(servers, generator, Load(users=users, seconds=float(line)))
-                slots = range(number * HOSTED_SLOTS, (number + 1) * HOSTED_SLOTS)
-                typer.echo(json.dumps(figure | _play_hosted(servers, homes, first, slots)))
+        ledger = Ledger(
+            pid=servers.processes["solo", Kind.APPLICATION].pid,
+            address=servers.addresses[0],
+            ca_pem=servers.ca_pem,
+            path=str(servers.path),
+            locust_options=servers.locust_options,
+        )
+        typer.echo(msgspec.json.encode(ledger))
+        sys.stdin.read()
 
 
-def _play(servers: Servers, generator: Generator, load: Load) -> Figure:
+@contextmanager
+def _locust(ledger: Ledger, users: int, way: Way) -> Iterator[Play]:
+    def play(generator: Generator, seconds: float) -> int:
+        counts = generator.play(Load(users=users, seconds=seconds))
+        if counts.failures or counts.refusals or not counts.actions.count:
+            sys.exit(f"orders have failed: {[*counts.failures, *counts.refusals]}")
+        return counts.actions.count
+
+    options = [*ledger.locust_options, *(["--own-calls"] if way is Way.CALLS else [])]
+    file, log = HERE / "loadtest" / "users" / "orders.py", Path(ledger.path, "locust.log")
+    with running_locust(file, options, users=users, log=log) as generator:
+        yield partial(play, generator)
+
+
+@contextmanager
+def _agents(ledger: Ledger, users: int) -> Iterator[Play]:
+    authority = Authority.load(Path(ledger.path, "ca"))
+    community = Community([ledger.address], ca_pem=ledger.ca_pem, authority=authority)
+    with ThreadPoolExecutor() as threads:
+        agents = list(threads.map(lambda _: community.add_agent(), range(users)))
+    first, numbers = community.open_market(), count()
+    community.close()
+
+    async def connect() -> list[AsyncClient]:
+        return [AsyncClient([ledger.address], ca_certificate=ledger.ca_pem, identity=each) for each in agents]
+
+    async def order(client: AsyncClient, side: Side, until_s: float) -> int:
+        placed = 0
+        while perf_counter() < until_s:
+            slot = next(numbers) // users % (DAY_S // SLOT_S)
+            await client.submit("auction:place_order", random_order(first, side, slots_later=slot))
+            placed += 1
+        return placed
+
+    async def play(clients: Sequence[AsyncClient], seconds: float) -> int:
+        until_s = perf_counter() + seconds
+        return sum(await asyncio.gather(*map(partial(order, until_s=until_s), clients, cycle(Side))))
+
+    with asyncio.Runner() as runner:
+        clients = runner.run(connect())
+        try:
+            yield lambda seconds: runner.run(play(clients, seconds))
+        finally:
+            for client in clients:
+                runner.run(client.close())
+
+
+def _measure(ledger: psutil.Process, client: Client, play: Callable[[], int]) -> Figure:
     """Return a round's figures; CPU time is the ledger's for one order, in verifications unless in µs."""
-    ledger = servers.processes["solo", Kind.APPLICATION]
-    meter, before_s = UsageMeter(servers, generator.pid), _threads_s(ledger)
-    counts, unit_us = with_verification_us(lambda: generator.play(load))
+    height, began_s = client.describe().height, perf_counter()
+    all_before_s, before_s = sum(ledger.cpu_times()[:2]), _threads_s(ledger)
+    orders, unit_us = with_verification_us(play)
+    seconds, all_s = perf_counter() - began_s, sum(ledger.cpu_times()[:2]) - all_before_s
     used_s = {thread: now_s - before_s.get(thread, 0.0) for thread, now_s in _threads_s(ledger).items()}
-    usage, orders = meter.read(), counts.actions.count
-    if counts.failures or counts.refusals or not orders:
-        sys.exit(f"orders have failed: {[*counts.failures, *counts.refusals]}")
-    all_s, gateway_s = usage.cpu_s(Kind.APPLICATION), used_s.pop(ledger.pid)
+    gateway_s = used_s.pop(ledger.pid)
     sequencer_s, unit_s = max(used_s.values()), orders * unit_us / 1e6
     return {
         "verifications": all_s / unit_s,
@@ -128,30 +194,14 @@ def _play(servers: Servers, generator: Generator, load: Load) -> Figure:
         "grpc_threads": (all_s - gateway_s - sequencer_s) / unit_s,
         "cpu_us": all_s * 1e6 / orders,
         "verification_us": unit_us,
-        "orders_per_s": orders / usage.seconds,
-        "orders_per_block": orders / usage.blocks,
+        "orders_per_s": orders / seconds,
+        "orders_per_block": orders / (client.describe().height - height),
     }
 
 
-def _play_hosted(servers: Servers, homes: Sequence[Member], first: SlotRef, slots: range) -> Figure:
-    """Return the figures of homes that order together over one connection, slot after slot."""
-
-    async def order() -> None:
-        async with servers.async_client(homes[0].identity) as shared:
-            clients = [shared.acting_as(home.identity) for home in homes]
-            for slot in slots:
-                wanted = (random_order(first, side, slots_later=slot) for side in cycle(Side))
-                await asyncio.gather(
-                    *(client.submit("auction:place_order", next(wanted)) for client in clients)
-                )
-
-    meter, orders = UsageMeter(servers), len(homes) * len(slots)
-    _, unit_us = with_verification_us(lambda: asyncio.run(order()))
-    usage = meter.read()
-    return {
-        "hosted_verifications": usage.cpu_s(Kind.APPLICATION) * 1e6 / orders / unit_us,
-        "hosted_orders_per_block": orders / usage.blocks,
-    }
+def _medians(figures: list[Figure]) -> dict[str, Any]:
+    medians = {name: round(statistics.median(each[name] for each in figures), 1) for name in figures[0]}
+    return {**medians, "verifications_by_round": [round(each["verifications"], 1) for each in figures]}
 
 
 def _threads_s(process: psutil.Process) -> dict[int, float]:

@@ -18,13 +18,13 @@ SPARE_S = 15
 
 
 def trade_quarter_hour(servers: Servers, homes: int, *, per_s: float) -> QuarterHour:
-    """Return what new homes use, whose orders arrive at random at a mean rate; raise `ClientError`."""
+    """Return what hosted homes use, whose orders arrive at random at a mean rate; raise `ClientError`."""
     community = servers.community()
     due_s = Arrivals().within(homes / per_s, homes)
     with ThreadPoolExecutor(AT_ONCE) as threads:
         began_s = time.time()
-        members = list(threads.map(lambda _: community.add_home(), range(homes)))
-        spare_s = SPARE_S + (time.time() - began_s) / 3  # a home takes three transactions, an order one
+        members = list(threads.map(lambda _: community.add_hosted_home(), range(homes)))
+        spare_s = SPARE_S + (time.time() - began_s) / 4  # a home takes four transactions, an order one
         closes_at_s = math.ceil(time.time() + due_s[-1] + spare_s)
         slot = community.open_market(closes_at_s=closes_at_s)
         meter, start_s = UsageMeter(servers), time.time()

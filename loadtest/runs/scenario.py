@@ -33,6 +33,8 @@ READINGS_SPEED = 30
 STEADY, MAX_ROUNDS = 0.10, 6
 LADDER = (0.2, 0.4, 0.6, 0.8, 1.0)
 """Rates of open arrivals, as shares of the rate at full load."""
+LOWER = (0.1, 0.05)
+"""Further shares, where the knee is below the ladder: full load gains much from large blocks."""
 
 KNEE_FACTOR, KNEE_MS = 4, 50.0
 ANSWERS_IN_STEP = 4
@@ -167,12 +169,19 @@ class Steps:
         return rounds
 
     def climb(self, full_per_s: float, limit_ms: float) -> list[Step]:
-        """Raise the rate of open arrivals until the median passes a limit."""
+        """Return steps of open arrivals, by their rate, around the one where the median passes a limit."""
+
+        def step(share: float) -> Step:
+            return self.arriving(f"{share:.0%} of full load", share * full_per_s)
+
         ladder = []
         for share in LADDER:
-            ladder.append(self.arriving(f"{share:.0%} of full load", share * full_per_s))
+            ladder.append(step(share))
             if not _is_good(ladder[-1], limit_ms):
                 break
+        for share in LOWER:
+            if not _is_good(ladder[0], limit_ms):
+                ladder.insert(0, step(share))
         return ladder
 
     def arriving(self, name: str, per_s: float) -> Step:

@@ -11,12 +11,14 @@ from typing import Any, Final, TypeVar, cast
 
 from chaincode.accounts.records import Amount, Party
 from chaincode.api import Int64Array
+from chaincode.api.context import Mandate
 from chaincode.auction.messages import OpenMarket, PlaceOrder, SetTariff, SlotRef
 from chaincode.auction.records import OrderTerms, Side
-from chaincode.registry.records import Home
+from chaincode.registry.records import AgentKey, Home
 from identity.certificates import BACKDATE_S, Authority
-from identity.credentials import ClientIdentity
-from network.client import Client
+from identity.credentials import AgentIdentity, SigningKey
+from network.client import Client, StreamingClient
+from network.transactions import Signer
 from wattloom import DAY_S
 
 T = TypeVar("T")
@@ -30,13 +32,16 @@ SLOT_S: Final = 900
 GATE_CLOSURE_S = 600
 GRID_NANO_PER_WH, FEED_IN_NANO_PER_WH = 500_000, 100_000
 
+MANDATE: Final = Mandate(limit_wh=LIMIT_WH, highest_nano_per_wh=GRID_NANO_PER_WH, lowest_nano_per_wh=0)
+MANDATE_DAYS = 30
+
 
 @dataclass(frozen=True)
 class Member:
     """A party with the client by which it acts."""
 
     party_id: str
-    identity: ClientIdentity
+    identity: Signer
     client: Client
 
 
@@ -68,6 +73,14 @@ class Community:
         self.utility = self.add_member("utility")
         self.utility.client.submit("accounts:open", Party(party_id=self.utility.party_id))
         self.ledger = self.utility.client.describe()
+        hosts = [
+            StreamingClient(
+                [each], ca_certificate=ca_pem, chain_id=self.ledger.chain_id, patience_s=PATIENCE_S
+            )
+            for each in addresses
+        ]
+        self._clients += hosts
+        self._hosts = cycle(hosts)
 
     def close(self) -> None:
         """Close the connections of all members."""
@@ -115,6 +128,22 @@ class Community:
             "accounts:mint", Amount(party_id=home.party_id, amount_nano=scale * MONEY_NANO)
         )
         return home
+
+    def add_agent(self) -> AgentIdentity:
+        """Return the key of a new home's agent; the home keeps no connection."""
+        home, key = self.add_home(), SigningKey.generate()
+        until_s = self.market_s(time.time() + MANDATE_DAYS * DAY_S)
+        with home.client:
+            home.client.submit(
+                "registry:authorise_agent",
+                AgentKey(public_key=key.public_key.spki, mandate=MANDATE, until_s=until_s),
+            )
+        return AgentIdentity(key, home.party_id)
+
+    def add_hosted_home(self) -> Member:
+        """Return a new home that acts as in a utility's service: by its agent's key, over a shared stream."""
+        agent = self.add_agent()
+        return Member(agent.party_id, agent, next(self._hosts).acting_as(agent))
 
     def open_market(self, *, days: int = 1, closes_at_s: int | None = None) -> SlotRef:
         """Open a market of quarter hours with a tariff for so many days (UTC).

@@ -1,8 +1,12 @@
-"""Homes that place orders in the books of a day's quarter hours."""
+"""Homes that place orders in the books of a day's quarter hours.
+
+They order as the hosted homes of a running market do: by their agents' keys, over a stream that they share.
+"""
 
 import random
+from argparse import ArgumentParser
 
-from locust import task
+from locust import events, task
 
 from chaincode.auction.records import MAX_ORDERS_OF_HOME, Order, Side
 from loadtest.generator.ledger_user import LedgerUser
@@ -16,8 +20,11 @@ class Bidder(LedgerUser):
     """Buys or sells in one slot after the other. The day is far enough away that no book is cleared."""
 
     def prepare(self) -> None:
-        """Choose a side: a home has only one in a slot."""
-        super().prepare()
+        """Register a home, and choose its side: a home has only one in a slot."""
+        if self.environment.parsed_options.own_calls:
+            super().prepare()
+        else:
+            self.member = self.community.add_hosted_home()
         self.first = self.community.shared(Community.open_market)
         self.side, self.placed = random.choice(list(Side)), 0
 
@@ -30,3 +37,14 @@ class Bidder(LedgerUser):
         self.placed += 1
         if self.placed == SLOTS * MAX_ORDERS_OF_HOME:
             self.prepare()
+
+
+def _add_options(parser: ArgumentParser) -> None:
+    parser.add_argument(
+        "--own-calls",
+        action="store_true",
+        help="Give each home that orders its own connection, and make a gRPC call for each order.",
+    )
+
+
+events.init_command_line_parser.add_listener(_add_options)

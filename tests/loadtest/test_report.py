@@ -1,5 +1,7 @@
 """Steady state, knee, targets, comparisons and sizes, on results whose answers are known."""
 
+from types import SimpleNamespace
+
 import pytest
 from msgspec.structs import replace
 
@@ -7,9 +9,9 @@ from loadtest.generator.arrivals import LoadError
 from loadtest.report.checks import check_targets, compare_runs
 from loadtest.report.page import write_report
 from loadtest.report.records import read_report
-from loadtest.report.sizing import fit_costs, size_for
+from loadtest.report.sizing import costs_of, fit_costs, our_costs, size_for
 from loadtest.runs.matrix import make_report
-from loadtest.runs.scenario import find_knee, is_steady
+from loadtest.runs.scenario import Steps, find_knee, is_steady
 from tests.loadtest.results import BLOCK_BYTES, BLOCK_S, ORDER_BYTES, ORDER_S, run, step
 
 
@@ -26,6 +28,22 @@ def test_the_rate_is_steady_when_three_rounds_after_the_warm_up_agree(rates, ste
 )
 def test_the_knee_is_where_the_median_passes_its_limit_or_before_failures(second, knee):
     assert find_knee([step(due=100, ms=50), step(due=200, **second)], 100) == pytest.approx(knee, abs=0.2)
+
+
+@pytest.mark.parametrize(
+    ("limit_ms", "rates"), [(500, [200, 400, 600]), (150, [100, 200]), (70, [50, 100, 200])]
+)
+def test_open_arrivals_go_up_or_down_to_the_knee(limit_ms, rates):
+    steps = SimpleNamespace(arriving=lambda _, per_s: step(due=per_s, ms=per_s))
+    ladder = Steps.climb(steps, 1_000, limit_ms)
+    assert [each.due_per_s for each in ladder] == rates
+    assert find_knee(ladder, limit_ms) == pytest.approx(limit_ms, rel=0.1)
+
+
+def test_the_costs_of_orders_are_fitted_without_those_of_a_town():
+    costs, ours = costs_of([make_report(0, [run()], [])]), our_costs()
+    assert (costs.town, costs.hosted) == (ours.town, ours.hosted)
+    assert costs.cpu_s.order == pytest.approx(ORDER_S)
 
 
 def test_there_is_no_knee_if_the_lowest_rate_is_too_much():
