@@ -5,6 +5,7 @@ from contextlib import AsyncExitStack, asynccontextmanager, closing
 from dataclasses import dataclass
 
 from market.endpoint import Endpoint
+from market.replay.answers import KeptAnswers
 from market.replay.grid import GridScript
 from market.replay.own_agents import own_agents
 from market.replay.result import TownResult, result_of
@@ -63,6 +64,8 @@ async def simulating(
             clock = await clock_of(town, endpoint)
         market = Market(town, records, endpoint, clock, houses)
         stack.push_async_callback(market.close)
+        if isinstance(clock, ReplayClock):
+            market.reader = KeptAnswers(market.utility, clock.height)
         beat = stack.enter_context(beating(town, "service", market.tasks))
         beat.gateways = endpoint.addresses
         beat.simulated_s = int(clock.seconds()) if isinstance(clock, ReplayClock) else None

@@ -21,7 +21,7 @@ async def check_limits(market: Market, at_s: int) -> list[str]:
     today, problems, latest = market.day(at_s), [], []
     for day in (today, today + timedelta(days=1)):
         slots = market.slots_of(day)
-        limits = await read_limits(market.utility, market.settings.organisation, slots)
+        limits = await read_limits(market.reader, market.settings.organisation, slots)
         groups = figures_of(limits, slots, market.settings.zone, from_s=at_s)
         latest = [sentence for each in groups for sentence in each.problems]
         problems += latest

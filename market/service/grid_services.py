@@ -43,7 +43,7 @@ KEPT_S: Final = 400 * DAY_S
 async def keep_baselines(market: Market) -> None:
     """Fix baselines if a programme lacks recent ones; a ledger that is away holds up no slot."""
     try:
-        board = await read_board(market.utility, market.settings.organisation)
+        board = await read_board(market.reader, market.settings.organisation)
         is_stale = board.baselines is None or board.baselines.fixed_s < market.clock.seconds() - STALE_S
         if board.programmes and is_stale:
             await fix_baselines(market)

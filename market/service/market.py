@@ -17,7 +17,7 @@ from market.agents.envelopes import Envelopes, KnownLimits, envelopes_of
 from market.agents.household import Household
 from market.agents.ledger import shared_prices_of, tariffs_of
 from market.billing.billed import read_traded
-from market.endpoint import Endpoint
+from market.endpoint import Endpoint, LedgerClient
 from market.homes.checks import FloatArray
 from market.homes.home import SlotTariff
 from market.local_time import Ints, local_time
@@ -54,6 +54,7 @@ class Market:
     connections_kw : the connection of each of them, as the ledger was last told
     before_planning : awaited with the time at the end of each slot; a replay's grid operator acts then
     invoicing : writes a live service's invoices beside its agenda; without it, as in a replay, duties wait
+    reader : runs the utility's queries that each slot repeats; a replay keeps their answers
     lacks_days : whether one of the days to come could not be opened
     spot_asked : when the source of spot prices was last asked in vain, and why it had none
     """
@@ -85,6 +86,7 @@ class Market:
         self.spot_asked = 0.0, ""
         self.tariff = town.tariff()
         self.utility: Final = endpoint.client(town.member("utility"))
+        self.reader: LedgerClient = self.utility
         self._plans: dict[tuple[date, int], dict[str, Ints]] = {}
         self._members: dict[str, AsyncClient] = {}
 
@@ -130,7 +132,7 @@ class Market:
         found = np.zeros((len(homes), len(slots)), dtype=np.int64)
         ref = PeriodRef(organisation=self.settings.organisation, slot_start_s=slots.start)
         try:
-            traded = await read_traded(self.utility, ref, len(slots))
+            traded = await read_traded(self.reader, ref, len(slots))
         except Refused as refusal:
             if refusal.code != "NOT_FOUND":
                 raise
@@ -158,7 +160,7 @@ class Market:
         """Return the metering period of a day; None if it began before anybody opened it."""
         ref = PeriodRef(organisation=self.settings.organisation, slot_start_s=self.slots_of(day).start)
         try:
-            return await self.utility.evaluate("metering:read_period", ref, Period)
+            return await self.reader.evaluate("metering:read_period", ref, Period)
         except Refused as refusal:
             if refusal.code != "NOT_FOUND":
                 raise
@@ -188,7 +190,7 @@ class HostedLedger:
     def services(self) -> HostedServices:
         """The grid operator's events."""
         market = self._market
-        return HostedServices(market.town, market.records, market.utility, market.agent)
+        return HostedServices(market.town, market.records, market.reader, market.agent)
 
     def tariffs(self, homes: Sequence[Household], starts: range, /) -> list[SlotTariff]:
         """Return what energy costs each home in slots."""
@@ -213,7 +215,7 @@ class HostedLedger:
         """Return each home's share of the grid's limits on a day, (N, T)."""
         market, slots = self._market, self.calendar.slots_of(day)
         limits = await self._limits.of(
-            day, market.utility if ask else None, market.settings.organisation, slots
+            day, market.reader if ask else None, market.settings.organisation, slots
         )
         basis, known = (limits, market.records.sessions_kept), self._envelopes.get(day)
         if known is None or known.basis != basis or any(each.home not in known.rows for each in homes):
