@@ -131,10 +131,9 @@ def _reduce(
     """Write the right-hand side in u alone: u = -r - C'(w rc - shift)."""
     for i in range(u.shape[0]):
         u[i, 0] = -r[i, 0]
-    for i in range(w.shape[0]):
-        weight = shift[i, 0] - w[i, 0] * rc[i, 0]
-        for entry in range(pattern.C_start[i], pattern.C_start[i + 1]):
-            u[pattern.C_column[entry], 0] += C[entry, 0] * weight
+    for entry in range(pattern.C_row.size):
+        i, j = pattern.C_row[entry], pattern.C_column[entry]
+        u[j, 0] += C[entry, 0] * (shift[i, 0] - w[i, 0] * rc[i, 0])
 
 
 @inner
@@ -144,11 +143,11 @@ def _expand(
     """Write the rest of the step: ds = -rc - C dz, dy = -w ds - shift."""
     u, s, y = step.u, step.s, step.y
     for i in range(w.shape[0]):
-        slack = -rc[i, 0]
-        for entry in range(pattern.C_start[i], pattern.C_start[i + 1]):
-            slack -= C[entry, 0] * u[pattern.C_column[entry], 0]
-        s[i, 0] = slack
-        y[i, 0] = -w[i, 0] * slack - shift[i, 0]
+        s[i, 0] = -rc[i, 0]
+    for entry in range(pattern.C_row.size):
+        s[pattern.C_row[entry], 0] -= C[entry, 0] * u[pattern.C_column[entry], 0]
+    for i in range(w.shape[0]):
+        y[i, 0] = -w[i, 0] * s[i, 0] - shift[i, 0]
 
 
 @inner

@@ -2,7 +2,8 @@
 
 Every number has one value per lane. Arrays of one group are (rows, lanes); those of all are (groups, rows,
 lanes), and a call treats groups first..last. `lanes` is a tuple of as many zeros as there are lanes: see
-`compiled`.
+`compiled`. Loops go over a matrix's entries, not over its rows: a row has two or so, and a loop for each
+costs more than its arithmetic.
 """
 
 import numpy as np
@@ -29,11 +30,10 @@ def gradient(
             value = values.off[entry, lane]
             out[i, lane] += value * u[j, lane]
             out[j, lane] += value * u[i, lane]
-    for i in range(y.shape[0]):
-        for entry in range(pattern.C_start[i], pattern.C_start[i + 1]):
-            j = pattern.C_column[entry]
-            for lane in range(len(lanes)):
-                out[j, lane] += values.C[entry, lane] * y[i, lane]
+    for entry in range(pattern.C_row.size):
+        i, j = pattern.C_row[entry], pattern.C_column[entry]
+        for lane in range(len(lanes)):
+            out[j, lane] += values.C[entry, lane] * y[i, lane]
 
 
 @inner
@@ -44,10 +44,10 @@ def inequality_residual(
     for i in range(out.shape[0]):
         for lane in range(len(lanes)):
             out[i, lane] = -values.d[i, lane]
-        for entry in range(pattern.C_start[i], pattern.C_start[i + 1]):
-            j = pattern.C_column[entry]
-            for lane in range(len(lanes)):
-                out[i, lane] += values.C[entry, lane] * u[j, lane]
+    for entry in range(pattern.C_row.size):
+        i, j = pattern.C_row[entry], pattern.C_column[entry]
+        for lane in range(len(lanes)):
+            out[i, lane] += values.C[entry, lane] * u[j, lane]
 
 
 @inner
@@ -61,7 +61,7 @@ def factor(
     """
     _assemble(K, pattern, values, w, rho, delta, lanes)
     m, start, below, target = pattern.sign.size, pattern.start, pattern.below, pattern.target
-    scaled = np.empty(len(lanes))
+    L, scaled = K[m:], np.empty(len(lanes))
     product = 0
     for column in range(m):
         sign = pattern.sign[column]
@@ -70,15 +70,15 @@ def factor(
         for first in range(start[column], start[column + 1]):
             row = below[first]
             for lane in range(len(lanes)):
-                scaled[lane] = K[m + first, lane] * K[column, lane]
-                K[row, lane] -= scaled[lane] * K[m + first, lane]
+                scaled[lane] = L[first, lane] * K[column, lane]
+                K[row, lane] -= scaled[lane] * L[first, lane]
             for second in range(first + 1, start[column + 1]):
                 position = target[product]
                 product += 1
                 for lane in range(len(lanes)):
-                    K[position, lane] -= scaled[lane] * K[m + second, lane]
+                    K[position, lane] -= scaled[lane] * L[second, lane]
             for lane in range(len(lanes)):
-                K[m + first, lane] = scaled[lane]
+                L[first, lane] = scaled[lane]
 
 
 @inner
@@ -90,7 +90,9 @@ def _assemble(
         shift = rho if pattern.sign[i] > 0 else -delta
         for lane in range(len(lanes)):
             K[i, lane] = values.diagonal[i, lane] + shift
-    K[m:] = 0.0
+    for position in range(m, K.shape[0]):  # numba assigns to a slice slowly
+        for lane in range(len(lanes)):
+            K[position, lane] = 0.0
     for entry in range(pattern.at.size):
         position = pattern.at[entry]
         for lane in range(len(lanes)):
@@ -104,19 +106,19 @@ def _assemble(
 @inner
 def solve(x: FloatArray, K: FloatArray, pattern: Pattern, lanes: Lanes) -> None:
     """Turn the right-hand side x (m, lanes), by place, into K^-1 x, in place."""
-    m, start, below = pattern.sign.size, pattern.start, pattern.below
+    m, below, L_column = pattern.sign.size, pattern.below, pattern.L_column
+    L = K[m:]
+    for entry in range(below.size):
+        row, column = below[entry], L_column[entry]
+        for lane in range(len(lanes)):
+            x[row, lane] -= L[entry, lane] * x[column, lane]
     for column in range(m):
-        for entry in range(start[column], start[column + 1]):
-            row = below[entry]
-            for lane in range(len(lanes)):
-                x[row, lane] -= K[m + entry, lane] * x[column, lane]
-    for column in range(m - 1, -1, -1):
         for lane in range(len(lanes)):
             x[column, lane] *= K[column, lane]
-        for entry in range(start[column], start[column + 1]):
-            row = below[entry]
-            for lane in range(len(lanes)):
-                x[column, lane] -= K[m + entry, lane] * x[row, lane]
+    for entry in pattern.backwards:
+        row, column = below[entry], L_column[entry]
+        for lane in range(len(lanes)):
+            x[column, lane] -= L[entry, lane] * x[row, lane]
 
 
 @inner

@@ -22,19 +22,23 @@ class Pattern(NamedTuple):
     ----------
     sign : (m,), by place: + for a variable, - for an equality, which is the sign of its pivot
     start, below, target : the elimination
+    L_column, backwards : the column of each entry of L, and the entries from the last column to the first
     row, column, at : places and position of each entry of K below its diagonal that P or A has
-    C_start, C_column : the rows of C, (k + 1,), and the place of each entry's variable
+    C_start, C_row, C_column : the rows of C, (k + 1,), and each entry's row and the place of its variable
     pair_row, pair_at : for each product of two entries of a row of C, that row and its position
     """
 
     sign: FloatArray
-    start: IntArray
+    start: IndexArray
     below: IndexArray
     target: IndexArray
+    L_column: IndexArray
+    backwards: IndexArray
     row: IndexArray
     column: IndexArray
     at: IndexArray
-    C_start: IntArray
+    C_start: IndexArray
+    C_row: IndexArray
     C_column: IndexArray
     pair_row: IndexArray
     pair_at: IndexArray
@@ -90,16 +94,19 @@ class Structure:
         row, column = np.r_[P.row[lower], A.row + n], np.r_[P.column[lower], A.column]
         pair_row, pair_column = C.column[first], C.column[second]
         elimination = eliminate(np.r_[row, pair_row], np.r_[column, pair_column], n + p)
-        place = elimination.place
+        place, L_column = elimination.place, np.repeat(np.arange(n + p), np.diff(elimination.start))
         pattern = Pattern(
             sign=_by_place(np.r_[np.ones(n), -np.ones(p)], place),
-            start=elimination.start,
+            start=_index(elimination.start),
             below=_index(elimination.below),
             target=_index(elimination.targets()),
+            L_column=_index(L_column),
+            backwards=_index(np.argsort(-L_column, kind="stable")),
             row=_index(place[row]),
             column=_index(place[column]),
             at=_index(elimination.where(row, column)),
-            C_start=np.searchsorted(C.row, np.arange(k + 1)),
+            C_start=_index(np.searchsorted(C.row, np.arange(k + 1))),
+            C_row=_index(C.row),
             C_column=_index(place[C.column]),
             pair_row=_index(C.row[first]),
             pair_at=_index(elimination.where(pair_row, pair_column)),
