@@ -167,4 +167,5 @@ def price_length(field: str, array: npt.ArrayLike, slots: int) -> None:
 
 def per_slot(prices: npt.ArrayLike, slots: int) -> FloatArray:
     """Return one number, or one per slot, as one per slot, (T,)."""
-    return np.broadcast_to(np.asarray(prices, dtype=np.float64), (slots,))
+    array = np.asarray(prices, dtype=np.float64)
+    return array if array.shape == (slots,) else np.broadcast_to(array, (slots,))

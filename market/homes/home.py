@@ -158,9 +158,10 @@ class Home:
                 self.demand_response.check(self.slots)
             if self.own_sun is not None:
                 checks.length("own_sun.net_kwh", self.own_sun.net_kwh, self.slots)
+            setting = self.setting
             for device in self.devices:
                 with checks.naming(device=device.name):
-                    device.check(self.setting)
+                    device.check(setting)
 
     @property
     def setting(self) -> HomeSetting:

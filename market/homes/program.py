@@ -4,6 +4,7 @@ cvxpy compiles the homes of one form once; every home then fills in its own numb
 """
 
 from collections.abc import Hashable, Sequence
+from copy import copy
 from dataclasses import dataclass, field
 from functools import lru_cache
 from itertools import pairwise
@@ -116,10 +117,7 @@ class CompiledModel:
         lower, upper = np.full(c.size, -np.inf), np.full(c.size, np.inf)
         np.maximum.at(lower, self._bounded[self._from_below], limits[self._from_below])
         np.minimum.at(upper, self._bounded[~self._from_below], limits[~self._from_below])
-        matrices = {
-            name: sp.csr_matrix((part, *pattern), shape=(pattern[1].size - 1, c.size))
-            for (name, pattern), part in zip(self._patterns.items(), entries, strict=True)
-        }
+        matrices = dict(zip("PAG", map(_filled, self._patterns, entries), strict=True))
         return QuadraticProgram(**matrices, c=c, b=b, h=h, lower=lower, upper=upper)
 
     def schedule(self, home: Home, data: Sequence[Data], z: FloatArray) -> Schedule:
@@ -156,11 +154,11 @@ class CompiledModel:
         others = np.setdiff1d(np.arange(equal, rows), row[of_one])
         equalities, inequalities = row < equal, (row >= equal) & ~of_one
         curved_row, curved_column, curvature = _entries(compiled.P, n, also=np.arange(n) * (n + 1))
-        self._patterns = {
-            "P": _by_row(curved_row, curved_column, n),
-            "A": _by_row(row[equalities], column[equalities], equal),
-            "G": _by_row(np.searchsorted(others, row[inequalities]), column[inequalities], others.size),
-        }
+        self._patterns = (
+            _pattern(curved_row, curved_column, (n, n)),
+            _pattern(row[equalities], column[equalities], (equal, n)),
+            _pattern(np.searchsorted(others, row[inequalities]), column[inequalities], (others.size, n)),
+        )
         parts = [
             curvature,
             factors[equalities],
@@ -218,6 +216,14 @@ def _entries(
     return *np.divmod(entries, width), values
 
 
-def _by_row(row: IndexArray, column: IndexArray, rows: int) -> tuple[IndexArray, IndexArray]:
-    """Return the indices and row starts of a sparse matrix with these entries."""
-    return column.astype(np.int32), np.searchsorted(row, np.arange(rows + 1)).astype(np.int32)
+def _pattern(row: IndexArray, column: IndexArray, shape: tuple[int, int]) -> sp.csr_matrix:
+    """Return a sparse matrix with zeros in these entries, which are ordered by row."""
+    starts = np.searchsorted(row, np.arange(shape[0] + 1))
+    return sp.csr_matrix((np.zeros(row.size), column.astype(np.int32), starts.astype(np.int32)), shape=shape)
+
+
+def _filled(pattern: sp.csr_matrix, values: FloatArray) -> sp.csr_matrix:
+    """Return a pattern with values in its entries; SciPy's constructor would check the pattern again."""
+    matrix = copy(pattern)
+    matrix.data = values
+    return matrix

@@ -88,6 +88,14 @@ def _minimum_degree(rows: IntArray, columns: IntArray, size: int) -> IntArray:
     return np.asarray(factors.perm_c, dtype=np.int64)
 
 
+@dataclass(frozen=True, slots=True, eq=False)
+class Entries:
+    """Where a sparse matrix has entries: row and column of each, ordered by row and column."""
+
+    row: IntArray
+    column: IntArray
+
+
 FORCING_TOLERANCE = 1e-12
 """How near, relative to a row's limit, its least possible value must come to count as the limit itself."""
 
@@ -99,7 +107,10 @@ def fixed_values(program: QuadraticProgram) -> FloatArray:
     such as used + fed_in <= 0 at night. Source: Andersen and Andersen: Presolving in linear programming,
     Mathematical Programming 71, 1995: forcing constraints.
     """
-    at_most, equal = _entries(program.G), _entries(program.A)
+    return _fixed_values(program, _entries(program.G), _entries(program.A))
+
+
+def _fixed_values(program: QuadraticProgram, at_most: Entries, equal: Entries) -> FloatArray:
     limit = np.concatenate([program.h, program.b, -program.b])
     p, k = program.b.size, program.h.size
     row = np.concatenate([at_most.row, equal.row + k, equal.row + (k + p)])
@@ -108,23 +119,17 @@ def fixed_values(program: QuadraticProgram) -> FloatArray:
     counts = factor != 0.0
     row, column, factor = row[counts], column[counts], factor[counts]
     lower, upper = program.lower.copy(), program.upper.copy()
+    tolerance = FORCING_TOLERANCE * (1.0 + np.abs(limit))
     while True:
-        least = np.where(factor > 0, lower[column], upper[column])
+        lows, highs = lower[column], upper[column]
+        least = np.where(factor > 0, lows, highs)
         activity = np.bincount(row, factor * least, limit.size)
-        open_rows = np.bincount(row, lower[column] < upper[column], limit.size) > 0
-        forcing = open_rows & (np.abs(activity - limit) <= FORCING_TOLERANCE * (1.0 + np.abs(limit)))
+        open_rows = np.bincount(row, lows < highs, limit.size) > 0
+        forcing = open_rows & (np.abs(activity - limit) <= tolerance)
         if not forcing.any():
             return np.where(lower == upper, lower, np.nan)
         held = forcing[row]
         lower[column[held]] = upper[column[held]] = least[held]
-
-
-@dataclass(frozen=True, slots=True, eq=False)
-class Entries:
-    """Where a sparse matrix has entries: row and column of each, ordered by row and column."""
-
-    row: IntArray
-    column: IntArray
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -172,8 +177,9 @@ def standardise(program: QuadraticProgram, trade: slice | IntArray) -> StandardF
     C = Entries(np.concatenate([G.row, np.arange(k, k + bounds)]), np.concatenate([G.column, below, above]))
     C_values = np.concatenate([program.G.data, np.full(below.size, -1.0), np.ones(above.size)])
     d = np.concatenate([program.h, -program.lower[below], program.upper[above]])
-    value = fixed_values(program)
-    free, fixed = np.isnan(value), np.nan_to_num(value)
+    value = _fixed_values(program, G, A)
+    free = np.isnan(value)
+    fixed = np.where(free, 0.0, value)
     used = np.bincount(C.row, free[C.column], d.size) > 0
     held = np.bincount(C.row, C_values * fixed[C.column], d.size)
     return StandardForm(
