@@ -76,18 +76,18 @@ class SlotCalendar:
 
     def place(self, at_s: int) -> tuple[int, int]:
         """Return when the day of a time begins, and in which of its slots the time is."""
-        return _place(self, at_s)
+        return _place(self.zone, self.slot_s, at_s)
 
     def start_of(self, at_s: int) -> int:
         """Return when the slot of a time begins."""
-        midnight, place = _place(self, at_s)
+        midnight, place = _place(self.zone, self.slot_s, at_s)
         return midnight + place * self.slot_s
 
 
 @lru_cache(64)  # all agents of a batch ask for the same times
-def _place(calendar: SlotCalendar, at_s: int) -> tuple[int, int]:
-    midnight = day_start_s(calendar.day(at_s), calendar.zone)
-    return midnight, (at_s - midnight) // calendar.slot_s
+def _place(zone: tzinfo, slot_s: int, at_s: int) -> tuple[int, int]:
+    midnight = day_start_s(local_time(at_s, zone).date(), zone)
+    return midnight, (at_s - midnight) // slot_s
 
 
 def local_hours(starts_s: Sequence[int], zone: tzinfo) -> Ints:

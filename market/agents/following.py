@@ -191,8 +191,8 @@ def _battery(
     own_w = best_w(levels.buying, levels.feeding_in)
     left_w = course.peak_w - rest_w - (car.most_w - min(telemetry.car_w or 0.0, car.own_w) if car else 0.0)
     most_w = min(best_w(levels.taking, levels.feeding_in), left_w)
-    free = min(best_w(levels.buying, levels.giving), own_w), own_w, max(most_w, own_w)
-    return _Choice(*(max(each, _holding_w(course, telemetry, rest_w)) for each in free))
+    least_w, held_w = min(best_w(levels.buying, levels.giving), own_w), _holding_w(course, telemetry, rest_w)
+    return _Choice(max(least_w, held_w), max(own_w, held_w), max(most_w, own_w, held_w))
 
 
 def _hours_left(course: Course, telemetry: Telemetry) -> float:

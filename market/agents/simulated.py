@@ -181,7 +181,8 @@ class SimulatedDevices:
             self.counted_s = self._ends_s - self._around.starts.step
             self.counted_wh, self._meter_wh = whole_wh(self._meter_wh), 0.0
             self._stored_wh, self._car_wh = whole_wh(self._stored_wh), whole_wh(self._car_wh)
-            self._indoor_c = round(self._indoor_c, 3)
+            if self._pump is not None:
+                self._indoor_c = round(self._indoor_c, 3)
             self._begin_slot()
 
 

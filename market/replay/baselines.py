@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 import numpy as np
 
 from chaincode.api import Int64Array
-from chaincode.metering.billing import costs_of, sums_of
+from chaincode.metering.billing import Billing, sums_of
 from chaincode.metering.records import HomeBill, Period, Quality, Trades
 from market.agents.devices import DeviceState, Outlook
 from market.agents.household import Household, home_over
@@ -73,6 +73,8 @@ def at_tariff(tariff: Tariff, slots: range, net_wh: Ints) -> float:
 def by_inverter(tariff: Tariff, home: Situation) -> Cost:
     """Return the cost without agent and neighbours: the battery follows the self-consumption rule."""
     slots, battery = home.around.starts, home.household.battery
+    if not home.household.is_flexible:
+        return Cost(at_tariff(tariff, slots, np.subtract(home.around.load_wh, home.around.sun_wh)))
     devices = SimulatedDevices(home.household, home.around, state=home.start, at_s=slots.start)
     net_wh, moved_kwh = [], 0.0
     for start_s in slots:
@@ -202,7 +204,9 @@ def bill_in_memory(period: Period, metered_wh: Mapping[str, Ints]) -> list[Bille
         )
         for party_id, wh in metered_wh.items()
     ]
-    sums = sums_of(period, [each.energy(trades) for each in statements])
+    energy = [each.energy(trades) for each in statements]
+    sums = sums_of(period, energy)
+    billing = Billing(period, sums)
     bills = [
         HomeBill(
             party_id=each.party_id,
@@ -214,9 +218,9 @@ def bill_in_memory(period: Period, metered_wh: Mapping[str, Ints]) -> list[Bille
             quality=Quality.STATED,
             digest=each.digest,
             official_digest=None,
-            amount_nano=sum(costs_of(period, sums, each.energy(trades))),
+            amount_nano=sum(billing.costs_nano(own)),
         )
-        for each in statements
+        for each, own in zip(statements, energy, strict=True)
     ]
     return [
         BilledPeriod(told, period, sums, trades, bill) for told, bill in zip(statements, bills, strict=True)
