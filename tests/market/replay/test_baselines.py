@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from market.agents.devices import DeviceState
 from market.agents.household import Household
 from market.agents.simulated import Surroundings
-from market.replay.baselines import Situation, by_one_planner, like_groups
+from market.replay.baselines import Situation, by_inverter, by_one_planner, like_groups
 from market.replay.town import BATTERY, EXAMPLE_TARIFF
 from market.tariffs.tariff import read_tariff
 from tests.market.replay.test_result import MORE_CHARGES
@@ -35,6 +35,13 @@ def town(count):
         )
         for n in range(count)
     ]
+
+
+def test_a_home_without_devices_pays_as_much_as_with_a_battery_that_never_gives():
+    plain = town(3)[2]
+    full = replace(plain.household, battery=replace(BATTERY, reserve_share=1.0))
+    simulated = Situation(full, plain.around, DeviceState(stored_wh=round(1_000 * BATTERY.capacity_kwh)))
+    assert by_inverter(TARIFF, plain) == by_inverter(TARIFF, simulated)
 
 
 def test_homes_with_nothing_to_steer_are_added_up_without_changing_the_least_cost():
