@@ -9,7 +9,8 @@ import pytest
 from market.agents.household import HomeBattery, Household
 from market.agents.store import Reading, Source
 from market.service.market import AT_FIRST, AT_ONCE, TURN_S, in_turns
-from market.service.records import NAMES_AT_ONCE, Records
+from market.service.record_part import NAMES_AT_ONCE
+from market.service.records import Records
 from tests.identity.postgres import running_postgres
 from tests.market.service.test_slots import SteadyHouses, live
 from tests.market.service.town import FIRST, make_town, opened
