@@ -84,9 +84,11 @@ async def measure_run(market: Market, invoicing: Invoicing, first: date) -> dict
     before = resource.getrusage(resource.RUSAGE_CHILDREN)
     write_note(file_of(market.town, "service"), Heartbeat(at_s=int(time.time()), simulated_s=now_s))
     writing = asyncio.create_task(invoicing.write_run(first, now_s))  # it signs by that heartbeat's time
+    children = list[psutil.Process]()
     while not (await asyncio.wait([writing], timeout=LOOK_S))[0]:
+        children = children or psutil.Process().children()  # to search again would count as the service's CPU
         with suppress(psutil.NoSuchProcess):  # `ru_maxrss` of a child starts at its parent's
-            memory = max([memory, *(each.memory_info().rss for each in psutil.Process().children())])
+            memory = max([memory, *(each.memory_info().rss for each in children)])
     after = resource.getrusage(resource.RUSAGE_CHILDREN)
     return {
         "invoices": len(writing.result().invoices),
