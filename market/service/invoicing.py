@@ -88,6 +88,7 @@ class Invoicing:
             start_new_session=True,  # Ctrl-C is for the service
         )
         assert process.stdout is not None  # noqa: S101 - it is a pipe
+        log.info("invoices begin", through=f"{through:%Y-%m}", pid=process.pid)
         try:
             said = await process.stdout.read()
             code = await process.wait()
@@ -102,6 +103,7 @@ class Invoicing:
         answer = msgspec.json.decode(said, type=_Answer)
         if answer.run is None:
             raise InvoicesBusy if answer.is_busy else BillingError(answer.problem)
+        log.info("invoices end", written=len(answer.run.invoices), held=len(answer.run.held))
         return answer.run
 
 

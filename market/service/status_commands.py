@@ -84,7 +84,7 @@ def _facts(town: Town, checks: Mapping[str, Check]) -> dict[str, Any]:
     customers = checks.get("market.customers")
     facts: dict[str, Any] = {
         "organisation": town.settings.organisation,
-        "service": "runs" if town.is_served() else f"stopped; start it: wattloom market {_start(town)}",
+        "service": "runs" if town.is_served() else f"stopped; start it: {_start(town)}",
         "network": _network(town, checks.get("ledger.gateways")),
         "homes": None,
         "tariff": _tariff(town),
@@ -105,7 +105,9 @@ def _facts(town: Town, checks: Mapping[str, Check]) -> dict[str, Any]:
 
 
 def _start(town: Town) -> str:
-    return f"replay --to {town.path} (or demo)" if town.is_simulated else f"serve {town.path}"
+    if town.is_simulated:
+        return f"wattloom market replay --to {town.path} (or demo), with the options that made it"
+    return f"wattloom market serve {town.path}"
 
 
 def _of_records(town: Town) -> dict[str, Any]:
