@@ -23,8 +23,8 @@ from loadtest.report.town_sizing import HostedCosts, check_town, find_limits, si
 GUIDE: Final = PERFORMANCE.parents[1] / "how-to" / "operator" / "capacity.md"
 HOMES: Final = (100, 1_000, 10_000)
 
-PAYING_BYTES: Final = 1_380
-"""A replay ends before its day is paid. This is what paying adds for a home, by `benchmarks.billing`."""
+PAYING_BYTES: Final = 290
+"""A replay ends before its day is paid. Paying adds this for a home, by `benchmarks.town --days 4`."""
 
 
 def size_tables(costs: sizing.Costs) -> dict[str, tables.Table]:
@@ -45,11 +45,12 @@ def hosted_costs(file: Path) -> HostedCosts:
         raise typer.BadParameter(f"{file}: needs towns of two sizes")
     small, large = towns[min(towns)], towns[max(towns)]
     home_mb = max(0, large["peak_mb"] - small["peak_mb"]) / (large["homes"] - small["homes"])
+    tables_bytes = large["last_day_table_bytes_per_home"]  # the file's free pages would hide some growth
     daily = ("cpu_s", "records_bytes", "views_bytes")
     return HostedCosts(
         memory_mb=round(small["peak_mb"] - home_mb * small["homes"]),
         home_memory_mb=round(home_mb, 3),
-        ledger_bytes=large["ledger_bytes_per_home_and_day"] + PAYING_BYTES,
+        ledger_bytes=tables_bytes["blocks"] + tables_bytes["state"] + PAYING_BYTES,
         **{name: large[f"{name}_per_home_and_day"] for name in daily},
     )
 
