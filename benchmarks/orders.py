@@ -17,7 +17,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from enum import StrEnum
 from functools import partial
-from itertools import count, cycle
+from itertools import cycle
 from pathlib import Path
 from time import perf_counter
 from typing import Annotated, Any
@@ -151,23 +151,23 @@ def _agents(ledger: Ledger, users: int) -> Iterator[Play]:
     community = Community([ledger.address], ca_pem=ledger.ca_pem, authority=authority)
     with ThreadPoolExecutor() as threads:
         agents = list(threads.map(lambda _: community.add_agent(), range(users)))
-    first, numbers = community.open_market(), count()
+    first = community.open_market()
+    slots = [cycle(range(DAY_S // SLOT_S)) for _ in agents]  # a home has few orders in one slot
     community.close()
 
     async def connect() -> list[AsyncClient]:
         return [AsyncClient([ledger.address], ca_certificate=ledger.ca_pem, identity=each) for each in agents]
 
-    async def order(client: AsyncClient, side: Side, until_s: float) -> int:
+    async def order(client: AsyncClient, side: Side, own: Iterator[int], until_s: float) -> int:
         placed = 0
         while perf_counter() < until_s:
-            slot = next(numbers) // users % (DAY_S // SLOT_S)
-            await client.submit("auction:place_order", random_order(first, side, slots_later=slot))
+            await client.submit("auction:place_order", random_order(first, side, slots_later=next(own)))
             placed += 1
         return placed
 
     async def play(clients: Sequence[AsyncClient], seconds: float) -> int:
         until_s = perf_counter() + seconds
-        return sum(await asyncio.gather(*map(partial(order, until_s=until_s), clients, cycle(Side))))
+        return sum(await asyncio.gather(*map(partial(order, until_s=until_s), clients, cycle(Side), slots)))
 
     with asyncio.Runner() as runner:
         clients = runner.run(connect())
