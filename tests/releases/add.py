@@ -14,7 +14,7 @@ from pathlib import Path
 
 from chaincode.installed import RULES
 from tests.identity.postgres import running_postgres
-from tests.releases import looks, making, vectors
+from tests.releases import looks, making, making_markets, vectors
 from tests.releases.shell import HERE, pack
 
 ROOT = HERE.parents[1]
@@ -59,6 +59,9 @@ def main(commit):
     store(stored, "town", making.town, looks.town)
     store(stored, "valley", making.valley, looks.valley)
     store(stored, "network", making.network, looks.network)
+    store(stored, "office", making_markets.office, looks.office)
+    store(stored, "dropped", making_markets.dropped, looks.dropped)
+    store(stored, "home", making_markets.home, looks.home)
     with running_postgres() as postgres:
         town = partial(making.on_postgres, making.town, postgres, "records", "views", "accounts")
         store(stored, "town-postgres", town, looks.town)

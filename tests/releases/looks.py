@@ -5,6 +5,11 @@ import json
 from contextlib import closing, contextmanager
 from pathlib import Path
 
+import msgspec
+
+from market.agents.store import Source
+from market.at_home.folder import HomeFolder
+from market.billing.bank.items import open_items
 from market.billing.documents import read_issued
 from market.portal.app import create_app
 from market.portal.context import Portal
@@ -12,7 +17,7 @@ from market.portal.people.accounts import Accounts
 from market.service.town import Town
 from market.service.views import open_views
 from market.store.views import Views
-from tests.releases.shell import ask, run, serving
+from tests.releases.shell import ask, attempt, run, serving
 
 PERSON = {"name": "stored", "password": "three plain words"}
 LEDGER = ("chain_id", "genesis_hash", "height", "transactions")
@@ -103,6 +108,56 @@ def valley():
 
 def network():
     return {"verify": ask("ledger verify net")}
+
+
+def books(town):
+    return {
+        "ledger": ask(f"ledger verify {town}/ledger")["genesis_hash"],
+        "bills": ask(f"market bills {town} --month 2026-04"),
+        "invoices": ask(f"market invoices {town} --list"),
+        "open items": [[each.number, each.open_cents] for each in open_items(Path(town, "invoices"))],
+        "documents": documents(Path(town, "invoices")),
+    }
+
+
+def proof():
+    genesis_hash = ask("ledger status town/ledger")["genesis_hash"]
+    return ask(f"bill check proof.json --genesis {genesis_hash}")
+
+
+def office():
+    found = {"books": books("town"), "proof": proof()}
+    run("market verify-backup town.tar.gz")
+    run(f"market restore town.tar.gz restored --take-over --last-invoice {len(found['books']['open items'])}")
+    return found | {"restored": books("restored")}
+
+
+def dropped():
+    return {
+        "proof": proof(),
+        "bills": ask("market bills town --month 2024-06"),
+        "verify": ask("ledger verify town/ledger --checkpoint checked"),
+    }
+
+
+def home():
+    folder = HomeFolder(Path("home"))
+    store = folder.store(folder.settings(), folder.facts())
+    stored = {
+        "settings": folder.settings(),
+        "market": folder.facts(),
+        "key": folder.key.public_key.spki,
+        "readings": {each.value: store.readings(0, 2**40, source=each) for each in Source},
+        "plans": store.plans(),
+        "bills": store.bills(),
+    }
+    status = json.loads(attempt("home status home --json").stdout)
+    return json.loads(msgspec.json.encode(stored)) | {"status": status}
+
+
+async def raw_answer(client, function, argument):
+    """Return a query's answer as plain JSON."""
+    return await client.evaluate(function, argument, dict)
 
 
 def differences(expected, found, path="$"):

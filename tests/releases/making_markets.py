@@ -1,0 +1,111 @@
+"""What a release stores of a market's later life: a clerk's month, dropped records, and a home's agent."""
+
+import asyncio
+import json
+import shutil
+from contextlib import closing
+from datetime import date
+from pathlib import Path
+from unittest.mock import patch
+
+from chaincode.api.records import encode
+from chaincode.auction.messages import PlaceOrder
+from chaincode.auction.records import Order, OrderTerms, Side
+from chaincode.metering.archive_records import ArchivePhase
+from market.backup import archive, taking
+from market.service.archive import archive_days
+from market.service.clock import ReplayClock
+from market.service.town import Town
+from market.service.views import keeping_views
+from tests.market.at_home.harness import fast_town
+from tests.market.service.test_archive import wait_for
+from tests.market.service.test_proofs import prove
+from tests.market.service.town import morning_after, opened, start_s
+from tests.releases import making
+from tests.releases.looks import raw_answer
+from tests.releases.shell import run, serving
+from wattloom.ports import free_address
+
+BILLED, ORDERED = date(2024, 6, 30), date(2024, 7, 4)
+
+
+def office():
+    """Ten customers' April with a move: invoices, the bank's files and journal, a proof, and a backup."""
+    with serving(f"market practice town --customers 10 --address {free_address()}", "sign in as clerk"):
+        run("market import-homes town town-desk/customers.csv --apply")
+        run("market advance town 2026-04-08")
+        run("market move town home0003 --out 2026-04-03 --next home0011")
+        run("market customer town home0011 --set 'name=Home 11' --set 'address=Lane 3, 1010 Town' --apply")
+        run("market advance town 2026-05-04")
+        run("market invoices town --write")
+        for file in Path("town/invoices/bank").glob("*.xml"):
+            shutil.copy(file, "town-desk/to-bank")
+        run("market advance town 2026-05-08")
+        run("market statement town --book", *sorted(Path("town-desk").glob("statement-*.xml")))
+        run("market proof town --home home0001 --period 2026-04 --to proof.json")
+        elsewhere = {"host": "old-server", "folder": "/srv/wattloom/town"}
+        with patch.object(taking, "Facts", lambda **facts: archive.Facts(**facts | elsewhere)):
+            run("market backup town --to town.tar.gz")
+    shutil.rmtree("town/run")
+    assert list(Path("town/invoices/bank").glob("booked-*.json"))
+
+
+def dropped():
+    """A town whose orders, sessions and bills have left the state, and an auditor's checkpoint before that.
+
+    `answers.json` has what queries answered while the state still held them.
+    """
+    making.town()
+    town = Town(Path("town"))
+    with closing(town.records()) as records:
+        clock = ReplayClock(records.last_entry().at_s)
+    Path("answers.json").write_text(json.dumps(asyncio.run(_order_and_ask(town, clock)), indent=1))
+    run("ledger verify town/ledger --checkpoint checked")
+    asyncio.run(_archive(town, ReplayClock(int(clock.seconds()))))
+
+
+async def _order_and_ask(town, clock):
+    async with opened(town, clock) as market:
+        slot = {"market_id": "town", "slot_start_s": start_s(ORDERED) + 12 * 3_600}
+        queries = [("auction:read_slot", slot), ("auction:list_orders", slot)]
+        for home, side, price in (("home0002", Side.BUY, 160_000), ("home0001", Side.SELL, 100_000)):
+            order = PlaceOrder(**slot, terms=OrderTerms(side=side, energy_wh=300, price_nano_per_wh=price))
+            placed = await market.agent(home).submit("auction:place_order", order, Order)
+            queries.append(("auction:read_order", slot | {"order_id": placed.result.order_id}))
+        await morning_after(market, ORDERED)
+        period = {"organisation": "town", "slot_start_s": start_s(BILLED)}
+        bill = {"party_id": "town.home0002", "slot_start_s": start_s(BILLED)}
+        queries += [(f"metering:{name}", period) for name in ("read_period", "list_bills")]
+        queries += [("metering:read_bill", bill), ("metering:read_sums", period | {"version": 1})]
+        sessions = await raw_answer(market.member("auditor"), "transactive:list_sessions", {})
+        session = {"session_id": sessions["items"][0]["session"]["session_id"]}
+        queries += [
+            (f"transactive:{name}", session) for name in ("read_masked", "read_round", "list_residuals")
+        ]
+        auditor = market.member("auditor")
+        return [[*each, await raw_answer(auditor, *each)] for each in queries]
+
+
+async def _archive(town, clock):
+    async with opened(town, clock) as market:
+        await morning_after(market, date(2024, 9, 4))
+        await wait_for(market, ArchivePhase.CHECKED, making.TRADED_DAYS)
+        assert await archive_days(market) == []
+        await market.clock.wait_until(start_s(date(2024, 10, 10)))
+        await wait_for(market, ArchivePhase.DROPPED, making.TRADED_DAYS)
+        async with keeping_views(market) as keeper:
+            await keeper.caught_up()
+        Path("proof.json").write_bytes(encode(await prove(market, "home0002")))
+
+
+def home():
+    """The folder of an agent at home that has steered, planned, and got a day's bill."""
+    with fast_town(Path("street").resolve(), homes=3, days=3, speed=1_200) as town:
+        agent = town.pair("home0001")
+        agent.start()
+        agent.until_step(lambda step: step.set_points)
+        while not agent.status().bills:
+            agent.until_step(lambda step, last=agent.until_step(): step != last)
+        agent.stop()
+    shutil.move(agent.folder.path, "home")
+    shutil.rmtree("street")
