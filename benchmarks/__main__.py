@@ -37,7 +37,7 @@ from benchmarks import (
     town,
 )
 from loadtest.runs.trades import PUBLISHED, TRADES, compare_trades
-from market.day.ledgers import EngineName
+from market.studies.day.ledgers import EngineName
 from wattloom.processes import end_children_with_this_process
 from wattloom.terminal import progress_of, show_table, whole_numbers
 

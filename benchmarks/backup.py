@@ -21,8 +21,8 @@ import numpy as np
 from chaincode.metering.records import PeriodRef
 from market.agents.household import Household
 from market.agents.store import Reading, Source
-from market.billing.settlement import make_statements
-from market.service.town import Town
+from market.billing.bills.settlement import make_statements
+from market.town.folder import Town
 from network.solo.sequencer import SteppedEngine
 
 DAYS, BLOCKS, INVOICE_BYTES = 90, 10_000, 30_000

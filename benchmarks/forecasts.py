@@ -11,8 +11,8 @@ from pathlib import Path
 
 import numpy as np
 
-from market.agents.forecasts import HISTORY_DAYS, profile_of
-from market.data.measurements import read_homes
+from market.agents.forecast.forecasts import HISTORY_DAYS, profile_of
+from market.communities.measurements import read_homes
 from market.homes.checks import FloatArray
 from market.local_time import day_start_s
 

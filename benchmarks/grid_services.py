@@ -32,10 +32,10 @@ from market.replay.grid import GridScript, HomeOptIn, Step
 from market.replay.result import TownResult
 from market.replay.run import replay
 from market.replay.town import BATTERY, EXAMPLE_TARIFF, Replayed, open_town
-from market.service.clock import ReplayClock
-from market.service.ledger import running_ledger
 from market.service.market import Market
-from market.service.town import SETTINGS, Town
+from market.town.clock import ReplayClock
+from market.town.folder import SETTINGS, Town
+from market.town.ledger import running_ledger
 from market.units import NANO, WH_PER_KWH
 from wattloom import DAY_S
 
@@ -216,7 +216,7 @@ def replay_of(data: Path, days: int, homes: int, tariff: str, resale: bool, with
     """Replay a new town. No figure needs its homes alone, which would take as long again."""
     with (
         tempfile.TemporaryDirectory(prefix="wattloom-") as scratch,
-        patch("market.service.bills.relive_alone"),
+        patch("market.service.duties.bills.relive_alone"),
     ):
         path = Path(scratch) / "town"
         replayed = open_town(path, data, days=days, tariff=tariff, most_homes=homes, live_balance=True)

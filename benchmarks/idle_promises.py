@@ -18,7 +18,7 @@ import typer
 
 from chaincode.services import delivery
 from chaincode.services.records import HOUR_S, Baselines, GridEvent, Promise, Service, Terms
-from market.data.measurements import read_homes
+from market.communities.measurements import read_homes
 from market.grid.baselines import OLDEST_DAYS, Baseline, make_baseline
 from market.grid.proofs import make_proof
 from market.local_time import day_start_s

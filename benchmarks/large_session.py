@@ -27,9 +27,7 @@ from chaincode.transactive.masked_records import OpenMasked
 from identity.certificates import BACKDATE_S, Authority
 from market.agents.devices import DeviceState, Outlook
 from market.agents.household import Household, home_over
-from market.data.measurements import read_homes
-from market.day.ledgers import EngineName, create_day_ledger
-from market.day.trading import ORGANISATION
+from market.communities.measurements import read_homes
 from market.endpoint import Endpoint
 from market.grid.limits import read_limits, set_group, state_limits
 from market.homes.checks import FloatArray
@@ -38,8 +36,10 @@ from market.homes.home import Home, SlotTariff
 from market.homes.many_homes import ManyHomes, load_and_sun_kwh
 from market.replay.generated import FIRST, write_generated
 from market.replay.town import BATTERY
+from market.service.duties.masked_session import WITHIN_S
 from market.service.market import in_turns
-from market.service.masked_session import WITHIN_S
+from market.studies.day.ledgers import EngineName, create_day_ledger
+from market.studies.day.trading import ORGANISATION
 from market.transactive.hosted_plan import Beginning, begin
 from market.transactive.participant import DayPlan, Participant
 from market.transactive.sessions import open_masked

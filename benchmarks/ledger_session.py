@@ -10,11 +10,11 @@ from typing import Any
 
 from chaincode.transactive.messages import SessionView
 from chaincode.transactive.records import Phase
-from market.data.synthetic import synthetic_community
-from market.day.ledgers import EngineName, create_day_ledger
-from market.day.run import tomorrow_s, trade_on
+from market.communities.synthetic import synthetic_community
 from market.homes.checks import FloatArray
 from market.homes.solver import HomeSolver
+from market.studies.day.ledgers import EngineName, create_day_ledger
+from market.studies.day.run import tomorrow_s, trade_on
 from market.transactive.terms import offered_terms
 from network import transactions
 from network.block_records import BLOCKS, read_record

@@ -33,15 +33,15 @@ from chaincode.transactive.grid_records import MAX_GROUPS
 from chaincode.transactive.masked_records import MAX_AGENTS, OpenMasked
 from market.agents.devices import DeviceState, Outlook
 from market.agents.household import Household, home_over
+from market.communities.measurements import MeasuredDays, read_homes
 from market.coordination.homes import Homes, run_in_process
-from market.data.measurements import MeasuredDays, read_homes
-from market.day.ledgers import EngineName
 from market.homes.checks import FloatArray
 from market.homes.community_solver import CommunitySolver, compile_solvers, solve_central
 from market.homes.home import Home, SlotTariff
 from market.homes.solver import HomeSolver
 from market.replay.generated import FIRST, write_generated
 from market.replay.town import BATTERY
+from market.studies.day.ledgers import EngineName
 from market.transactive.agent import plan_to_keep
 from market.transactive.participant import DayPlan, Participant
 from market.transactive.terms import masked_terms

@@ -9,14 +9,15 @@ from typing import Any, Final
 from msgspec.structs import replace
 from sqlalchemy import Column, ColumnElement, Connection, MetaData, String, Table, insert, select
 
-from market.agents.forecasts import LOAD_DAYS
+from market.agents.forecast.forecasts import LOAD_DAYS
 from market.replay.generated import FIRST, write_generated
 from market.replay.run import replay
 from market.replay.town import EXAMPLE_TARIFF, open_town
-from market.service import record_tables, records
-from market.service.agenda import Event
-from market.service.town import SETTINGS, Town
 from market.store import database as views
+from market.town import records
+from market.town.agenda import Event
+from market.town.folder import SETTINGS, Town
+from market.town.records import tables as record_tables
 from wattloom import DAY_S
 from wattloom.databases import Database
 

@@ -26,24 +26,24 @@ from chaincode.transactive.grid_limits import per_slot_wh
 from chaincode.transactive.grid_records import ALL, Congestion, DayLimits, GroupDay, Limited, Window
 from market.agents.agent import Agent
 from market.agents.alone import relive_alone
-from market.agents.balance import Balance
 from market.agents.batch import TICKS, begin_slot, close_slots, live_through, observe, signal_in
 from market.agents.consent import WITH_BALANCE
-from market.agents.envelopes import Envelopes, envelopes_of
+from market.agents.control.balance import Balance
+from market.agents.forecast.outlook import day_problems
+from market.agents.grid.envelopes import Envelopes, envelopes_of
 from market.agents.household import Household
 from market.agents.ledger import Alone, shared_prices_of
-from market.agents.outlook import day_problems
 from market.agents.simulated import SimulatedDevices, Surroundings
 from market.agents.store import MemoryStore, Source
-from market.billing.billed import BilledPeriod
-from market.billing.key import SharingKey, make_period
+from market.billing.bills.billed import BilledPeriod
+from market.billing.bills.key import SharingKey, make_period
 from market.homes.checks import FloatArray
 from market.homes.home import Home
 from market.local_time import Ints
 from market.replay.baselines import bill_in_memory
 from market.replay.result import TownResult, by_month, month_result
 from market.replay.town import EXAMPLE_TARIFF, Replayed, open_town
-from market.service.agenda import moment_s
+from market.town.agenda import moment_s
 from market.transactive.hosted_plan import HostedPlan, plan_hosted
 from market.transactive.terms import masked_terms
 from market.units import NANO, WH_PER_KWH, to_pico, to_wh

@@ -26,8 +26,8 @@ from typing import Annotated, Any, Final
 import numpy as np
 import typer
 
-from market.agents.forecasts import LOAD_DAYS
-from market.data.synthetic import LOAD_KWH, SUN_KWH
+from market.agents.forecast.forecasts import LOAD_DAYS
+from market.communities.synthetic import LOAD_KWH, SUN_KWH
 from market.replay.generated import FIRST
 
 HERE: Final = Path(__file__).resolve().parent
@@ -60,7 +60,7 @@ def run(
 
 
 def write_homes(file: Path, homes: int, *, days: int, slot_minutes: int = 15) -> None:
-    """Write slots after `market.data.synthetic`; every third home has sun, and so gets a battery."""
+    """Write slots after `market.communities.synthetic`; every third home has sun, and so gets a battery."""
     per_hour = 60 // slot_minutes
     chance, hours = np.random.default_rng(1), np.arange(days * 24 * per_hour) // per_hour
     sky = chance.uniform(0.8, 1.2, days).repeat(24 * per_hour) * chance.uniform(0.7, 1.3, len(hours))

@@ -1,6 +1,7 @@
 """The border between floats and the ledger's integers: numbers are rounded here and nowhere else."""
 
 from collections.abc import Iterable
+from decimal import Decimal
 
 import numpy as np
 from numpy.typing import NDArray
@@ -59,3 +60,8 @@ def to_wh(energy_kwh: Array) -> NDArray[np.int64]:
 def from_wh(values: Iterable[int]) -> Array:
     """Return whole watt-hours as kWh."""
     return np.fromiter(values, dtype=np.float64) / WH_PER_KWH
+
+
+def money(cents: int) -> str:
+    """Return an amount as it stands on an invoice."""
+    return f"{Decimal(cents) / 100:.2f}"

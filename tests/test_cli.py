@@ -106,7 +106,7 @@ def test_extras_name_the_packages_that_commands_may_lack():
     "module",
     [
         "chaincode.testing",
-        "market.meter.online",
+        "market.commands.meter.online",
         "network.client",
         "network.solo",
         "network.identity_commands",

@@ -31,7 +31,8 @@ EXTRAS = {
     "identity/service/": "identity",
     "loadtest/": "loadtest",
     "market/at_home/": "portal",
-    "market/commands/portal.py": "portal",
+    "market/commands/home/": "portal",
+    "market/commands/market/portal.py": "portal",
     "market/portal/": "portal",
     "market/": "market",
     "wattloom/databases.py": "identity",
@@ -217,7 +218,9 @@ def test_all_lower_bounds_are_releases_that_can_be_installed_together(lowest, tm
 @pytest.mark.long
 def test_every_module_can_be_imported_with_the_lowest_versions(lowest, tmp_path):
     rooms = [room for room in ROOMS if room != "loadtest"]
-    assert "market.commands.portal" in run([lowest, "-c", IMPORT_ALL, *rooms], tmp_path, **own_cache(lowest))
+    assert "market.commands.market.portal" in run(
+        [lowest, "-c", IMPORT_ALL, *rooms], tmp_path, **own_cache(lowest)
+    )
     first = "import locust"  # it patches the standard library, before anything else may use that
     assert "loadtest.commands" in run([lowest, "-c", first + IMPORT_ALL, "loadtest"], tmp_path)
 

@@ -4,31 +4,167 @@
 functions. See docs/reference/python.md.
 """
 
+
+def _modules(old_package: str, new_package: str, names: str) -> dict[str, str]:
+    """Return the rows of modules that went from one package to another; `old>new` renames one."""
+    pairs = (name.partition(">") for name in names.split())
+    return {f"{old_package}.{old}": f"{new_package}.{new or old}" for old, _, new in pairs}
+
+
 MOVED: dict[str, str] = {
+    # Offered by 4b3a78b
+    **_modules(
+        "market.service",
+        "market.town",
+        "agenda clock last_backup ledger membership periods proofs refusals settings town>folder",
+    ),
+    **_modules("market.service.health", "market.town", "heartbeat"),
+    **_modules("market.service", "market.town", "records"),
+    **_modules(
+        "market.service",
+        "market.town.records",
+        "migrations record_bills>bills record_changes>changes record_journal>journal record_part>part "
+        "record_plans>plans record_tables>tables",
+    ),
+    **_modules(
+        "market.service",
+        "market.town.readings",
+        "day_readings estimates readings>inbox silent>silent_meters",
+    ),
+    **_modules(
+        "market.service.office",
+        "market.office.invoice_runs",
+        "run_job>job run_months>months run_plan>plan run_report>report runs>run",
+    ),
+    **_modules("market.service", "market.office.invoice_runs", "invoicing>process"),
+    **_modules("market.service", "market", "office"),
+    **_modules(
+        "market.service",
+        "market.service.duties",
+        "archive bills erasure grid_limits grid_services invoices>monthly_invoices masked_session opening "
+        "orders private_trades sessions settlement_mode slots spot_prices",
+    ),
+    **_modules("market.service", "market.commands.market", "home_commands>homes status_commands>status"),
+    **_modules("market.service", "market.commands", "tariff_check"),
+    **_modules(
+        "market.commands",
+        "market.commands.market",
+        "backup bank bank_files customers example invoices moves portal practice proof town>main",
+    ),
+    **_modules(
+        "market.commands",
+        "market.commands.grid",
+        "grid_desk>desk grid_limits>limits grid_openadr>openadr grid_reports>reports grid_setup>setup",
+    ),
+    **_modules("market.replay", "market.commands.market", "commands>replay"),
+    **_modules(
+        "market.billing",
+        "market.commands.bill",
+        "commands>main draw_command>draw invoice_commands>invoices ledger_commands>ledger proof_report",
+    ),
+    **_modules("market.data", "market.commands", "commands>readings options>meter_file_options"),
+    **_modules("market.tariffs", "market.commands", "commands>tariff"),
+    **_modules("market.at_home", "market.commands.home", "commands>main picking"),
+    **_modules("market.holds", "market.commands", "commands>purse node_commands>hold"),
+    **_modules("market.meter", "market.commands.meter", "online"),
+    "market.meter.commands": "market.commands.meter.main market.commands.meter.offline",
+    **_modules("market.negotiation", "market.commands", "commands>negotiate"),
+    **_modules("market", "market.studies", "auction>auction_day day"),
+    **_modules("market.coordination", "market.studies", "rationality"),
+    **_modules("market.data", "market.communities", "equipment folder home_builder measurements synthetic"),
+    **_modules("market.data", "market.data.tables", "moments numbers sources table"),
+    **_modules(
+        "market.data",
+        "market.data.meter_table",
+        "cells header layouts meanings meter_tables>reader odd_rows part_names roles row_times statements "
+        "table_rows time_columns titles words",
+    ),
+    **_modules(
+        "market.data",
+        "market.data.standards",
+        "flows green_button green_button_feed green_button_series nem12 nem12_registers",
+    ),
+    **_modules(
+        "market.data",
+        "market.data.curves",
+        "choice clocks coverage doubts plausibility quality recording registers series",
+    ),
+    **_modules("market.agents", "market.agents.forecast", "forecasts history outlook weather"),
+    **_modules(
+        "market.agents",
+        "market.agents.plan",
+        "day_ahead keeping meter_prices planning reasons session slot_plans",
+    ),
+    **_modules(
+        "market.agents",
+        "market.agents.control",
+        "balance course>targets following levels limiting tally",
+    ),
+    **_modules("market.agents", "market.agents.grid", "envelopes pledges promising services weighing"),
+    **_modules(
+        "market.billing",
+        "market.billing.bills",
+        "archive billed community inputs key proof services settlement signed_readings slot_bills statement",
+    ),
+    **_modules(
+        "market.billing",
+        "market.billing.invoicing",
+        "balance corrections documents home_month invoices>issuer issued meters months numbering "
+        "other_days payment self_billing",
+    ),
+    **_modules(
+        "market.billing",
+        "market.billing.pdf",
+        "fonts invoice_details invoice_pdf invoice_sentences paper particulars",
+    ),
+    **_modules("market.billing", "market.billing.bank", "collection sepa"),
+    **_modules("market.tariffs", "market.tariffs", "invoice>invoice_lines"),
+    "market.transactive.sessions:Planner": "market.studies.day.planner",
+    "market.transactive.sessions:PlanningSide": "market.studies.day.planner",
+    "market.transactive.sessions:agree_off_ledger": "market.studies.day.planner",
+    "market.transactive.sessions:terms_after": "market.studies.day.planner",
+    "market.tariffs.tariff:PUBLISHED": "market.tariffs.files",
+    "market.tariffs.tariff:published_names": "market.tariffs.files",
+    "market.tariffs.tariff:read_tariff": "market.tariffs.files",
+    "market.tariffs.tariff:tariff_file": "market.tariffs.files",
+    "market.billing.invoices:Difference": "market.billing.invoicing.issued",
+    "market.billing.invoices:IssuedInvoice": "market.billing.invoicing.issued",
+    "market.service.invoices:CUSTOMERS": "market.office.customers",
+    "market.service.invoices:MONTHS": "market.office.invoice_runs.plan",
+    "market.service.market:SilentHouses": "market.service.hosting",
+    "market.service.records:DAY_PLANS_KEPT_S": "market.town.records.plans",
+    "market.service.records:FEW_HOMES": "market.town.records.changes",
+    "market.service.records:DayRows": "market.town.records.changes",
+    "market.service.records:Entry": "market.town.records.journal",
+    "market.service.records:Owner": "market.town.records.changes",
+    "market.service.records:Transaction": "market.town.records.changes",
+    "market.service.records:metadata": "market.town.records.tables",
+    "market.service.run:WAITS": "market.town.agenda",
+    "market.transactive.participant:await_session": "market.transactive.waiting",
     # Offered by 861bf0a
     "market.billing.documents:BankFiles": "market.billing.bank.files",
     "market.billing.documents:book_payouts": "market.billing.bank.files",
     "market.billing.documents:collection_of": "market.billing.bank.files",
     "market.billing.documents:write_bank_files": "market.billing.bank.files",
-    "market.billing.invoice_pdf:INK": "market.billing.paper",
-    "market.billing.invoice_pdf:MOST_DAYS": "market.billing.invoice_sentences",
-    "market.data.meter_file": "market.data.plausibility",
-    "market.data.meter_file:HOME_KW": "market.data.plausibility:HOUSE_KW",
-    "market.portal.commands": "market.commands.portal",
-    "market.portal.example": "market.commands.example",
-    "market.service.commands": "market.commands.town",
-    "market.service.home_commands:homes": "market.commands.customers",
-    "market.service.readings:DayReadings": "market.service.day_readings",
+    "market.billing.invoice_pdf:INK": "market.billing.pdf.paper",
+    "market.billing.invoice_pdf:MOST_DAYS": "market.billing.pdf.invoice_sentences",
+    "market.data.meter_file": "market.data.curves.plausibility",
+    "market.data.meter_file:HOME_KW": "market.data.curves.plausibility:HOUSE_KW",
+    "market.portal.commands": "market.commands.market.portal",
+    "market.portal.example": "market.commands.market.example",
+    "market.service.commands": "market.commands.market.main",
+    "market.service.home_commands:homes": "market.commands.market.customers",
+    "market.service.readings:DayReadings": "market.town.readings.day_readings",
     "market.service.readings:metered": "market.agents.store",
-    "market.service.readings:readings_of": "market.service.day_readings",
+    "market.service.readings:readings_of": "market.town.readings.day_readings",
     "market.service.records:Plan": "market.agents.store",
     "market.service.records:Reading": "market.agents.store",
     "market.service.records:Source": "market.agents.store",
-    "market.service.records:due_days": "market.service.record_tables",
-    "market.service.records:journal": "market.service.record_tables",
-    "market.service.records:plans": "market.service.record_tables",
-    "market.service.records:readings": "market.service.record_tables",
-    "market.service.records:statements": "market.service.record_tables",
+    "market.service.records:due_days": "market.town.records.tables",
+    "market.service.records:journal": "market.town.records.tables",
+    "market.service.records:plans": "market.town.records.tables",
+    "market.service.records:readings": "market.town.records.tables",
+    "market.service.records:statements": "market.town.records.tables",
     # Offered by a6a5cb2, where all packages stood below `wattloom`
     "wattloom.chaincode": "chaincode",
     "wattloom.identity": "identity",
@@ -82,17 +218,19 @@ MOVED: dict[str, str] = {
     "wattloom.chaincode.transactive.records:Standing": "chaincode.transactive.records:TradeStatus",
     "wattloom.identity.keys": "identity.credentials identity.signatures",
     "wattloom.identity.store": "identity.service.database",
-    "wattloom.market.auction.strategies:Learning": "market.auction.strategies:ZeroIntelligencePlus",
+    "wattloom.market.auction.strategies:Learning": (
+        "market.studies.auction_day.strategies:ZeroIntelligencePlus"
+    ),
     "wattloom.market.coordination.admm": "market.studies.admm",
     "wattloom.market.coordination.masking.errors": "market.coordination.errors",
     "wattloom.market.coordination.masking.errors:AskedAgain": "market.coordination.errors:RepeatedQuestion",
-    "wattloom.market.data.errors": "market.data.table",
+    "wattloom.market.data.errors": "market.data.tables.table",
     "wattloom.market.homes.batch.kkt": "market.homes.batch.batches",
     "wattloom.market.homes.devices.ev": "market.homes.devices.storage",
     "wattloom.market.homes.devices.must_run": "market.homes.devices.loads_and_renewables",
     "wattloom.market.homes.errors": "market.homes.checks",
     "wattloom.market.papers.communities": "market.studies.papers.models",
-    "wattloom.market.report": "market.day.report",
+    "wattloom.market.report": "market.studies.day.report",
     "wattloom.network.application:Application": "network.application.application",
     "wattloom.network.application:BlockToExecute": "network.application.execution:DecidedBlock",
     "wattloom.network.application:Executed": "network.application.execution:BlockResult",
@@ -150,7 +288,7 @@ REMOVED: dict[str, str] = {
         "identity.existence.receipts"
     ),
     "wattloom.market.report:day_figures": (
-        "use market.day.plots.day_figures(day, market.day.report.typical_home(day))"
+        "use market.studies.day.plots.day_figures(day, market.studies.day.report.typical_home(day))"
     ),
     "wattloom.network.solo.blocks:write_block": (
         "a block's record now holds its transactions' ids; use network.block_records.write_record"

@@ -16,11 +16,12 @@ from loadtest.testbed.community import PATIENCE_S
 from loadtest.testbed.servers import CHAIN_ID, Servers
 from loadtest.testbed.town import SLOTS, House, NoonTown
 from market.agents.devices import DeviceState, Outlook
+from market.agents.grid.services import OwnServices
 from market.agents.household import home_over
 from market.agents.ledger import OwnLedger, exchange_over
-from market.agents.services import OwnServices
 from market.homes.many_homes import ManyHomes
-from market.transactive.participant import DayPlan, Participant, await_session
+from market.transactive.participant import DayPlan, Participant
+from market.transactive.waiting import await_session
 from network.client import AsyncClient, ClientError, Refused
 from network.transactions import Signer
 from wattloom import DAY_S

@@ -20,17 +20,17 @@ from loadtest.generator.traffic import SLOT_S, Traffic
 from loadtest.report.records import Kind
 from loadtest.testbed.servers import CHAIN_ID, HOMES_OF, Servers
 from market.agents.consent import WITH_BALANCE
-from market.agents.forecasts import LOAD_DAYS
+from market.agents.forecast.forecasts import LOAD_DAYS
 from market.agents.household import Household
 from market.agents.store import Reading, Source
-from market.data.synthetic import LOAD_KWH, SUN_KWH
+from market.communities.synthetic import LOAD_KWH, SUN_KWH
 from market.homes.checks import FloatArray
 from market.portal.database import MIGRATIONS, accounts
 from market.replay.town import BATTERY, EXAMPLE_TARIFF, assume_tariff
-from market.service.agenda import Duty, events_of
-from market.service.membership import Membership
-from market.service.settings import TEMPLATE
-from market.service.town import Town
+from market.town.agenda import Duty, events_of
+from market.town.folder import Town
+from market.town.membership import Membership
+from market.town.settings import TEMPLATE
 from market.units import to_wh
 from wattloom import DAY_S
 from wattloom.databases import Database

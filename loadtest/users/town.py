@@ -18,7 +18,7 @@ from loadtest.generator.plugin import script, tally
 from loadtest.generator.process import Residents
 from loadtest.generator.traffic import Activity
 from market.agents import pairing
-from market.agents.balance import Answer, Report
+from market.agents.control.balance import Answer, Report
 from market.at_home.utility import Utility
 
 RecordT = TypeVar("RecordT", bound=msgspec.Struct)

@@ -11,17 +11,17 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from market.agents.balance import Report, Signal
 from market.agents.consent import Purpose
-from market.agents.course import Course
+from market.agents.control.balance import Report, Signal
+from market.agents.control.following import report_of, set_points
+from market.agents.control.tally import Tally, whole_wh
+from market.agents.control.targets import Course
 from market.agents.devices import DeviceState, Outlook
-from market.agents.following import report_of, set_points
-from market.agents.history import Expected
+from market.agents.forecast.history import Expected
 from market.agents.household import Household
 from market.agents.ledger import Ledger
 from market.agents.ports import DeviceError, Devices, Forecasting, SetPoints, Telemetry, Weather
 from market.agents.store import Fault, Store
-from market.agents.tally import Tally, whole_wh
 from market.units import WH_PER_KWH
 from wattloom.logs import log
 

@@ -9,11 +9,11 @@ from datetime import date, timedelta
 from market.agents.agent import Agent
 from market.agents.batch import close_slots, live_through, observe, plan_slot
 from market.agents.devices import DeviceState
-from market.agents.forecasts import HISTORY_DAYS
-from market.agents.history import state_before
+from market.agents.forecast.forecasts import HISTORY_DAYS
+from market.agents.forecast.history import state_before
+from market.agents.forecast.outlook import TOGETHER
 from market.agents.household import Household
 from market.agents.ledger import Alone
-from market.agents.outlook import TOGETHER
 from market.agents.saving import day_of
 from market.agents.simulated import SimulatedDevices, Surroundings
 from market.agents.store import MemoryStore, Source, Store

@@ -14,18 +14,18 @@ import numpy as np
 from msgspec.structs import replace
 
 from market.agents.agent import Agent
-from market.agents.balance import Balance, Signal
 from market.agents.consent import Purpose
-from market.agents.envelopes import Envelopes
-from market.agents.history import in_chunks, last_days, state_before
+from market.agents.control.balance import Balance, Signal
+from market.agents.control.tally import with_slot
+from market.agents.forecast.history import in_chunks, last_days, state_before
+from market.agents.forecast.outlook import TOGETHER
+from market.agents.grid.envelopes import Envelopes
+from market.agents.grid.pledges import Pledge
+from market.agents.grid.promising import known_pledges, pledges_of
 from market.agents.household import Household
 from market.agents.ledger import Exchange, exchange_over, planned_over
-from market.agents.outlook import TOGETHER
-from market.agents.pledges import Pledge
-from market.agents.promising import known_pledges, pledges_of
-from market.agents.slot_plans import Slot, no_plan, plain_plans, plans_of
+from market.agents.plan.slot_plans import Slot, no_plan, plain_plans, plans_of
 from market.agents.store import Fault, Plan, Reading, Source
-from market.agents.tally import with_slot
 from wattloom import DAY_S
 from wattloom.errors import WattloomError
 from wattloom.logs import log

@@ -11,8 +11,8 @@ from msgspec import Meta
 from chaincode.transactive.congestion import WORTH
 from market.agents.consent import ON_JOINING, Consent, Purpose
 from market.agents.devices import CarWish, DeviceState, HeatPump, HomeCar, Outlook
-from market.agents.envelopes import Envelopes
-from market.agents.meter_prices import at_one_meter
+from market.agents.grid.envelopes import Envelopes
+from market.agents.plan.meter_prices import at_one_meter
 from market.homes.checks import FloatArray
 from market.homes.devices.device import Device
 from market.homes.devices.loads_and_renewables import MustRun, Renewable

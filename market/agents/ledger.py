@@ -9,9 +9,9 @@ import numpy as np
 
 from chaincode.metering.prices import community_price, prices_of
 from chaincode.metering.records import HomePeriod, Period, PeriodRef, Trades
-from market.agents.envelopes import Envelopes, KnownLimits, envelopes_of
+from market.agents.grid.envelopes import Envelopes, KnownLimits, envelopes_of
+from market.agents.grid.services import Services
 from market.agents.household import Household
-from market.agents.services import Services
 from market.endpoint import LedgerClient
 from market.homes.checks import FloatArray
 from market.homes.home import SlotTariff

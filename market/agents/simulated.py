@@ -9,10 +9,10 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import tzinfo
 
+from market.agents.control.tally import whole_wh
 from market.agents.devices import HEAT_PER_KWH, HOUSE_K_PER_KW, HOUSE_KWH_PER_K, DeviceState, Outlook
 from market.agents.household import Household
 from market.agents.ports import DeviceError, SetPoints, Telemetry
-from market.agents.tally import whole_wh
 from market.homes.checks import FloatArray
 from market.local_time import Ints
 from market.units import WH_PER_KWH

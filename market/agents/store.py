@@ -7,12 +7,12 @@ from typing import Literal, Protocol
 
 import msgspec
 
-from market.agents.course import Course
+from market.agents.control.targets import Course
 from market.agents.devices import DeviceState
+from market.agents.grid.pledges import Pledge
 from market.agents.household import Household
-from market.agents.pledges import Pledge
-from market.agents.reasons import Action
-from market.data.quality import Quality
+from market.agents.plan.reasons import Action
+from market.data.curves.quality import Quality
 
 
 class Source(StrEnum):
@@ -85,7 +85,7 @@ class Fault(msgspec.Struct, frozen=True):
 
 
 class Basis(msgspec.Struct, frozen=True, kw_only=True):
-    """What a plan assumes; see `market.agents.keeping`.
+    """What a plan assumes; see `market.agents.plan.keeping`.
 
     Fields
     ------

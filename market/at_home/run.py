@@ -14,13 +14,13 @@ from chaincode.services.records import EventRef
 from market.agents import pairing, store
 from market.agents.agent import HOLD_S, Agent
 from market.agents.alone import relive_alone
-from market.agents.balance import Answer
 from market.agents.batch import step
+from market.agents.control.balance import Answer
 from market.agents.devices import CarWish
-from market.agents.envelopes import KnownLimits
-from market.agents.history import recent_days, state_before
+from market.agents.forecast.history import recent_days, state_before
+from market.agents.grid.envelopes import KnownLimits
+from market.agents.grid.services import OwnServices, note_skipped
 from market.agents.ledger import Alone, OwnLedger
-from market.agents.services import OwnServices, note_skipped
 from market.at_home.balance_link import BALANCE_S, BalanceLink
 from market.at_home.folder import HomeFolder
 from market.at_home.jobs import Jobs, until_first

@@ -8,7 +8,7 @@ from typing import Final
 import msgspec
 
 from market.agents.agent import Agent
-from market.agents.outlook import day_problems
+from market.agents.forecast.outlook import day_problems
 from market.at_home.link import MarketLink
 from market.at_home.page.status import SessionDay
 from market.at_home.store import HomeStore

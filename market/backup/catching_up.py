@@ -19,17 +19,17 @@ from chaincode.registry.records import FormerHome, Home, PageOfHomes
 from identity.certificates import Authority
 from market.backup.archive import BackupError, Facts
 from market.backup.lost_invoices import require_at_least
-from market.billing.key import BillingError, SharingKey, make_period
+from market.billing.bills.key import BillingError, SharingKey, make_period
 from market.endpoint import Endpoint
 from market.local_time import local_time
-from market.service.archive import copy_again
-from market.service.records import Records
+from market.service.duties.archive import copy_again
 from market.service.renewal import Outcome, Renewal, homes_with_keys, officers_of
-from market.service.town import Town
 from market.tariffs.kept import DayPrices, Origin, Stage
 from market.tariffs.sealed import digest_of, seal
 from market.tariffs.spot import quarters_of
 from market.tariffs.tariff import Tariff, TariffError
+from market.town.folder import Town
+from market.town.records import Records
 from network.client import AsyncClient, Refused, list_all_async
 
 REFERENCE: Final = re.compile(r"invoices?(?:-\d+)?-(\d+)")

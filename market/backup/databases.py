@@ -16,9 +16,9 @@ from sqlalchemy import Connection, MetaData, Table, delete, func, insert, inspec
 from sqlalchemy.exc import SQLAlchemyError
 
 from market.portal import database as accounts
-from market.service import records
-from market.service.town import Town
 from market.store import database as views
+from market.town import records
+from market.town.folder import Town
 from wattloom.databases import Database, DatabaseUnusable
 
 MIGRATIONS: Final = {

@@ -10,17 +10,18 @@ from msgspec.structs import replace
 
 from identity import files
 from market.backup.archive import BackupError
-from market.billing import numbering, sepa
+from market.billing.bank import sepa
 from market.billing.bank.waiting import WAITING, doubt_waiting
-from market.billing.documents import read_issued
-from market.billing.invoices import IssuedInvoice
-from market.billing.months import months_later
-from market.billing.numbering import BANK, ISSUED, Gap
+from market.billing.invoicing import numbering
+from market.billing.invoicing.documents import read_issued
+from market.billing.invoicing.issued import IssuedInvoice
+from market.billing.invoicing.months import months_later
+from market.billing.invoicing.numbering import BANK, ISSUED, Gap
 from market.local_time import local_time
-from market.service.agenda import INCOMPLETE, WAITS, Duty, agenda
-from market.service.office.run_plan import MONTHS
-from market.service.office.run_report import last_run
-from market.service.town import Town
+from market.office.invoice_runs.plan import MONTHS
+from market.office.invoice_runs.report import last_run
+from market.town.agenda import INCOMPLETE, WAITS, Duty, agenda
+from market.town.folder import Town
 
 
 class Resumed(NamedTuple):

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from identity import files
 from market.backup.archive import BackupError
-from market.service.settings import DatabaseSettings, MarketSettings, SettingsError, parse_settings
+from market.town.settings import DatabaseSettings, MarketSettings, SettingsError, parse_settings
 
 _DATABASES = re.compile(r"^[ \t]*\[[ \t]*databases[ \t]*\].*\n?(?:(?![ \t]*(?:# )?\[).*\n?)*", re.MULTILINE)
 _GATEWAYS = re.compile(r"""^[ \t]*gateways[ \t]*=[ \t]*\[(?:"[^"]*"|'[^']*'|[^\]])*\]""", re.MULTILINE)

@@ -19,13 +19,13 @@ from market.backup.archive import BackupError, Facts
 from market.backup.catching_up import Missed, catch_up
 from market.backup.lost_invoices import Resumed
 from market.backup.verifying import problems_of
-from market.billing.numbering import Gap
+from market.billing.invoicing.numbering import Gap
 from market.local_time import local_time
 from market.portal.people.accounts import Accounts
-from market.service.erasure import ask_for_erasure, erase_due
-from market.service.last_backup import note_backup
-from market.service.ledger import endpoint_of
-from market.service.town import SETTINGS, Town
+from market.service.duties.erasure import ask_for_erasure, erase_due
+from market.town.folder import SETTINGS, Town
+from market.town.last_backup import note_backup
+from market.town.ledger import endpoint_of
 from network.client import Client, Clock
 from wattloom.errors import WattloomError
 

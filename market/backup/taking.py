@@ -22,9 +22,9 @@ from identity import files
 from market.backup import archive, databases
 from market.backup.archive import BackupError, Facts
 from market.backup.verifying import height_of, problems_of
-from market.billing.numbering import last_number
-from market.service.last_backup import LAST_BACKUP, note_backup
-from market.service.town import Town
+from market.billing.invoicing.numbering import last_number
+from market.town.folder import Town
+from market.town.last_backup import LAST_BACKUP, note_backup
 from network.solo.folder import LedgerFolder
 from network.state.errors import StorageFull
 from wattloom.errors import WattloomError

@@ -10,9 +10,9 @@ from market.backup import archive, databases
 from market.backup.archive import BackupError, Facts
 from market.billing.bank.journal import read_journal
 from market.billing.bank.waiting import read_waiting
-from market.billing.documents import read_issued
-from market.billing.numbering import read_gap
-from market.service.town import OFFICERS, Town
+from market.billing.invoicing.documents import read_issued
+from market.billing.invoicing.numbering import read_gap
+from market.town.folder import OFFICERS, Town
 from network.solo.folder import LedgerFolder
 from network.solo.verify import verify_ledger
 from network.state.history import read_version

@@ -11,7 +11,7 @@ from msgspec import Meta
 from stdnum.exceptions import InvalidChecksum, ValidationError
 
 from chaincode.api import Record
-from market.billing.key import BillingError
+from market.billing.bills.key import BillingError
 from wattloom.form import FieldError, WrongField
 from wattloom.yaml_form import read_form
 

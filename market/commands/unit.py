@@ -115,7 +115,7 @@ def _further_folders(kind: str, folder: Path, options: dict[str, Any]) -> Iterat
     """Give the folders that a market's service changes beside its own; check its settings on the way."""
     if not kind.startswith("market"):
         return
-    from market.service.settings import read_settings
+    from market.town.settings import read_settings
 
     if hold_node := read_settings(folder / "market.toml").trading.hold_node:
         yield _existing(folder / hold_node)  # a reader of SQLite writes beside the database, too

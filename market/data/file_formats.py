@@ -5,20 +5,20 @@ from datetime import date
 from itertools import chain, islice
 from pathlib import Path
 
-from market.data.choice import choose_series
 from market.data.columns import Channel
-from market.data.doubts import doubt_file
-from market.data.green_button import record_green_button
-from market.data.layouts import OPEN, Meaning, Role, read_meaning
-from market.data.meter_tables import record_table
-from market.data.moments import Moment
-from market.data.nem12 import Nem12, is_nem12
-from market.data.part_names import PartName, other_medium, read_part_name
-from market.data.recording import Answers, Recording, reads
-from market.data.series import STEPS_S, shown_label
-from market.data.sources import Part, parts_of
-from market.data.table import HEADER_WITHIN_LINES, NoReadings, lines_of, reading
-from market.data.words import NOT_ELECTRICITY, read_name
+from market.data.curves.choice import choose_series
+from market.data.curves.doubts import doubt_file
+from market.data.curves.recording import Answers, Recording, reads
+from market.data.curves.series import STEPS_S, shown_label
+from market.data.meter_table.layouts import OPEN, Meaning, Role, read_meaning
+from market.data.meter_table.part_names import PartName, other_medium, read_part_name
+from market.data.meter_table.reader import record_table
+from market.data.meter_table.words import NOT_ELECTRICITY, read_name
+from market.data.standards.green_button import record_green_button
+from market.data.standards.nem12 import Nem12, is_nem12
+from market.data.tables.moments import Moment
+from market.data.tables.sources import Part, parts_of
+from market.data.tables.table import HEADER_WITHIN_LINES, NoReadings, lines_of, reading
 from wattloom import DAY_S
 
 

@@ -9,10 +9,10 @@ from typing import NamedTuple
 
 import numpy as np
 
+from market.data.curves.quality import Quality
+from market.data.curves.series import MOST_BRIDGED_S, Series, bridged
 from market.data.meter_file import MeteredHome
-from market.data.quality import Quality
-from market.data.series import MOST_BRIDGED_S, Series, bridged
-from market.data.table import DataError
+from market.data.tables.table import DataError
 from market.homes.checks import FloatArray
 from market.local_time import Ints, day_start_s, local_time
 from market.units import WH_PER_KWH

@@ -9,14 +9,14 @@ from pathlib import Path
 import numpy as np
 
 from market.data.account import Account, Verdict
-from market.data.clocks import zone_of
 from market.data.columns import Channel, Label
+from market.data.curves.clocks import zone_of
+from market.data.curves.plausibility import check_meaning, check_power, rating_of, stated_connection_kw
+from market.data.curves.recording import Answers, Recording, Written
+from market.data.curves.registers import add_registers
+from market.data.curves.series import Series, place_in_time
 from market.data.file_formats import record_file
-from market.data.plausibility import check_meaning, check_power, rating_of, stated_connection_kw
-from market.data.recording import Answers, Recording, Written
-from market.data.registers import add_registers
-from market.data.series import Series, place_in_time
-from market.data.table import DataError, NoReadings, NotMeasured, reading
+from market.data.tables.table import DataError, NoReadings, NotMeasured, reading
 
 NO_ANSWERS = Answers()
 LENGTHS = {3600: "hourly", 1800: "half-hourly", 900: "quarter-hourly", 60: "every minute"}

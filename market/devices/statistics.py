@@ -19,7 +19,7 @@ HOURS_A_MESSAGE: Final = 5_000
 
 
 class SettledSlot(NamedTuple):
-    """One slot of a bill, as `market.billing.slot_bills` has it; positive energy is drawn, money is paid."""
+    """One slot of a bill, as `slot_bills` has it; positive energy is drawn, money is paid."""
 
     start_s: int
     metered_wh: int

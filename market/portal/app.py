@@ -37,7 +37,7 @@ from market.portal.today import page as today
 from market.portal.today import wording
 from market.portal.trading import orders, private_trades
 from market.portal.trading import page as trading
-from market.service.town import Town
+from market.town.folder import Town
 
 PAGES: Final = (
     today.bp,

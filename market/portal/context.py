@@ -17,10 +17,10 @@ from market.portal.people.accounts import Account, Accounts
 from market.portal.people.throttle import Throttle
 from market.portal.today.page_cache import PageCache
 from market.service.health.checks import Health
-from market.service.records import Records
-from market.service.town import Town
 from market.store.views import Views
 from market.tariffs.tariff import SlotPrices, Tariff
+from market.town.folder import Town
+from market.town.records import Records
 from wattloom.supervision import Supervisor
 
 

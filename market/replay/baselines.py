@@ -14,8 +14,8 @@ from market.agents.devices import DeviceState, Outlook
 from market.agents.household import Household, home_over
 from market.agents.ledger import tariffs_of
 from market.agents.simulated import SimulatedDevices, Surroundings
-from market.billing.billed import BilledPeriod
-from market.billing.statement import Statement
+from market.billing.bills.billed import BilledPeriod
+from market.billing.bills.statement import Statement
 from market.homes.checks import SolveFailed
 from market.homes.community_solver import solve_central
 from market.homes.devices.loads_and_renewables import MustRun, Renewable
@@ -23,7 +23,7 @@ from market.homes.devices.storage import Battery, planned_wear
 from market.homes.flows import FlowSolver
 from market.homes.home import Home, Schedule
 from market.local_time import Ints
-from market.tariffs.invoice import SERVICES, Delivered, Invoice, make_invoice
+from market.tariffs.invoice_lines import SERVICES, Delivered, Invoice, make_invoice
 from market.tariffs.tariff import Tariff
 from market.units import NANO, WH_PER_KWH
 

@@ -6,12 +6,12 @@ from datetime import date, datetime, time, timedelta
 from pathlib import Path
 from typing import Final
 
-from market.agents.forecasts import LOAD_DAYS
-from market.data.synthetic import synthetic_community
+from market.agents.forecast.forecasts import LOAD_DAYS
+from market.communities.synthetic import synthetic_community
 from market.homes.devices.loads_and_renewables import MustRun, Renewable
 from market.homes.home import Home
 from market.replay.town import weather_beside
-from market.service.settings import SettingsError
+from market.town.settings import SettingsError
 
 SLOT_S: Final = 1_800
 
@@ -39,7 +39,7 @@ def generated_homes(town: Path, *, homes: int, days: int) -> Path:
 def write_generated(file: Path, *, homes: int, first: date, days: int, slot_s: int = SLOT_S) -> None:
     """Write homes whose days begin at `first`, by a clock that never changes.
 
-    Use and sun are those of `market.data.synthetic`: late spring, a home uses about 18 kWh a day.
+    Use and sun are those of `market.communities.synthetic`: late spring, a home uses about 18 kWh a day.
     """
     community = synthetic_community(homes=homes, slots=days * 86_400 // slot_s, slot_s=slot_s)
     midnight = datetime.combine(first, time())

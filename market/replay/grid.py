@@ -10,7 +10,7 @@ from chaincode.transactive.grid_records import ALL, SetGroup, StateLimits, Windo
 from market.grid.operator import open_account, pay_in
 from market.replay.town import Replayed
 from market.service.market import Market, submit_once
-from market.service.town import GRID_OPERATOR
+from market.town.folder import GRID_OPERATOR
 from network.client import Refused
 from wattloom.logs import log
 

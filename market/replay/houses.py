@@ -7,7 +7,7 @@ import numpy as np
 from market.agents.devices import DeviceState
 from market.agents.household import Household
 from market.agents.simulated import SimulatedDevices, Surroundings
-from market.data.measurements import MeasuredDays
+from market.communities.measurements import MeasuredDays
 from market.homes.checks import FloatArray
 from market.local_time import Ints
 from market.units import to_wh

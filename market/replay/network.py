@@ -6,7 +6,7 @@ from datetime import datetime
 from pathlib import Path
 from typing import Final
 
-from market.service.town import SIMULATED
+from market.town.folder import SIMULATED
 from network.consortium import processes
 from network.consortium.checks import with_free_ports
 from network.consortium.create import create_network

@@ -14,21 +14,22 @@ from typing import Final
 from msgspec.structs import replace
 
 from market.agents.devices import DeviceState
+from market.agents.forecast.outlook import day_problems
+from market.agents.grid.services import OwnServices
 from market.agents.household import Household
 from market.agents.ledger import OwnLedger
-from market.agents.outlook import day_problems
 from market.agents.ports import Devices
-from market.agents.services import OwnServices
 from market.agents.store import Source
 from market.grid.baselines import Baseline
 from market.homes.community_solver import CommunitySolver
 from market.replay.houses import MeasuredHouses
+from market.service.duties.opening import prepare
 from market.service.hosting import Hosting
 from market.service.market import Market
-from market.service.opening import prepare
-from market.service.records import Records
-from market.service.town import Town
-from market.transactive.participant import Participant, await_session
+from market.town.folder import Town
+from market.town.records import Records
+from market.transactive.participant import Participant
+from market.transactive.waiting import await_session
 from wattloom.logs import log
 
 FOLDER: Final = "simulated-homes"

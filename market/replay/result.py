@@ -15,9 +15,9 @@ from market.agents.ledger import Alone
 from market.agents.saving import day_of, meter_alone_wh, wear_nano
 from market.agents.simulated import Surroundings
 from market.agents.store import Reading, Source, Store
-from market.billing.archive import WithArchive
-from market.billing.billed import BilledPeriod, read_billed
-from market.billing.home_month import bill_month
+from market.billing.bills.archive import WithArchive
+from market.billing.bills.billed import BilledPeriod, read_billed
+from market.billing.invoicing.home_month import bill_month
 from market.homes.checks import FloatArray
 from market.local_time import Ints
 from market.replay.baselines import (

@@ -10,16 +10,16 @@ from market.replay.grid import GridScript
 from market.replay.own_agents import own_agents
 from market.replay.result import TownResult, result_of
 from market.replay.town import Replayed
-from market.service.agenda import Event
-from market.service.clock import Clock, ReplayClock
-from market.service.health.heartbeat import Heartbeat, beating
 from market.service.hosting import Houses
-from market.service.ledger import HEARTBEAT_S, clock_of, running_ledger
 from market.service.market import Market
 from market.service.run import Told, run
-from market.service.town import Town
 from market.service.views import keeping_views
 from market.store.keeper import Keeper
+from market.town.agenda import Event
+from market.town.clock import Clock, ReplayClock
+from market.town.folder import Town
+from market.town.heartbeat import Heartbeat, beating
+from market.town.ledger import HEARTBEAT_S, clock_of, running_ledger
 
 
 @dataclass(frozen=True, slots=True)

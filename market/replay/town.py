@@ -15,23 +15,24 @@ import yaml
 from msgspec.structs import replace
 
 from market.agents.consent import WITH_BALANCE
-from market.agents.forecasts import LOAD_DAYS
-from market.agents.history import in_chunks
+from market.agents.forecast.forecasts import LOAD_DAYS
+from market.agents.forecast.history import in_chunks
 from market.agents.household import HomeBattery, Household
 from market.agents.store import Reading, Source
-from market.data.measurements import MeasuredDays, MeasuredHome, read_homes, read_weather
-from market.data.plausibility import HOUSE_KW, LARGEST_CONNECTION_KW
-from market.data.table import DataError, NotMeasured
+from market.communities.measurements import MeasuredDays, MeasuredHome, read_homes, read_weather
+from market.data.curves.plausibility import HOUSE_KW, LARGEST_CONNECTION_KW
+from market.data.tables.table import DataError, NotMeasured
 from market.homes.checks import FloatArray
 from market.local_time import Ints, day_start_s
 from market.replay.houses import MeasuredHouses
 from market.replay.network import fitting_speed, make_network, network_of
-from market.service.agenda import Duty, events_of
-from market.service.membership import Membership, membership
-from market.service.settings import TEMPLATE, SettingsError
-from market.service.town import SETTINGS, SIMULATED, Town
+from market.tariffs.files import read_tariff, tariff_file
 from market.tariffs.sources import PriceSource
-from market.tariffs.tariff import NoPrice, Tariff, TariffError, read_tariff, tariff_file
+from market.tariffs.tariff import NoPrice, Tariff, TariffError
+from market.town.agenda import Duty, events_of
+from market.town.folder import SETTINGS, SIMULATED, Town
+from market.town.membership import Membership, membership
+from market.town.settings import TEMPLATE, SettingsError
 from wattloom.logs import log
 
 START_HOUR: Final = 9

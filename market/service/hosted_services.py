@@ -5,13 +5,13 @@ from dataclasses import dataclass
 
 from chaincode.services.messages import SetPromise
 from chaincode.services.records import GridEvent, Promise
+from market.agents.grid.services import Invitation
 from market.agents.household import Household
-from market.agents.services import Invitation
 from market.endpoint import LedgerClient
 from market.grid.baselines import Baseline
 from market.grid.operator import list_promises, read_board
-from market.service.records import Records
-from market.service.town import Town
+from market.town.folder import Town
+from market.town.records import Records
 
 
 @dataclass(frozen=True, slots=True)

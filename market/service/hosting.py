@@ -7,18 +7,18 @@ from typing import Final, NoReturn, Protocol, runtime_checkable
 from market.agents import batch
 from market.agents.agent import Agent
 from market.agents.consent import Purpose
+from market.agents.control.tally import with_value
 from market.agents.devices import DeviceState
-from market.agents.history import in_chunks, recent_days, state_before
+from market.agents.forecast.history import in_chunks, recent_days, state_before
 from market.agents.household import Household
 from market.agents.ledger import Ledger
 from market.agents.ports import DeviceError, Devices
 from market.agents.store import Reading, Source
-from market.agents.tally import with_value
-from market.data.quality import Quality
-from market.service.clock import Clock
+from market.data.curves.quality import Quality
 from market.service.live_balance import LiveBalance
 from market.service.pace import TICK_S, TICKS_JUDGED, Stopwatch, judge_ticks
-from market.service.records import Records
+from market.town.clock import Clock
+from market.town.records import Records
 from wattloom.health import Part
 from wattloom.supervision import Supervisor, Task
 

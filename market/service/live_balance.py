@@ -9,12 +9,12 @@ from pathlib import Path
 from typing import Final
 
 from market.agents.agent import Agent
-from market.agents.balance import FRESH_S, Balance, Signal
 from market.agents.batch import signal_in
+from market.agents.control.balance import FRESH_S, Balance, Signal
 from market.agents.household import Household
 from market.agents.ports import Devices
-from market.service.records import Records
-from market.service.settings import MarketSettings
+from market.town.records import Records
+from market.town.settings import MarketSettings
 from wattloom.health import Part, State
 from wattloom.supervision import Supervisor, Task
 

@@ -13,25 +13,23 @@ import numpy as np
 from chaincode.api import Record
 from chaincode.metering.records import Period, PeriodRef
 from chaincode.transactive.grid_records import DayLimits
-from market.agents.envelopes import Envelopes, KnownLimits, envelopes_of
+from market.agents.grid.envelopes import Envelopes, KnownLimits, envelopes_of
 from market.agents.household import Household
 from market.agents.ledger import shared_prices_of, tariffs_of
-from market.billing.billed import read_traded
+from market.billing.bills.billed import read_traded
 from market.endpoint import Endpoint, LedgerClient
 from market.homes.checks import FloatArray
 from market.homes.home import SlotTariff
 from market.local_time import Ints, local_time
-from market.service.clock import Clock
+from market.office.invoice_runs.process import Invoicing
 from market.service.hosted_services import HostedServices
-from market.service.hosting import Hosting, Houses, SilentHouses
-from market.service.invoicing import Invoicing
+from market.service.hosting import Hosting, Houses
 from market.service.pace import SLOTS_JUDGED, Stopwatch, judge_slots
-from market.service.records import Records
-from market.service.town import Town
+from market.town.clock import Clock
+from market.town.folder import Town
+from market.town.records import Records
 from network.client import AsyncClient, Refused
 from wattloom.supervision import Supervisor
-
-__all__ = ["Market", "SilentHouses", "in_turns", "submit_once"]
 
 T = TypeVar("T")
 

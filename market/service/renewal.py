@@ -38,9 +38,9 @@ from identity.tls import renew_tls_authority
 from market.agents.household import Household
 from market.endpoint import Endpoint
 from market.service.market import submit_once
-from market.service.proofs import read_lineage
-from market.service.records import Records
-from market.service.town import KEY_DAYS, Town
+from market.town.folder import KEY_DAYS, Town
+from market.town.proofs import read_lineage
+from market.town.records import Records
 from network.client import Refused
 from wattloom import DAY_S
 from wattloom.errors import WattloomError

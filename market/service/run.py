@@ -4,23 +4,21 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Final
 
-from market.service.agenda import TOO_LATE, WAITS, Duty, Event, Incomplete, agenda, events_of, outcome_of
-from market.service.bills import bill_days
-from market.service.grid_limits import check_limits
-from market.service.invoices import write_held_back, write_invoices
-from market.service.ledger import extend_certificate
+from market.office.bank import catch_up
+from market.service.duties.bills import bill_days
+from market.service.duties.grid_limits import check_limits
+from market.service.duties.monthly_invoices import write_held_back, write_invoices
+from market.service.duties.opening import gather, open_days, prepare
+from market.service.duties.sessions import agree_on_day
+from market.service.duties.slots import live_slot
+from market.service.duties.spot_prices import PricesAwaited, await_prices, set_prices
 from market.service.market import Market
-from market.service.office.bank import catch_up
-from market.service.opening import gather, open_days, prepare
-from market.service.sessions import agree_on_day
-from market.service.slots import live_slot
-from market.service.spot_prices import PricesAwaited, await_prices, set_prices
+from market.town.agenda import TOO_LATE, WAITS, Duty, Event, Incomplete, agenda, events_of, outcome_of
+from market.town.ledger import extend_certificate
 from wattloom.errors import WattloomError
 from wattloom.health import Part, is_foreseen, reason_of
 from wattloom.logs import log
 from wattloom.supervision import Task
-
-__all__ = ["AGENDA", "DUTIES", "SKIPPED", "WAITS", "Told", "run"]
 
 RETRY_S: Final = 10
 LONGEST_PAUSE_S: Final = 600

@@ -9,19 +9,19 @@ from typing import Final
 from prometheus_client import CollectorRegistry
 from prometheus_client.process_collector import ProcessCollector
 
-from market.service.clock import LedgerClock, LiveClock
+from market.office.invoice_runs.process import Invoicing
 from market.service.health.checks import Health
-from market.service.health.heartbeat import beating
 from market.service.hosting import Houses
-from market.service.invoicing import Invoicing
-from market.service.ledger import clock_of, running_ledger
 from market.service.live_balance import open_transformer
 from market.service.market import Market
 from market.service.run import AGENDA, run
-from market.service.town import Town
 from market.service.views import keeping_views
 from market.store.database import ViewDatabase
 from market.store.views import Views
+from market.town.clock import LedgerClock, LiveClock
+from market.town.folder import Town
+from market.town.heartbeat import beating
+from market.town.ledger import clock_of, running_ledger
 from network.gateway.server import YOUNG_OBJECTS
 from wattloom.health import Part, State
 from wattloom.monitoring import serving_metrics

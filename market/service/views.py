@@ -5,12 +5,12 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, closing, suppress
 from typing import Final
 
-from market.billing.archive import WithArchive
+from market.billing.bills.archive import WithArchive
 from market.service.market import Market
-from market.service.proofs import keep_lineage
-from market.service.town import Town
 from market.store.database import ViewDatabase
 from market.store.keeper import Keeper
+from market.town.folder import Town
+from market.town.proofs import keep_lineage
 from wattloom.databases import DatabaseUnusable
 from wattloom.health import Part
 from wattloom.supervision import Task, running

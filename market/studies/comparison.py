@@ -10,18 +10,9 @@ import typer
 from matplotlib.axes import Axes
 from rich.table import Table
 
-from market.auction.trades import grid_draw_kwh
-from market.coordination.rationality import (
-    GainReport,
-    Settlement,
-    SettlementGain,
-    report_gains,
-    saving_percent,
-    settle_clearing,
-)
-from market.data.equipment import Batteries, Equipment
-from market.data.folder import read_community
-from market.data.synthetic import synthetic_community
+from market.communities.equipment import Batteries, Equipment
+from market.communities.folder import read_community
+from market.communities.synthetic import synthetic_community
 from market.homes.checks import FloatArray
 from market.homes.community_solver import CommunitySolver
 from market.homes.devices.loads_and_renewables import Renewable
@@ -30,7 +21,16 @@ from market.pages import KNOWN, as_png, bars_by_home, draw_figure, grid_power, n
 from market.studies import admm
 from market.studies.admm import Repaired, repair
 from market.studies.auction.in_memory import ClearedDay, clear_day
+from market.studies.auction_day.trades import grid_draw_kwh
 from market.studies.papers.analysis import device_total_kwh
+from market.studies.rationality import (
+    GainReport,
+    Settlement,
+    SettlementGain,
+    report_gains,
+    saving_percent,
+    settle_clearing,
+)
 from market.studies.reporting import ReportStep
 from market.transactive.terms import offered_terms
 from market.units import WH_PER_KWH

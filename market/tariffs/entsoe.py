@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Final
 from xml.etree.ElementTree import Element, ParseError, TreeBuilder, XMLParser
 
-from market.data.table import DataError
+from market.data.tables.table import DataError
 from market.tariffs.series import PER_MWH, Series, put, to_nano
 from market.tariffs.spot import QUARTER_S
 from wattloom import DAY_S

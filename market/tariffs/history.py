@@ -13,7 +13,8 @@ from msgspec.structs import replace
 
 from identity import files
 from market.local_time import local_time
-from market.tariffs.tariff import LINES, Tariff, TariffError, read_tariff
+from market.tariffs.files import read_tariff
+from market.tariffs.tariff import LINES, Tariff, TariffError
 from market.tariffs.times import Span
 from wattloom import DAY_S
 

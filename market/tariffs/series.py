@@ -11,9 +11,9 @@ from itertools import pairwise
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from market.data.moments import Moment, NotAMoment, read_moment, split_range
-from market.data.numbers import GAPS, NotANumber, Notation, shown_mark
-from market.data.table import HEADER_WITHIN_LINES, DataError, Line, read_lines
+from market.data.tables.moments import Moment, NotAMoment, read_moment, split_range
+from market.data.tables.numbers import GAPS, NotANumber, Notation, shown_mark
+from market.data.tables.table import HEADER_WITHIN_LINES, DataError, Line, read_lines
 from market.local_time import local_time
 from market.tariffs.charges import CENT_PER_KWH, HIGHEST_CENTS
 from market.tariffs.spot import QUARTER_S

@@ -8,22 +8,19 @@ import unicodedata
 from collections.abc import Iterable, Iterator
 from datetime import date
 from itertools import combinations
-from typing import TYPE_CHECKING
 
 import numpy as np
 
 from market.tariffs.charges import CENT_PER_KWH, Charge, Part, Source
+from market.tariffs.tariff import Tariff
 from market.tariffs.times import EXAMPLES, Span, first_time
 from wattloom.form import WrongField
-
-if TYPE_CHECKING:
-    from market.tariffs.tariff import Tariff
 
 USUAL_SPOT_CENTS = dict.fromkeys(("EUR", "GBP", "CHF", "USD", "CAD", "AUD", "NZD"), 10.0)
 """Per kWh, roughly. In other currencies the tariff's own fallback price is the yardstick."""
 
 
-def refuse_slips(tariff: "Tariff") -> None:
+def refuse_slips(tariff: Tariff) -> None:
     """Raise `WrongField` for the first slip that can have no sensible meaning."""
     if tariff.vat_percent < 0 or 0 < tariff.vat_percent < 1:
         raise WrongField("vat_percent", f"is {tariff.vat_percent}; write percent, such as 20 for 20 %")
@@ -33,12 +30,12 @@ def refuse_slips(tariff: "Tariff") -> None:
         _refuse_twice_due(tariff, part)
 
 
-def doubts(tariff: "Tariff") -> list[str]:
+def doubts(tariff: Tariff) -> list[str]:
     """Return what may be meant as it is written, and yet is often a slip; each with its remedy."""
     return [*_added_windows(tariff), *_whole_currency(tariff), *_never_due(tariff), *_spot_doubts(tariff)]
 
 
-def spot_unit_doubts(tariff: "Tariff", nano_per_wh: Iterable[int]) -> list[str]:
+def spot_unit_doubts(tariff: Tariff, nano_per_wh: Iterable[int]) -> list[str]:
     """Return a warning if the median spot price looks like one in another unit; spikes do not count."""
     fallback = float(tariff.spot.fallback_cents_per_kwh) if tariff.spot else 0.0
     usual = USUAL_SPOT_CENTS.get(tariff.currency, fallback)
@@ -54,7 +51,7 @@ def spot_unit_doubts(tariff: "Tariff", nano_per_wh: Iterable[int]) -> list[str]:
     ]
 
 
-def _refuse_open_ranges(tariff: "Tariff") -> None:
+def _refuse_open_ranges(tariff: Tariff) -> None:
     for part in ("charges", "feed_in"):
         for at, line in enumerate(getattr(tariff, part)):
             for field in ("months", "days"):
@@ -62,7 +59,7 @@ def _refuse_open_ranges(tariff: "Tariff") -> None:
                     raise WrongField((part, at, field), f"{text!r} has no end; write {EXAMPLES[field]}")
 
 
-def _refuse_charges_named_alike(tariff: "Tariff") -> None:
+def _refuse_charges_named_alike(tariff: Tariff) -> None:
     """Refuse charges that would add up, though their names say that one takes the other's place."""
     names = [_bare(charge.name) for charge in tariff.charges]
     for (first, one), (second, other) in combinations(enumerate(tariff.charges), 2):
@@ -82,7 +79,7 @@ def _refuse_charges_named_alike(tariff: "Tariff") -> None:
         )
 
 
-def _refuse_twice_due(tariff: "Tariff", part: str) -> None:
+def _refuse_twice_due(tariff: Tariff, part: str) -> None:
     """Refuse a new price of a peak or fixed charge while the old one has not ended."""
     for (first, one), (second, other) in combinations(enumerate(getattr(tariff, part)), 2):
         day = _first_common_day(tariff, one, other)
@@ -92,7 +89,7 @@ def _refuse_twice_due(tariff: "Tariff", part: str) -> None:
             raise WrongField((part, second), what, other=(part, first))
 
 
-def _added_windows(tariff: "Tariff") -> Iterator[str]:
+def _added_windows(tariff: Tariff) -> Iterator[str]:
     """Yield lines for some hours that add to the price of all hours, such as `Night` beside `Day`."""
     always = [charge for charge in tariff.charges if not charge.part_of_week]
     replacing = {charge.name for charge in always}
@@ -107,7 +104,7 @@ def _added_windows(tariff: "Tariff") -> Iterator[str]:
                 )
 
 
-def _whole_currency(tariff: "Tariff") -> Iterator[str]:
+def _whole_currency(tariff: Tariff) -> Iterator[str]:
     prices = [charge.cents_per_kwh for charge in tariff.charges if charge.part is Part.ENERGY]
     if tariff.spot is None and 0 < (highest := max(prices)) < 1:
         yield (
@@ -116,7 +113,7 @@ def _whole_currency(tariff: "Tariff") -> Iterator[str]:
         )
 
 
-def _never_due(tariff: "Tariff") -> Iterator[str]:
+def _never_due(tariff: Tariff) -> Iterator[str]:
     for part in ("charges", "feed_in", "peak", "fixed"):
         for at, line in enumerate(getattr(tariff, part)):
             if line.first >= tariff.end:
@@ -126,7 +123,7 @@ def _never_due(tariff: "Tariff") -> Iterator[str]:
             yield f"{fixed.name!r} costs nothing; give it per_month or per_day"
 
 
-def _spot_doubts(tariff: "Tariff") -> Iterator[str]:
+def _spot_doubts(tariff: Tariff) -> Iterator[str]:
     factors = [
         rate.spot_factor for rate in (*tariff.charges, *tariff.feed_in) if rate.spot_factor is not None
     ]
@@ -136,7 +133,7 @@ def _spot_doubts(tariff: "Tariff") -> Iterator[str]:
         yield f"a spot_factor of {min(factors)} does not follow the spot price; write such as 1"
 
 
-def _both_due(tariff: "Tariff", one: Charge, other: Charge) -> bool:
+def _both_due(tariff: Tariff, one: Charge, other: Charge) -> bool:
     """Tell whether two charges meet on some kWh."""
     return (
         {one.energy_from, other.energy_from} != {Source.UTILITY, Source.NEIGHBOURS}

@@ -15,7 +15,7 @@ from urllib.request import HTTPHandler, HTTPSHandler, OpenerDirector, ProxyHandl
 
 import numpy as np
 
-from market.data.table import DataError, read_text
+from market.data.tables.table import DataError, read_text
 from market.local_time import Ints, local_time
 from market.tariffs.entsoe import read_entsoe
 from market.tariffs.errors import NoPrice

@@ -32,7 +32,7 @@ from market.coordination.roster import KEY_BYTES
 from market.local_time import Ints
 from market.transactive.flows import Flows, memberships
 from market.transactive.masking import Masks, session_key
-from market.transactive.waiting import ENDED, Deadline, await_session, steps
+from market.transactive.waiting import ENDED, Deadline, steps
 from market.units import NANO, Array, from_nano, from_pico, to_wh
 from network.client import AsyncClient, Refused
 from wattloom.errors import WattloomError
@@ -41,7 +41,6 @@ from wattloom.logs import log
 if TYPE_CHECKING:
     from market.homes.home import Home
 
-__all__ = ["DayPlan", "Group", "Memory", "OtherSlots", "Participant", "Standing", "await_session"]
 
 MOST_MOVED: Final = 2**62 // MAX_MASKED_HOMES
 """The most that one home reports as its squared movement, mWh^2 (15 kWh), so that no honest sum overflows."""

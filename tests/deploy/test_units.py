@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from typer.testing import CliRunner
 
-from market.service.settings import TEMPLATE
+from market.town.settings import TEMPLATE
 from tests.deploy import confined
 from tests.deploy.confined import settings_of
 from wattloom.cli import app

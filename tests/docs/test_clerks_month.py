@@ -8,9 +8,9 @@ from datetime import date
 import pytest
 
 from chaincode.accounts.records import Account, Party
-from market.service.ledger import endpoint_of
-from market.service.office.run_report import last_run
-from market.service.town import Town
+from market.office.invoice_runs.report import last_run
+from market.town.folder import Town
+from market.town.ledger import endpoint_of
 from network.client import Client
 from tests.docs import recount
 from tests.docs.clerk import Clerk

@@ -173,7 +173,7 @@ def test_a_report_replaces_only_the_costs_that_it_has_measured(tmp_path):
 def test_the_pauses_are_those_of_an_agent_at_home_and_of_the_service():
     from market.at_home import run
     from market.at_home.settings import HomeSettings
-    from market.service.masked_session import WITHIN_S
+    from market.service.duties.masked_session import WITHIN_S
 
     [tick_s] = (each.default for each in msgspec.structs.fields(HomeSettings) if each.name == "tick_s")
     ours = [rates.REPORT_S, rates.NEWS_S, rates.NEWS_S, rates.TICK_S, town_sizing.SESSION_S]

@@ -11,14 +11,14 @@ from typer.testing import CliRunner
 
 from chaincode.registry.records import Home, HomeId
 from market.agents.household import Household
-from market.billing import commands as bill
-from market.commands import town as market
-from market.data import commands as readings
-from market.service.day_readings import readings_of
-from market.service.readings import take_inbox
-from market.tariffs import commands as tariffs
+from market.commands import readings
+from market.commands import tariff as tariffs
+from market.commands.bill import main as bill
+from market.commands.market import main as market
+from market.town.readings.day_readings import readings_of
+from market.town.readings.inbox import take_inbox
 from tests.market.billing.samples import write_tariff
-from tests.market.data.standards import END, day, feed, nem12, series, stream, usage_point
+from tests.market.data.standards.samples import END, day, feed, nem12, series, stream, usage_point
 from tests.market.service.town import (
     FIRST,
     bill_of,

@@ -10,13 +10,13 @@ import msgspec
 from market.agents.store import Source
 from market.at_home.folder import HomeFolder
 from market.billing.bank.items import open_items
-from market.billing.documents import read_issued
+from market.billing.invoicing.documents import read_issued
 from market.portal.app import create_app
 from market.portal.context import Portal
 from market.portal.people.accounts import Accounts
-from market.service.town import Town
 from market.service.views import open_views
 from market.store.views import Views
+from market.town.folder import Town
 from tests.releases.shell import ask, attempt, run, serving
 
 PERSON = {"name": "stored", "password": "three plain words"}

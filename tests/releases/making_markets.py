@@ -13,14 +13,14 @@ from chaincode.auction.messages import PlaceOrder
 from chaincode.auction.records import Order, OrderTerms, Side
 from chaincode.metering.archive_records import ArchivePhase
 from market.backup import archive, taking
-from market.service.archive import archive_days
-from market.service.clock import ReplayClock
-from market.service.town import Town
+from market.service.duties.archive import archive_days
 from market.service.views import keeping_views
+from market.town.clock import ReplayClock
+from market.town.folder import Town
 from tests.market.at_home.harness import fast_town
-from tests.market.service.test_archive import wait_for
-from tests.market.service.test_proofs import prove
+from tests.market.service.duties.test_archive import wait_for
 from tests.market.service.town import morning_after, opened, start_s
+from tests.market.town.test_proofs import prove
 from tests.releases import making
 from tests.releases.looks import raw_answer
 from tests.releases.shell import run, serving
@@ -104,8 +104,7 @@ def home():
         agent = town.pair("home0001")
         agent.start()
         agent.until_step(lambda step: step.set_points)
-        while not agent.status().bills:
-            agent.until_step(lambda step, last=agent.until_step(): step != last)
+        agent.until(lambda: agent.status().bills, "a bill")
         agent.stop()
     shutil.move(agent.folder.path, "home")
     shutil.rmtree("street")

@@ -14,16 +14,17 @@ from alembic.runtime.migration import MigrationContext
 
 from chaincode.api.records import decode
 from chaincode.api.versions import NEWEST_RULES
+from market.billing.bank.collection import Collection, record_received
 from market.billing.bank.items import open_items
-from market.billing.collection import Collection, record_received
 from market.holds.wallet import WALLET_FORMAT
 from market.meter.store import METER_FORMAT
 from market.meter.vouching import WITNESS_FORMAT
-from market.service.clock import ReplayClock
-from market.service.ledger import running_ledger
-from market.service.market import Market, SilentHouses
+from market.service.hosting import SilentHouses
+from market.service.market import Market
 from market.service.run import run as run_service
-from market.service.town import Town
+from market.town.clock import ReplayClock
+from market.town.folder import Town
+from market.town.ledger import running_ledger
 from network.application.application import Application
 from network.cometbft.snapshot_folder import SnapshotFolder
 from network.cometbft.snapshots import OfferAnswer, Snapshots
@@ -149,7 +150,7 @@ def test_services_on_postgresql_are_migrated_and_keep_a_copy(opened):
 @pytest.mark.parametrize(
     ("part", "file", "module"),
     [
-        ("town", "town/records.db", "market.service.records"),
+        ("town", "town/records.db", "market.town.records"),
         ("town", "town/views.db", "market.store.database"),
         ("town", "town/accounts.db", "market.portal.database"),
         ("valley", "node/hold.db", "market.holds.database"),

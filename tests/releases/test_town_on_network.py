@@ -11,8 +11,8 @@ from chaincode.api import Page
 from chaincode.metering.prices import prices_of
 from chaincode.metering.records import HomeBill, PageOfPeriod, PageOfPeriods, Period
 from identity.certificates import Authority
-from market.service.membership import GATEWAY_CA, membership
-from market.service.town import SETTINGS, Town
+from market.town.folder import SETTINGS, Town
+from market.town.membership import GATEWAY_CA, membership
 from network.consortium.checks import with_free_ports
 from network.consortium.from_solo import network_from_solo, read_solo
 from network.consortium.layout import NetworkFolder

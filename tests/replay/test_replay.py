@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from market.data.synthetic import synthetic_community
-from market.day.run import run_day
+from market.communities.synthetic import synthetic_community
+from market.studies.day.run import run_day
 from network.block_records import read_record
 from network.chain.block import Block
 from network.solo.folder import LedgerFolder

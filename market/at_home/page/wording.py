@@ -2,7 +2,7 @@
 
 from typing import Final, NamedTuple
 
-from market.agents.reasons import DeviceName
+from market.agents.plan.reasons import DeviceName
 from market.at_home.page.figures import AgentDay
 from market.at_home.page.status import Status
 from market.portal.formats import degrees, percent, power

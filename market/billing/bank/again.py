@@ -10,16 +10,16 @@ from identity import files
 from market.billing.bank import pain, rules
 from market.billing.bank.arrears import STATEMENT_DAYS, is_unanswered
 from market.billing.bank.booking import claims_of
+from market.billing.bank.collection import take_out
 from market.billing.bank.items import Books, Claim, State
 from market.billing.bank.orders import end_to_end_id
 from market.billing.bank.planning import Checker, read_invoices
 from market.billing.bank.reasons import PASSING, reason_in_words
+from market.billing.bank.sepa import can_collect, can_pay_out
 from market.billing.bank.waiting import waiting_numbers
-from market.billing.collection import take_out
+from market.billing.bills.key import BillingError
 from market.billing.customers import Customers
-from market.billing.key import BillingError
-from market.billing.numbering import BANK, last_banked
-from market.billing.sepa import can_collect, can_pay_out
+from market.billing.invoicing.numbering import BANK, last_banked
 from market.endpoint import LedgerClient
 
 

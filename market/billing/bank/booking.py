@@ -13,7 +13,7 @@ from market.billing.bank.journal import Decision, Doubt, Movement, Source, Step,
 from market.billing.bank.matching import Matcher, share_out
 from market.billing.bank.orders import Order
 from market.billing.bank.repeats import Repeats, identified
-from market.billing.key import BillingError
+from market.billing.bills.key import BillingError
 
 
 @dataclass(frozen=True, slots=True)

@@ -15,9 +15,9 @@ import msgspec
 from chaincode.api.records import split_party
 from market.billing.bank.items import Books
 from market.billing.bank.journal import Decision, Journal, Movement, Source
-from market.billing.corrections import changes_of
-from market.billing.issued import Difference, IssuedInvoice
-from market.tariffs.invoice import to_cents
+from market.billing.invoicing.corrections import changes_of
+from market.billing.invoicing.issued import Difference, IssuedInvoice
+from market.tariffs.invoice_lines import to_cents
 
 DIFFERENCE: Final = "difference"
 

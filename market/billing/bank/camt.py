@@ -16,7 +16,7 @@ from msgspec.structs import replace
 
 from market.billing.bank.delivery import StatementError, documents_in, printable
 from market.billing.bank.journal import Movement, Source, Summary
-from market.tariffs.commands import money
+from market.units import money
 
 KINDS: Final = {"BkToCstmrStmt/Stmt": Source.STATEMENT, "BkToCstmrDbtCdtNtfctn/Ntfctn": Source.NOTIFICATION}
 

@@ -19,14 +19,14 @@ from chaincode.accounts.records import Account, Amount, Party, PaymentRef
 from chaincode.api.errors import UnknownFunction
 from chaincode.api.records import split_party
 from identity import files
+from market.billing.bank.collection import find_payments
 from market.billing.bank.items import Books, Claim, State
 from market.billing.bank.journal import Received, Step, append
 from market.billing.bank.waiting import waiting_numbers
-from market.billing.collection import find_payments
-from market.billing.numbering import BANK, state_format
+from market.billing.invoicing.numbering import BANK, state_format
 from market.endpoint import LedgerClient
-from market.tariffs.commands import money
-from market.tariffs.invoice import to_cents
+from market.tariffs.invoice_lines import to_cents
+from market.units import money
 from network.client import Refused
 
 COUNTED: Final = "counted.json"

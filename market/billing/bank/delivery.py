@@ -9,7 +9,7 @@ from typing import Final
 from xml.etree.ElementTree import Element, TreeBuilder
 from xml.parsers import expat
 
-from market.billing.key import BillingError
+from market.billing.bills.key import BillingError
 
 MOST_BYTES: Final = 64 << 20
 """Of a file, and of all that an archive unpacks to: some 50,000 payments with their details."""

@@ -15,13 +15,13 @@ from msgspec.structs import replace
 
 from chaincode.api.records import encode
 from identity import files
+from market.billing.bank.collection import Collection, take_out
 from market.billing.bank.pain import Instruction, draw_file
 from market.billing.bank.planning import Checker, make_plan, read_invoices, unbanked
 from market.billing.bank.waiting import WaitingList, read_waiting, write_waiting
-from market.billing.collection import Collection, take_out
 from market.billing.customers import Customers
-from market.billing.invoices import IssuedInvoice
-from market.billing.numbering import (
+from market.billing.invoicing.issued import IssuedInvoice
+from market.billing.invoicing.numbering import (
     BANK,
     INVOICES_FOLDER,
     issued_numbers,

@@ -15,8 +15,8 @@ import msgspec
 from chaincode.api.records import split_party
 from market.billing.bank.journal import Decision, Journal, Movement, Received, Source, read_journal
 from market.billing.bank.orders import Order, read_orders
-from market.billing.key import BillingError
-from market.billing.numbering import INVOICES_FOLDER, ISSUED, issued_numbers
+from market.billing.bills.key import BillingError
+from market.billing.invoicing.numbering import INVOICES_FOLDER, ISSUED, issued_numbers
 
 
 class State(StrEnum):

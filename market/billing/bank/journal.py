@@ -16,8 +16,8 @@ from msgspec import field, json
 from chaincode.api import Record
 from chaincode.api.records import MalformedRecord, decode
 from identity import files
-from market.billing.key import BillingError
-from market.billing.numbering import BANK
+from market.billing.bills.key import BillingError
+from market.billing.invoicing.numbering import BANK
 from wattloom.formats import read_stated
 
 

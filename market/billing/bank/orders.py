@@ -9,8 +9,8 @@ from pathlib import Path
 from typing import Final, NamedTuple
 from xml.etree.ElementTree import ParseError, parse
 
-from market.billing.key import BillingError
-from market.billing.numbering import BANK
+from market.billing.bills.key import BillingError
+from market.billing.invoicing.numbering import BANK
 
 FILE: Final = re.compile(r"(?:debits|payouts)-\d+-\d+(?:-\d+)?|(?:again|refund)-\d+")
 END_TO_END: Final = re.compile(r"invoice-(\d+)(?:-(\d+))?")

@@ -15,9 +15,9 @@ import stdnum.iban
 
 from market.billing.bank import checks, rules
 from market.billing.bank.checks import Fault
+from market.billing.bills.key import BillingError
 from market.billing.customers import Customer, Utility
-from market.billing.invoices import IssuedInvoice
-from market.billing.key import BillingError
+from market.billing.invoicing.issued import IssuedInvoice
 
 if TYPE_CHECKING:
     from xmlschema import XMLSchema

@@ -10,18 +10,17 @@ import stdnum.iban
 from msgspec.structs import replace
 
 from chaincode.api.records import MalformedRecord, decode
-from market.billing import sepa
-from market.billing.bank import rules
+from market.billing.bank import rules, sepa
 from market.billing.bank.checks import Fault, shared_mandates
 from market.billing.bank.ended import Ended
 from market.billing.bank.items import Books
 from market.billing.bank.orders import read_orders
 from market.billing.bank.pain import Instruction, faults_of, last_collections
 from market.billing.bank.waiting import read_waiting
+from market.billing.bills.key import BillingError
 from market.billing.customers import Customer, Customers
-from market.billing.invoices import IssuedInvoice
-from market.billing.key import BillingError
-from market.billing.numbering import ISSUED, issued_numbers, last_banked
+from market.billing.invoicing.issued import IssuedInvoice
+from market.billing.invoicing.numbering import ISSUED, issued_numbers, last_banked
 
 UNCOVERED: Final = Fault(
     "account", "the home has spent or locked what the invoice pays out; it is paid once the money is back"

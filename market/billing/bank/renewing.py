@@ -21,10 +21,10 @@ from market.billing.bank.orders import Order
 from market.billing.bank.pain import Instruction, draw_file, last_collections
 from market.billing.bank.planning import Checker, Waiting, read_invoices
 from market.billing.bank.waiting import read_waiting, write_waiting
+from market.billing.bills.key import BillingError
 from market.billing.customers import Customers
-from market.billing.issued import IssuedInvoice
-from market.billing.key import BillingError
-from market.billing.numbering import BANK
+from market.billing.invoicing.issued import IssuedInvoice
+from market.billing.invoicing.numbering import BANK
 
 
 class Notice(msgspec.Struct, frozen=True, kw_only=True):

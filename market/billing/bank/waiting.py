@@ -14,8 +14,8 @@ from chaincode.api import Record
 from chaincode.api.records import MalformedRecord, decode, encode
 from identity import files
 from market.billing.bank.orders import read_orders
-from market.billing.key import BillingError
-from market.billing.numbering import BANK, state_format
+from market.billing.bills.key import BillingError
+from market.billing.invoicing.numbering import BANK, state_format
 
 WAITING: Final = "waiting.json"
 

@@ -14,10 +14,10 @@ from chaincode.governance.records import address_of
 from market.portal.console.words import Problem, decoded
 from market.portal.context import the_portal
 from market.portal.language import gettext
-from market.service.proofs import read_lineage
 from market.store.blocks import NOT_KEPT, ReadBlock, Reader
 from market.store.indexer import entry_of, introduced_in
 from market.store.search import Entry
+from market.town.proofs import read_lineage
 from network.chain.errors import ChainError
 from network.chain.validators import Commit, Flag
 from network.chain.verify import check_block_id, check_content, verify_commit

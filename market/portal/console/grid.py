@@ -27,7 +27,7 @@ from market.portal.context import the_account, the_portal
 from market.portal.language import gettext
 from market.portal.people.access import guests_too
 from market.portal.people.accounts import Role
-from market.service.town import GRID_OPERATOR
+from market.town.folder import GRID_OPERATOR
 from network.client import AsyncClient, ClientError, CommitUnknown, Refused
 from wattloom.logs import log
 

@@ -16,9 +16,9 @@ from chaincode.transactive.messages import PageOfRecords, SessionId, SessionView
 from chaincode.transactive.records import Residual
 from market.agents.store import Reading, Source, metered
 from market.portal.context import Portal
-from market.service.agenda import Duty
 from market.store.records import Book, DayTotals, Session
 from market.tariffs.tariff import TariffError
+from market.town.agenda import Duty
 from network.client import Client, Refused, list_all
 
 OPEN_BOOKS: Final = 4

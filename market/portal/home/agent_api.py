@@ -16,9 +16,9 @@ from msgspec.structs import replace
 from identity.errors import IdentityRejected
 from identity.signatures import VerifyingKey
 from market.agents import pairing
-from market.agents.balance import Answer, Report
 from market.agents.consent import Purpose
-from market.agents.forecasts import HISTORY_DAYS
+from market.agents.control.balance import Answer, Report
+from market.agents.forecast.forecasts import HISTORY_DAYS
 from market.agents.household import Household
 from market.agents.pairing import HomeModel, KnownBills, MarketFacts, Member, Nothing, Problem, SettledDay
 from market.agents.store import Source

@@ -18,7 +18,7 @@ from identity.signatures import VerifyingKey
 from market.agents.household import Household
 from market.portal.context import Portal
 from market.portal.signing import BrowserKey, Call, client_of, submit
-from market.service.town import KEY_DAYS
+from market.town.folder import KEY_DAYS
 from network.client import Refused
 from network.transactions import Signer
 from wattloom import DAY_S

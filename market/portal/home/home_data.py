@@ -13,6 +13,7 @@ from market.agents.household import Household
 from market.agents.store import Source
 from market.billing.bank.arrears import lines_of
 from market.billing.bank.items import Books
+from market.office.customers import customer_of
 from market.portal.answers import Answer, download, show
 from market.portal.context import Portal, own_household, the_account, the_portal
 from market.portal.language import gettext
@@ -20,10 +21,9 @@ from market.portal.people.access import guests_too
 from market.portal.people.accounts import Role
 from market.portal.people.passwords import DEVICE_COOKIE, require_password
 from market.portal.trading.private_trades import declared_by
-from market.service.erasure import ask_for_erasure, erasure_day, last_day
-from market.service.office.customers import customer_of
-from market.service.records import DAY_PLANS_KEPT_S
+from market.service.duties.erasure import ask_for_erasure, erasure_day, last_day
 from market.store.records import HomeTrades
+from market.town.records.plans import DAY_PLANS_KEPT_S
 from wattloom import DAY_S
 
 bp = Blueprint("home_data", __name__)

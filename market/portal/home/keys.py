@@ -21,7 +21,7 @@ from market.portal.money.page import exact_energy
 from market.portal.people.passwords import require_password
 from market.portal.signing import Call, FormRefused
 from market.portal.typed import KWH, read_number, read_price
-from market.service.opening import usual_mandate
+from market.service.duties.opening import usual_mandate
 from market.units import NANO, WH_PER_KWH
 from network.client import ClientError, Refused
 

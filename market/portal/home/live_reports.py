@@ -7,9 +7,9 @@ agents would soon hold all of the portal's threads. So one request at a time wri
 from threading import Lock
 from typing import Final
 
-from market.agents.balance import Report, Signal
+from market.agents.control.balance import Report, Signal
 from market.portal.people.throttle import Throttle
-from market.service.records import Records
+from market.town.records import Records
 
 WRITES_PER_S: Final = 4
 """Further reports wait for the next write; the service reads them only every 15 seconds."""

@@ -9,7 +9,7 @@ from flask import Blueprint
 from chaincode.registry.records import HomeId, Installation, Meter, MeterId
 from identity.parsing import parse
 from market.agents.store import Source
-from market.data.quality import Quality
+from market.data.curves.quality import Quality
 from market.portal.answers import Answer, show
 from market.portal.context import Portal, own_household, the_portal
 from market.portal.home.custody import custody_of

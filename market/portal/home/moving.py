@@ -22,7 +22,7 @@ from market.portal import signing
 from market.portal.context import Portal
 from market.portal.home import custody
 from market.portal.signing import Call
-from market.service.opening import usual_mandate
+from market.service.duties.opening import usual_mandate
 
 CODE_S: Final = 600
 """So long a code can be used."""

@@ -20,9 +20,9 @@ from chaincode.services.messages import (
     ProgrammeId,
 )
 from chaincode.services.records import Board, GridEvent, Phase, Promise, Terms
+from market.agents.grid.pledges import Pledge
+from market.agents.grid.services import Invitation, note_skipped
 from market.agents.household import Household
-from market.agents.pledges import Pledge
-from market.agents.services import Invitation, note_skipped
 from market.portal import signing
 from market.portal.answers import Answer, show
 from market.portal.context import Portal, own_household, the_portal

@@ -20,7 +20,7 @@ TABLE: Final = (15, 70, 23, 22, 40), "LLRRR"
 @bp.get("/money/day/<day>.pdf")
 def day_as_pdf(day: str) -> Response:
     """Return a day's bill as a document."""
-    from market.billing.paper import Paper  # draws: loads slowly
+    from market.billing.pdf.paper import Paper  # draws: loads slowly
 
     household = own_household()
     bill = day_bill(the_portal(), household, date_of_address(day)) or abort(404)

@@ -15,7 +15,7 @@ import numpy as np
 
 from chaincode.services.records import PROOF_S
 from market.agents.household import Household
-from market.billing.slot_bills import SlotBills, slot_bills
+from market.billing.bills.slot_bills import SlotBills, slot_bills
 from market.local_time import Ints
 from market.portal.context import Portal
 from market.store.records import Bill, Fact, Kind

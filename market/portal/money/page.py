@@ -17,7 +17,7 @@ from flask.typing import ResponseReturnValue
 
 from chaincode.api.records import encode
 from market.billing.bank.items import OpenItem, open_items
-from market.billing.corrections import standing_of
+from market.billing.invoicing.corrections import standing_of
 from market.portal.answers import Answer, download, show
 from market.portal.context import own_household, the_portal
 from market.portal.language import gettext, locale
@@ -327,7 +327,7 @@ def _folder() -> Path:
 
 def _invoices(home: str) -> list[Invoice]:
     """Return the home's invoices, the latest first."""
-    from market.billing.documents import invoices_of  # draws: loads slowly
+    from market.billing.invoicing.documents import invoices_of  # draws: loads slowly
 
     issued = invoices_of(_folder(), home)
     items = {each.number: each for each in open_items(_folder(), home)}
@@ -349,7 +349,7 @@ def _invoices(home: str) -> list[Invoice]:
 
 def _tariff_days(home: str) -> list[DayTotal]:
     """Return the days that the home's invoices bill by the tariff, as they were stated last."""
-    from market.billing.documents import invoices_of  # as above
+    from market.billing.invoicing.documents import invoices_of  # as above
 
     sent = invoices_of(_folder(), home)
     standings = (standing_of(sent, month) for month in sorted({each.first.replace(day=1) for each in sent}))

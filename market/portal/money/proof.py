@@ -8,15 +8,15 @@ from flask.typing import ResponseReturnValue
 from msgspec.structs import replace
 
 from chaincode.api.records import encode
-from market.billing.proof import BillProof, ProofInvalid, Verdict, check_proof
+from market.billing.bills.proof import BillProof, ProofInvalid, Verdict, check_proof
 from market.portal import signing
 from market.portal.answers import Answer, download, show
 from market.portal.context import own_household, the_portal
 from market.portal.language import gettext
 from market.portal.money.home_bills import DayTotal, month_bills, month_end
 from market.portal.money.page import date_of_address
-from market.service.proofs import latest_invoice, prove_bills
 from market.tariffs.errors import TariffError
+from market.town.proofs import latest_invoice, prove_bills
 from network.client import ClientError
 from wattloom.logs import log
 

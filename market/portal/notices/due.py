@@ -64,7 +64,7 @@ def _bills(portal: Portal, home: str, now_s: int) -> Iterator[Notice]:
 
 
 def _invoices(portal: Portal, home: str, now_s: int) -> Iterator[Notice]:
-    from market.billing.documents import invoices_of  # draws: loads slowly
+    from market.billing.invoicing.documents import invoices_of  # draws: loads slowly
 
     folder = portal.town.invoices
     issued = {each.number: each for each in invoices_of(folder, home)}

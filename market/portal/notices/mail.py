@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Final
 
 from identity import files
-from market.service.settings import MailSettings
+from market.town.settings import MailSettings
 from wattloom.errors import WattloomError
 
 PATIENCE_S: Final = 20.0

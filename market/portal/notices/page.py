@@ -15,7 +15,7 @@ from market.portal.notices.subscriptions import Subscription, Topic, new_code
 from market.portal.people.access import guests_too
 from market.portal.people.accounts import OFFICE
 from market.portal.people.passwords import require_password
-from market.service.settings import MAIL_ADDRESS, MailSettings
+from market.town.settings import MAIL_ADDRESS, MailSettings
 from wattloom.logs import log
 
 bp = Blueprint("notices", __name__)

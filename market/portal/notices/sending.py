@@ -9,7 +9,7 @@ from market.portal.language import gettext
 from market.portal.notices.due import FRESH_S, due_notices
 from market.portal.notices.mail import NoMailServer, NotSent, connected, send
 from market.portal.notices.subscriptions import Subscription
-from market.service.settings import MailSettings
+from market.town.settings import MailSettings
 from wattloom.errors import WattloomError
 from wattloom.health import Part, State
 from wattloom.logs import log

@@ -17,16 +17,16 @@ from market.billing.bank.arrears import AGES, Arrears, Line, lines_of
 from market.billing.bank.items import Books
 from market.billing.bank.reasons import reason_in_words
 from market.billing.bank.waiting import waiting_numbers
-from market.billing.key import BillingError
+from market.billing.bills.key import BillingError
+from market.office.bank import BankDesk, Outcome
+from market.office.bank_files import as_bank
 from market.portal.answers import Answer, show
 from market.portal.context import the_account, the_portal
 from market.portal.formats import money
 from market.portal.language import gettext, locale
 from market.portal.office.uploads import uploaded
 from market.portal.people.access import require_staff
-from market.service.office.bank import BankDesk, Outcome
-from market.service.office.bank_files import as_bank
-from market.tariffs.invoice import NANO_PER_CENT
+from market.tariffs.invoice_lines import NANO_PER_CENT
 
 T = TypeVar("T")
 

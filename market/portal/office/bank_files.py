@@ -8,16 +8,16 @@ from flask.typing import ResponseReturnValue
 
 from market.billing.bank.bookkeeping import Export
 from market.billing.bank.orders import FILE
-from market.billing.numbering import BANK
+from market.billing.invoicing.numbering import BANK
+from market.office import bank_files as office
+from market.office.bank_files import BankFilesState
+from market.office.bookkeeping import export_month, tables_of
 from market.portal import answers
 from market.portal.answers import Answer, download
 from market.portal.console.words import Problem
 from market.portal.context import the_portal
 from market.portal.language import gettext, language
 from market.portal.people.access import require_staff
-from market.service.office import bank_files as office
-from market.service.office.bank_files import BankFilesState
-from market.service.office.bookkeeping import export_month, tables_of
 
 bp = Blueprint("bank_files", __name__)
 bp.before_request(require_staff)

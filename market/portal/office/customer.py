@@ -10,15 +10,15 @@ from market.agents.household import FormerMeter, Household
 from market.billing.bank.items import OpenItem, open_items
 from market.billing.customers import Customer
 from market.local_time import local_time
+from market.office.customer_cells import cells_of
+from market.office.customers import customer_of
+from market.office.homes import HomeState, state_of
+from market.office.importing import one_row
 from market.portal.answers import Answer, show
 from market.portal.context import the_portal
 from market.portal.home.visits import CUSTOMER, note_visit
 from market.portal.office.importing import preview_or_apply, status_of
 from market.portal.people.access import require_staff
-from market.service.office.customer_cells import cells_of
-from market.service.office.customers import customer_of
-from market.service.office.homes import HomeState, state_of
-from market.service.office.importing import one_row
 
 bp = Blueprint("customer", __name__)
 bp.before_request(require_staff)

@@ -6,17 +6,17 @@ import msgspec
 from flask import Blueprint, Response, render_template, request
 from flask.typing import ResponseReturnValue
 
-from market.data.table import DataError
+from market.data.tables.table import DataError
+from market.office.cells import Slip
+from market.office.home_table import HEADINGS, MOST_ROWS, HomeTable, read_home_table
+from market.office.importing import ImportResult, export_homes, import_homes, template
+from market.office.today import market_now_s
 from market.portal.answers import Answer, download, show
 from market.portal.context import the_portal
 from market.portal.home.visits import CUSTOMER, note_visits
 from market.portal.language import gettext, language
 from market.portal.office.uploads import LARGEST_MB, uploaded
 from market.portal.people.access import require_staff
-from market.service.office.cells import Slip
-from market.service.office.home_table import HEADINGS, MOST_ROWS, HomeTable, read_home_table
-from market.service.office.importing import ImportResult, export_homes, import_homes, template
-from market.service.office.today import market_now_s
 
 bp = Blueprint("importing", __name__)
 bp.before_request(require_staff)

@@ -8,9 +8,14 @@ import msgspec
 from flask import Blueprint, Response, redirect, request, send_file, url_for
 from flask.typing import ResponseReturnValue
 
-from market.billing.key import BillingError
-from market.billing.months import MOVE_WAITS, NO_BILL, NO_CUSTOMER
-from market.billing.numbering import InvoicesBusy, last_number
+from market.billing.bills.key import BillingError
+from market.billing.invoicing.months import MOVE_WAITS, NO_BILL, NO_CUSTOMER
+from market.billing.invoicing.numbering import InvoicesBusy, last_number
+from market.office.bank_files import state_of
+from market.office.invoice_list import Listed, find_invoices, pack, read_listed, sent_invoices
+from market.office.invoice_runs.job import Job, latest_job, start_job
+from market.office.invoice_runs.months import NO_READINGS
+from market.office.invoice_runs.report import Run, last_run
 from market.portal import answers
 from market.portal.answers import Answer, download
 from market.portal.console.words import Problem
@@ -18,11 +23,6 @@ from market.portal.context import the_portal
 from market.portal.home.visits import CUSTOMER, note_visit
 from market.portal.language import gettext
 from market.portal.people.access import require_staff
-from market.service.office.bank_files import state_of
-from market.service.office.invoice_list import Listed, find_invoices, pack, read_listed, sent_invoices
-from market.service.office.run_job import Job, latest_job, start_job
-from market.service.office.run_months import NO_READINGS
-from market.service.office.run_report import Run, last_run
 
 bp = Blueprint("invoices", __name__)
 bp.before_request(require_staff)

@@ -7,14 +7,14 @@ import msgspec
 from flask import Blueprint, abort, render_template, request
 from flask.typing import ResponseReturnValue
 
+from market.office import moves
+from market.office.moves import MeterChange, Move, Outcome, Tenancy, next_tenant, tenancy_of
 from market.portal.answers import Answer, show
 from market.portal.console.words import Problem, day_of_text
 from market.portal.context import the_portal
 from market.portal.language import gettext
-from market.service.office import moves
-from market.service.office.moves import MeterChange, Move, Outcome, Tenancy, next_tenant, tenancy_of
-from market.service.periods import earliest_day
-from market.service.refusals import ChangeRefused
+from market.town.periods import earliest_day
+from market.town.refusals import ChangeRefused
 
 bp = Blueprint("moves", __name__)
 

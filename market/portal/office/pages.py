@@ -6,7 +6,8 @@ from flask import Blueprint, g, request
 from flask.typing import ResponseReturnValue
 from werkzeug.exceptions import RequestEntityTooLarge
 
-from market.billing.key import BillingError
+from market.billing.bills.key import BillingError
+from market.office.customers import homes_customers
 from market.portal.console.ledger import unanswered
 from market.portal.console.pages import refusal
 from market.portal.console.words import Problem
@@ -15,7 +16,6 @@ from market.portal.office import bank, bank_files, customer, importing, invitati
 from market.portal.office.uploads import LONGEST_UPLOAD, too_large
 from market.portal.people.access import require_office
 from market.portal.people.accounts import Role
-from market.service.office.customers import homes_customers
 from network.client import ClientError
 from wattloom.errors import WattloomError
 

@@ -10,8 +10,8 @@ from market.portal.answers import Answer, show
 from market.portal.context import the_account, the_portal
 from market.portal.office.uploads import LARGEST_MB, uploaded
 from market.portal.people.accounts import Role
-from market.service.readings import file_notes, hand_in
-from market.service.silent import SilentMeter, silent_meters
+from market.town.readings.inbox import file_notes, hand_in
+from market.town.readings.silent_meters import SilentMeter, silent_meters
 
 bp = Blueprint("readings", __name__)
 

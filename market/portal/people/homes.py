@@ -8,13 +8,13 @@ from flask import Blueprint, Response, abort, redirect, request, url_for
 from flask.typing import ResponseReturnValue
 
 from market.agents.consent import Purpose
+from market.office.homes import FoundHome, HomeState, find_homes
 from market.portal.answers import Answer, show
 from market.portal.console import exports
 from market.portal.context import the_account, the_portal
 from market.portal.people.access import guests_too, look_at, require_office
 from market.portal.people.accounts import Role
 from market.portal.people.visits import Visit
-from market.service.office.homes import FoundHome, HomeState, find_homes
 
 bp = Blueprint("homes", __name__)
 bp.before_request(require_office)

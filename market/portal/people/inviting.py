@@ -12,14 +12,14 @@ import msgspec
 
 from market.billing.customers import Customer
 from market.local_time import local_time
+from market.office.customers import customers_in_file, homes_customers
+from market.office.home_table import write_table
+from market.office.homes import HomeState, state_of
 from market.portal.language import PORTAL
 from market.portal.notices.mail import MailError, NoMailServer, NotSent, connected, send
 from market.portal.people.accounts import INVITED_S, Accounts
-from market.service.office.customers import customers_in_file, homes_customers
-from market.service.office.home_table import write_table
-from market.service.office.homes import HomeState, state_of
-from market.service.records import Records
-from market.service.town import Town
+from market.town.folder import Town
+from market.town.records import Records
 from market.translation import translate
 
 LETTER_COLUMNS = (

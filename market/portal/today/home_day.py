@@ -9,11 +9,11 @@ import numpy as np
 from msgspec.structs import replace
 
 from market.agents.consent import Purpose
-from market.agents.forecasts import LOAD_DAYS, Profile
-from market.agents.history import counted_days, profile_from
+from market.agents.forecast.forecasts import LOAD_DAYS, Profile
+from market.agents.forecast.history import counted_days, profile_from
 from market.agents.household import Household
 from market.agents.store import Plan, Reading, Source, Store
-from market.data.quality import Quality
+from market.data.curves.quality import Quality
 from market.homes.checks import FloatArray
 from market.local_time import SlotCalendar
 from market.portal.today.battery import Battery, battery_of

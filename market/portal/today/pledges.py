@@ -5,7 +5,7 @@ from flask import abort, request
 from chaincode.services.delivery import calls_of
 from chaincode.services.errors import EventTooLate
 from chaincode.services.records import GridEvent, Service, Terms
-from market.agents.pledges import Pledge, Verdict
+from market.agents.grid.pledges import Pledge, Verdict
 from market.portal.formats import clock, date_of, energy, money, power, weekday
 from market.portal.language import gettext
 from network.client import ClientError, Refused

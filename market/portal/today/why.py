@@ -5,9 +5,9 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
+from market.agents.grid.pledges import Pledge
 from market.agents.household import Household
-from market.agents.pledges import Pledge
-from market.agents.reasons import Action, DeviceName, Reason
+from market.agents.plan.reasons import Action, DeviceName, Reason
 from market.agents.store import Plan
 from market.portal.formats import clock, degrees, price
 from market.portal.language import gettext

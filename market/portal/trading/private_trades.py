@@ -14,7 +14,7 @@ from chaincode.escrow.offers import Offered, PageOfOffers
 from market.portal.answers import Answer, show
 from market.portal.context import Portal, own_household, the_portal
 from market.portal.signing import client_of
-from market.service.private_trades import declared_trades
+from market.service.duties.private_trades import declared_trades
 from network.client import ClientError
 from wattloom.errors import WattloomError
 from wattloom.logs import log

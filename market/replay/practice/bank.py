@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 from xml.etree import ElementTree
 from xml.etree.ElementTree import Element
 
-from market.billing.invoices import IssuedInvoice
+from market.billing.invoicing.issued import IssuedInvoice
 from market.replay.practice.customers import iban_of
 from wattloom.errors import WattloomError
 

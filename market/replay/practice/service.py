@@ -10,8 +10,8 @@ from market.replay.practice import meters
 from market.replay.practice.customers import FIRST_DAY
 from market.replay.practice.town import DAY, LOOK_S, OPENS, Practice, Wish
 from market.replay.run import Simulation, simulating
-from market.service.agenda import Duty, Event
 from market.service.hosting import SilentHouses
+from market.town.agenda import Duty, Event
 
 
 async def serve(practice: Practice, opened: Callable[[], None]) -> NoReturn:

@@ -16,17 +16,17 @@ from typing import Final
 import msgspec
 
 from identity import files
-from market.billing.documents import read_issued
+from market.billing.invoicing.documents import read_issued
 from market.local_time import day_start_s, time_zone
+from market.office.customers import CUSTOMERS
+from market.office.today import market_today
 from market.replay.practice import PRACTICE, bank, meters
 from market.replay.practice.customers import FIRST_DAY, UTILITY, spreadsheet
 from market.replay.town import whole_folder
-from market.service.agenda import moment_s
-from market.service.health.heartbeat import file_of, read_heartbeat, read_note
-from market.service.office.customers import CUSTOMERS
-from market.service.office.today import market_today
-from market.service.settings import TEMPLATE, SettingsError
-from market.service.town import SIMULATED, Town
+from market.town.agenda import moment_s
+from market.town.folder import SIMULATED, Town
+from market.town.heartbeat import file_of, read_heartbeat, read_note
+from market.town.settings import TEMPLATE, SettingsError
 from wattloom.rpc.server import ANY_PORT
 
 DAY: Final = timedelta(days=1)

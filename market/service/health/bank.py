@@ -9,7 +9,7 @@ from typing import Final
 from market.billing.bank.arrears import STATEMENT_DAYS, find_arrears, is_unanswered
 from market.billing.bank.counting import COUNTED
 from market.billing.bank.items import Books
-from market.billing.numbering import BANK, ISSUED
+from market.billing.invoicing.numbering import BANK, ISSUED
 from market.service.health.moment import Moment, some_of
 from wattloom.health import Check, Concern, Part
 

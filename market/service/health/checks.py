@@ -10,14 +10,15 @@ from typing import Final, Literal
 import msgspec
 from sqlalchemy.exc import SQLAlchemyError
 
+from market.service.duties.private_trades import declared_trades
 from market.service.health import bank, files, ledger, payments, servers, work
-from market.service.health.heartbeat import file_of, read_heartbeat, read_note, write_note
 from market.service.health.moment import Moment
-from market.service.private_trades import declared_trades
-from market.service.records import Entry, Records
-from market.service.town import Town
 from market.service.views import open_views
 from market.store.views import Views
+from market.town.folder import Town
+from market.town.heartbeat import file_of, read_heartbeat, read_note, write_note
+from market.town.records import Records
+from market.town.records.journal import Entry
 from wattloom.databases import DatabaseUnusable, require_reachable
 from wattloom.health import Check, Concern, Part, dated, is_foreseen, reason_of
 from wattloom.logs import log

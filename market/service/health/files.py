@@ -11,14 +11,14 @@ from msgspec.structs import replace
 from identity.credentials import load_pem
 from identity.parsing import load_certificate, to_seconds
 from market.agents.household import Household
-from market.billing.key import BillingError
+from market.billing.bills.key import BillingError
+from market.office.customers import CUSTOMERS, customers_in_file
 from market.service.health.moment import Moment, some_of
-from market.service.last_backup import check_backup
-from market.service.office.customers import CUSTOMERS, customers_in_file
-from market.service.readings import file_notes
-from market.service.records import Records
-from market.service.town import OFFICERS, Town
 from market.tariffs.tariff import TariffError
+from market.town.folder import OFFICERS, Town
+from market.town.last_backup import check_backup
+from market.town.readings.inbox import file_notes
+from market.town.records import Records
 from wattloom.health import Check, Concern, Part, State, check_certificates, check_disks, state_by_days_left
 
 REFUSED_FILES: Final = 20

@@ -18,7 +18,7 @@ from chaincode.registry.errors import ClientRevoked, PartyBound
 from identity.credentials import ClientIdentity
 from identity.parsing import load_certificate, to_seconds
 from market.service.health.moment import Moment, some_of
-from market.service.ledger import endpoint_of
+from market.town.ledger import endpoint_of
 from network.chain.validators import Flag, address
 from network.client import Client, ClientError, Description, NodeDescription, Refused
 from wattloom.health import GB, Check, Concern, Part, State, check_certificates, state_of_disk

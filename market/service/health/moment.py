@@ -6,9 +6,9 @@ from datetime import date
 from typing import Final
 
 from market.local_time import local_time
-from market.service.health.heartbeat import Heartbeat
-from market.service.records import Entry
-from market.service.town import Town
+from market.town.folder import Town
+from market.town.heartbeat import Heartbeat
+from market.town.records.journal import Entry
 
 NAMED: Final = 5
 

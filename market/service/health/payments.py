@@ -10,10 +10,10 @@ from chaincode.api.records import decode, encode
 from market.billing.bank.planning import preview
 from market.billing.bank.waiting import WAITING
 from market.billing.customers import Customers
-from market.billing.numbering import BANK
+from market.billing.invoicing.numbering import BANK
+from market.office.customers import customers_of
 from market.service.health.moment import NAMED, Moment, some_of
-from market.service.office.customers import customers_of
-from market.service.records import Records
+from market.town.records import Records
 from wattloom.health import Check, Concern, Part
 
 PAYMENTS: Final = Concern(

@@ -7,8 +7,8 @@ from typing import Final
 
 import msgspec
 
-from market.service.health.heartbeat import read_heartbeat
 from market.service.health.moment import Moment
+from market.town.heartbeat import read_heartbeat
 from wattloom.health import Check, Concern, Part, State
 from wattloom.monitoring import HEALTHZ, Report
 

@@ -5,13 +5,14 @@ from datetime import date, timedelta
 from typing import Final, NamedTuple
 
 from market.agents.household import Household
-from market.service.agenda import INCOMPLETE, TOO_LATE, UNDER_WAY, WAITS, Duty, moment_s
-from market.service.day_readings import readings_of
 from market.service.health.moment import Moment, some_of
-from market.service.records import Entry, Records
-from market.service.silent import estimated_days
-from market.service.town import Town
 from market.store.views import Views
+from market.town.agenda import INCOMPLETE, TOO_LATE, UNDER_WAY, WAITS, Duty, moment_s
+from market.town.folder import Town
+from market.town.readings.day_readings import readings_of
+from market.town.readings.silent_meters import estimated_days
+from market.town.records import Records
+from market.town.records.journal import Entry
 from wattloom import DAY_S
 from wattloom.health import Check, Concern, Part, State
 

@@ -9,12 +9,12 @@ from typing import Annotated
 
 import typer
 
-from market.auction.strategies import StrategyName
 from market.studies.auction.community import MAX_DAYS, MAX_USERS, MIN_USERS, Form, Setup
 from market.studies.auction.inputs import load_prices, load_profiles
 from market.studies.auction.ledgers import InMemoryLedger, Ledger, open_solo_ledger
 from market.studies.auction.report import as_table, write_study
 from market.studies.auction.study import Part, Plan, run_study
+from market.studies.auction_day.strategies import StrategyName
 from market.studies.reporting import ReportStep
 from wattloom.terminal import Commands, require_folder, show, show_progress, tell, whole_numbers
 

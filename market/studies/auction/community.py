@@ -9,8 +9,8 @@ import numpy as np
 import numpy.typing as npt
 
 from chaincode.auction.matching import Pricing
-from market.auction.strategies import StrategyName
 from market.studies.auction.inputs import HOUR_S, HOURS, LOCAL_S, NOVEMBER, Floats, Ints, Profiles
+from market.studies.auction_day.strategies import StrategyName
 from wattloom import DAY_S
 
 MIN_USERS, MAX_USERS = 2, 1_000

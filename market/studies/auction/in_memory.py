@@ -19,11 +19,12 @@ from chaincode.auction.matching import Pricing
 from chaincode.metering.contract import metering
 from chaincode.registry.contract import registry
 from chaincode.testing import MemoryLedger, caller
-from market.auction import rounds
-from market.auction.market_feed import MarketFeed
-from market.auction.strategies import StrategyName
-from market.auction.terms import AuctionTerms, offered_terms
-from market.auction.traders import (
+from market.homes.home import Community, Schedule
+from market.studies.auction_day import rounds
+from market.studies.auction_day.market_feed import MarketFeed
+from market.studies.auction_day.strategies import StrategyName
+from market.studies.auction_day.terms import AuctionTerms, offered_terms
+from market.studies.auction_day.traders import (
     BANK,
     GRID,
     REGISTRAR,
@@ -33,9 +34,8 @@ from market.auction.traders import (
     open_market,
     participant_of,
 )
-from market.auction.trades import paid_to_utility
-from market.coordination.rationality import Settlement
-from market.homes.home import Community, Schedule
+from market.studies.auction_day.trades import paid_to_utility
+from market.studies.rationality import Settlement
 from market.units import NANO
 from network.client import Event, Receipt, Refused
 from wattloom import DAY_S

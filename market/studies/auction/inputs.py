@@ -8,13 +8,13 @@ from pathlib import Path
 import numpy as np
 import numpy.typing as npt
 
-from market.data import equipment
-from market.data.folder import SUFFIXES, in_longer_slots
-from market.data.measurements import MeasuredDays, read_homes
-from market.data.synthetic import LOAD_KWH, SUN_KWH
-from market.data.table import DataError, NotMeasured
+from market.communities import equipment
+from market.communities.folder import SUFFIXES, in_longer_slots
+from market.communities.measurements import MeasuredDays, read_homes
+from market.communities.synthetic import LOAD_KWH, SUN_KWH
+from market.data.tables.table import DataError, NotMeasured
 from market.local_time import day_start_s
-from market.tariffs.tariff import read_tariff
+from market.tariffs.files import read_tariff
 from market.tariffs.times import Calendar
 
 Ints = npt.NDArray[np.int64]

@@ -6,7 +6,6 @@ from dataclasses import dataclass
 import msgspec
 import numpy as np
 
-from market.auction.strategies import make_strategy
 from market.studies.auction.community import (
     QUOTES,
     START_S,
@@ -22,6 +21,7 @@ from market.studies.auction.community import (
 from market.studies.auction.inputs import HOUR_S, HOURS, Floats, Ints, Prices, Profiles
 from market.studies.auction.ledgers import MONEY_NANO, InMemoryLedger, Ledger, balance_nano, open_market, user
 from market.studies.auction.trading import OrderBookTrading, RequestTrading
+from market.studies.auction_day.strategies import make_strategy
 from market.studies.reporting import ReportStep
 from market.units import NANO
 from wattloom import DAY_S

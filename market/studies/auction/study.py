@@ -9,11 +9,11 @@ import msgspec
 from msgspec.structs import replace
 
 from chaincode.auction.matching import Pricing
-from market.auction.strategies import StrategyName
 from market.studies.auction.community import Form, Setup
 from market.studies.auction.inputs import Prices, Profiles
 from market.studies.auction.ledgers import Ledger
 from market.studies.auction.simulation import Outcome, simulate
+from market.studies.auction_day.strategies import StrategyName
 from market.studies.reporting import ReportStep, load_claims
 
 Who = Literal["consumers", "generators", "everybody"]

@@ -11,7 +11,6 @@ from chaincode.api import Page
 from chaincode.api.records import decode
 from chaincode.auction.messages import PageOfOffers, PlaceOffer, PlaceOrder, RequestEnergy, Suggestion
 from chaincode.auction.records import Offer, OrderTerms, Request, Side
-from market.auction.strategies import Situation, Strategy
 from market.studies.auction.community import (
     INTERVALS,
     LONGEST_MIN,
@@ -30,6 +29,7 @@ from market.studies.auction.community import (
 )
 from market.studies.auction.inputs import HOUR_S, HOURS, LOCAL_S, Ints
 from market.studies.auction.ledgers import AUDITOR, GATE_S, MARKET, Call, Ledger, number_of, suggestion, user
+from market.studies.auction_day.strategies import Situation, Strategy
 
 ORDERS_LEAD_S = 60
 """How long before its gate closes a book gets its orders."""

@@ -7,7 +7,6 @@ import numpy as np
 from msgspec.structs import replace
 
 from chaincode.transactive.terms import RhoSchedule, Terms
-from market.coordination.rationality import saving_percent
 from market.homes.checks import FloatArray
 from market.homes.community_solver import CommunitySolver
 from market.homes.devices.device import Device
@@ -18,6 +17,7 @@ from market.studies import admm
 from market.studies.admm import NobodyCanBalance, repair, surplus_lost
 from market.studies.papers.findings import Criterion, PlanningResult, Row, Series, SessionResult, User
 from market.studies.papers.sessions import EVERY_DUAL, ImbalanceRecorder, Session, rho_label
+from market.studies.rationality import saving_percent
 from market.units import NANO, Array
 
 MEGA = 1_000_000

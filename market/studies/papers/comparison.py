@@ -7,12 +7,12 @@ from operator import attrgetter
 import msgspec
 import numpy as np
 
-from market.coordination import rationality
-from market.coordination.rationality import Settlement
 from market.homes.home import Community, Schedule
+from market.studies import rationality
 from market.studies.papers.findings import Findings, SessionResult
 from market.studies.papers.models import Configuration, load_model
 from market.studies.papers.sessions import Session
+from market.studies.rationality import Settlement
 from market.studies.reporting import ComparedLine, load_claims
 from market.transactive.terms import rounding_bound
 from market.units import Array

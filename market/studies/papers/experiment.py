@@ -7,7 +7,6 @@ import numpy as np
 
 from chaincode.transactive.messages import SessionView
 from chaincode.transactive.terms import Terms
-from market.coordination.rationality import saving_percent
 from market.homes.community_solver import CommunitySolver, compile_solvers, solve_central
 from market.homes.devices.loads_and_renewables import Renewable
 from market.homes.home import Community, Home, Schedule
@@ -23,6 +22,7 @@ from market.studies.papers.comparison import compare_settlements
 from market.studies.papers.findings import Findings, Sensitivity, SessionResult
 from market.studies.papers.models import Configuration
 from market.studies.papers.sessions import ImbalanceRecorder, IterationLimits, Session, hold_session
+from market.studies.rationality import saving_percent
 from market.studies.reporting import ReportStep
 
 

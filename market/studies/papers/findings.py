@@ -6,7 +6,7 @@ Costs in $ of the whole horizon, discomfort included; energies in kWh; trades po
 
 import msgspec
 
-from market.coordination.rationality import GainReport
+from market.studies.rationality import GainReport
 
 Row = list[float]
 """One number per slot, or per iteration."""

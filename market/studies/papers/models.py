@@ -11,15 +11,15 @@ from typing import Annotated, Literal
 from msgspec import Meta, structs
 
 from chaincode.transactive.terms import Form, RhoSchedule
-from market.data.equipment import (
+from market.communities.equipment import (
     Equipment,
     Positive,
     Price,
     Section,
     seeded_uniform,
 )
-from market.data.folder import community_of, read_first_that_fits
-from market.data.synthetic import synthetic_community
+from market.communities.folder import community_of, read_first_that_fits
+from market.communities.synthetic import synthetic_community
 from market.homes.home import Community
 from wattloom.errors import WattloomError
 from wattloom.yaml_form import FieldError, as_record, parse_yaml

@@ -22,12 +22,12 @@ from market.coordination.questions import (
     answer_fields,
     read_totals,
 )
-from market.data.table import NotMeasured
-from market.day.ledgers import EngineName, create_day_ledger
-from market.day.run import CoordinationName, off_ledger, tomorrow_s, trade_on
-from market.day.trading import OffLedger, Progress, Traded
+from market.data.tables.table import NotMeasured
 from market.homes.home import Community, Schedule
 from market.homes.solver import HomeSolver
+from market.studies.day.ledgers import EngineName, create_day_ledger
+from market.studies.day.run import CoordinationName, off_ledger, tomorrow_s, trade_on
+from market.studies.day.trading import OffLedger, Progress, Traded
 from market.studies.papers.models import Admm, Configuration, measured_community, random_community
 from market.studies.reporting import ReportStep
 from market.transactive.terms import offered_terms

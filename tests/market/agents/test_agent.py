@@ -10,14 +10,15 @@ from msgspec.structs import replace
 from market.agents.agent import Agent
 from market.agents.batch import close_slots, live_through, plan_slot, steer, step
 from market.agents.devices import CarWish, HeatPump, HomeCar
-from market.agents.history import recent_days, state_before
+from market.agents.forecast.history import recent_days, state_before
 from market.agents.household import HomeBattery, Household
 from market.agents.ledger import Alone, OwnLedger
 from market.agents.ports import DeviceError
 from market.agents.simulated import SimulatedDevices, Surroundings
 from market.agents.store import MemoryStore, Reading, Source
 from market.local_time import SlotCalendar, time_zone
-from market.tariffs.tariff import TariffError, read_tariff
+from market.tariffs.files import read_tariff
+from market.tariffs.tariff import TariffError
 from network.client import ClientError
 from tests.market.replay.days import TARIFF
 

@@ -7,17 +7,17 @@ import pytest
 from msgspec.structs import replace
 
 from chaincode.transactive.grid_records import DayLimits, GroupDay, Limited
-from market.agents.balance import Balance, Report, Room, Signal
-from market.agents.course import Bounds, course_of
+from market.agents.control.balance import Balance, Report, Room, Signal
+from market.agents.control.following import report_of, set_points
+from market.agents.control.targets import Bounds, course_of
 from market.agents.devices import DeviceState, HeatPump, HomeCar, Outlook
-from market.agents.envelopes import Envelopes
-from market.agents.following import report_of, set_points
+from market.agents.grid.envelopes import Envelopes
 from market.agents.household import Household
 from market.agents.ledger import OwnLedger, planned_over
-from market.agents.planning import plan_on
+from market.agents.plan.planning import plan_on
 from market.homes.home import SlotTariff
 from market.local_time import SlotCalendar
-from tests.market.agents.test_following import HOME, NOTHING, TARIFF, battery_w, course, seen
+from tests.market.agents.control.test_following import HOME, NOTHING, TARIFF, battery_w, course, seen
 
 STARTS = range(0, 4 * 3_600, 3_600)
 DRIVER = Household(

@@ -13,10 +13,10 @@ from chaincode.services.records import Baselines, Call, GridEvent, Promise, Serv
 from market.agents.agent import Agent
 from market.agents.batch import begin_slot, close_slots, live_through, step
 from market.agents.devices import DeviceState, HeatPump
+from market.agents.grid.pledges import Verdict
+from market.agents.grid.services import Invitation
 from market.agents.household import HomeBattery, Household
-from market.agents.pledges import Verdict
-from market.agents.reasons import Reason
-from market.agents.services import Invitation
+from market.agents.plan.reasons import Reason
 from market.agents.simulated import SimulatedDevices
 from market.grid.baselines import Baseline, Profile
 from network.client import ClientError

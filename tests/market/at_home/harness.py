@@ -29,17 +29,17 @@ from typer.testing import CliRunner
 
 from chaincode.api.context import MarketClock
 from identity.certificates import BACKDATE_S, Authority
-from market.at_home.commands import app
 from market.at_home.folder import HomeFolder
 from market.at_home.page.settings import PageSettings
 from market.at_home.status import status_of
+from market.commands.home.main import app
 from market.devices.settings import DevicesSettings
 from market.homes.community_solver import compile_solvers
 from market.local_time import day_start_s
 from market.portal.people.accounts import Accounts, Role
 from market.replay import town as replay_town
-from market.service.agenda import events_of
-from market.service.membership import Membership
+from market.town.agenda import events_of
+from market.town.membership import Membership
 from market.units import to_wh
 from network.solo.start import create_ledger
 from tests.market.at_home import simulated_link

@@ -5,15 +5,15 @@ import asyncio
 
 import pytest
 
-from market.agents.balance import Report, Signal
 from market.agents.consent import ON_JOINING, WITH_BALANCE, Purpose
+from market.agents.control.balance import Report, Signal
 from market.agents.ports import Telemetry
 from market.at_home.balance_link import Following
 from market.at_home.folder import HomeFolder
 from market.at_home.link import MarketLink
 from market.at_home.run import HomeProcess
 from tests.market.at_home.harness import pairing_code, wattloom_home
-from tests.market.at_home.test_commands import HOME, made, portal, town, url  # noqa: F401
+from tests.market.commands.home.test_main import HOME, made, portal, town, url  # noqa: F401
 
 
 @pytest.mark.long

@@ -9,7 +9,7 @@ import pytest
 from typer.testing import CliRunner
 
 from market.agents.household import HomeBattery
-from market.service.agenda import Duty
+from market.town.agenda import Duty
 from tests.market.at_home.harness import fast_town
 from tests.market.at_home.simulated_link import COUNTED
 from tests.market.at_home.test_on_network import entry_of

@@ -7,9 +7,9 @@ import pytest
 
 from market.agents.household import HomeBattery
 from market.at_home.sessions import OwnSessions
-from market.service.agenda import Duty
 from market.service.views import open_views
 from market.store.views import Views
+from market.town.agenda import Duty
 from tests.market.at_home.harness import fast_town
 
 BATTERY = HomeBattery(capacity_kwh=8, power_kw=3)

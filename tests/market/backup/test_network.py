@@ -12,13 +12,13 @@ from market.backup.archive import BackupError
 from market.backup.lost_invoices import resume
 from market.backup.restoring import Wishes, restore
 from market.backup.taking import back_up
-from market.service.clock import LiveClock, ReplayClock
+from market.service.duties.opening import open_days
+from market.service.duties.spot_prices import set_prices
 from market.service.health.checks import town_checks
-from market.service.opening import open_days
 from market.service.renewal import Outcome, renew_keys
-from market.service.spot_prices import set_prices
-from market.service.town import Town
 from market.service.views import keeping_views
+from market.town.clock import LiveClock, ReplayClock
+from market.town.folder import Town
 from network.client import Refused
 from tests.market.backup.towns import (
     HOMES,
@@ -31,8 +31,8 @@ from tests.market.backup.towns import (
     town_on_a_network,
 )
 from tests.market.replay.days import TARIFF
-from tests.market.service import test_spot_prices as spot
-from tests.market.service.test_invoices import DAYS, invoices_of
+from tests.market.service.duties import test_spot_prices as spot
+from tests.market.service.duties.test_monthly_invoices import DAYS, invoices_of
 from tests.market.service.town import OPENS, bill_of, morning_after, start_s
 from tests.releases.shell import run
 

@@ -13,9 +13,9 @@ from market.agents.household import Household
 from market.backup import databases
 from market.backup.taking import back_up
 from market.portal.people.accounts import Accounts, Role
-from market.service.town import Town
+from market.town.folder import Town
 from tests.market.backup.towns import restored
-from tests.market.service.test_invoices import invoices_of
+from tests.market.service.duties.test_monthly_invoices import invoices_of
 from tests.market.service.town import opened
 from tests.releases.shell import ask, attempt, run, serving
 from wattloom.databases import DatabaseUnusable

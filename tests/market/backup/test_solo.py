@@ -10,15 +10,15 @@ import pytest
 from market.backup.archive import BackupError
 from market.backup.lost_invoices import hold, resume
 from market.backup.taking import back_up
-from market.billing.documents import read_issued
-from market.billing.numbering import InvoicesHeld
+from market.billing.invoicing.documents import read_issued
+from market.billing.invoicing.numbering import InvoicesHeld
 from market.portal.people.accounts import Accounts
-from market.service.agenda import INCOMPLETE, Duty, events_of
-from market.service.last_backup import check_backup, note_backup
-from market.service.settings import SettingsError
-from market.service.town import Town
+from market.town.agenda import INCOMPLETE, Duty, events_of
+from market.town.folder import Town
+from market.town.last_backup import check_backup, note_backup
+from market.town.settings import SettingsError
 from tests.market.backup.towns import balance_nano, bank_files, deliver, restored
-from tests.market.service.test_invoices import DAYS, invoices_of
+from tests.market.service.duties.test_monthly_invoices import DAYS, invoices_of
 from tests.market.service.town import FIRST, bill_of, morning_after, opened, start_s
 from tests.releases.shell import RELEASES, ask, attempt, run, unpack
 from wattloom import DAY_S

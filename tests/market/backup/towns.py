@@ -10,18 +10,19 @@ from identity.tls import TlsFolder
 from market.agents.household import Household
 from market.backup.restoring import Wishes, restore
 from market.endpoint import Endpoint
-from market.service.agenda import Duty, events_of
-from market.service.ledger import endpoint_of
-from market.service.market import Market, SilentHouses
-from market.service.membership import remote_membership
-from market.service.opening import prepare
-from market.service.settings import TEMPLATE
-from market.service.town import Town
+from market.service.duties.opening import prepare
+from market.service.hosting import SilentHouses
+from market.service.market import Market
+from market.town.agenda import Duty, events_of
+from market.town.folder import Town
+from market.town.ledger import endpoint_of
+from market.town.membership import remote_membership
+from market.town.settings import TEMPLATE
 from network.gateway.server import GatewayThread
 from network.solo.sequencer import SoloEngine
 from network.solo.start import create_ledger
 from tests.market.replay.days import TARIFF
-from tests.market.service.test_invoices import CUSTOMERS, DAYS
+from tests.market.service.duties.test_monthly_invoices import CUSTOMERS, DAYS
 from tests.market.service.town import OPENS, make_town, morning_after, start_s
 from wattloom.rpc.server import ANY_PORT
 

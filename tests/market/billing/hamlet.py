@@ -10,14 +10,14 @@ from chaincode.metering import firm_trades
 from chaincode.metering.records import Period, PeriodRef
 from chaincode.registry.records import Home
 from chaincode.testing import caller
-from market.billing.billed import read_billed
+from market.billing.bills.billed import read_billed
+from market.billing.bills.key import SharingKey, make_period
+from market.billing.bills.settlement import make_statements, settle
 from market.billing.customers import Customer, Customers, Mandate, Utility
-from market.billing.invoices import make_month
-from market.billing.key import SharingKey, make_period
-from market.billing.settlement import make_statements, settle
+from market.billing.invoicing.issuer import make_month
 from market.local_time import day_start_s
 from market.studies.auction.in_memory import MemoryMarket
-from market.tariffs.tariff import read_tariff
+from market.tariffs.files import read_tariff
 from tests.market.billing.samples import write_tariff
 
 FIRST, DAYS, HOURS = date(2026, 2, 1), 28, 24

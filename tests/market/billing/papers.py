@@ -5,13 +5,13 @@ from datetime import date, timedelta
 
 import numpy as np
 
-from market.billing.home_month import DayFigures, Reconciliation
-from market.billing.invoice_pdf import draw_invoice
-from market.billing.issued import IssuedInvoice
-from market.billing.payment import Payment
+from market.billing.invoicing.home_month import DayFigures, Reconciliation
+from market.billing.invoicing.issued import IssuedInvoice
+from market.billing.invoicing.payment import Payment
+from market.billing.pdf.invoice_pdf import draw_invoice
 from market.local_time import day_start_s
-from market.tariffs.invoice import Delivered, make_invoice
-from market.tariffs.tariff import read_tariff
+from market.tariffs.files import read_tariff
+from market.tariffs.invoice_lines import Delivered, make_invoice
 from tests.market.billing.hamlet import CUSTOMERS
 
 FIRST, DAYS = date(2026, 3, 1), 28

@@ -3,9 +3,9 @@
 import pytest
 from structlog.testing import capture_logs
 
+from market.billing.bills.key import BillingError, SharingKey, read_key
 from market.billing.customers import read_customers
-from market.billing.key import BillingError, SharingKey, read_key
-from market.service.erasure import _remove_customer
+from market.service.duties.erasure import _remove_customer
 
 HEAD = """\
 utility:

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from market.coordination.rationality import (
+from market.studies.rationality import (
     Settlement,
     report_gains,
     saving_percent,

@@ -2,8 +2,8 @@ from datetime import date
 
 import pytest
 
-from market.data.measurements import read_homes, read_weather
-from market.data.table import DataError
+from market.communities.measurements import read_homes, read_weather
+from market.data.tables.table import DataError
 from tests.market.data.samples import homes_csv, hours, weather_csv, write
 
 HALF_HOURS = tuple(f"{minute // 60 % 24}:{minute % 60:02d}" for minute in range(30, 24 * 60 + 1, 30))

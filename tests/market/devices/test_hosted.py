@@ -9,7 +9,7 @@ import pytest
 from typer.testing import CliRunner
 
 from market.agents.household import HomeBattery
-from market.service.town import Town
+from market.town.folder import Town
 from tests.market.devices.rig import Mosquitto, eventually
 from tests.market.devices.test_mqtt import RELEASE, Bridge
 from wattloom.cli import app

@@ -9,16 +9,17 @@ import pytest
 from typer.testing import CliRunner
 
 from market.agents.household import Household
-from market.service.clock import LiveClock, ReplayClock
-from market.service.grid_services import keep_baselines
-from market.service.health.heartbeat import Heartbeat, file_of, write_note
-from market.service.ledger import running_ledger
-from market.service.market import Market, SilentHouses
-from market.service.opening import prepare
-from market.service.settings import TEMPLATE
-from market.service.town import SIMULATED, Town
+from market.service.duties.grid_services import keep_baselines
+from market.service.duties.opening import prepare
+from market.service.hosting import SilentHouses
+from market.service.market import Market
+from market.town.clock import LiveClock, ReplayClock
+from market.town.folder import SIMULATED, Town
+from market.town.heartbeat import Heartbeat, file_of, write_note
+from market.town.ledger import running_ledger
+from market.town.settings import TEMPLATE
 from tests.market.replay.days import TARIFF
-from tests.market.service.test_grid_services import serve, small_town
+from tests.market.service.duties.test_grid_services import serve, small_town
 from tests.market.service.town import opened
 from wattloom.cli import app
 from wattloom.errors import WattloomError

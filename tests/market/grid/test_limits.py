@@ -7,12 +7,13 @@ from datetime import UTC, datetime
 from chaincode.transactive.grid_records import DayLimits, GroupDay, GroupPlan, Limited
 from market.agents.household import Household
 from market.grid.figures import figures_of
-from market.service.clock import LiveClock
-from market.service.ledger import running_ledger
-from market.service.market import Market, SilentHouses
-from market.service.opening import prepare
-from market.service.settings import TEMPLATE
-from market.service.town import Town
+from market.service.duties.opening import prepare
+from market.service.hosting import SilentHouses
+from market.service.market import Market
+from market.town.clock import LiveClock
+from market.town.folder import Town
+from market.town.ledger import running_ledger
+from market.town.settings import TEMPLATE
 from tests.market.grid.test_commands import grid
 from tests.market.replay.days import TARIFF
 from wattloom.ports import free_address

@@ -21,13 +21,13 @@ from market.grid.openadr.following import Follower
 from market.grid.openadr.server import Server
 from market.grid.operator import GridError, read_board
 from market.replay.grid import GridScript
-from market.service.clock import LiveClock
-from market.service.ledger import running_ledger
+from market.town.clock import LiveClock
+from market.town.ledger import running_ledger
 from tests.identity.postgres import running_postgres
 from tests.market.devices.rig import eventually
 from tests.market.grid.test_commands import grid
-from tests.market.service import test_grid_services as week
-from tests.market.service.test_grid_services import EVENT_DAY, RESERVE_DAY, at
+from tests.market.service.duties import test_grid_services as week
+from tests.market.service.duties.test_grid_services import EVENT_DAY, RESERVE_DAY, at
 from tests.market.service.town import morning_after, opened
 
 CACHE = Path(os.environ.get("XDG_CACHE_HOME", Path.home() / ".cache"))

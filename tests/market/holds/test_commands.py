@@ -7,7 +7,8 @@ import pytest
 from typer.testing import CliRunner
 
 from chaincode.existence.records import Epoch
-from market.holds import commands, node_commands
+from market.commands import hold as node_commands
+from market.commands import purse as commands
 from market.holds.folder import HoldFolder
 from market.holds.server import HoldThread
 from tests.market.meter import town as meters

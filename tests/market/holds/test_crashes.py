@@ -8,9 +8,9 @@ import sys
 import pytest
 
 from chaincode.api.records import encode
+from market.commands.purse import SETTINGS_FILE
 from market.holds import holds_pb2 as wire
 from market.holds.access import LedgerAccess, write_access
-from market.holds.commands import SETTINGS_FILE
 from tests.market.holds.test_nodes import twin
 from tests.market.holds.town import (
     CHAIN,

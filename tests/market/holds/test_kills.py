@@ -12,7 +12,8 @@ import pytest
 
 from chaincode.accounts.records import Account, Party
 from identity.tls import TlsAuthority
-from market.holds import commands, node_commands
+from market.commands import hold as node_commands
+from market.commands import purse as commands
 from market.holds.folder import HoldFolder
 from network.client import Client, connect
 from tests.market.holds.test_commands import UNIT, make_node, make_wallet, run, vouched_meter

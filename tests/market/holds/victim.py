@@ -4,7 +4,7 @@ import sys
 from itertools import count
 from pathlib import Path
 
-from market.holds.commands import _run
+from market.commands.purse import _run
 from tests.market.holds.town import deal, soon
 
 PAYEE = "south." + "ab" * 32

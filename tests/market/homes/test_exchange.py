@@ -3,8 +3,8 @@
 import numpy as np
 import pytest
 
-from market.data.folder import read_community
-from market.data.synthetic import synthetic_community
+from market.communities.folder import read_community
+from market.communities.synthetic import synthetic_community
 from market.homes.community_solver import solve_central
 from market.homes.solver import HomeSolver
 from tests.market.data.samples import SHARED, needs_shared_data

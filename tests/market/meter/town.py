@@ -11,7 +11,7 @@ from identity.certificates import Authority
 from identity.service.folder import ServiceFolder, Settings
 from identity.service.server import IdentityThread
 from identity.tls import TlsIdentity
-from market.meter.commands import app
+from market.commands.meter.main import app
 from network.client import AsyncClient, Client
 from network.gateway import GatewayThread
 from network.identity_publishing import LedgerPublisher

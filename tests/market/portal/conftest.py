@@ -16,11 +16,11 @@ from market.portal.context import Portal
 from market.portal.people.accounts import Accounts, Role
 from market.replay.run import replay
 from market.replay.town import open_town
-from market.service.clock import ReplayClock
-from market.service.ledger import running_ledger
-from market.service.town import Town
 from market.service.views import open_views
 from market.store.views import Views
+from market.town.clock import ReplayClock
+from market.town.folder import Town
+from market.town.ledger import running_ledger
 from tests.market.replay.days import settled_by, write_days
 
 PASSWORD = "three plain words"

@@ -4,15 +4,15 @@ import asyncio
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AsyncExitStack, closing, contextmanager
 
-from market.commands.example import open_example
+from market.commands.market.example import open_example
 from market.portal.context import Portal
 from market.portal.people.accounts import Accounts
-from market.service.clock import ReplayClock
-from market.service.ledger import running_ledger
 from market.service.market import Market
 from market.service.run import run
 from market.service.views import keeping_views, open_views
 from market.store.views import Views
+from market.town.clock import ReplayClock
+from market.town.ledger import running_ledger
 from tests.market.portal.conftest import patient_portal
 from tests.market.replay.days import settled_by, write_days
 

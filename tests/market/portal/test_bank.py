@@ -16,16 +16,16 @@ import msgspec
 import pytest
 from typer.testing import CliRunner
 
+from market.billing.bank.collection import Collection, read_accounts, record_received
 from market.billing.bank.files import write_bank_files
-from market.billing.collection import Collection, read_accounts, record_received
-from market.commands.town import app as commands
+from market.commands.market.main import app as commands
+from market.office.bank_files import as_bank
+from market.office.invoice_runs.report import Run, keep_run
 from market.portal.app import create_app
 from market.portal.context import Portal
 from market.portal.notices.due import FINDERS
 from market.portal.notices.subscriptions import Topic
 from market.portal.people.accounts import Accounts, Role
-from market.service.office.bank_files import as_bank
-from market.service.office.run_report import Run, keep_run
 from market.service.views import open_views
 from market.store.views import Views
 from network.solo.start import create_ledger
@@ -62,9 +62,11 @@ def open_office(stack, folder, monkeypatch):
     portal = stack.enter_context(
         with_ledger(Portal(town, records, Views(views), accounts, lambda: NOW_S, None))
     )
-    monkeypatch.setattr("market.commands.bank.endpoint_of", lambda _: portal.ledger())
-    monkeypatch.setattr("market.commands.bank.bank_today", lambda *_: FIRST)  # no service has set a day
-    monkeypatch.setattr("market.service.office.bank_files.PATIENCE_S", 30.0)
+    monkeypatch.setattr("market.commands.market.bank.endpoint_of", lambda _: portal.ledger())
+    monkeypatch.setattr(
+        "market.commands.market.bank.bank_today", lambda *_: FIRST
+    )  # no service has set a day
+    monkeypatch.setattr("market.office.bank_files.PATIENCE_S", 30.0)
     return SimpleNamespace(town=town, portal=portal, app=create_app(portal))
 
 
@@ -76,8 +78,8 @@ def office(tmp_path, monkeypatch):
 
 @pytest.fixture
 def rules_1(monkeypatch):
-    monkeypatch.setattr("market.service.town.create_ledger", partial(create_ledger, rules_version=1))
-    monkeypatch.setattr("market.service.ledger.SoloEngine.take_up_rules", lambda _: "")
+    monkeypatch.setattr("market.town.folder.create_ledger", partial(create_ledger, rules_version=1))
+    monkeypatch.setattr("market.town.ledger.SoloEngine.take_up_rules", lambda _: "")
 
 
 def signed_in(office, role, home=""):
@@ -173,8 +175,8 @@ def test_commands_preview_book_and_refund_and_change_nothing_without_the_ledger(
     with closing(socket.socket()) as deaf, monkeypatch.context() as away:
         deaf.bind(("127.0.0.1", 0))
         nowhere = replace(office.portal.ledger(), addresses=[f"127.0.0.1:{deaf.getsockname()[1]}"])
-        away.setattr("market.commands.bank.endpoint_of", lambda _: nowhere)
-        away.setattr("market.service.office.bank_files.PATIENCE_S", 0.1)
+        away.setattr("market.commands.market.bank.endpoint_of", lambda _: nowhere)
+        away.setattr("market.office.bank_files.PATIENCE_S", 0.1)
         assert "to book: 4 matched, 0 in doubt" in run(office, "statement", file).stdout
         refused = run(office, "statement", file, "--book")
         assert (refused.exit_code, "nothing is changed" in refused.stderr) == (1, True)

@@ -17,13 +17,13 @@ from market.portal.app import create_app
 from market.portal.notices.due import FINDERS
 from market.portal.notices.subscriptions import Topic
 from market.portal.people.accounts import Role
-from market.service.agenda import Duty, events_of
 from market.service.health.checks import town_checks
 from market.service.health.moment import Moment
 from market.service.health.payments import check_payments
+from market.town.agenda import Duty, events_of
 from tests.market.backup.towns import WITH_BANKS, june_town, live, restored
 from tests.market.portal.conftest import with_ledger
-from tests.market.service.test_invoices import DAYS, invoices_of
+from tests.market.service.duties.test_monthly_invoices import DAYS, invoices_of
 from tests.market.service.town import opened, start_s
 from tests.releases.shell import ask, attempt
 
@@ -60,7 +60,7 @@ def town(invoiced, tmp_path):
 @pytest.fixture
 def app(portal, monkeypatch):
     with with_ledger(portal) as running:
-        monkeypatch.setattr("market.service.ledger.endpoint_of", lambda _: running.ledger())
+        monkeypatch.setattr("market.town.ledger.endpoint_of", lambda _: running.ledger())
         yield create_app(running)
 
 

@@ -6,7 +6,7 @@ import pytest
 from axe_playwright_python.sync_playwright import Axe
 
 from chaincode.api.records import decode
-from market.billing.statement import Statement
+from market.billing.bills.statement import Statement
 from market.portal.people.accounts import Role
 from tests.market.portal.browsers import PHONE, running_chromium, running_portal
 from tests.market.portal.conftest import PASSWORD

@@ -8,7 +8,7 @@ from urllib.request import urlopen
 
 import pytest
 
-from market.service.town import Town
+from market.town.folder import Town
 from tests.releases.shell import attempt
 from wattloom.ports import free_ports
 

@@ -12,10 +12,10 @@ from market.portal.console.ledger import index_blocks
 from market.portal.context import Portal
 from market.portal.people.accounts import Accounts, Role
 from market.service.health.checks import town_checks
-from market.service.ledger import endpoint_of
-from market.service.town import Town
 from market.service.views import open_views
 from market.store.views import Views
+from market.town.folder import Town
+from market.town.ledger import endpoint_of
 from network.client import Client
 from network.consortium import processes
 from network.consortium.checks import with_free_ports

@@ -11,11 +11,11 @@ from chaincode.api.records import encode
 from identity import files
 from market.agents.household import Household
 from market.billing.customers import Customer
-from market.commands.town import app as commands
+from market.commands.market.main import app as commands
 from market.portal.office import uploads
 from market.portal.people.accounts import INVITED_S, Role
-from market.service.agenda import events_of
-from market.tariffs.invoice import make_invoice
+from market.tariffs.invoice_lines import make_invoice
+from market.town.agenda import events_of
 from tests.market.billing.papers import issued_for, march
 from tests.market.portal.browsers import running_portal
 from tests.market.portal.conftest import PASSWORD, hidden_fields

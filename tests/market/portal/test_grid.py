@@ -17,7 +17,7 @@ from market.portal.people.accounts import Accounts, Role
 from market.service.views import open_views
 from market.store.views import Views
 from tests.market.portal.conftest import PASSWORD, with_ledger
-from tests.market.service.test_grid_services import HOUR_S, at, serve, small_town
+from tests.market.service.duties.test_grid_services import HOUR_S, at, serve, small_town
 from tests.market.service.town import opened
 
 pytestmark = pytest.mark.long

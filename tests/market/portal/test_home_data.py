@@ -16,8 +16,8 @@ from market.billing.customers import Customer
 from market.portal.people.accounts import Role
 from market.replay.run import replay
 from market.replay.town import open_town
-from market.service.erasure import erase_due, erasure_day
-from market.service.settings import SettingsError
+from market.service.duties.erasure import erase_due, erasure_day
+from market.town.settings import SettingsError
 from tests.market.portal.conftest import PASSWORD, copy_of
 from tests.market.replay.days import write_days
 from tests.market.service.town import write_readings

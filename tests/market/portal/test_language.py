@@ -4,13 +4,13 @@ from pathlib import Path
 from babel.messages.extract import extract_from_dir
 
 import market.at_home.page
+import market.office
 import market.portal
-import market.service.office
 from market.at_home.balance_link import Following
 from market.billing.bank.journal import Doubt
 from market.billing.bank.reasons import REASONS, UNKNOWN
 from market.portal.language import LOCALES, catalogue
-from market.service.refusals import Reason
+from market.town.refusals import Reason
 from market.transactive.participant import Standing
 
 WORDS = {"gettext": None, "_": None, "AccountError": None, "Slip": None}
@@ -19,9 +19,7 @@ READERS = [("**.py", "python"), ("**.html", "jinja2")]
 
 
 def test_every_sentence_has_a_translation_and_no_translation_is_left_over():
-    folders = [
-        Path(each.__file__).parent for each in (market.portal, market.at_home.page, market.service.office)
-    ]
+    folders = [Path(each.__file__).parent for each in (market.portal, market.at_home.page, market.office)]
     sentences = {found[2] for each in folders for found in extract_from_dir(each, READERS, keywords=WORDS)}
     sentences |= {each.sentence for each in (*Standing, *Following)}
     sentences |= {*REASONS.values(), UNKNOWN, *(each.sentence for each in Doubt)}

@@ -5,8 +5,8 @@ import msgspec
 
 from market.agents import pairing
 from market.agents.agent import Agent
-from market.agents.balance import FRESH_S, Answer, Report, Signal
 from market.agents.consent import WITH_BALANCE, Purpose
+from market.agents.control.balance import FRESH_S, Answer, Report, Signal
 from market.agents.household import Household
 from market.agents.ports import Telemetry
 from market.agents.store import MemoryStore

@@ -5,10 +5,10 @@ from contextlib import closing
 
 import pytest
 
-from market.agents.balance import FRESH_S, Report, Signal
+from market.agents.control.balance import FRESH_S, Report, Signal
 from market.portal.home.live_reports import WRITES_PER_S, LiveReports
 from market.portal.people import throttle
-from market.service.records import Records
+from market.town.records import Records
 
 
 @pytest.fixture

@@ -12,7 +12,7 @@ from market.holds.database import DeclaredTrades
 from market.holds.declarations import PrivateTrade
 from market.holds.folder import HoldFolder, Settings
 from market.portal.people.accounts import Role
-from market.service.erasure import erase_due
+from market.service.duties.erasure import erase_due
 from tests.market.portal.conftest import hidden_fields
 from tests.market.portal.living import living_town
 from tests.market.portal.test_devices import FORMS

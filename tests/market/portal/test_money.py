@@ -6,7 +6,7 @@ import pytest
 
 from chaincode.api.records import decode
 from market.agents.household import Household
-from market.billing.statement import Statement
+from market.billing.bills.statement import Statement
 from market.portal import charts
 from market.portal.money.page import Invoice, payment_name
 from market.store.records import Fact, Kind, Movement

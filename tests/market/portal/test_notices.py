@@ -21,10 +21,10 @@ from market.agents.household import Household
 from market.agents.store import Reading, Source
 from market.portal.notices.sending import send_due
 from market.portal.people.accounts import Role
-from market.service.settings import MailSettings, SettingsError, parse_settings
+from market.town.settings import MailSettings, SettingsError, parse_settings
 from tests.market.portal.conftest import PASSWORD
 from tests.market.portal.test_home_data import exported, files_with
-from tests.market.service.test_invoices import CUSTOMERS, invoices_of
+from tests.market.service.duties.test_monthly_invoices import CUSTOMERS, invoices_of
 from tests.market.service.town import FIRST, HOMES, make_town, morning_after, opened, write_readings
 from wattloom import DAY_S
 from wattloom.ports import free_ports

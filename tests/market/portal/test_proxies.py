@@ -13,11 +13,11 @@ from typer.testing import CliRunner
 from identity.credentials import SigningKey
 from market.agents import pairing
 from market.at_home.utility import NotAdmitted, Utility
-from market.commands.town import app as commands
+from market.commands.market.main import app as commands
 from market.portal.app import create_app
 from market.portal.people.accounts import Accounts, Role
 from market.portal.proxies import origin_of, pin_origin
-from market.service.agenda import Event
+from market.town.agenda import Event
 from tests.deploy.nginx import PROXY, is_listening, running_nginx
 from tests.market.at_home.harness import Program
 from tests.market.portal.browsers import running_chromium

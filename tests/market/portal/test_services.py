@@ -6,11 +6,11 @@ from chaincode.accounts.records import Amount, Party
 from chaincode.services.messages import Announce, FixBaselines, OpenProgramme, SetPromise
 from chaincode.services.records import Service, Terms
 from market.agents import pairing
-from market.agents.pledges import Pledge, Verdict
+from market.agents.grid.pledges import Pledge, Verdict
 from market.agents.store import Plan
 from market.grid.baselines import Baseline, Profile, digest_of
 from market.portal.people.accounts import Role
-from market.service.town import GRID_OPERATOR
+from market.town.folder import GRID_OPERATOR
 from network.client import Client
 from tests.market.portal.test_keys import confirm, take_over, town  # noqa: F401 - a fixture
 from tests.market.portal.test_orders import portal  # noqa: F401 - a fixture

@@ -6,7 +6,7 @@ from msgspec import structs
 from market.agents.devices import HomeCar
 from market.agents.household import Household
 from market.agents.store import Reading, Source
-from market.data.quality import Quality
+from market.data.curves.quality import Quality
 from market.portal.people.accounts import Role
 from tests.market.portal.conftest import copy_of
 from wattloom import DAY_S

@@ -4,7 +4,7 @@ from datetime import datetime, timedelta, timezone
 from math import cos, pi
 from pathlib import Path
 
-from market.service.town import Town
+from market.town.folder import Town
 
 TARIFF = """
 name: Test

@@ -6,7 +6,7 @@ import pytest
 from chaincode.accounts.records import Party
 from chaincode.metering.records import Period, PeriodRef
 from market.replay.answers import KeptAnswers
-from market.service.opening import AHEAD, open_days
+from market.service.duties.opening import AHEAD, open_days
 from network.client import Refused
 from tests.market.service.town import FIRST, make_town, opened, start_s
 

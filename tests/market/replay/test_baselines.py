@@ -11,7 +11,7 @@ from market.agents.household import Household
 from market.agents.simulated import Surroundings
 from market.replay.baselines import Situation, by_inverter, by_one_planner, like_groups
 from market.replay.town import BATTERY, EXAMPLE_TARIFF
-from market.tariffs.tariff import read_tariff
+from market.tariffs.files import read_tariff
 from tests.market.replay.test_result import MORE_CHARGES
 
 TARIFF = read_tariff(EXAMPLE_TARIFF)

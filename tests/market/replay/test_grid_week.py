@@ -26,12 +26,12 @@ from market.replay.network import network_of, running_network
 from market.replay.own_agents import move_home
 from market.replay.run import replay
 from market.replay.town import open_town
-from market.service.clock import ReplayClock
-from market.service.ledger import running_ledger
-from market.service.town import GRID_OPERATOR
 from market.service.views import open_views
 from market.store.records import Kind
 from market.store.views import Views
+from market.town.clock import ReplayClock
+from market.town.folder import GRID_OPERATOR
+from market.town.ledger import running_ledger
 from tests.market.replay.days import JUNE, TARIFF
 
 HOUR_S = 3_600

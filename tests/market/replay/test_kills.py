@@ -21,7 +21,7 @@ KILLS = int(os.environ.get("KILLS", "200"))
 
 
 PROCESSES = multiprocessing.get_context("forkserver")
-PROCESSES.set_forkserver_preload(["market.commands.town", "market.replay.run", __name__])
+PROCESSES.set_forkserver_preload(["market.commands.market.main", "market.replay.run", __name__])
 """Modules are imported once, so that kills meet a market at work."""
 
 

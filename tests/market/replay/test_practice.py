@@ -12,8 +12,8 @@ from market.agents.household import Household
 from market.replay.practice import PRACTICE, bank
 from market.replay.practice.service import serve
 from market.replay.practice.town import OPENS, Practice
-from market.service.settings import SettingsError
-from market.service.town import SETTINGS, SIMULATED
+from market.town.folder import SETTINGS, SIMULATED
+from market.town.settings import SettingsError
 from tests.market.service.town import make_town
 from wattloom.cli import app
 

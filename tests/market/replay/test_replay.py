@@ -7,15 +7,15 @@ import pytest
 from msgspec.structs import replace
 
 from market.agents.store import Source
-from market.commands.example import open_example
+from market.commands.market.example import open_example
 from market.replay.run import replay
 from market.replay.town import open_town
-from market.service.agenda import Duty
 from market.service.run import DUTIES
-from market.service.settings import TEMPLATE, SettingsError
-from market.service.town import Town
 from market.service.views import open_views
 from market.store.views import Views
+from market.town.agenda import Duty
+from market.town.folder import Town
+from market.town.settings import TEMPLATE, SettingsError
 from tests.market.replay.days import settled_by, write_days
 
 

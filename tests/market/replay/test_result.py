@@ -9,14 +9,14 @@ from datetime import datetime
 import pytest
 
 from benchmarks.savings import Sessions, TownInMemory
-from market.billing.documents import read_issued
+from market.billing.invoicing.documents import read_issued
 from market.replay.grid import standing_limit
 from market.replay.result import TownResult
 from market.replay.run import replay
 from market.replay.town import open_town
-from market.service.town import Town
+from market.town.folder import Town
 from tests.market.replay.days import JUNE, settled_by, write_days
-from tests.market.service.test_invoices import CUSTOMERS
+from tests.market.service.duties.test_monthly_invoices import CUSTOMERS
 
 MORE_CHARGES = """
 fixed:

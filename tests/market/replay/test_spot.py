@@ -10,12 +10,13 @@ from typer.testing import CliRunner
 from market.agents.devices import DeviceState
 from market.agents.household import HomeBattery, Household
 from market.agents.simulated import Surroundings
+from market.commands.market.replay import _show
 from market.local_time import day_start_s
 from market.replay.baselines import Cost, Situation, by_one_planner
-from market.replay.commands import _show
 from market.replay.result import TownResult
 from market.replay.town import open_town
-from market.tariffs.tariff import NoPrice, read_tariff
+from market.tariffs.files import read_tariff
+from market.tariffs.tariff import NoPrice
 from tests.market.replay.days import TARIFF, write_days
 from wattloom.cli import app
 

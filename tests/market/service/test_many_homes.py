@@ -9,10 +9,10 @@ import pytest
 from market.agents.household import HomeBattery, Household
 from market.agents.store import Reading, Source
 from market.service.market import AT_FIRST, AT_ONCE, TURN_S, in_turns
-from market.service.record_part import NAMES_AT_ONCE
-from market.service.records import Records
+from market.town.records import Records
+from market.town.records.part import NAMES_AT_ONCE
 from tests.identity.postgres import running_postgres
-from tests.market.service.test_slots import SteadyHouses, live
+from tests.market.service.duties.test_slots import SteadyHouses, live
 from tests.market.service.town import FIRST, make_town, opened
 
 BATTERY = HomeBattery(capacity_kwh=5, power_kw=2)
@@ -72,7 +72,7 @@ async def test_a_stop_between_any_two_chunks_changes_no_reading(tmp_path, monkey
         market.hosting.houses = CountingHouses()
         await live(market, hours)
         expected = readings(market)
-    monkeypatch.setattr("market.agents.history.CHUNK_HOMES", 2)
+    monkeypatch.setattr("market.agents.forecast.history.CHUNK_HOMES", 2)
     async with opened(make_town(tmp_path / "stopped", HOMES)) as market:
         market.hosting.houses, put = CountingHouses(), market.records.put_readings
         for writes, hour in enumerate(hours):

@@ -10,15 +10,16 @@ from identity.certificates import Authority
 from identity.credentials import load_roots
 from identity.tls import TlsFolder
 from market.agents.household import Household
-from market.billing.statement import audit
+from market.billing.bills.statement import audit
 from market.endpoint import Endpoint
-from market.service.clock import NS, ReplayClock
-from market.service.market import Market, SilentHouses
-from market.service.membership import remote_membership
-from market.service.opening import gather, prepare
-from market.service.orders import place_orders
-from market.service.settings import TEMPLATE
-from market.service.town import Town
+from market.service.duties.opening import gather, prepare
+from market.service.duties.orders import place_orders
+from market.service.hosting import SilentHouses
+from market.service.market import Market
+from market.town.clock import NS, ReplayClock
+from market.town.folder import Town
+from market.town.membership import remote_membership
+from market.town.settings import TEMPLATE
 from network.gateway.server import GatewayThread
 from network.solo.sequencer import SoloEngine
 from network.solo.start import create_ledger

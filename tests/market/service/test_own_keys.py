@@ -6,10 +6,10 @@ from msgspec.structs import replace
 from chaincode.registry.records import AgentKey, Binding, ClientId
 from market.agents.household import Household
 from market.agents.store import Reading, Source
-from market.service.agenda import Duty, events_of
-from market.service.opening import gather, usual_mandate
-from market.service.sessions import agree_on_day
-from tests.market.agents.test_session import HOMES
+from market.service.duties.opening import gather, usual_mandate
+from market.service.duties.sessions import agree_on_day
+from market.town.agenda import Duty, events_of
+from tests.market.agents.plan.test_session import HOMES
 from tests.market.replay.days import settled_by
 from tests.market.service.town import FIRST, OPENS, make_town, opened, start_s
 from wattloom import DAY_S

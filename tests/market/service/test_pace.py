@@ -2,10 +2,10 @@
 
 import pytest
 
-from market.service.agenda import Duty, Event
 from market.service.pace import Stopwatch, judge_slots, judge_ticks
 from market.service.run import DUTIES
-from tests.market.service.test_slots import ANN
+from market.town.agenda import Duty, Event
+from tests.market.service.duties.test_slots import ANN
 from tests.market.service.town import FIRST, make_town, opened, start_s
 from wattloom.supervision import Supervisor
 

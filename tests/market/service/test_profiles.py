@@ -8,13 +8,13 @@ from msgspec.structs import replace
 
 from chaincode.auction.messages import SlotRef
 from chaincode.auction.records import Slot
-from market.agents.history import expected_of
+from market.agents.forecast.history import expected_of
 from market.agents.household import HomeBattery, Household
 from market.agents.store import Reading, Source
-from market.service.agenda import Duty, Event
-from market.service.readings import take_file
+from market.service.duties.slots import live_slot
 from market.service.run import run
-from market.service.slots import live_slot
+from market.town.agenda import Duty, Event
+from market.town.readings.inbox import take_file
 from tests.market.service.town import FIRST, HOMES, OPENS, make_town, opened, start_s, write_readings
 
 ANN = Household(home="ann", meter="AT1", feed_in_meter="AT9", battery=HomeBattery(capacity_kwh=5, power_kw=2))

@@ -12,12 +12,12 @@ from identity.certificates import Authority
 from identity.credentials import AgentIdentity, SigningKey
 from identity.digests import succession_statement
 from market.agents.household import Household
-from market.billing.proof import check_proof
+from market.billing.bills.proof import check_proof
 from market.service.renewal import Outcome, Renewal, RenewalRefused, renew_keys
 from network.client import NotSubmitted, Refused
 from tests.market.backup.towns import balance_nano
-from tests.market.service.test_proofs import endpoint_of, prove
 from tests.market.service.town import FIRST, OPENS, make_town, morning_after, opened, start_s, write_readings
+from tests.market.town.test_proofs import endpoint_of, prove
 
 LAST_MONTH, ENDED = date(2034, 5, 15), date(2034, 7, 1)
 MANDATE = Mandate(limit_wh=123, highest_nano_per_wh=456_000, lowest_nano_per_wh=0)

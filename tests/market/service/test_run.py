@@ -4,10 +4,10 @@ from datetime import timedelta
 import numpy as np
 
 from chaincode.metering.records import PeriodRef
-from market.billing.settlement import make_statements
-from market.service.agenda import Duty, events_of
+from market.billing.bills.settlement import make_statements
 from market.service.run import DUTIES, run
-from market.service.town import SIMULATED
+from market.town.agenda import Duty, events_of
+from market.town.folder import SIMULATED
 from tests.market.service.town import OPENS, make_town, opened, start_s
 from tests.releases.shell import attempt
 

@@ -6,14 +6,15 @@ from datetime import date, timedelta
 from chaincode.metering.records import HomeBill, HomePeriod
 from market.agents.household import Household
 from market.local_time import day_start_s, time_zone
-from market.service.agenda import Duty, events_of
-from market.service.bills import bill_days
-from market.service.clock import ReplayClock
-from market.service.ledger import running_ledger
-from market.service.market import Market, SilentHouses
-from market.service.opening import gather, open_days, prepare
-from market.service.settings import TEMPLATE
-from market.service.town import Town
+from market.service.duties.bills import bill_days
+from market.service.duties.opening import gather, open_days, prepare
+from market.service.hosting import SilentHouses
+from market.service.market import Market
+from market.town.agenda import Duty, events_of
+from market.town.clock import ReplayClock
+from market.town.folder import Town
+from market.town.ledger import running_ledger
+from market.town.settings import TEMPLATE
 from tests.market.replay.days import TARIFF
 
 ZONE = time_zone("+01:00")

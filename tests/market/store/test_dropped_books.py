@@ -6,7 +6,7 @@ import pytest
 
 from chaincode.auction.messages import SlotRef
 from chaincode.auction.records import Slot
-from market.day.ledgers import BlockClock
+from market.studies.day.ledgers import BlockClock
 from network.client import Refused
 from tests.market.store.test_keeper import contents
 from tests.market.store.town import DAY_S, MARKET, Town, keeping

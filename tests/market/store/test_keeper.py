@@ -10,12 +10,12 @@ from sqlalchemy import select
 
 from chaincode.transactive.dropping import KEPT_SETTLED_S
 from chaincode.transactive.messages import SessionId, SessionView
-from market.day.ledgers import BlockClock
 from market.store import keeper as keepers
 from market.store.database import VIEWS, generations
 from market.store.generations import OtherLedger, begin
 from market.store.keeper import Keeper
 from market.store.views import Views
+from market.studies.day.ledgers import BlockClock
 from network.client import Refused
 from tests.market.store.town import ORGANISATION, SESSION, Town, keeping, party
 

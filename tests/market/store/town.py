@@ -24,8 +24,8 @@ from chaincode.registry.records import AgentKey, Client, ClientId, Home
 from chaincode.transactive.messages import Confirm, Join, OpenSession, SubmitDecision
 from chaincode.transactive.terms import Billing, Terms
 from identity.credentials import SigningKey
-from market.day.ledgers import AdjustableClock, BlockClock, SoloLedger
 from market.store.keeper import Keeper
+from market.studies.day.ledgers import AdjustableClock, BlockClock, SoloLedger
 
 ORGANISATION, HOUR_S, DAY_S = "community", 3_600, 86_400
 OFFICERS = {"grid": "utility", "desk": "registrar", "bank": "settlement-agent", "plan": "coordinator"}

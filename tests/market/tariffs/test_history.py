@@ -6,8 +6,9 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from market.local_time import time_zone
+from market.tariffs.files import published_names, read_tariff
 from market.tariffs.history import TariffHistory, followed_by, require_clock
-from market.tariffs.tariff import TariffError, published_names, read_tariff
+from market.tariffs.tariff import TariffError
 from tests.market.tariffs.samples import ENERGY, tariff
 
 DAYS = [date(2026, 5, 1) + timedelta(days=more) for more in range(10)]

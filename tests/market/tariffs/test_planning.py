@@ -9,9 +9,10 @@ import pytest
 from market.homes.devices.loads_and_renewables import MustRun
 from market.homes.home import Home
 from market.homes.solver import HomeSolver
-from market.tariffs.invoice import Delivered, make_invoice
+from market.tariffs.files import read_tariff
+from market.tariffs.invoice_lines import Delivered, make_invoice
 from market.tariffs.planning import lay_over
-from market.tariffs.tariff import TariffError, read_tariff
+from market.tariffs.tariff import TariffError
 from tests.market.tariffs.samples import tariff
 
 NOON_S = int(datetime(2025, 6, 2, 12, tzinfo=ZoneInfo("Europe/Vienna")).timestamp())

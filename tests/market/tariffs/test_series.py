@@ -3,7 +3,7 @@ from pathlib import Path
 
 import pytest
 
-from market.data.table import DataError
+from market.data.tables.table import DataError
 from market.tariffs.series import read_csv
 from market.tariffs.spot import quarters_of
 from tests.market.tariffs.spot_samples import JUNE, VIENNA

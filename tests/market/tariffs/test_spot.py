@@ -7,18 +7,18 @@ import numpy as np
 import pytest
 from msgspec.structs import replace
 
-from market.billing.key import SharingKey, make_period
+from market.billing.bills.key import SharingKey, make_period
 from market.tariffs.charges import Part, Rate
 from market.tariffs.errors import NoPrice, TariffError
-from market.tariffs.invoice import Delivered, make_invoice
+from market.tariffs.files import read_tariff
+from market.tariffs.invoice_lines import Delivered, make_invoice
 from market.tariffs.kept import DayPrices, KeptPrices, Origin, Stage
 from market.tariffs.marketable import require_rules
 from market.tariffs.spot import quarters_of
-from market.tariffs.tariff import read_tariff
 from tests.chaincode.auction.neighbourhood import UTILITY, Neighbourhood
+from tests.market.commands.test_tariff import call
 from tests.market.service.town import make_town
 from tests.market.tariffs.spot_samples import JUNE, SPOT_TARIFF, VIENNA, table
-from tests.market.tariffs.test_commands import call
 
 QUARTERS = quarters_of(JUNE, VIENNA)
 

@@ -6,7 +6,8 @@ from zoneinfo import ZoneInfo
 import numpy as np
 import pytest
 
-from market.tariffs.tariff import PUBLISHED, NoPrice, TariffError, published_names, read_tariff
+from market.tariffs.files import PUBLISHED, published_names, read_tariff
+from market.tariffs.tariff import NoPrice, TariffError
 from tests.market.tariffs.samples import ENERGY, tariff
 
 

@@ -11,9 +11,9 @@ from pathlib import Path
 from chaincode.api.records import decode
 from chaincode.transactive.messages import OpenSession
 from identity.credentials import ClientIdentity
-from market.day.trading import SESSION
 from market.endpoint import Endpoint
 from market.homes.solver import HomeSolver
+from market.studies.day.trading import SESSION
 from market.transactive.agent import HomeAgent
 from market.transactive.sessions import SessionCoordinator
 from tests.market.transactive.marketplace import small_community

@@ -13,12 +13,12 @@ from chaincode.transactive.records import Bill, Residual
 from chaincode.transactive.terms import Terms
 from identity.certificates import Authority
 from identity.tls import TlsAuthority, TlsIdentity
-from market.data.equipment import Equipment, HeatPumps, Turbines
-from market.data.synthetic import synthetic_community
-from market.day.trading import ORGANISATION, SESSION, Members, enrol
+from market.communities.equipment import Equipment, HeatPumps, Turbines
+from market.communities.synthetic import synthetic_community
 from market.endpoint import Endpoint
 from market.homes.home import Community
 from market.homes.solver import HomeSolver
+from market.studies.day.trading import ORGANISATION, SESSION, Members, enrol
 from market.transactive.agent import HomeAgent, Outcome
 from market.transactive.sessions import SessionCoordinator
 from market.transactive.terms import offered_terms, registered_limit_wh

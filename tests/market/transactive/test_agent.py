@@ -13,10 +13,10 @@ from chaincode.transactive.messages import Confirm, SessionId, SessionView, Subm
 from chaincode.transactive.records import Phase
 from chaincode.transactive.rounding import own_wh
 from chaincode.transactive.terms import Billing, Form
-from market.day.trading import SESSION
 from market.homes.checks import SolveFailed
 from market.homes.devices.loads_and_renewables import Renewable
 from market.homes.solver import HomeSolver
+from market.studies.day.trading import SESSION
 from market.transactive.agent import LEDGER_MOVED_ON, plan_to_keep
 from market.transactive.terms import TermsDeclined, rounding_bound
 from market.units import from_pico

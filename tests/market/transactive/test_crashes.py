@@ -12,7 +12,7 @@ import pytest
 from chaincode.api.records import encode
 from chaincode.transactive.messages import OpenSession
 from chaincode.transactive.records import Phase
-from market.day.trading import SESSION
+from market.studies.day.trading import SESSION
 from market.transactive.agent import HomeAgent
 from market.transactive.sessions import SessionCoordinator
 from tests.market.transactive.marketplace import marketplace, small_community

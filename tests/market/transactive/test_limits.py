@@ -11,7 +11,7 @@ from benchmarks.masked_session import HOST, Kept, Street
 from chaincode.testing import caller
 from chaincode.transactive.grid_records import Limited, SetGroup, StateLimits, Window
 from market.agents.devices import DeviceState, HomeCar, Outlook
-from market.agents.envelopes import envelopes_of
+from market.agents.grid.envelopes import envelopes_of
 from market.agents.household import HomeBattery, Household, home_over
 from market.coordination.errors import RosterRefused
 from market.grid.limits import read_limits

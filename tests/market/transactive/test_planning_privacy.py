@@ -11,7 +11,7 @@ from market.coordination import masked_sums
 from market.coordination.masked_sums import NUMBER_BYTES, VETO_BYTES, to_words
 from market.coordination.server import CoordinationServer
 from market.homes.solver import HomeSolver
-from market.transactive.sessions import Planner
+from market.studies.day.planner import Planner
 from tests.market.coordination.served import (
     IDENTITIES,
     PARTIES,

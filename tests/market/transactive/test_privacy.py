@@ -11,9 +11,9 @@ from chaincode.api import Int64Array
 from chaincode.transactive.keys import seat
 from chaincode.transactive.messages import BillRef, PageOfRecords, SubmitDecision
 from chaincode.transactive.terms import Form
-from market.day.trading import SESSION
 from market.homes.devices.hvac import Hvac
 from market.homes.solver import HomeSolver
+from market.studies.day.trading import SESSION
 from market.transactive.agent import HomeAgent
 from network.chain.block import Block
 from network.client import AsyncClient, ClientError, Refused

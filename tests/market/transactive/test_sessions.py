@@ -2,7 +2,7 @@ import pytest
 from msgspec.structs import replace
 
 from chaincode.transactive.records import Phase
-from market.day.trading import SESSION
+from market.studies.day.trading import SESSION
 from market.transactive import sessions as module
 from market.transactive.sessions import SessionCoordinator
 from network.client import Refused

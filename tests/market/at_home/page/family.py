@@ -8,15 +8,15 @@ from msgspec.structs import replace
 from market.agents.devices import HeatPump, HomeCar
 from market.agents.household import HomeBattery, Household
 from market.agents.pairing import SettledDay
+from market.agents.plan.reasons import Action, Reason
 from market.agents.ports import SetPoints, Telemetry
-from market.agents.reasons import Action, Reason
 from market.agents.store import MemoryStore, Plan, Reading
 from market.agents.store import Source as Told
 from market.at_home.page.app import create_page
 from market.at_home.page.settings import PageSettings
 from market.at_home.page.status import SessionDay, Source, Status
 from market.local_time import SlotCalendar
-from market.tariffs.tariff import read_tariff
+from market.tariffs.files import read_tariff
 from market.transactive.participant import Standing
 
 CALENDAR = SlotCalendar(ZoneInfo("Europe/Berlin"), 3600)

@@ -3,8 +3,8 @@ from functools import partial
 
 from msgspec import structs
 
-from market.agents.pledges import Pledge, Verdict
-from market.agents.services import note_skipped
+from market.agents.grid.pledges import Pledge, Verdict
+from market.agents.grid.services import note_skipped
 from market.agents.store import Plan
 from market.at_home.page.app import create_page
 from market.at_home.page.settings import PageSettings

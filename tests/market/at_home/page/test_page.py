@@ -14,7 +14,7 @@ from market.agents.simulated import SimulatedDevices, Surroundings
 from market.agents.store import Source
 from market.at_home.balance_link import Following
 from market.at_home.page.status import SessionDay
-from market.tariffs.tariff import read_tariff
+from market.tariffs.files import read_tariff
 from market.transactive.participant import Standing
 from tests.market.at_home.page.family import CALENDAR, DAY, Family, at, reading
 from tests.market.replay.days import TARIFF as DEAR_EVENINGS

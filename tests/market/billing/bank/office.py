@@ -15,14 +15,14 @@ from msgspec.structs import replace
 
 from chaincode.accounts.records import Account, Amount, CreditLimit, Party
 from chaincode.api.records import decode, encode
+from market.billing.bank.collection import Collection, record_received
 from market.billing.bank.files import write_bank_files
 from market.billing.bank.items import open_items
 from market.billing.bank.orders import read_orders
-from market.billing.collection import Collection, record_received
 from market.billing.customers import Customer, Mandate
-from market.service.office.bank import BankDesk
+from market.office.bank import BankDesk
 from market.studies.auction.in_memory import MemoryMarket
-from market.tariffs.invoice import NANO_PER_CENT
+from market.tariffs.invoice_lines import NANO_PER_CENT
 from tests.market.billing.bank.statements import detail, document, entry
 from tests.market.billing.hamlet import BANK, FIRST, GRID, IBANS, REGISTRAR, Hamlet
 from tests.market.billing.hamlet import CUSTOMERS as HAMLET

@@ -5,8 +5,8 @@ from datetime import date, timedelta
 import pytest
 from msgspec.structs import replace
 
+from market.billing.bills.key import BillingError
 from market.billing.customers import Mandate
-from market.billing.key import BillingError
 from market.service.health.bank import check_bank
 from market.service.health.moment import Moment
 from tests.market.billing.bank.office import ACCOUNTS, CUSTOMERS, TODAY, collected, returned

@@ -5,7 +5,7 @@ import pytest
 from market.billing.bank.files import write_bank_files
 from market.billing.bank.items import open_cents
 from market.billing.bank.journal import read_journal
-from market.billing.key import BillingError
+from market.billing.bills.key import BillingError
 from tests.market.billing.bank.office import ACCOUNTS, collected, issue, returned
 from tests.market.billing.bank.statements import detail, document, entry, transfer
 

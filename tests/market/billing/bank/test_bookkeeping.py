@@ -15,9 +15,9 @@ from identity import files
 from market.billing.bank.bookkeeping import make_export
 from market.billing.bank.files import write_bank_files
 from market.billing.bank.items import Books
-from market.billing.documents import read_issued
-from market.service.office.bank import BankDesk
-from market.service.office.bookkeeping import ask_ledger, tables_of
+from market.billing.invoicing.documents import read_issued
+from market.office.bank import BankDesk
+from market.office.bookkeeping import ask_ledger, tables_of
 from tests.market.billing.bank.statements import detail, document, entry, transfer
 from tests.market.billing.hamlet import BANK, CUSTOMERS, HOMES, TODAY, Hamlet
 

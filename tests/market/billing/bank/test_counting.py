@@ -5,12 +5,12 @@ import shutil
 
 import pytest
 
+from market.billing.bank.collection import Collection, record_received, take_out
 from market.billing.bank.counting import COUNTED
 from market.billing.bank.files import write_bank_files
 from market.billing.bank.planning import read_invoices
-from market.billing.collection import Collection, record_received, take_out
-from market.billing.numbering import Gap, InvoicesHeld, write_gap
-from market.service.office.bank import catch_up
+from market.billing.invoicing.numbering import Gap, InvoicesHeld, write_gap
+from market.office.bank import catch_up
 from network.client import ClientError
 from tests.market.billing.bank.office import ACCOUNTS, TODAY, collected, issue, returned
 from tests.market.billing.bank.statements import transfer

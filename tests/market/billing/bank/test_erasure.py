@@ -7,8 +7,8 @@ import pytest
 
 from market.agents.household import Household
 from market.billing.bank.waiting import WaitingList, write_waiting
-from market.service.erasure import erase_due
-from market.service.office.run_report import Held, Pending, Run, keep_run
+from market.office.invoice_runs.report import Held, Pending, Run, keep_run
+from market.service.duties.erasure import erase_due
 from tests.market.billing.bank.office import UTILITY, Office
 from tests.market.billing.bank.statements import detail, entry
 from tests.market.service.town import make_town

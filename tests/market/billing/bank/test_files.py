@@ -13,9 +13,9 @@ from market.billing.bank.orders import read_orders
 from market.billing.bank.planning import preview
 from market.billing.bank.renewing import list_files
 from market.billing.bank.waiting import doubt_waiting, waiting_numbers
-from market.billing.key import BillingError
-from market.service.office import bank_files
-from market.service.office.customers import customers_of
+from market.billing.bills.key import BillingError
+from market.office import bank_files
+from market.office.customers import customers_of
 from tests.market.billing.bank.office import AMOUNTS, CUSTOMERS, Office, collected, issue, returned
 from tests.market.billing.bank.statements import detail, entry, transfer
 from tests.market.billing.bank.test_again import NEW_IBAN

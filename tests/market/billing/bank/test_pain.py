@@ -7,9 +7,9 @@ from datetime import date
 import pytest
 from msgspec.structs import replace
 
-from market.billing import sepa
+from market.billing.bank import sepa
 from market.billing.bank.pain import Collected, Instruction, checked_file
-from market.billing.key import BillingError
+from market.billing.bills.key import BillingError
 from tests.market.billing.bank.test_checks import ANN, BOB, LATIN, SWISS, UTILITY
 from tests.market.billing.hamlet import TODAY
 

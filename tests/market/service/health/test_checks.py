@@ -10,19 +10,19 @@ from identity.certificates import Authority
 from identity.service.folder import ServiceFolder, Settings
 from identity.service.server import IdentityThread
 from market.agents.household import Household
-from market.billing.documents import read_issued
+from market.billing.invoicing.documents import read_issued
 from market.holds.server import HoldThread
-from market.service.agenda import Duty, events_of
 from market.service.health import ledger
 from market.service.health.checks import town_checks
-from market.service.health.heartbeat import Heartbeat, beating, file_of, write_note
 from market.service.run import run
-from market.service.town import SIMULATED, Town
 from market.service.views import keeping_views
+from market.town.agenda import Duty, events_of
+from market.town.folder import SIMULATED, Town
+from market.town.heartbeat import Heartbeat, beating, file_of, write_note
 from network.client import Description
 from tests.market.holds.town import running_town
+from tests.market.service.duties.test_monthly_invoices import CUSTOMERS
 from tests.market.service.health.watched import RULES, promtool
-from tests.market.service.test_invoices import CUSTOMERS
 from tests.market.service.town import FIRST, make_town, morning_after, opened, start_s, write_readings
 from tests.network.waiting import wait_for
 from tests.releases.shell import attempt

@@ -17,20 +17,20 @@ from identity.tls import TlsAuthority, renew_tls
 from market.agents.household import Household
 from market.portal.notices.subscriptions import Subscription, Topic
 from market.portal.people.accounts import Accounts, Role
-from market.service.membership import membership
-from market.service.settings import TEMPLATE
-from market.service.town import Town
 from market.service.views import open_views
 from market.store.views import Views
+from market.town.folder import Town
+from market.town.membership import membership
+from market.town.settings import TEMPLATE
 from network.consortium import processes
 from network.consortium.checks import with_free_ports
 from network.consortium.create import create_network
 from network.consortium.spec import ClockSpec, NetworkSpec, Parameters
 from tests.identity.postgres import running_postgres
+from tests.market.commands.market.test_serve import FakeClock
 from tests.market.portal.test_notices import Inbox, _all_hung_up
 from tests.market.replay.days import TARIFF
 from tests.market.service.health.watched import small_disk, watching
-from tests.market.service.test_serve import FakeClock
 from tests.market.service.town import FIRST, HOMES, OPENS, ZONE, start_s, write_readings
 from wattloom.ports import free_address, free_ports
 

@@ -15,12 +15,12 @@ from chaincode.auction.messages import MarketRef
 from chaincode.auction.records import Market
 from chaincode.metering.records import HomeBill, HomePeriod, Trades
 from chaincode.testing import caller
-from market.auction.strategies import StrategyName
-from market.auction.terms import CannotAuction
 from market.homes.solver import HomeSolver
 from market.studies.auction.in_memory import MemoryMarket, clear_day
+from market.studies.auction_day.strategies import StrategyName
+from market.studies.auction_day.terms import CannotAuction
 from network.client import Refused
-from tests.market.auction.samples import planned
+from tests.market.studies.auction_day.samples import planned
 
 AUDITOR = caller("community.auditor", "auditor")
 UTILITY = "community.grid"

@@ -5,9 +5,9 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from chaincode.auction.matching import Pricing
-from market.auction.strategies import StrategyName
 from market.studies.auction.community import Form
 from market.studies.auction.ledgers import InMemoryLedger, open_solo_ledger
+from market.studies.auction_day.strategies import StrategyName
 from network.solo.folder import LedgerFolder
 from network.solo.verify import verify_ledger
 from tests.market.studies.auction.samples import SMALL, outcome

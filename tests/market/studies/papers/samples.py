@@ -3,7 +3,6 @@
 import numpy as np
 from msgspec.structs import replace
 
-from market.coordination.rationality import Settlement, report_gains
 from market.studies.papers.comparison import BARGAINING, CLEARING, FIXED, PLANNED, PRINTED
 from market.studies.papers.findings import (
     Criterion,
@@ -14,6 +13,7 @@ from market.studies.papers.findings import (
     SessionResult,
     User,
 )
+from market.studies.rationality import Settlement, report_gains
 
 SLOTS = 4
 

@@ -10,7 +10,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from chaincode.transactive.terms import Form, RhoSchedule
-from market.data.table import DataError, NotMeasured
+from market.data.tables.table import DataError, NotMeasured
 from market.homes.solver import HomeSolver
 from market.studies.papers.models import (
     MODELS,

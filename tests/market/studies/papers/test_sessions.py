@@ -3,7 +3,7 @@ from datetime import date
 import numpy as np
 import pytest
 
-from market.data.table import DataError
+from market.data.tables.table import DataError
 from market.homes.solver import HomeSolver
 from market.studies.papers import sessions
 from market.studies.papers.models import load_model, random_community

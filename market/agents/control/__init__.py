@@ -1,0 +1,1 @@
+"""Control within a slot: from the plan's targets and telemetry to set points."""

@@ -1,0 +1,103 @@
+"""What has happened in a slot: telemetry is added up to energy, and joins the readings of its day."""
+
+from dataclasses import dataclass
+from typing import Final, TypeVar
+
+from market.agents.devices import DeviceState
+from market.agents.ports import Telemetry
+from market.agents.store import Reading
+from market.data.curves.quality import Quality
+
+LEAST_HEARD: Final = 0.5
+"""A slot is missing unless devices were heard for this share of it; else the rest is taken to be alike."""
+
+Number = TypeVar("Number")
+
+
+def whole_wh(energy_wh: float) -> int:
+    """Return whole Wh; sums that differ only by the order of their terms round the same way."""
+    nearest_wh = round(energy_wh)  # rounding to decimals is slow, and matters only next to a half
+    return nearest_wh if abs(energy_wh - nearest_wh) < 0.499 else round(round(energy_wh, 6))
+
+
+@dataclass(slots=True)
+class Tally:
+    """The energy that devices have reported of one slot so far, Wh.
+
+    Attributes
+    ----------
+    last : the newest telemetry
+    load_wh : the use that nobody steers
+    plugged_wh : what the car has taken since the slot began, or since it `was_unplugged` in it
+    """
+
+    last: Telemetry
+    heard_s: int = 0
+    net_wh: float = 0.0
+    load_wh: float = 0.0
+    sun_wh: float = 0.0
+    car_wh: float = 0.0
+    heat_pump_wh: float = 0.0
+    plugged_wh: float = 0.0
+    was_unplugged: bool = False
+
+    def add(self, seen: Telemetry, for_s: int) -> None:
+        """Count the powers of a reading for some seconds."""
+        hours = for_s / 3600
+        self.last = seen
+        self.heard_s += for_s
+        self.net_wh += seen.grid_w * hours
+        self.load_wh += seen.load_w * hours
+        self.sun_wh += seen.sun_w * hours
+        self.car_wh += (seen.car_w or 0.0) * hours
+        self.plugged_wh += (seen.car_w or 0.0) * hours
+        self.heat_pump_wh += (seen.heat_pump_w or 0.0) * hours
+
+    def unplug(self) -> None:
+        """Forget what the car has taken: it has left."""
+        self.plugged_wh, self.was_unplugged = 0.0, True
+
+    def taken_wh(self, before_wh: int) -> int:
+        """Return what the car has taken since it came home, given what it had as the slot began."""
+        return whole_wh(self.plugged_wh + (0 if self.was_unplugged else before_wh))
+
+
+def with_value(row: list[Number], place: int, new: Number | None, gap: Number) -> list[Number]:
+    """Return a row that ends with a value in a place, or before it for None; `gap` fills what it lacks."""
+    if new is None:
+        return row[:place]
+    return [*row, new] if len(row) == place else [*row[:place], *[gap] * (place - len(row)), new]
+
+
+def with_slot(day: Reading, place: int, tally: Tally, before: DeviceState, *, slot_s: int) -> Reading:
+    """Return a day up to a slot that is over; earlier slots of which nothing was heard are marked missing."""
+    last, is_known = tally.last, tally.heard_s >= LEAST_HEARD * slot_s
+    scale = slot_s / tally.heard_s if is_known else 0.0
+    has_car, has_pump = last.car_w is not None, last.heat_pump_w is not None
+    pump_wh = whole_wh(scale * tally.heat_pump_wh)
+    steered_wh = whole_wh(scale * tally.car_wh) + pump_wh
+    car_wh = tally.taken_wh(before.car_wh) if has_car else None
+    stored_wh = before.stored_wh if last.stored_wh is None else whole_wh(last.stored_wh)
+    indoor_c = None if last.indoor_c is None else round(last.indoor_c, 3)
+    is_whole = is_known and not day.quality and len(day.net_wh) >= place
+    return Reading(
+        net_wh=with_value(day.net_wh, place, whole_wh(scale * tally.net_wh), 0),
+        load_wh=with_value(day.load_wh, place, whole_wh(scale * tally.load_wh) + steered_wh, 0),
+        sun_wh=with_value(day.sun_wh, place, whole_wh(scale * tally.sun_wh), 0),
+        stored_wh=with_value(day.stored_wh, place, stored_wh, before.stored_wh),
+        steered_wh=with_value(day.steered_wh, place, steered_wh if has_car or has_pump else None, 0),
+        heat_pump_wh=with_value(day.heat_pump_wh, place, pump_wh if has_pump else None, 0),
+        car_wh=with_value(day.car_wh, place, car_wh, before.car_wh),
+        indoor_c=with_value(day.indoor_c, place, indoor_c, indoor_c or 0.0),
+        outdoor_c=with_value(day.outdoor_c, place, last.outdoor_c, last.outdoor_c or 0.0),
+        quality=[] if is_whole else _quality(day, place, is_known=is_known),
+    )
+
+
+def _quality(day: Reading, place: int, *, is_known: bool) -> list[int]:
+    """Return the quality of a day's slots up to one; nothing unless any is missing."""
+    heard, missing = int(Quality.ESTIMATED), int(Quality.MISSING)
+    marks = with_value(
+        day.quality or [heard] * len(day.net_wh), place, heard if is_known else missing, missing
+    )
+    return marks if missing in marks else []

@@ -1,0 +1,210 @@
+"""What an agent learns from its days: the state of its devices, the weather, and what forecasts are made of.
+
+Forecasts come from the days that a home's devices have told, or else from those of its meter.
+"""
+
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from datetime import date, timedelta
+from itertools import chain
+from typing import Final, NamedTuple, TypeVar
+
+import numpy as np
+
+from market.agents.consent import Purpose
+from market.agents.devices import DeviceState
+from market.agents.forecast.forecasts import HISTORY_DAYS, LOAD_DAYS, Profile, profile_of
+from market.agents.household import HomeBattery, Household
+from market.agents.store import Reading, Source, Store, metered
+from market.data.curves.quality import Quality
+from market.homes.checks import FloatArray
+from market.homes.own_sun import own_sun_wh
+from market.local_time import SlotCalendar
+from market.units import WH_PER_KWH
+from wattloom import DAY_S
+
+SHORT_GAP_S: Final = 3_600
+"""A car is not driven far within so long, so an agent that restarts goes on from what it had taken."""
+
+CHUNK_HOMES: Final = 500
+"""The days of so many homes are in memory at once, however large the town is."""
+
+T = TypeVar("T")
+
+Days = dict[int, Reading]
+"""One home's readings by the midnight with which each begins."""
+
+
+def in_chunks(homes: Sequence[T]) -> Iterator[Sequence[T]]:
+    """Yield `CHUNK_HOMES` at a time."""
+    return (homes[first : first + CHUNK_HOMES] for first in range(0, len(homes), CHUNK_HOMES))
+
+
+def recent_days(calendar: SlotCalendar, store: Store, homes: Sequence[Household], at_s: int) -> list[Days]:
+    """Return what each home's devices have told on the day of a time, and on the day before."""
+    midnight = calendar.place(at_s)[0]
+    known = store.readings(midnight - DAY_S - 3_600, midnight + 1, source=Source.LIVE, homes=_names(homes))
+    return [{day: told[each.home] for day, told in known.items() if each.home in told} for each in homes]
+
+
+def last_days(calendar: SlotCalendar, store: Store, homes: Sequence[Household], at_s: int) -> list[Days]:
+    """Return as `recent_days` does, but the day before only of homes whose own day has no slot before."""
+    midnight, place = calendar.place(at_s)
+    told = store.readings(midnight, midnight + 1, source=Source.LIVE, homes=_names(homes)).get(midnight, {})
+    days = {home: {midnight: each} for home, each in told.items() if place and each.stored_wh}
+    if others := [each for each in homes if each.home not in days]:
+        days |= zip(_names(others), recent_days(calendar, store, others, at_s), strict=True)
+    return [days[each.home] for each in homes]
+
+
+def state_before(
+    days: Mapping[int, Reading], slot_start_s: int, slot_s: int, battery: HomeBattery | None = None
+) -> DeviceState:
+    """Return a home's devices as a slot begins, from its last days by their midnight.
+
+    Over a gap a battery keeps its energy, and over a short one the car; of the rooms nothing is known then.
+    """
+    for midnight in sorted(days, reverse=True):
+        reading, place = days[midnight], (slot_start_s - midnight) // slot_s
+        if stored_wh := reading.stored_wh[: max(place, 0)]:
+            taken_wh = reading.car_wh[max(place - 1 - SHORT_GAP_S // slot_s, 0) : place]
+            return DeviceState(
+                stored_wh=stored_wh[-1],
+                own_sun_wh=0 if battery is None else _own_sun_wh(days, slot_start_s, slot_s, battery),
+                car_wh=next(reversed(taken_wh), 0),
+                indoor_c=next(iter(reading.indoor_c[place - 1 :]), None),
+            )
+    return DeviceState()
+
+
+def _own_sun_wh(days: Mapping[int, Reading], until_s: int, slot_s: int, battery: HomeBattery) -> int:
+    """Return how much of the battery's energy its own panels gave; what is older than the days is bought."""
+    since_empty = []
+    for midnight, day in sorted(days.items(), reverse=True):
+        stored_wh = day.stored_wh[: max(-((midnight - until_s) // slot_s), 0)]
+        was_empty = 0 in stored_wh  # then nothing earlier counts
+        first = len(stored_wh) - 1 - stored_wh[::-1].index(0) if was_empty else 0
+        rows = (each[first:] for each in (day.net_wh, day.load_wh, day.sun_wh, stored_wh))
+        since_empty.append(zip(*rows, strict=False))
+        if was_empty:
+            break
+    return own_sun_wh(chain.from_iterable(reversed(since_empty)), efficiency=battery.efficiency)
+
+
+def seen_in(days: Mapping[int, Reading], midnight: int, place: int) -> tuple[int, int] | None:
+    """Return the use that nobody steered and the sun of a slot, Wh; None if it is missing."""
+    day = days.get(midnight)
+    if day is None or place >= len(day.load_wh) or day.quality[place : place + 1] == [Quality.MISSING]:
+        return None
+    return day.load_wh[place] - sum(day.steered_wh[place : place + 1]), day.sun_wh[place]
+
+
+def outdoor_over(days: Mapping[int, Reading], starts: range, *, now_c: float | None) -> FloatArray | None:
+    """Return how warm slots will be, (T,): each as its time of day was last, or else as it is now."""
+    by_time = {
+        (midnight + place * starts.step) % DAY_S: outdoor_c
+        for midnight, day in sorted(days.items())
+        for place, outdoor_c in enumerate(day.outdoor_c)
+    }
+    if now_c is None:
+        now_c = next(
+            (day.outdoor_c[-1] for _, day in sorted(days.items(), reverse=True) if day.outdoor_c), None
+        )
+    return None if now_c is None else np.array([by_time.get(at_s % DAY_S, now_c) for at_s in starts])
+
+
+class Expected(NamedTuple):
+    """What is expected of homes on a day and the next.
+
+    Attributes
+    ----------
+    profile : None if no day before is known of any home
+    silent : homes whose devices have told less than a day of the last week, or may tell nothing. Their meters
+        count all that these devices do, so nobody may plan them on top of it
+    """
+
+    profile: Profile | None
+    silent: frozenset[str]
+
+
+def expected_of(calendar: SlotCalendar, store: Store, homes: Sequence[Household], day: date) -> Expected:
+    """Return what the days before a day tell of homes, in their order."""
+    first_s, week_s, end_s = (_midnight(calendar, day, ago) for ago in (HISTORY_DAYS, LOAD_DAYS, 0))
+    live = store.readings(week_s, end_s, source=Source.LIVE, homes=_names(homes))
+    heard_s = Counter[str]()
+    for told in live.values():
+        for home, reading in told.items():
+            heard_s[home] += (len(reading.load_wh) - len(reading.missing)) * calendar.slot_s
+    silent = [each for each in homes if heard_s[each.home] < DAY_S or not each.allows(Purpose.DEVICES)]
+    if len(silent) < len(homes):
+        live |= store.readings(first_s, week_s, source=Source.LIVE, homes=_names(homes))
+    names, days = frozenset(each.home for each in silent), counted_days(calendar, store, silent, day)
+    for start_s, told in live.items():
+        heard = {home: each for home, each in told.items() if home not in names}
+        days[start_s] = heard | days.get(start_s, {})
+    return Expected(profile_from(calendar, homes, days), names)
+
+
+def profile_from(
+    calendar: SlotCalendar, homes: Sequence[Household], days: Mapping[int, Mapping[str, Reading]]
+) -> Profile | None:
+    """Return the profile that readings make, which stand by midnight and home; None if there are none."""
+    spans = (calendar.slots_of(calendar.day(start_s)) for start_s in sorted(days))
+    energy = {slots: _energy(homes, days[slots.start], len(slots)) for slots in spans}
+    return profile_of(energy, calendar.zone) if energy else None
+
+
+def counted_days(
+    calendar: SlotCalendar, store: Store, homes: Sequence[Household], day: date
+) -> dict[int, dict[str, Reading]]:
+    """Return the week before a day as the homes' meters have counted it, by midnight and home."""
+    if not homes:
+        return {}
+    week = _midnight(calendar, day, LOAD_DAYS), _midnight(calendar, day, 0)
+    drawn, fed_in = (
+        store.readings(*week, source=source, homes=_names(homes))
+        for source in (Source.METER, Source.FEED_IN_METER)
+    )
+    found: dict[int, dict[str, Reading]] = {}
+    for start_s in sorted(drawn):
+        slots = calendar.slots_of(calendar.day(start_s))
+        for each in homes:
+            reading = metered(each, drawn[start_s], fed_in.get(start_s, {}), slots)
+            limit_wh = int(each.connection_kw * WH_PER_KWH) * calendar.slot_s // 3_600
+            found.setdefault(start_s, {})[each.home] = _as_use_and_sun(reading, limit_wh=limit_wh)
+    return found
+
+
+def _names(homes: Sequence[Household]) -> list[str]:
+    return [each.home for each in homes]
+
+
+def _midnight(calendar: SlotCalendar, day: date, days_ago: int) -> int:
+    return calendar.slots_of(day - timedelta(days=days_ago)).start
+
+
+def _as_use_and_sun(counted: Reading, *, limit_wh: int) -> Reading:
+    """Take what a meter has drawn for use, and what it has fed in for sun.
+
+    A load above the grid connection limit has no plan, so one wrong file would end the session of all homes.
+    Estimates are left out: a home could hand in sun that it never had, and take its neighbours' sales.
+    """
+    return Reading(
+        net_wh=counted.net_wh,
+        load_wh=[min(max(wh, 0), limit_wh) for wh in counted.net_wh],
+        sun_wh=[min(max(-wh, 0), limit_wh) for wh in counted.net_wh],
+        quality=[mark if mark > Quality.ESTIMATED else Quality.MISSING for mark in counted.quality],
+    )
+
+
+def _energy(
+    homes: Sequence[Household], readings: Mapping[str, Reading], slots: int
+) -> tuple[FloatArray, FloatArray]:
+    """Return the use that nobody steered, and sun, (N, T) kWh; not-a-number where nothing is known."""
+    load, sun = np.full((2, len(homes), slots), np.nan)
+    for row, home in enumerate(homes):
+        if (reading := readings.get(home.home)) is not None:
+            load[row, : len(reading.load_wh)] = reading.unsteered_wh
+            sun[row, : len(reading.sun_wh)] = reading.sun_wh
+            load[row, reading.missing] = sun[row, reading.missing] = np.nan
+    return load / WH_PER_KWH, sun / WH_PER_KWH

@@ -1,0 +1,160 @@
+"""What agents plan from: which devices, in what state, and the forecasts of use, sun and weather."""
+
+from collections.abc import Sequence
+from typing import Final, NamedTuple
+
+import numpy as np
+from msgspec.structs import replace
+
+from market.agents.agent import Agent, Learned
+from market.agents.devices import DeviceState, Outlook
+from market.agents.forecast.forecasts import Profile, with_surprise
+from market.agents.forecast.history import Days, expected_of, outdoor_over, recent_days, seen_in, state_before
+from market.agents.forecast.weather import outdoor_with, sun_with
+from market.agents.household import Household, home_over
+from market.agents.ports import DeviceError
+from market.homes.checks import FloatArray
+from market.homes.home import Home
+from market.units import WH_PER_KWH
+
+TOGETHER: Final = 256
+"""So many homes learn and plan at once: fewer cost more CPU, and more hold memory and the event loop."""
+
+
+class Foreseen(NamedTuple):
+    """N homes with the devices that can be planned, and their next H slots; energy is (N, H)."""
+
+    homes: list[Household]
+    states: list[DeviceState]
+    outlooks: list[Outlook]
+    load_kwh: FloatArray
+    sun_kwh: FloatArray
+
+
+def foresee(agents: Sequence[Agent], starts: range) -> Foreseen:
+    """Return what agents know as the first of some slots begins; forecasts go on from the slot before."""
+    calendar, slot_s = agents[0].ledger.calendar, starts.step
+    known = recent_days(calendar, agents[0].store, [each.household for each in agents], starts.start)
+    learned = _learn(agents, starts.start)
+    load_kwh, sun_kwh = _usual(learned, range(starts.start - slot_s, starts.stop, slot_s))
+    midnight, place = calendar.place(starts.start - slot_s)
+    seen = {
+        row: energy_wh
+        for row, days in enumerate(known)
+        if agents[row].telemetry is not None and (energy_wh := seen_in(days, midnight, place)) is not None
+    }
+    if seen:
+        rows, (used, shone) = list(seen), np.array(list(seen.values())).T / WH_PER_KWH
+        load_kwh[rows], sun_kwh[rows] = with_surprise(
+            load_kwh[rows], sun_kwh[rows], (used, shone), slot_h=slot_s / 3600
+        )
+    for row, agent in enumerate(agents):
+        if agent.weather is not None:
+            own_kwh = sun_kwh[row, 1:]
+            own_kwh[:] = _sun(agent, learned[row], own_kwh, starts, seen_s=starts.start - slot_s)
+    return Foreseen(
+        homes=[
+            _unanswered(each) if agent.telemetry is None else agent.answering()
+            for agent, each in zip(agents, learned, strict=True)
+        ],
+        states=[
+            agent.state(state_before(days, starts.start, slot_s, agent.household.battery), starts.start)
+            for agent, days in zip(agents, known, strict=True)
+        ],
+        outlooks=[_outlook(agent, days, starts) for agent, days in zip(agents, known, strict=True)],
+        load_kwh=load_kwh[:, 1:],
+        sun_kwh=sun_kwh[:, 1:],
+    )
+
+
+def day_problems(agents: Sequence[Agent], slots: range, *, at_s: int) -> list[Home]:
+    """Return each home's problem for the session of a day, which it begins as its last plan leaves it.
+
+    Returns nothing while no day is known of any home. Raises `TariffError`.
+    """
+    learned = _learn(agents, at_s)
+    if all(each.expected.profile is None for each in learned):
+        return []
+    ledger, homes = agents[0].ledger, [each.household for each in agents]
+    known = recent_days(ledger.calendar, agents[0].store, homes, at_s)
+    (load_kwh, sun_kwh), tariffs, found = _usual(learned, slots), ledger.tariffs(homes, slots), []
+    for row, agent in enumerate(agents):
+        home, plan = agent.household, agent.plan
+        if plan is None or not plan.steered_wh or home.home in learned[row].expected.silent:
+            home = _unanswered(learned[row])
+        state = DeviceState() if plan is None else plan.state_at(slots.start, slots.step)
+        sun = _sun(agent, learned[row], sun_kwh[row], slots, seen_s=at_s)
+        load, sun = home.boldness.counted_on(load_kwh[row], sun)
+        outlook = _outlook(agent, known[row], slots)
+        found.append(
+            home_over(
+                home, tariffs[row], outlook, load_kwh=load, sun_kwh=sun, state=state, resale=ledger.resale
+            )
+        )
+    return found
+
+
+def _learn(agents: Sequence[Agent], at_s: int) -> list[Learned]:
+    """Return what each agent expects on the day of a time; it looks at its history once a day."""
+    if not agents:
+        return []
+    calendar = agents[0].ledger.calendar
+    day = calendar.day(at_s)
+    stale = [
+        agent
+        for agent in agents
+        if agent.learned is None
+        or (agent.learned.day, agent.learned.household) != (day, agent.household)
+        or agent.household.home in agent.learned.expected.silent  # meter files may come at any time
+    ]
+    for first in range(0, len(stale), TOGETHER):
+        some = stale[first : first + TOGETHER]
+        expected = expected_of(calendar, agents[0].store, [each.household for each in some], day)
+        for row, agent in enumerate(some):
+            agent.learned = Learned(day, agent.household, expected, row)
+    return [each.learned for each in agents if each.learned is not None]
+
+
+def _usual(learned: Sequence[Learned], starts: range) -> tuple[FloatArray, FloatArray]:
+    """Return the usual load and sun of homes in slots, (N, H) kWh each; zero for a home without history."""
+    rows_of: dict[Profile, list[int]] = {}
+    for row, each in enumerate(learned):
+        if each.expected.profile is not None:
+            rows_of.setdefault(each.expected.profile, []).append(row)
+    load_kwh, sun_kwh = np.zeros((2, len(learned), len(starts)))
+    for profile, rows in rows_of.items():
+        load_kwh[rows], sun_kwh[rows] = profile.of([learned[row].row for row in rows]).at(starts)
+    return load_kwh, sun_kwh
+
+
+def _sun(agent: Agent, learned: Learned, sun_kwh: FloatArray, starts: range, *, seen_s: int) -> FloatArray:
+    """Return a home's sun (H,) by its own forecast, if it has one; a meter's history has the sun in it."""
+    profile, silent = learned.expected
+    if agent.weather is None or profile is None or agent.household.home in silent:
+        return sun_kwh
+    try:
+        told_kwh = sun_with(
+            agent.weather, sun_kwh, profile.of([learned.row]).clear(starts)[0], starts, seen_s=seen_s
+        )
+    except DeviceError as error:
+        agent.weather_fault = str(error)
+        return sun_kwh
+    return np.minimum(told_kwh, np.maximum(sun_kwh, agent.household.connection_kw * starts.step / 3600))
+
+
+def _unanswered(learned: Learned) -> Household:
+    """Return a home as it is planned while its devices do not answer.
+
+    A car that never tells what it has taken would be bought for again in each slot.
+    """
+    home = learned.household
+    is_silent = home.home in learned.expected.silent
+    return replace(home, car=None, heat_pump=None, battery=None if is_silent else home.battery)
+
+
+def _outlook(agent: Agent, days: Days, starts: range) -> Outlook:
+    now_c = None if agent.telemetry is None else agent.telemetry.outdoor_c
+    outdoor_c = None if agent.household.heat_pump is None else outdoor_over(days, starts, now_c=now_c)
+    if agent.weather is not None and agent.household.heat_pump is not None:
+        outdoor_c = outdoor_with(agent.weather, outdoor_c, starts)
+    return Outlook(starts, agent.ledger.calendar.zone, outdoor_c)

@@ -1,0 +1,1 @@
+"""A home's part in grid limits, demand response and reserve."""

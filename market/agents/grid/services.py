@@ -1,0 +1,92 @@
+"""Services to the grid as an agent sees them: events that invite its home, its baseline, and its promise."""
+
+from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import dataclass
+from typing import NamedTuple, Protocol
+
+from msgspec.structs import replace
+
+from chaincode.services.messages import HomeRef, HomeServices, SetPromise
+from chaincode.services.records import EventRef, GridEvent, Promise
+from market.agents.grid.pledges import Pledge
+from market.agents.household import Household
+from market.agents.store import Store
+from market.endpoint import LedgerClient
+from market.grid.baselines import Baseline
+from market.grid.operator import read_board
+
+
+class Invitation(NamedTuple):
+    """An event, and a home's part in it."""
+
+    event: GridEvent
+    promise: Promise
+
+    def pledge(self, known: Sequence[Pledge]) -> Pledge:
+        """Return the part as the ledger has it, with what an agent has found out about it before."""
+        event, promise = self
+        pledge = Pledge(event=event, power_w=promise.power_w, most_w=promise.most_w)
+        for each in known:
+            if (each.event.ref, each.event.announced_s) == (event.ref, event.announced_s):
+                pledge = replace(each, event=event, power_w=promise.power_w)
+        return pledge.skipped() if promise.is_skipped else pledge
+
+
+def note_skipped(store: Store, home: str, ref: EventRef) -> None:
+    """Mark an event as skipped in a home's stored plan: pages show that, and the next may be an hour away."""
+    if plan := store.plans(home).get(home):
+        pledges = [each.skipped() if each.event.ref == ref else each for each in plan.pledges]
+        store.put_plans({home: replace(plan, pledges=pledges)})
+
+
+class Services(Protocol):
+    """The part of an agent's `Ledger` port that is about events. Calls raise `WattloomError`."""
+
+    async def invitations(self, homes: Sequence[Household], at_s: int, /) -> list[list[Invitation]]:
+        """Return each home's parts in events that are not over at a time, in order of time."""
+        ...
+
+    async def baselines(self, homes: Sequence[Household], event: GridEvent, /) -> list[Baseline | None]:
+        """Return each home's baseline that an event names; None if it has none."""
+        ...
+
+    async def promise(self, home: Household, request: SetPromise, /) -> None:
+        """Change a home's promise."""
+        ...
+
+
+@dataclass(frozen=True, slots=True)
+class OwnServices:
+    """The `Services` of one home, under the key of its agent.
+
+    Attributes
+    ----------
+    baseline : asks the utility for the home's baseline among those with this hash
+    """
+
+    client: LedgerClient
+    party_id: str
+    baseline: Callable[[str], Awaitable[Baseline | None]]
+
+    async def invitations(self, _homes: Sequence[Household], at_s: int, /) -> list[list[Invitation]]:
+        """Return the home's parts in events that are not over at a time."""
+        board = await read_board(self.client, self.party_id.partition(".")[0])
+        if not (events := [each for each in board.events if each.end_s > at_s]):
+            return [[]]
+        own = await self.client.evaluate("services:read_home", HomeRef(party_id=self.party_id), HomeServices)
+        return [
+            [
+                Invitation(each, own_part)
+                for each in events
+                for own_part in own.promises
+                if own_part.event == each.ref
+            ]
+        ]
+
+    async def baselines(self, _homes: Sequence[Household], event: GridEvent, /) -> list[Baseline | None]:
+        """Return the home's baseline that an event names."""
+        return [await self.baseline(event.baselines.digest)]
+
+    async def promise(self, _home: Household, request: SetPromise, /) -> None:
+        """Change the home's promise."""
+        await self.client.submit("services:promise", request, Promise)

@@ -1,0 +1,1 @@
+"""A home's plan for the next day: solving it, keeping it, and its reasons."""

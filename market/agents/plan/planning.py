@@ -1,0 +1,166 @@
+"""What each home does next: from the state of its devices and from forecasts, beyond firm trades."""
+
+from collections.abc import Sequence
+
+import msgspec
+import numpy as np
+from msgspec.structs import replace
+
+from market.agents.devices import Charger, DeviceState, Outlook
+from market.agents.grid.envelopes import Envelopes
+from market.agents.grid.pledges import Duty
+from market.agents.household import Household, home_over
+from market.agents.plan.reasons import Action, actions_of
+from market.homes.checks import BadHome, FloatArray, SolveFailed
+from market.homes.home import Home, Schedule, SlotTariff
+from market.local_time import Ints
+from market.units import WH_PER_KWH, to_wh
+from wattloom.logs import log
+
+
+class Planned(msgspec.Struct, kw_only=True):
+    """What a home does in H slots, whole Wh; rows of a car or heat pump that is not planned are empty.
+
+    Fields
+    ------
+    start : its devices before the first slot
+    beyond_wh : import less export beyond firm trades
+    steered_wh, heat_pump_wh : what car and heat pump take, and the heat pump's part of it
+    stored_wh, car_wh, indoor_c : the `DeviceState` at the end of each slot
+    car_can_wait_wh : how much of its first slot's energy the car can safely take later
+    car_lacks_wh : what the car will lack when it leaves
+    failure : why no plan was found, so that the rows are those of devices at rest; else empty
+    """
+
+    start: DeviceState
+    beyond_wh: list[int]
+    stored_wh: list[int]
+    steered_wh: list[int] = []
+    car_wh: list[int] = []
+    indoor_c: list[float] = []
+    heat_pump_wh: list[int] = []
+    actions: list[Action] = []
+    car_can_wait_wh: int = 0
+    car_lacks_wh: int = 0
+    failure: str = ""
+
+
+def plan_on(
+    households: Sequence[Household],
+    tariffs: Sequence[SlotTariff],
+    outlook: Outlook | Sequence[Outlook],
+    *,
+    load_kwh: FloatArray,
+    sun_kwh: FloatArray,
+    trades_wh: Ints,
+    states: Sequence[DeviceState],
+    resale: bool = False,
+    envelopes: Envelopes | None = None,
+    duties: Sequence[Duty | None] = (),
+) -> list[Planned]:
+    """Plan each of N homes by itself; one that cannot keep its trades holds up no other.
+
+    Parameters
+    ----------
+    outlook : one for all homes, or each home's own
+    load_kwh, sun_kwh, trades_wh : (N, H)
+    resale : whether batteries may give neighbours energy that they have bought
+    envelopes : each home's share of the grid's limits
+    duties : what each home's promises to the grid ask of it; empty: none has any
+    """
+    outlooks = [outlook] * len(households) if isinstance(outlook, Outlook) else outlook
+    spare_kwh, slots = sun_kwh - load_kwh, load_kwh.shape[1]
+    found = [
+        Planned(start=state, beyond_wh=beyond_wh, stored_wh=[0] * slots)
+        for state, beyond_wh in zip(states, (to_wh(-spare_kwh) - trades_wh).tolist(), strict=True)
+    ]
+    homes: dict[int, Home] = {}
+    aims_wh, duties = trades_wh.copy(), duties or [None] * len(households)
+    envelopes = envelopes or Envelopes.wide(len(households), slots)
+    for row in (row for row, each in enumerate(households) if each.is_flexible):
+        envelope, duty = envelopes.of(row), duties[row]
+        if duty is not None:
+            aims_wh[row] = duty.aims_wh(trades_wh[row], -spare_kwh[row] * WH_PER_KWH)
+            envelope = duty.within(envelope)
+        try:
+            homes[row] = home_over(
+                households[row],
+                tariffs[row],
+                outlooks[row],
+                load_kwh=load_kwh[row],
+                sun_kwh=sun_kwh[row],
+                state=states[row],
+                trades_wh=aims_wh[row],
+                resale=resale,
+                envelope=envelope,
+                held_wh=None if duty is None else duty.held_wh,
+            )
+        except BadHome as refusal:
+            _rest(found[row], households[row], str(refusal))
+    for row, plan in zip(homes, _solve(list(homes.values())), strict=True):
+        if isinstance(plan, SolveFailed):
+            _rest(found[row], households[row], str(plan))
+            continue
+        _follow(found[row], plan, households[row])
+        found[row].beyond_wh = (found[row].beyond_wh + aims_wh[row] - trades_wh[row]).tolist()
+        found[row].car_can_wait_wh = _car_can_wait_wh(homes[row], plan)
+        found[row].actions = actions_of(
+            households[row],
+            plan,
+            outlooks[row],
+            state=states[row],
+            prices=tariffs[row].energy_prices(slots),
+            spare_kwh=spare_kwh[row],
+            trades_kwh=trades_wh[row] / WH_PER_KWH,
+            duty=duties[row],
+        )
+    return found
+
+
+def _solve(homes: Sequence[Home]) -> list[Schedule | SolveFailed]:
+    """Return each home's best plan, or why it has none."""
+    if not homes:
+        return []
+    from market.homes.community_solver import CommunitySolver  # readers of plans need no solver
+
+    def alone(home: Home) -> Schedule | SolveFailed:
+        try:
+            return CommunitySolver.of([home]).stand_alone()[0]
+        except SolveFailed as failure:
+            return failure
+
+    plans = CommunitySolver.of(homes).keep(np.zeros((len(homes), homes[0].slots)), exact=False)
+    return [plan or alone(home) for home, plan in zip(homes, plans, strict=True)]
+
+
+def _car_can_wait_wh(home: Home, plan: Schedule) -> int:
+    """Return half of what the charger has to spare until the car's next due time; forecasts may be wrong."""
+    charger = next((each for each in home.devices if isinstance(each, Charger)), None)
+    if charger is None:
+        return 0
+    charge_kwh = plan.net_demand_kwh[charger.name]
+    spare_kwh = np.cumsum(np.r_[0.0, (charger.most_kwh - charge_kwh)[1:]])
+    until_due_kwh = spare_kwh[next(iter(np.flatnonzero(charger.due_kwh)), -1)]
+    return max(int(WH_PER_KWH * min(until_due_kwh / 2, charge_kwh[0])), 0)
+
+
+def _rest(planned: Planned, household: Household, failure: str) -> None:
+    log.warning("a home has no plan", home=household.home, reason=failure)
+    planned.failure, planned.stored_wh = failure, [planned.start.stored_wh] * len(planned.stored_wh)
+
+
+def _follow(planned: Planned, plan: Schedule, household: Household) -> None:
+    """Put what the solver lets devices do in the place of doing nothing."""
+    planned.beyond_wh = to_wh(plan.grid_kwh - plan.fed_in_kwh).tolist()
+    if "battery" in plan.devices:
+        planned.stored_wh = to_wh(plan.devices["battery"]["level_kwh"]).tolist()
+    if "car" in plan.devices:
+        planned.car_wh = to_wh(plan.devices["car"]["level_kwh"]).tolist()
+        planned.car_lacks_wh = round(WH_PER_KWH * float(plan.devices["car"]["short_kwh"].sum()))
+    if "heat_pump" in plan.devices:
+        planned.indoor_c = plan.devices["heat_pump"]["indoor_c"].round(3).tolist()
+        planned.heat_pump_wh = to_wh(plan.net_demand_kwh["heat_pump"]).tolist()
+    if household.heat_pump is not None and planned.start.indoor_c is None:
+        planned.start = replace(planned.start, indoor_c=household.heat_pump.low_c)
+    if steered := [kwh for name, kwh in plan.net_demand_kwh.items() if name in {"car", "heat_pump"}]:
+        planned.steered_wh = to_wh(np.sum(steered, axis=0)).tolist()

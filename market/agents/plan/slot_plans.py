@@ -1,0 +1,198 @@
+"""One slot's plans of some homes: each is kept or solved anew, and gets its course through the slot."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from functools import partial
+
+from msgspec.structs import replace
+
+from market.agents.agent import Agent
+from market.agents.control.targets import courses_of, plain_courses
+from market.agents.devices import DeviceState
+from market.agents.forecast.history import recent_days, seen_in
+from market.agents.forecast.outlook import Foreseen, foresee
+from market.agents.grid.envelopes import Envelopes
+from market.agents.grid.pledges import Duty, Pledge, duty_of
+from market.agents.ledger import Exchange
+from market.agents.plan.keeping import bases_of, kept, steers
+from market.agents.plan.planning import Planned, plan_on
+from market.agents.store import Basis, Fault, Plan
+from market.homes.home import SlotTariff
+from market.local_time import Ints
+from market.units import WH_PER_KWH
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class Slot:
+    """What N agents are given to plan the H slots from this one on.
+
+    Attributes
+    ----------
+    pledges : each home's parts in the grid operator's events
+    faults : that each plan is to name
+    """
+
+    agents: Sequence[Agent]
+    starts: range
+    tariffs: Sequence[SlotTariff]
+    exchange: Exchange
+    envelopes: Envelopes
+    pledges: Sequence[list[Pledge]]
+    faults: Sequence[Fault]
+
+    def of(self, rows: list[int], *, slots: int | None = None) -> "Slot":
+        """Return what some of the agents are given, of all slots or the first ones."""
+        trades_wh, planned_wh, shared_per_kwh, _ = self.exchange
+        lower_wh, upper_wh, groups = self.envelopes
+        return Slot(
+            [self.agents[row] for row in rows],
+            self.starts[:slots],
+            [self.tariffs[row] for row in rows],
+            Exchange(trades_wh[rows, :slots], planned_wh[rows, :slots], shared_per_kwh),
+            Envelopes(lower_wh[rows, :slots], upper_wh[rows, :slots], groups[rows, :slots]),
+            [self.pledges[row] for row in rows],
+            self.faults,
+        )
+
+
+def plain_plans(slot: Slot) -> list[Plan]:
+    """Return the plans of homes with nothing to steer, order or promise: of one slot, without a forecast."""
+    homes, exchange = [each.household for each in slot.agents], slot.exchange
+    courses = plain_courses(
+        homes, slot.starts, aims_wh=exchange.aims_wh, trades_wh=exchange.trades_wh, envelopes=slot.envelopes
+    )
+    return [
+        Plan(
+            from_s=slot.starts.start,
+            net_wh=[],
+            stored_wh=[0],
+            course=None if agent.telemetry is None else course,
+            faults=[*agent.device_faults, *slot.faults],
+        )
+        for agent, course in zip(slot.agents, courses, strict=True)
+    ]
+
+
+def plans_of(slot: Slot, *, are_shown: bool) -> list[Plan]:
+    """Return each home's plan; unless plans `are_shown`, only those are solved that steer devices."""
+    agents, starts, exchange = slot.agents, slot.starts, slot.exchange
+    ahead, aims_wh = foresee(agents, starts), exchange.aims_wh
+    duties, unbound_wh = _duties(slot, ahead), aims_wh - exchange.trades_wh
+    found = [Planned(start=state, beyond_wh=[], stored_wh=[]) for state in ahead.states]
+    plans = [Plan(from_s=starts.start, net_wh=[], stored_wh=[])] * len(agents)
+    needed = [row for row, home in enumerate(ahead.homes) if are_shown or steers(home, slot.tariffs[row])]
+    bases = bases_of(ahead, slot.tariffs, aims_wh, exchange.trades_wh, slot.envelopes) if needed else []
+    due: dict[int, Basis | None] = {}
+    for row in needed:
+        home, tariff, basis = ahead.homes[row], slot.tariffs[row], None if duties[row] else bases[row]
+        if (plan := kept(agents[row].plan, basis, home, tariff, slot_s=starts.step)) is None:
+            due[row] = basis
+            continue
+        plans[row] = plan
+        if steers(home, tariff):
+            found[row] = _as_planned(plan, ahead.states[row], unbound_wh=unbound_wh[row])
+    for (row, basis), planned in zip(due.items(), _solved(slot, ahead, duties, list(due)), strict=True):
+        found[row] = planned
+        plans[row] = _plan_of(agents[row], planned, starts.start, basis, unbound_wh=unbound_wh[row])
+    courses = courses_of(
+        ahead.homes,
+        found,
+        slot.tariffs,
+        starts,
+        net_kwh=ahead.load_kwh - ahead.sun_kwh,
+        aims_wh=aims_wh,
+        trades_wh=exchange.trades_wh,
+        shared_per_kwh=exchange.shared_per_kwh,
+        may_resell=agents[0].ledger.resale,
+        envelopes=slot.envelopes,
+        duties=duties,
+    )
+    return [
+        replace(
+            plan,
+            course=None if agent.telemetry is None or planned.failure else course,
+            faults=[
+                *agent.device_faults,
+                *slot.faults,
+                *([no_plan(planned.failure)] if planned.failure else []),
+            ],
+            order_wh=0 if slot.faults else plan.order_wh,
+            pledges=pledges,
+        )
+        for agent, plan, planned, course, pledges in zip(
+            agents, plans, found, courses, slot.pledges, strict=True
+        )
+    ]
+
+
+def no_plan(cause: str) -> Fault:
+    """Return the fault of a home for which no plan was found."""
+    return Fault("plan", f"No plan was found, so devices stay in their normal mode: {cause}")
+
+
+def _solved(slot: Slot, ahead: Foreseen, duties: Sequence[Duty | None], rows: list[int]) -> list[Planned]:
+    if not rows:
+        return []
+    some = slot.of(rows)
+    return plan_on(
+        [ahead.homes[row] for row in rows],
+        some.tariffs,
+        [ahead.outlooks[row] for row in rows],
+        load_kwh=ahead.load_kwh[rows],
+        sun_kwh=ahead.sun_kwh[rows],
+        trades_wh=some.exchange.aims_wh,
+        states=[ahead.states[row] for row in rows],
+        resale=some.agents[0].ledger.resale,
+        envelopes=some.envelopes,
+        duties=[duties[row] for row in rows],
+    )
+
+
+def _duties(slot: Slot, ahead: Foreseen) -> list[Duty | None]:
+    """Return what each home's promises ask of it, given what its devices have told of calls so far."""
+    agents, starts = slot.agents, slot.starts
+    if not any(slot.pledges):
+        return [None] * len(agents)
+    calendar, net_wh = agents[0].ledger.calendar, WH_PER_KWH * (ahead.load_kwh - ahead.sun_kwh)
+    known = recent_days(calendar, agents[0].store, ahead.homes, starts.start)
+
+    def metered_wh(row: int, start_s: int) -> int | None:
+        midnight, place = calendar.place(start_s)
+        return None if seen_in(known[row], midnight, place) is None else known[row][midnight].net_wh[place]
+
+    return [
+        duty_of(slot.pledges[row], starts, home.battery, net_wh[row], partial(metered_wh, row))
+        for row, home in enumerate(ahead.homes)
+    ]
+
+
+def _plan_of(agent: Agent, planned: Planned, start_s: int, basis: Basis | None, *, unbound_wh: Ints) -> Plan:
+    """Return a plan as it is stored; `unbound_wh` (H,) is what it expects of neighbours without a trade."""
+    home, net_wh = agent.household, (planned.beyond_wh + unbound_wh).tolist()
+    order_wh = round(home.boldness.share * net_wh[1]) if home.agent_orders else 0
+    if agent.plan is not None and agent.plan.from_s == start_s:  # other terms would make a second order
+        order_wh = agent.plan.order_wh or order_wh
+    return Plan(
+        from_s=start_s,
+        net_wh=net_wh,
+        stored_wh=planned.stored_wh,
+        car_wh=planned.car_wh,
+        indoor_c=planned.indoor_c,
+        steered_wh=planned.steered_wh,
+        heat_pump_wh=planned.heat_pump_wh,
+        actions=planned.actions,
+        order_wh=order_wh,
+        basis=None if planned.failure else basis,
+    )
+
+
+def _as_planned(plan: Plan, state: DeviceState, *, unbound_wh: Ints) -> Planned:
+    """Return what a course needs of a kept plan."""
+    return Planned(
+        start=state,
+        beyond_wh=(plan.net_wh - unbound_wh).tolist(),
+        stored_wh=plan.stored_wh,
+        steered_wh=plan.steered_wh,
+        car_wh=plan.car_wh,
+        indoor_c=plan.indoor_c,
+    )

@@ -1,0 +1,101 @@
+"""The monthly collection: what homes owe their utility is collected from their banks, and counted once."""
+
+import secrets
+from collections.abc import Iterable, Sequence
+
+from chaincode.accounts import keys
+from chaincode.accounts.errors import InsufficientFunds
+from chaincode.accounts.records import Account, Amount, Party, PaymentRef, PaymentRefs, Payments, Reference
+from chaincode.api import AlreadyExists, Record
+from chaincode.api.errors import UnknownFunction
+from chaincode.api.records import PartyId, PositiveAmountNano, decode
+from market.billing.invoicing.issued import IssuedInvoice
+from market.endpoint import LedgerClient
+from network.client import AsyncClient, Refused
+
+PAGE_PAYMENTS = 1_000
+
+
+class Collection(Record, frozen=True, kw_only=True):
+    """What to collect from homes, as it stood once; the reference names this collection on the ledger."""
+
+    reference: Reference
+    owed_nano: dict[PartyId, PositiveAmountNano]
+
+
+async def make_collection(client: LedgerClient, homes: Iterable[str]) -> Collection:
+    """Return what those of the homes owe whose balance is negative; as a settlement agent."""
+    accounts = await read_accounts(client, homes)
+    owed_nano = {home: -each.balance_nano for home, each in accounts.items() if each.balance_nano < 0}
+    return Collection(reference=secrets.token_hex(16), owed_nano=owed_nano)
+
+
+async def record_received(client: LedgerClient, collected: Collection) -> list[str]:
+    """Count what banks have collected towards the homes' balances; return the homes that were new.
+
+    What a home has come to owe since is not touched. Running this again counts nothing twice.
+    """
+    return [
+        home
+        for home, amount_nano in collected.owed_nano.items()
+        if await _count_once(client, "accounts:mint", home, amount_nano, collected.reference)
+    ]
+
+
+async def take_out(client: LedgerClient, invoices: Iterable[IssuedInvoice]) -> list[IssuedInvoice]:
+    """Take what invoices pay out from the homes' accounts, once; return those whose home had the money.
+
+    Do this before the bank pays, so that no home spends the money meanwhile.
+    """
+    paid = []
+    for each in invoices:
+        amount_nano = -each.payment.ledger_nano
+        try:
+            if amount_nano > 0:
+                await _count_once(client, "accounts:burn", each.party_id, amount_nano, each.reference)
+        except Refused as refusal:
+            if refusal.code != InsufficientFunds.code:
+                raise
+            # `burn` looks at the money first, so it also refuses what it took out before a crash.
+            if await find_payments(client, [PaymentRef(party_id=each.party_id, reference=each.reference)]):
+                paid.append(each)
+        else:
+            paid.append(each)
+    return paid
+
+
+async def find_payments(client: LedgerClient, asked: Sequence[PaymentRef]) -> list[Amount]:
+    """Return those of some payments that the ledger has counted; as their parties' settlement agent."""
+    found: list[Amount] = []
+    try:
+        for start in range(0, len(asked), PAGE_PAYMENTS):
+            page = PaymentRefs(payments=list(asked[start : start + PAGE_PAYMENTS]))
+            found += (await client.evaluate("accounts:find_payments", page, Payments)).payments
+    except Refused as refusal:
+        if refusal.code != UnknownFunction.code or not isinstance(client, AsyncClient):
+            raise
+        # Rules 1 lack the query. A proof tells the same, one key at a time and a block later.
+        proof = await client.prove_state(("accounts", keys.payment(e.party_id, e.reference)) for e in asked)
+        return [decode(each.value.encode(), Amount) for each in proof.values]
+    return found
+
+
+async def read_accounts(client: LedgerClient, homes: Iterable[str]) -> dict[str, Account]:
+    """Return homes' accounts; as their organisation's settlement agent, or as an auditor."""
+    return {
+        home: await client.evaluate("accounts:statement", Party(party_id=home), Account) for home in homes
+    }
+
+
+async def _count_once(
+    client: LedgerClient, function: str, home: str, amount_nano: int, reference: str
+) -> bool:
+    """Count a payment; return False if it has been counted before."""
+    payment = Amount(party_id=home, amount_nano=amount_nano, reference=reference)
+    try:
+        await client.submit(function, payment, Account)
+    except Refused as refusal:
+        if refusal.code != AlreadyExists.code:
+            raise
+        return False
+    return True

@@ -1,0 +1,134 @@
+"""What the ledger has billed, beside the statements behind it: what invoices are made from."""
+
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+
+from chaincode.api import Int64Array
+from chaincode.api.errors import UnknownFunction
+from chaincode.metering.billing import leave_out
+from chaincode.metering.records import (
+    HomeBill,
+    HomePeriod,
+    HomeTrades,
+    PageOfPeriod,
+    Period,
+    PeriodRef,
+    Sums,
+    SumsRef,
+    Trades,
+)
+from market.billing.bills.services import Served, read_served
+from market.billing.bills.statement import Statement
+from market.endpoint import LedgerClient
+from network.client import Refused, list_all_async
+
+PAGE_HOMES, PAGE_SLOTS = 1_000, 24_000
+"""The most homes in one answer of the ledger, and slots of their trades."""
+
+
+@dataclass(frozen=True, slots=True)
+class BilledPeriod:
+    """A home's statement of a period, what the ledger has of both, and what its events have paid."""
+
+    statement: Statement
+    period: Period
+    sums: Sums
+    trades: Trades
+    bill: HomeBill
+    served: Sequence[Served] = ()
+
+    def mismatch(self) -> str:
+        """Say why no costs follow from the statement; empty if they do."""
+        bill, statement = self.bill, self.statement
+        if (bill.digest, bill.official_digest) != (statement.digest, statement.official_digest):
+            return "the ledger's bill is for other readings than the statement's; settle the day again"
+        if not statement.fits(self.period):
+            return f"the statement has not one number for each of the {self.period.slots} slots"
+        if leave_out(self.sums, statement.energy(self.trades), self.period):
+            return "the ledger's sums leave out what the home had to spare; settle the day again"
+        return ""
+
+
+async def read_billed(client: LedgerClient, statements: Iterable[Statement]) -> list[BilledPeriod]:
+    """Return what the ledger has of statements; those that it has not billed are left out.
+
+    Of several statements of a home's period, the one that was billed counts. The caller is the homes'
+    utility, or an auditor.
+    """
+    by_period: dict[PeriodRef, list[Statement]] = defaultdict(list)
+    for each in statements:
+        by_period[each.period].append(each)
+    return [billed for ref, told in by_period.items() for billed in await _read_period(client, ref, told)]
+
+
+async def read_traded(client: LedgerClient, ref: PeriodRef, slots: int) -> dict[str, Trades]:
+    """Return the firm trades of a period by party id; homes that have none may be left out.
+
+    Under rules 1, so are homes that have moved out. Raises `Refused` if there is no such period.
+    """
+    return (await _list_trades(client, ref, slots))[0]
+
+
+async def read_trades(client: LedgerClient, period: Period, told: Sequence[Statement]) -> dict[str, Trades]:
+    """Return the firm trades of a period by party id, at least those of the statements' homes."""
+    return await read_trades_of(client, period, [each.party_id for each in told])
+
+
+async def read_trades_of(client: LedgerClient, period: Period, parties: Sequence[str]) -> dict[str, Trades]:
+    """Return the firm trades of a period by party id, at least those of some parties."""
+    ref = PeriodRef(organisation=period.organisation, slot_start_s=period.slot_start_s)
+    trades, is_whole = await _list_trades(client, ref, period.slots)
+    none = Trades(energy_wh=Int64Array.zeros(period.slots), paid_nano=Int64Array.zeros(period.slots))
+    for party_id in (each for each in parties if each not in trades):
+        own = HomePeriod(party_id=party_id, slot_start_s=period.slot_start_s)
+        trades[party_id] = none if is_whole else await client.evaluate("metering:read_trades", own, Trades)
+    return trades
+
+
+async def _list_trades(client: LedgerClient, ref: PeriodRef, slots: int) -> tuple[dict[str, Trades], bool]:
+    """Return trades by party id, and whether homes that have moved out are among them."""
+    limit = min(PAGE_SLOTS // slots, PAGE_HOMES)
+    page = PageOfPeriod(organisation=ref.organisation, slot_start_s=ref.slot_start_s, limit=limit)
+
+    async def listed(function: str) -> dict[str, Trades]:
+        return {
+            each.party_id: each.trades async for each in list_all_async(client, function, page, HomeTrades)
+        }
+
+    try:
+        return await listed("metering:list_traded"), True
+    except Refused as refusal:
+        if refusal.code != UnknownFunction.code:  # else the ledger has rules 1
+            raise
+    return await listed("metering:list_trades"), False
+
+
+async def _read_period(client: LedgerClient, ref: PeriodRef, told: Sequence[Statement]) -> list[BilledPeriod]:
+    try:
+        period = await client.evaluate("metering:read_period", ref, Period)
+    except Refused as refusal:
+        if refusal.code != "NOT_FOUND":
+            raise
+        return []
+    page = PageOfPeriod(organisation=ref.organisation, slot_start_s=ref.slot_start_s, limit=PAGE_HOMES)
+    bills = {
+        each.party_id: each async for each in list_all_async(client, "metering:list_bills", page, HomeBill)
+    }
+    trades = await read_trades(client, period, [each for each in told if each.party_id in bills])
+    sums = {
+        version: await client.evaluate(
+            "metering:read_sums",
+            SumsRef(organisation=ref.organisation, slot_start_s=ref.slot_start_s, version=version),
+            Sums,
+        )
+        for version in {each.sums for each in bills.values()}
+    }
+    served, found = await read_served(client, ref), dict[str, BilledPeriod]()
+    for each in told:
+        bill, known = bills.get(each.party_id), found.get(each.party_id)
+        if bill is not None and (known is None or known.statement.digest != bill.digest):
+            found[each.party_id] = BilledPeriod(
+                each, period, sums[bill.sums], trades[each.party_id], bill, served.get(each.party_id, ())
+            )
+    return list(found.values())

@@ -1,0 +1,69 @@
+"""A community's bills from readings, a tariff and a sharing key, without a ledger."""
+
+from collections.abc import Sequence
+from itertools import accumulate
+
+import numpy as np
+
+from chaincode.metering.billing import HomeEnergy, prices_of, shares_of, sums_of
+from chaincode.metering.firm_trades import Trade
+from chaincode.metering.records import OpenPeriod, Period
+from chaincode.metering.sharing import NANO_KWH_PER_WH
+from market.local_time import Ints
+from market.tariffs.invoice_lines import Delivered
+
+NO_TRADE = Trade(0, 0)
+
+
+def share(terms: OpenPeriod, homes: Sequence[str], metered_wh: Ints) -> list[Delivered]:
+    """Return the energy that each home got from neighbours and from its utility, for its invoice.
+
+    Parameters
+    ----------
+    homes : (N,) party ids
+    metered_wh : (N, T), import less export
+    """
+    period = Period(
+        organisation="",
+        utility="",
+        slot_start_s=terms.slot_start_s,
+        slot_s=terms.slot_s,
+        slots=terms.slots,
+        shortfall_nano_per_wh=terms.shortfall_nano_per_wh,
+        surplus_nano_per_wh=terms.surplus_nano_per_wh,
+        sharing=terms.sharing,
+        wait_s=terms.wait_s,
+        correct_s=terms.correct_s,
+        by_meter=True,
+    )
+    idle = [NO_TRADE] * terms.slots
+    energy = [HomeEnergy(home, row.tolist(), idle) for home, row in zip(homes, metered_wh, strict=True)]
+    sums = sums_of(period, energy)
+    inside = np.array([price.inside for price in prices_of(period)])
+    return [
+        _delivered(terms, row, shares_of(period, sums, home), inside)
+        for home, row in zip(energy, metered_wh, strict=True)
+    ]
+
+
+def _delivered(terms: OpenPeriod, metered_wh: Ints, shared: Sequence[int], inside: Ints) -> Delivered:
+    neighbours_wh = whole_wh(shared)
+    return Delivered(
+        slot_start_s=terms.slot_start_s,
+        slot_s=terms.slot_s,
+        metered_wh=metered_wh,
+        neighbours_wh=neighbours_wh,
+        neighbours_nano=neighbours_wh * inside,
+    )
+
+
+def whole_wh(shared_nano_kwh: Sequence[int]) -> Ints:
+    """Return whole Wh in each slot; what was bought, and what was sold, add up to the period's energy."""
+    bought, sold = ([max(sign * each, 0) for each in shared_nano_kwh] for sign in (1, -1))
+    return _counted(bought) - _counted(sold)
+
+
+def _counted(nano_kwh: Sequence[int]) -> Ints:
+    half = NANO_KWH_PER_WH // 2
+    counted = np.array([(total + half) // NANO_KWH_PER_WH for total in accumulate(nano_kwh)])
+    return np.diff(counted, prepend=0)

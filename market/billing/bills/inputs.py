@@ -1,0 +1,131 @@
+"""What bills are made of: readings, homes' private trades, and the grid operator's split of shared energy."""
+
+from collections.abc import Iterable, Mapping, Sequence
+from datetime import date, tzinfo
+from pathlib import Path
+
+import numpy as np
+
+from chaincode.api.records import MalformedRecord, decode
+from chaincode.metering.sharing import NANO_KWH_PER_WH
+from identity import files
+from market.billing.bills.key import BillingError
+from market.communities.measurements import MeasuredDays, MeasuredHome, read_homes
+from market.data.curves.recording import Answers
+from market.holds.declarations import PrivateTrade
+from market.local_time import Ints
+from market.tariffs.invoice_lines import Delivered
+from wattloom.terminal import warn
+
+
+def read_billable(
+    file: Path,
+    answers: Answers,
+    first: date,
+    days: int,
+    zone: tzinfo,
+    *,
+    connections_kw: Mapping[str, float],
+    leave_out_gaps: bool = False,
+) -> MeasuredDays:
+    """Return the homes that can be billed; print the reader's warnings, and why others are left out.
+
+    Raises
+    ------
+    DataError : the file is not clear, or no home of it can be billed
+    """
+    measured = read_homes(
+        file,
+        answers,
+        day=first,
+        days=days,
+        zone=zone,
+        leave_out_gaps=leave_out_gaps,
+        leave_out_faults=True,
+        connections_kw=connections_kw,
+    )
+    for home in sorted(
+        set(connections_kw) - {each.home_id for each in measured.homes} - set(measured.faults)
+    ):
+        warn(f"--connection-kw {home}: {file} has no such home")
+    for sentence in measured.notes:
+        warn(sentence)
+    return measured
+
+
+def per_slot(trades: Iterable[PrivateTrade], homes: Sequence[str], slots: range) -> Ints:
+    """Return the net energy that each home bought in each slot, (N, T) in Wh; sold energy is negative.
+
+    A trade flows evenly over its time, and its parts add up to the whole. What lies outside the slots belongs
+    to another period.
+
+    Parameters
+    ----------
+    homes : (N,) party ids; trades of others are left out
+    slots : when each slot begins, and as its step how long it lasts, in seconds
+    """
+    bounds = np.array([*slots, slots.stop], dtype=np.int64)
+    bought_wh = np.zeros((len(homes), len(slots)), dtype=np.int64)
+    rows = {home: row for row, home in enumerate(homes)}
+    for trade in trades:
+        if trade.party_id in rows:
+            length_s = trade.ends_at_s - trade.starts_at_s
+            elapsed_s = np.clip(bounds - trade.starts_at_s, 0, length_s)
+            flowed_wh = abs(trade.energy_wh) * elapsed_s // length_s
+            bought_wh[rows[trade.party_id]] += np.sign(trade.energy_wh) * np.diff(flowed_wh)
+    return bought_wh
+
+
+def paid_per_slot(trades: Iterable[PrivateTrade], slots: range) -> dict[str, Ints]:
+    """Return what each home's purses paid in each slot, (T,) nano; none for a home with an unknown price."""
+    paid_nano: dict[str, Ints] = {}
+    unknown = set()
+    for trade in trades:
+        [bought_wh] = per_slot([trade], [trade.party_id], slots)
+        if bought_wh.any() and trade.price_nano_per_wh is None:
+            unknown.add(trade.party_id)
+        elif bought_wh.any():
+            before = paid_nano.setdefault(trade.party_id, np.zeros_like(bought_wh))
+            before += bought_wh * (trade.price_nano_per_wh or 0)
+    return {home: row for home, row in paid_nano.items() if home not in unknown}
+
+
+def read_trades(file: Path) -> list[PrivateTrade]:
+    """Read what `wattloom hold trades` has printed; raise `BillingError`."""
+    try:
+        return decode(files.read_public(file), list[PrivateTrade])
+    except MalformedRecord as error:
+        raise BillingError(f"{file}: holds no trades of `wattloom hold trades`: {error}") from error
+
+
+def read_split(
+    file: Path, measured: MeasuredDays, *, connections_kw: Mapping[str, float] | None = None
+) -> Ints:
+    """Return what the grid operator says that each home got from neighbours, less what it gave them.
+
+    The file is one of readings: `load` is energy from neighbours, `pv` energy to them. Returns (N, T) in
+    1e-9 kWh, in the order of the measured homes; raises `BillingError` and `DataError`.
+    """
+    split = read_homes(
+        file,
+        day=measured.day,
+        days=measured.days,
+        zone=measured.zone,
+        leave_out_faults=True,
+        connections_kw=connections_kw,
+    )
+    if split.slot_s != measured.slot_s:
+        raise BillingError(f"{file}: has slots of {split.slot_s} s, the readings have {measured.slot_s} s")
+    shares = {each.home_id: alone(split, each).metered_wh * NANO_KWH_PER_WH for each in split.homes}
+    lacking = [each.home_id for each in measured.homes if each.home_id not in shares]
+    if faults := [split.faults[home] for home in lacking if home in split.faults]:
+        raise faults[0]
+    if lacking:
+        raise BillingError(f"{file}: lacks {', '.join(lacking[:5])}; it must name every home that is billed")
+    return np.array([shares[each.home_id] for each in measured.homes])
+
+
+def alone(measured: MeasuredDays, home: MeasuredHome) -> Delivered:
+    """Return what a home drew and fed in: whole Wh that add up to the whole period's."""
+    counted_wh = np.rint(1000 * np.cumsum(home.load_kwh - home.pv_kwh)).astype(np.int64)
+    return Delivered.alone(measured.slot_start_s, measured.slot_s, np.diff(counted_wh, prepend=0))

@@ -1,0 +1,435 @@
+"""The proof of a home's bills: one file that anybody checks offline with the ledger's genesis hash.
+
+It has the home's statements, the tariffs, and the ledger's records with their proof: bills, periods, the
+community's sums, the home's own trades and its payments for services. The billing transaction itself stays
+out, because it lists other homes' amounts. The bill that it wrote names it. Of a period that the ledger has
+dropped, the records come from the utility's copy, and lead to the root that the ledger keeps (`archive`).
+"""
+
+import time
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, field
+from datetime import date
+from typing import Annotated, Final, Literal, TypeVar
+
+from msgspec import UNSET, Meta, UnsetType
+
+from chaincode.api import NotFound, Record
+from chaincode.api.records import MalformedRecord, decode, encode
+from chaincode.metering import keys
+from chaincode.metering.archive_records import Archive, ArchivePhase
+from chaincode.metering.errors import Archived
+from chaincode.metering.firm_trades import days_of, in_days
+from chaincode.metering.records import Commitment, HomeBill, Period, Quality, Sums, Traded
+from chaincode.services import keys as services_keys
+from chaincode.services.messages import HomeEvent, PageOfEvents
+from chaincode.services.records import GridEvent, Phase, Promise
+from market.billing.bills.archive import COMMUNITY, Copies, ProvenRow, not_copied, prove_leaves
+from market.billing.bills.billed import BilledPeriod
+from market.billing.bills.services import Served, moves_money
+from market.billing.bills.statement import Statement, compare
+from market.billing.invoicing.home_month import HomeMonth, bill_month
+from market.local_time import Ints, local_time
+from market.tariffs.errors import TariffError
+from market.tariffs.history import followed_by
+from market.tariffs.invoice_lines import with_producer_vat
+from market.tariffs.sealed import FixedPrices, digest_of, unseal
+from market.tariffs.tariff import Tariff
+from market.units import NANO
+from network.chain import merkle
+from network.chain.errors import ChainError, ProofRejected
+from network.client import Client, NotAnswered, Refused, list_all
+from network.proofs import Lineage, StateProof, verify_state
+from wattloom.errors import WattloomError
+
+R = TypeVar("R", bound=Record)
+
+METERING: Final = "metering"
+SERVICES: Final = "services"
+
+MOST_PERIODS: Final = 31
+
+NEWEST_FORMAT: Final = 2
+
+ATTEMPTS, NEXT_BLOCK_S = 10, 0.5
+
+MOST_BYTES: Final = 32 << 20
+"""A month of quarter hours takes about a fiftieth of this."""
+
+UNSEALED: Final = (
+    "the ledger has the tariff's energy prices, but not its hash: VAT, fixed and peak charges are as the "
+    "utility states them"
+)
+OFF_LEDGER: Final = "it has amounts that the ledger has not billed, so its total is as the utility states it"
+RULES_1: Final = "billed under rules 1: the file cannot prove that the home had no further trades"
+
+
+class ProofInvalid(WattloomError):
+    """A file proves nothing: it was changed, lacks a part, or is of another ledger."""
+
+
+class ProvenPeriod(Record, frozen=True, kw_only=True):
+    """What the utility tells a home of a period beside the ledger; `tariff` is sealed."""
+
+    statement: Statement
+    tariff: str
+
+
+class Invoiced(Record, frozen=True, kw_only=True, omit_defaults=True):
+    """An invoice's number, its days, and its total with VAT.
+
+    Fields
+    ------
+    self_billed : whether the total has VAT that the home owes on its supplies
+    off_ledger : whether it has days that the ledger has not billed, so that no proof can compute it
+    """
+
+    number: int
+    first: date
+    last: date
+    total_cents: int
+    self_billed: bool = False
+    off_ledger: bool = False
+
+
+class BillProof(Record, frozen=True, kw_only=True):
+    """The file. `total_nano` and `invoice` are what the home was shown; None where it was shown nothing.
+
+    Only a file with `archived` rows has format 2, so that earlier releases check all others.
+    """
+
+    kind: Literal["bill-proof"] = "bill-proof"
+    format: Literal[1, 2] = 1
+    total_nano: int | None = None
+    invoice: Invoiced | None = None
+    periods: Annotated[list[ProvenPeriod], Meta(min_length=1, max_length=MOST_PERIODS)]
+    state: StateProof
+    archived: list[ProvenRow] | UnsetType = UNSET
+
+
+class ProvenBill(Record, frozen=True, kw_only=True):
+    """The bill of the period that begins on `day`; rules 1 do not keep `tx_id`, its billing transaction."""
+
+    day: date
+    version: int
+    quality: Quality
+    tx_id: str | None
+
+
+class Verdict(Record, frozen=True, kw_only=True):
+    """What a valid proof shows.
+
+    Fields
+    ------
+    height, signed_s : the block after which the bills stood so, and when validators signed that
+    total_nano, rebate_nano : what the energy cost with all trades, without VAT, and the rebate in that
+    invoice_cents : the total with VAT, fixed and peak charges: of `invoice`'s days, else of all
+    wrong : sentences, each about something that does not hold; figures are None if they prevent them
+    unproven : sentences about what the file cannot show
+    """
+
+    party_id: str
+    chain_id: str
+    genesis_hash: str
+    height: int
+    signed_s: int
+    currency: str
+    bills: list[ProvenBill]
+    total_nano: int | None
+    rebate_nano: int | None
+    invoice: Invoiced | None
+    invoice_cents: int | None
+    wrong: list[str]
+    unproven: list[str]
+
+
+def make_proof(
+    client: Client,
+    statements: Sequence[Statement],
+    tariff_of: Callable[[Period], str],
+    *,
+    known: Lineage | None = None,
+    copies: Copies | None = None,
+) -> BillProof:
+    """Return the proof of a home's periods, in their order; `tariff_of` gives each one's sealed tariff.
+
+    Periods that the ledger has dropped need the utility's `copies`.
+
+    Raises
+    ------
+    ClientError : the ledger is away, has not billed a period, has dropped it, or gives no proof
+    """
+    for _ in range(ATTEMPTS):
+        wanted = _Wanted()
+        periods = [
+            ProvenPeriod(statement=each, tariff=tariff_of(wanted.add(client, each, copies)))
+            for each in statements
+        ]
+        served = [(SERVICES, key) for key in _served(client, wanted.kept)]
+        state = client.prove_state([*wanted.keys, *served], known)
+        if wanted.is_in(state):
+            archived = wanted.archived
+            return BillProof(
+                format=2 if archived else 1, periods=periods, state=state, archived=archived or UNSET
+            )
+        time.sleep(NEXT_BLOCK_S)  # a new bill can be proven once another block has followed
+    raise NotAnswered("the bills are being corrected, or the ledger makes no blocks; try again")
+
+
+@dataclass(slots=True)
+class _Wanted:
+    """What a proof needs: `keys` of the state, the `versions` of bills among them, and `archived` rows.
+
+    `kept` are the statements of periods that the ledger has not dropped.
+    """
+
+    keys: list[tuple[str, str]] = field(default_factory=list)
+    versions: dict[str, int] = field(default_factory=dict)
+    kept: list[Statement] = field(default_factory=list)
+    archived: list[ProvenRow] = field(default_factory=list)
+
+    def add(self, client: Client, told: Statement, copies: Copies | None) -> Period:
+        """Add what proves a statement's bill, and return its period."""
+        try:
+            period = client.evaluate("metering:read_period", told.period, Period)
+            bill = client.evaluate("metering:read_bill", told.home_period, HomeBill)
+        except Refused as refusal:
+            if refusal.code != Archived.code or copies is None:
+                raise
+            return self._add_dropped(told, copies, refusal)
+        self.kept.append(told)
+        self.versions[keys.bill(told.party_id, told.slot_start_s)] = bill.version
+        self.keys += [(METERING, key) for key in _keys_of(period, bill)]
+        return period
+
+    def _add_dropped(self, told: Statement, copies: Copies, refusal: Refused) -> Period:
+        organisation, start_s = told.period.organisation, told.slot_start_s
+        copy = copies.archived(start_s, [COMMUNITY, told.home])
+        leaves = {each.row.key: each for own in copy.leaves.values() for each in own} if copy else {}
+        if copy is None or keys.period(organisation, start_s) not in leaves:
+            raise not_copied(refusal) from refusal
+        if (key := keys.bill(told.party_id, start_s)) not in leaves:
+            raise Refused(NotFound.code, {"key": f"{METERING}:{key}"}, f"the period's archive has no {key}")
+        period = decode(leaves[keys.period(organisation, start_s)].row.value.encode(), Period)
+        needed = _keys_of(period, decode(leaves[key].row.value.encode(), HomeBill))
+        for row in (each.row for each in leaves.values() if each.row.contract == SERVICES):
+            if moves_money(own := decode(row.value.encode(), Promise)):
+                needed.append(row.key)
+                event = own.event
+                self.keys.append(
+                    (SERVICES, services_keys.event(organisation, event.start_s, event.programme_id))
+                )
+        self.keys.append((METERING, keys.archive(organisation, start_s)))
+        self.archived += prove_leaves(start_s, copy.hashes, [leaves[key] for key in needed if key in leaves])
+        return period
+
+    def is_in(self, state: StateProof) -> bool:
+        """Tell whether a proof has each bill in its version, and no period has been dropped meanwhile."""
+        proven = {each.key: each.value for each in state.values}
+        return all(
+            key in proven and decode(proven[key].encode(), HomeBill).version == version
+            for key, version in self.versions.items()
+        ) and all(keys.period(each.period.organisation, each.slot_start_s) in proven for each in self.kept)
+
+
+def _keys_of(period: Period, bill: HomeBill) -> list[str]:
+    """Return the keys of a bill and of what it is computed from; the state need not have them all."""
+    return [
+        keys.bill(bill.party_id, bill.slot_start_s),
+        keys.period(period.organisation, bill.slot_start_s),
+        keys.sums(period.organisation, bill.slot_start_s, bill.sums),
+        keys.commitment(bill.party_id, bill.slot_start_s, Quality.SIGNED),
+        *(keys.traded(bill.party_id, day) for day in days_of(period.starts())),
+    ]
+
+
+def _served(client: Client, statements: Sequence[Statement]) -> Iterator[str]:
+    """Yield the keys of events and promises that have paid or charged the home in its periods."""
+    if not statements or client.describe().rules_version < 2:
+        return
+    home, starts = statements[0].party_id, {each.slot_start_s for each in statements}
+    asked = PageOfEvents(organisation=statements[0].period.organisation, from_s=min(starts))
+    for event in list_all(client, "services:list_events", asked, GridEvent):
+        if event.period_start_s > max(starts):
+            return
+        if event.period_start_s in starts and event.phase is Phase.SETTLED:
+            try:
+                own = client.evaluate(
+                    "services:read_promise", HomeEvent(party_id=home, event=event.ref), Promise
+                )
+            except Refused as refusal:
+                if refusal.code != NotFound.code:
+                    raise
+                continue
+            if moves_money(own):
+                yield services_keys.event(event.organisation, event.start_s, event.programme_id)
+                yield services_keys.promise(home, event.start_s, event.programme_id)
+
+
+def check_proof(proof: BillProof, genesis_hash: bytes) -> Verdict:
+    """Recompute the bills of a proof; raise `ProofInvalid` if it proves nothing."""
+    try:
+        header = verify_state(proof.state, genesis_hash)  # (1) the validators have signed the records
+        state = {each.key: each.value for each in proof.state.values if each.contract in (METERING, SERVICES)}
+        found = _Findings(state)
+        found.take_archived(proof)  # or the roots of their archives
+        _require_order([each.statement for each in proof.periods])  # (2) one home, and no period twice
+        for each in proof.periods:
+            found.add(each)  # (3) statement and tariff have the ledger's hashes, and make its amount
+        month = None if found.wrong else found.month(date.min, date.max)  # (4) at the tariff's prices
+        invoice = proof.invoice
+        invoice_cents = None if month is None else found.total_cents(invoice, month)
+    except (ChainError, TariffError) as error:
+        raise ProofInvalid(str(error)) from error
+    total_nano = None if month is None else month.reconciliation.trades_nano + month.reconciliation.bills_nano
+    wrong = found.wrong + ([] if month is None else list(month.wrong))
+    wrong += _false_claims(proof, total_nano, invoice_cents)  # (5) and come to what the home was shown
+    unproven = [f"{_named(days)}: {sentence}" for sentence, days in found.unproven.items()]
+    if invoice is not None and invoice.off_ledger:
+        unproven.append(f"invoice {invoice.number}: {OFF_LEDGER}")
+    return Verdict(
+        party_id=proof.periods[0].statement.party_id,
+        chain_id=header.chain_id,
+        genesis_hash=genesis_hash.hex(),
+        height=header.height - 1,
+        signed_s=header.time.seconds,
+        currency=found.tariffs[-1].currency,
+        bills=found.bills,
+        total_nano=total_nano,
+        rebate_nano=None if month is None else month.rebate_nano,
+        invoice=invoice,
+        invoice_cents=invoice_cents,
+        wrong=wrong,
+        unproven=unproven,
+    )
+
+
+@dataclass(slots=True)
+class _Findings:
+    """The periods that have been checked against proven values, which `state` has by key."""
+
+    state: dict[str, str]
+    billed: list[BilledPeriod] = field(default_factory=list)
+    bills: list[ProvenBill] = field(default_factory=list)
+    tariffs: list[Tariff] = field(default_factory=list)
+    spot: dict[date, Ints] = field(default_factory=dict)
+    wrong: list[str] = field(default_factory=list)
+    unproven: dict[str, list[date]] = field(default_factory=dict)
+
+    def take_archived(self, proof: BillProof) -> None:
+        """Count the rows of dropped periods as proven, if each leads to a root which was checked."""
+        organisation = proof.periods[0].statement.period.organisation
+        for each in proof.archived or ():
+            archive = self._get(keys.archive(organisation, each.slot_start_s), Archive)
+            if archive.phase is ArchivePhase.STATED:
+                raise ProofInvalid(f"the ledger has not checked the archive of {each.row.key}")
+            try:
+                merkle.verify(merkle.Proof.decode(each.path), bytes.fromhex(archive.root), encode(each.row))
+            except ProofRejected as error:
+                raise ProofInvalid(f"the ledger has not archived this value under {each.row.key}") from error
+            self.state[each.row.key] = each.row.value
+
+    def add(self, told: ProvenPeriod) -> None:
+        """Check one more period."""
+        billed, statement = self._billed(told.statement), told.statement
+        period, bill = billed.period, billed.bill
+        if period.tariff_digest and period.tariff_digest != digest_of(told.tariff):
+            raise ProofInvalid("a tariff is not the one whose hash the ledger has")
+        if self.billed and period.slot_s != self.billed[0].period.slot_s:
+            raise ProofInvalid("its periods have slots of different lengths")
+        tariff, spot = unseal(told.tariff, period.slot_start_s, period.end_s)
+        day = local_time(period.slot_start_s, tariff.zone).date()
+        signed = self._find(keys.commitment(bill.party_id, bill.slot_start_s, Quality.SIGNED), Commitment)
+        check = compare(
+            statement, bill, period, billed.sums, billed.trades, signed=signed.digest if signed else None
+        )
+        self.wrong += [f"{day}: {sentence}" for sentence in check.wrong]
+        for sentence, holds in ((UNSEALED, not period.tariff_digest), (RULES_1, not bill.tx_id)):
+            if holds:
+                self.unproven.setdefault(sentence, []).append(day)
+        self.billed.append(billed)
+        self.tariffs.append(tariff)
+        self.spot |= spot
+        self.bills.append(
+            ProvenBill(day=day, version=bill.version, quality=bill.quality, tx_id=bill.tx_id or None)
+        )
+
+    def month(self, first: date, last: date) -> HomeMonth:
+        """Return figures and invoice of the periods that begin on some days."""
+        chosen = [at for at, bill in enumerate(self.bills) if first <= bill.day <= last]
+        if not chosen:
+            raise ProofInvalid("it has no bill for the days of its invoice")
+        tariff = self.tariffs[chosen[0]]
+        for at in chosen[1:]:
+            if self.tariffs[at] != self.tariffs[at - 1]:
+                tariff = followed_by(tariff, self.tariffs[at], self.bills[at].day)
+        return bill_month(tariff.with_spot(FixedPrices(self.spot)), [self.billed[at] for at in chosen])
+
+    def total_cents(self, invoice: Invoiced | None, whole: HomeMonth) -> int | None:
+        """Return what an invoice should ask for, or without one the `whole`; None if no proof can tell."""
+        if invoice is None:
+            return whole.invoice.total_cents
+        if invoice.off_ledger:
+            return None
+        made = self.month(invoice.first, invoice.last).invoice
+        return (with_producer_vat(made) if invoice.self_billed else made).total_cents
+
+    def _billed(self, statement: Statement) -> BilledPeriod:
+        home, organisation, start_s = (
+            statement.party_id,
+            statement.period.organisation,
+            statement.slot_start_s,
+        )
+        bill = self._get(keys.bill(home, start_s), HomeBill)
+        period = self._get(keys.period(organisation, start_s), Period)
+        sums = self._get(keys.sums(organisation, start_s, bill.sums), Sums)
+        for day in bill.traded_days or ():  # no proof shows that a key is absent
+            self._get(keys.traded(home, day), Traded)
+        traded = [self._find(keys.traded(home, day), Traded) or Traded() for day in days_of(period.starts())]
+        return BilledPeriod(
+            statement, period, sums, in_days(traded, period.starts()), bill, self._served(home, period)
+        )
+
+    def _served(self, home: str, period: Period) -> list[Served]:
+        """Return the home's proven payments for the events of a period."""
+        found = []
+        for key in sorted(key for key in self.state if key.startswith("promise/")):
+            own = self._get(key, Promise)
+            if own.party_id == home and period.slot_start_s <= own.event.start_s < period.end_s:
+                event_key = services_keys.event(
+                    period.organisation, own.event.start_s, own.event.programme_id
+                )
+                found.append(Served(self._get(event_key, GridEvent), own))
+        return found
+
+    def _get(self, key: str, kind: type[R]) -> R:
+        if (found := self._find(key, kind)) is None:
+            raise ProofInvalid(f"it lacks the ledger's record {key}")
+        return found
+
+    def _find(self, key: str, kind: type[R]) -> R | None:
+        try:
+            return decode(self.state[key].encode(), kind) if key in self.state else None
+        except MalformedRecord as error:
+            raise ProofInvalid(f"{key} needs a later release of Wattloom: {error}") from error
+
+
+def _require_order(statements: Sequence[Statement]) -> None:
+    starts = [each.slot_start_s for each in statements]
+    if len({each.party_id for each in statements}) > 1 or starts != sorted(set(starts)):
+        raise ProofInvalid("its statements are not those of one home, one period after the other")
+
+
+def _false_claims(proof: BillProof, total_nano: int | None, invoice_cents: int | None) -> Iterator[str]:
+    shown, invoice = proof.total_nano, proof.invoice
+    if shown is not None and total_nano not in (None, shown):
+        yield f"the page shows {shown} nano ({shown / NANO:.2f}), the bills make {total_nano}"
+    if invoice is not None and invoice_cents is not None and invoice_cents != invoice.total_cents:
+        yield (
+            f"invoice {invoice.number} asks for {invoice.total_cents / 100:.2f}, the bills make "
+            f"{invoice_cents / 100:.2f}; if a bill was corrected since, the difference is yet to be invoiced"
+        )
+
+
+def _named(days: Sequence[date]) -> str:
+    return str(days[0]) if len(days) == 1 else f"{len(days)} bills from {days[0]} to {days[-1]}"

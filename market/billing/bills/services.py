@@ -1,0 +1,63 @@
+"""What homes have earned by services to the grid, as lines of their invoices and in their tables of slots."""
+
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
+from decimal import Decimal
+from typing import Final, NamedTuple
+
+from chaincode.metering.records import PeriodRef
+from chaincode.services.delivery import calls_of
+from chaincode.services.records import GridEvent, Promise, Service
+from market.endpoint import LedgerClient
+from market.grid.operator import list_events, list_promises
+from market.tariffs.invoice_lines import SERVICES, Line
+from market.units import WH_PER_KWH
+
+NAMES: Final = {Service.DEMAND_RESPONSE: "Demand response", Service.RESERVE: "Reserve for the grid"}
+PENALTY: Final = "Promised to the grid and not delivered"
+
+
+class Served(NamedTuple):
+    """A settled event, and a home's part in it that has moved money."""
+
+    event: GridEvent
+    promise: Promise
+
+
+def moves_money(promise: Promise) -> bool:
+    """Tell whether a promise belongs on an invoice."""
+    return bool(promise.earned_nano or promise.penalty_nano)
+
+
+async def read_served(client: LedgerClient, ref: PeriodRef) -> dict[str, list[Served]]:
+    """Return what the events of a period have paid or charged, by party id; as the utility, or an auditor."""
+    found: dict[str, list[Served]] = defaultdict(list)
+    async for event in list_events(client, ref.organisation, from_s=ref.slot_start_s):
+        if event.period_start_s != ref.slot_start_s:
+            break
+        for each in filter(moves_money, await list_promises(client, event.ref)):
+            found[each.party_id].append(Served(event, each))
+    return found
+
+
+def lines_of(served: Sequence[Served]) -> list[Line]:
+    """Return a line for each service that has paid, and one for all penalties; none bears VAT."""
+    lines = []
+    for service, name in NAMES.items():
+        paid = [each for event, each in served if event.terms.service is service and each.earned_nano]
+        if paid:
+            energy_kwh = Decimal(sum(sum(each.delivered_wh) for each in paid)) / WH_PER_KWH
+            lines.append(
+                Line(SERVICES, name, energy_kwh, "kWh", None, -sum(each.earned_nano for each in paid))
+            )
+    if penalty_nano := sum(each.promise.penalty_nano for each in served):
+        lines.append(Line(SERVICES, PENALTY, Decimal(0), "", None, penalty_nano))
+    return lines
+
+
+def by_slot(served: Iterable[Served]) -> dict[int, int]:
+    """Return what each event cost the home, nano, by the first slot in which it was to deliver."""
+    found: dict[int, int] = defaultdict(int)
+    for event, promise in served:
+        found[calls_of(event)[0].start_s] -= promise.paid_nano
+    return found

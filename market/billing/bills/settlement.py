@@ -1,0 +1,107 @@
+"""Settle a period: a utility states its community's sums, and bills each home by hashed readings."""
+
+import asyncio
+import secrets
+from collections.abc import Iterator, Mapping, Sequence
+
+from msgspec import UNSET
+
+from chaincode.api import Int64Array
+from chaincode.metering.billing import Billing, HomeEnergy
+from chaincode.metering.records import (
+    BilledTogether,
+    BillHomes,
+    HomeAmount,
+    Period,
+    PeriodRef,
+    StateSums,
+    Summed,
+)
+from market.billing.bills.billed import read_trades
+from market.billing.bills.statement import Statement, compute_sums
+from market.endpoint import LedgerClient
+from market.local_time import Ints
+
+SALT_BYTES = 16
+
+BATCH = 500
+"""Bills in one transaction: with the longest names and all three hashes they take 215 of its 256 kB."""
+
+
+def make_statements(
+    ref: PeriodRef,
+    homes: Sequence[str],
+    metered_wh: Ints,
+    *,
+    salts: Mapping[str, str] | None = None,
+    private_wh: Ints | None = None,
+    private_nano: Mapping[str, Ints] | None = None,
+    official_nano_kwh: Ints | None = None,
+) -> list[Statement]:
+    """Return the statement of each home, with a new salt unless its reading has one.
+
+    Parameters
+    ----------
+    homes : (N,) party ids; leave out homes whose readings are missing, and settle again when they come
+    metered_wh : (N, T), import less export
+    salts : by party id, of readings whose hash is on the ledger; see `signed_readings`
+    private_wh : (N, T), net energy bought from neighbours in private
+    private_nano : by party id, (T,), what purses have paid for that; see `inputs.paid_per_slot`
+    official_nano_kwh : (N, T), what the grid operator says each home got from neighbours (positive) or sold
+    """
+    paid = private_nano or {}
+    return [
+        Statement(
+            party_id=home,
+            slot_start_s=ref.slot_start_s,
+            salt=(salts or {}).get(home) or secrets.token_hex(SALT_BYTES),
+            metered_wh=Int64Array(metered_wh[row].tolist()),
+            private_wh=Int64Array(() if private_wh is None else private_wh[row].tolist()),
+            private_nano=Int64Array(paid[home].tolist()) if home in paid else UNSET,
+            official_nano_kwh=None
+            if official_nano_kwh is None
+            else Int64Array(official_nano_kwh[row].tolist()),
+        )
+        for row, home in enumerate(homes)
+    ]
+
+
+async def settle(client: LedgerClient, statements: Sequence[Statement]) -> dict[str, int]:
+    """Bill a period's homes, or correct their bills; return each home's amount in nano.
+
+    The caller is the period's utility.
+
+    Raises
+    ------
+    Refused : see `metering:state_sums` and `metering:bill_homes`
+    """
+    ref = statements[0].period
+    period = await client.evaluate("metering:read_period", ref, Period)
+    trades = await read_trades(client, period, statements)
+    energy = [each.energy(trades[each.party_id]) for each in statements]
+    sums = await compute_sums(client, period, energy)
+    request = StateSums(slot_start_s=ref.slot_start_s, sums=sums)
+    stated = (await client.submit("metering:state_sums", request, Summed)).result
+    bills = await asyncio.to_thread(_amounts, Billing(period, sums), statements, energy)
+    for some in _batches(bills):
+        batch = BillHomes(slot_start_s=ref.slot_start_s, sums=stated.version, bills=some)
+        await client.submit("metering:bill_homes", batch, BilledTogether)
+    return {each.party_id: each.amount_nano for each in bills}
+
+
+def _amounts(billing: Billing, told: Sequence[Statement], energy: Sequence[HomeEnergy]) -> list[HomeAmount]:
+    return [
+        HomeAmount(
+            party_id=each.party_id,
+            digest=each.digest,
+            official_digest=each.official_digest,
+            private_digest=each.private_digest,
+            amount_nano=sum(billing.costs_nano(home)),
+        )
+        for each, home in zip(told, energy, strict=True)
+    ]
+
+
+def _batches(bills: list[HomeAmount]) -> Iterator[list[HomeAmount]]:
+    for first in range(0, len(bills), BATCH):
+        yield bills[first : first + BATCH]

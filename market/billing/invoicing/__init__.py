@@ -1,0 +1,1 @@
+"""Monthly invoices from the ledger's bills: figures, corrections, numbers and stored documents."""

@@ -1,0 +1,84 @@
+"""The balance of a community's month: what homes buy from neighbours, others have sold, and money agrees."""
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import date
+
+from chaincode.metering.billing import counted_as_missed, sums_of
+from market.billing.bills.billed import BilledPeriod
+from market.billing.customers import Customer
+from market.billing.invoicing.home_month import DayFigures
+from market.local_time import local_time
+from market.tariffs.tariff import Tariff
+from market.units import WH_PER_KWH
+
+
+@dataclass(frozen=True, slots=True)
+class Balance:
+    """A community's energy and money over some days.
+
+    Attributes
+    ----------
+    from_utility_wh, to_utility_wh : what the community draws from the grid and feeds in, through its utility
+    bought_wh, sold_wh : between neighbours; the same, unless homes trade with other communities
+    paid_nano : what homes have paid on the ledger; the utility and other communities have got it
+    """
+
+    from_utility_wh: int
+    to_utility_wh: int
+    bought_wh: int
+    sold_wh: int
+    paid_nano: int
+
+
+def sum_up(homes: Iterable[Sequence[DayFigures]]) -> Balance:
+    """Return the sums over homes and days."""
+    days = [day for home in homes for day in home]
+    return Balance(
+        from_utility_wh=sum(day.from_utility_wh for day in days),
+        to_utility_wh=sum(day.to_utility_wh for day in days),
+        bought_wh=sum(day.from_neighbours_wh for day in days),
+        sold_wh=sum(day.to_neighbours_wh for day in days),
+        paid_nano=sum(day.ledger_nano for day in days),
+    )
+
+
+def find_imbalances(
+    tariff: Tariff, billed: Iterable[BilledPeriod], homes: Mapping[str, Customer]
+) -> dict[date, list[str]]:
+    """Return what does not add up, by the first day of each period, with the meters that cause it.
+
+    Parameters
+    ----------
+    billed : the periods of all homes
+    homes : by their names in readings
+    """
+    by_period: dict[int, list[BilledPeriod]] = defaultdict(list)
+    for each in billed:
+        by_period[each.period.slot_start_s].append(each)
+    found = {}
+    for start_s, periods in sorted(by_period.items()):
+        day = local_time(start_s, tariff.zone).date()
+        if sentences := list(_check(periods, {name for name, home in homes.items() if home.is_there(day)})):
+            found[day] = sentences
+    return found
+
+
+def _check(billed: Sequence[BilledPeriod], expected: set[str]) -> Iterator[str]:
+    if missing := sorted(expected - {each.statement.home for each in billed}):
+        yield f"no bill of {', '.join(missing)}: bring the readings, and settle again"
+    if unusable := [each.statement.home for each in billed if each.mismatch()]:
+        yield f"the statements of {', '.join(unusable)} do not fit the ledger's bills: settle again"
+        return
+    newest = max(billed, key=lambda each: each.bill.sums)
+    if late := [each.statement.home for each in billed if each.bill.sums < newest.bill.sums]:
+        yield f"{', '.join(late)} are billed by older sums than the others: settle again with all homes"
+    homes = [each.statement.energy(each.trades) for each in billed]
+    recomputed = sums_of(newest.period, homes, counted_as_missed(newest.sums))
+    if not late and recomputed != newest.sums:
+        billed_kwh, told_kwh = (sum(each.surplus_wh) / WH_PER_KWH for each in (newest.sums, recomputed))
+        yield (
+            f"homes had {billed_kwh} kWh to spare on the ledger, and {told_kwh} by their statements: "
+            "bring all statements of the day, or settle again"
+        )

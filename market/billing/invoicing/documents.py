@@ -1,0 +1,168 @@
+"""The folder of invoices: `issued/` has each as it was sent, a folder for each month what homes get.
+
+An invoice counts as sent when its JSON file is there, which is written last: after a crash the same command
+writes what is missing, under the same numbers.
+"""
+
+import csv
+import io
+from datetime import date
+from pathlib import Path
+
+import numpy as np
+
+from chaincode.api.records import MalformedRecord, decode, encode
+from identity import files
+from identity.errors import KeyFileError
+from market.billing.bills.key import BillingError
+from market.billing.bills.services import by_slot
+from market.billing.invoicing.issued import IssuedInvoice
+from market.billing.invoicing.issuer import NewInvoice
+from market.billing.invoicing.numbering import BANK as BANK
+from market.billing.invoicing.numbering import INVOICES_FOLDER as INVOICES_FOLDER
+from market.billing.invoicing.numbering import ISSUED as ISSUED
+from market.billing.invoicing.numbering import last_number, state_format
+from market.billing.pdf.invoice_pdf import draw_invoice
+from market.local_time import Ints, local_time
+from market.tariffs.charges import by_name, sum_of_rates
+from market.tariffs.tariff import Tariff
+from market.units import NANO, WH_PER_KWH
+
+COLUMNS = (
+    "slot_start",
+    "metered_kwh",
+    "from_neighbours_kwh",
+    "to_neighbours_kwh",
+    "neighbours_price",
+    "from_utility_kwh",
+    "to_utility_kwh",
+    "paid_on_ledger",
+    "rebate",
+)
+"""Of the table of slots; the price is of one kWh, without charges. Money is without VAT."""
+
+SPOT_COLUMNS = ("spot_price", "energy_price", "from_utility_price", "to_utility_price")
+"""Follow in a month with spot prices, each of one kWh without VAT: the exchange's price, the tariff's
+lines that follow it, all charges on the utility's energy, and the feed-in price."""
+
+SERVICES_COLUMN = "services"
+"""Comes last in a month with services to the grid: what an event cost, in its first slot of delivery."""
+
+TARIFF_COLUMN = "billed_by_tariff"
+"""Follows all these in a month with days that the ledger cannot bill: what their slots cost by the tariff."""
+
+
+def read_issued(folder: Path, *, since: date = date.min) -> list[IssuedInvoice]:
+    """Return the invoices of the days from `since` on, and each home's latest, by number.
+
+    Raises
+    ------
+    BillingError : an invoice is damaged, however old it is
+    """
+    INVOICES_FOLDER.require(folder)
+    found, latest = list[IssuedInvoice](), dict[str, IssuedInvoice]()
+    for file in (folder / ISSUED).glob("*.json"):
+        try:
+            issued = decode(file.read_bytes(), IssuedInvoice)
+        except MalformedRecord as error:
+            raise BillingError(f"{file}: is not an invoice: {error}; restore it from a backup") from error
+        latest[issued.home] = max(issued, latest.get(issued.home, issued), key=lambda each: each.number)
+        if issued.first >= since:
+            found.append(issued)
+    found += [each for each in latest.values() if each.first < since]
+    return sorted(found, key=lambda each: each.number)
+
+
+def invoices_of(folder: Path, home: str) -> list[IssuedInvoice]:
+    """Return the invoices of one home, by number, without reading those of others."""
+    names = (file.stem.removeprefix(f"{home}-") for file in folder.glob(f"????-??/{home}-*.pdf"))
+    files = (folder / ISSUED / f"{number}.json" for number in sorted(map(int, filter(str.isdecimal, names))))
+    found = [decode(file.read_bytes(), IssuedInvoice) for file in files if file.exists()]
+    return [each for each in found if each.home == home]  # a crash may have left a PDF under another's number
+
+
+def write_invoice(folder: Path, new: NewInvoice, tariff: Tariff) -> Path:
+    """Write an invoice's PDF, its table of slots and last its JSON; return the PDF's path.
+
+    The caller holds `writing(folder)`.
+
+    Raises
+    ------
+    KeyFileError : another invoice has taken the number meanwhile; make the month again
+    """
+    issued = new.issued
+    path = folder / issued.month / f"{issued.home}-{issued.number}.pdf"
+    table, sent = path.with_suffix(".csv"), folder / ISSUED / f"{issued.number}.json"
+    if sent.exists():
+        raise KeyFileError(f"{sent}: exists already; make the month's invoices again")
+    state_format(folder)
+    files.replace(table, slots_table(new, tariff), mode=files.PRIVATE)
+    files.replace(path, draw_invoice(issued, table.name), mode=files.PRIVATE)
+    files.replace(sent, encode(issued), mode=files.PRIVATE)  # at once: readers hold no lock
+    files.sync_folder(sent.parent)
+    return path
+
+
+def remove_unsent(folder: Path) -> None:
+    """Remove the PDF and table that a crash has left without their JSON: another home may get the number."""
+    for table in folder.glob(f"????-??/*-{last_number(folder) + 1}.csv"):  # it is written first
+        table.with_suffix(".pdf").unlink(missing_ok=True)
+        table.unlink()
+
+
+def slots_table(new: NewInvoice, tariff: Tariff) -> bytes:
+    """Return a CSV table with a row for each slot of the month."""
+    figures, text = new.figures, io.StringIO()
+    delivered = figures.delivered
+    table = csv.writer(text, lineterminator="\n")
+    spot_cells = _spot_cells(tariff, delivered.starts_s)
+    services_nano = by_slot(figures.served)
+    more = {SERVICES_COLUMN: services_nano, TARIFF_COLUMN: figures.by_tariff_nano}
+    more = {name: by_start for name, by_start in more.items() if by_start}
+    table.writerow((*COLUMNS, *(SPOT_COLUMNS if spot_cells else ()), *more))
+    rows = zip(
+        delivered.starts_s.tolist(),
+        delivered.metered_wh.tolist(),
+        delivered.neighbours_wh.tolist(),
+        delivered.neighbours_nano.tolist(),
+        delivered.from_utility_wh.tolist(),
+        delivered.fed_in_wh.tolist(),
+        figures.ledger_nano.tolist(),
+        figures.rebates_nano.tolist(),
+        strict=True,
+    )
+    for start_s, metered, neighbours, paid_nano, drawn, fed_in, ledger_nano, rebate_nano in rows:
+        price = f"{paid_nano * WH_PER_KWH / neighbours / NANO:.4f}" if neighbours else ""
+        table.writerow(
+            (
+                local_time(start_s, tariff.zone).isoformat(timespec="minutes"),
+                metered / WH_PER_KWH,
+                max(neighbours, 0) / WH_PER_KWH,
+                max(-neighbours, 0) / WH_PER_KWH,
+                price,
+                drawn / WH_PER_KWH,
+                fed_in / WH_PER_KWH,
+                f"{ledger_nano / NANO:.6f}",
+                f"{rebate_nano / NANO:.9f}",
+                *spot_cells.get(start_s, ()),
+                *(f"{by_start.get(start_s, 0) / NANO:.9f}" for by_start in more.values()),
+            )
+        )
+    return text.getvalue().encode()
+
+
+def _spot_cells(tariff: Tariff, starts_s: Ints) -> dict[int, list[str]]:
+    """Return the `SPOT_COLUMNS` by the slot's start; nothing if no day follows the spot price."""
+    calendar = tariff.calendar(starts_s)
+    days = {day: tariff.follows_spot(date.fromordinal(day)) for day in set(calendar.day.tolist())}
+    if calendar.spot is None or not any(days.values()):
+        return {}
+    prices, energy = tariff.prices_at(calendar), np.zeros_like(calendar.spot)
+    for rates in by_name(tariff.charges):
+        if any(rate.spot_factor is not None for rate in rates):
+            energy += sum_of_rates([rates], calendar)
+    rows = np.array([calendar.spot, energy, prices.utility, prices.feed_in]).T * WH_PER_KWH / NANO
+    return {
+        start_s: [f"{price:.6f}" if days[day] or at > 1 else "" for at, price in enumerate(row)]
+        for start_s, day, row in zip(starts_s.tolist(), calendar.day.tolist(), rows.tolist(), strict=True)
+    }

@@ -1,0 +1,290 @@
+"""One home's month, from the periods that the ledger has billed: its energy, costs and invoice.
+
+The ledger's amounts lack VAT and fixed charges, and under rules 1 the charges on traded energy.
+`Reconciliation` leads from them to the invoice's total.
+"""
+
+from collections.abc import Container, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from datetime import date
+from fractions import Fraction
+
+import numpy as np
+
+from chaincode.api import Record
+from chaincode.metering.billing import HomeEnergy
+from chaincode.metering.records import Period, Sums
+from market.billing.bills.billed import BilledPeriod
+from market.billing.bills.services import Served, lines_of
+from market.billing.bills.slot_bills import SlotBills, slot_bills
+from market.local_time import Ints, local_time
+from market.tariffs.invoice_lines import NANO_PER_CENT, SERVICES, Delivered, Invoice, make_invoice
+from market.tariffs.tariff import Tariff
+
+MOST_ROUNDING_NANO = 2 * NANO_PER_CENT
+"""Charges, VAT and income are each rounded by at most half a cent; energy by far less."""
+
+
+class Reconciliation(Record, frozen=True, kw_only=True, omit_defaults=True):
+    """How the ledger's amounts make the invoice's total, in nano of the currency; positive: the home pays.
+
+    Fields
+    ------
+    trades_nano, bills_nano : what the ledger has billed: firm trades, and energy beyond them
+    services_nano : what it has moved for services to the grid; negative: the home has earned
+    on_trades_nano : charges on traded energy from neighbours, such as for the grid, that the bills lack
+    by_tariff_nano : the energy of days that the ledger cannot bill, at the tariff
+    returned_nano : takes back what the ledger has moved for such days, and for days that are not the home's
+    fixed_nano : fixed and peak charges
+    vat_nano : on all charges
+    income_vat_nano : the VAT that the home owes on its supplies, and is paid (negative)
+    rounding_nano : the rest, to whole cents
+    """
+
+    trades_nano: int
+    bills_nano: int
+    services_nano: int = 0
+    on_trades_nano: int
+    by_tariff_nano: int = 0
+    returned_nano: int = 0
+    fixed_nano: int
+    vat_nano: int
+    income_vat_nano: int = 0
+    rounding_nano: int
+
+    @property
+    def ledger_nano(self) -> int:
+        """All that the ledger has billed."""
+        return self.trades_nano + self.bills_nano + self.services_nano
+
+
+class DayFigures(Record, frozen=True, kw_only=True):
+    """A home's energy on one local day, and what it paid for that on the ledger, after its rebate.
+
+    Fields
+    ------
+    by_tariff_nano : what the day costs if it is billed by the tariff, off the ledger and without sharing
+    estimated : whether its readings are the utility's estimate
+    """
+
+    day: date
+    metered_wh: int
+    from_neighbours_wh: int
+    to_neighbours_wh: int
+    from_utility_wh: int
+    to_utility_wh: int
+    ledger_nano: int
+    rebate_nano: int = 0
+    by_tariff_nano: int | None = None
+    estimated: bool = False
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class HomeMonth:
+    """A home's month.
+
+    Attributes
+    ----------
+    ledger_nano, rebates_nano : (T,), what each slot cost on the ledger, and the rebate that this includes
+    wrong : sentences on what does not fit
+    served : its events that have paid or charged; `ledger_nano` and `days` are without them
+    by_tariff_nano : what each slot costs that is billed by the tariff, off the ledger; by its start
+    """
+
+    party_id: str
+    delivered: Delivered
+    ledger_nano: Ints
+    invoice: Invoice
+    reconciliation: Reconciliation
+    days: tuple[DayFigures, ...]
+    open_nano: int
+    wrong: tuple[str, ...]
+    rebates_nano: Ints = field(default_factory=lambda: np.zeros(0, dtype=np.int64))
+    served: Sequence[Served] = ()
+    by_tariff_nano: Mapping[int, int] = field(default_factory=dict)
+
+    @property
+    def rebate_nano(self) -> int:
+        """What sharing has saved and earned beside the tariff, without VAT."""
+        return sum(day.rebate_nano for day in self.days)
+
+
+def bill_month(tariff: Tariff, billed: Sequence[BilledPeriod]) -> HomeMonth:
+    """Return a home's month from its periods.
+
+    They are in order, have slots of one length, and fit their statements; see `BilledPeriod.mismatch`.
+
+    Raises
+    ------
+    NoPrice : the tariff does not cover the month
+    """
+    figures = [slot_bills(each.period, each.sums, each.statement.energy(each.trades)) for each in billed]
+    slots, first = SlotBills.joined(figures), billed[0].period
+    starts = np.concatenate(
+        [np.arange(each.period.slot_start_s, each.period.end_s, first.slot_s) for each in billed]
+    )
+    by_meter = np.concatenate([np.full(each.period.slots, bool(each.period.by_meter)) for each in billed])
+    prices, neighbours_wh = tariff.prices(starts), slots.neighbours_wh
+    neighbours_nano = slots.agreed_nano + slots.shared_wh * slots.inside_nano_per_wh
+    plain = Delivered(
+        slot_start_s=first.slot_start_s,
+        slot_s=first.slot_s,
+        metered_wh=slots.metered_wh,
+        neighbours_wh=neighbours_wh,
+        neighbours_nano=np.where(neighbours_wh == 0, 0, neighbours_nano),
+        places=(starts - first.slot_start_s) // first.slot_s,
+        not_flowed_nano=int(slots.unkept_nano.sum()),
+        private_nano=int(slots.private_nano.sum()),
+    )
+    bought_wh = np.maximum(neighbours_wh, 0)
+    on_trades = np.where(
+        by_meter,
+        (prices.neighbours - slots.fee_nano_per_wh) * bought_wh,  # a period without sharing has no fee
+        prices.neighbours * (bought_wh - np.maximum(slots.shared_wh, 0)),
+    )
+    by_tariff = (
+        plain.from_utility_wh * prices.utility
+        - plain.fed_in_wh * prices.feed_in
+        + bought_wh * prices.neighbours
+    )
+    named = by_tariff + plain.neighbours_nano + slots.unkept_nano + slots.private_nano
+    missing = slots.total_nano + on_trades - named
+    agreed = slots.agreed_wh + slots.private_wh
+    beyond = slots.metered_wh - agreed
+    unkept = ~by_meter & (agreed * beyond < 0) & (missing > prices.utility)  # less is a part of a Wh
+    unkept_wh = np.where(unkept, np.minimum(np.abs(agreed), np.abs(beyond)), 0)
+    delivered = _with_parts_of_wh(_with_losses(plain, missing * ~by_meter, unkept_wh), missing * by_meter)
+    served = [each for period in billed for each in period.served]
+    invoice = make_invoice(tariff, delivered, lines_of(served))
+    reconciliation = reconcile(
+        invoice,
+        trades_nano=int(slots.paid_nano.sum()),
+        bills_nano=sum(each.bill.amount_nano for each in billed),
+        on_trades_nano=int(on_trades.sum()),
+    )
+    ends = np.cumsum([each.period.slots for each in billed])
+    expected = np.split(np.array([prices.utility, prices.feed_in, prices.neighbours]), ends[:-1], axis=1)
+    wrong = [
+        sentence
+        for each, rows, due in zip(billed, figures, expected, strict=True)
+        for sentence in _faults(tariff, each, rows, due)
+    ]
+    if not wrong and abs(reconciliation.rounding_nano) > MOST_ROUNDING_NANO:
+        cents = reconciliation.rounding_nano / NANO_PER_CENT
+        wrong.append(f"the invoice has {cents:.1f} cents that neither the ledger nor the tariff explains")
+    estimated = {each.period.slot_start_s for each in billed if each.statement.estimated}
+    return HomeMonth(
+        party_id=billed[0].bill.party_id,
+        delivered=delivered,
+        ledger_nano=slots.total_nano,
+        invoice=invoice,
+        reconciliation=reconciliation,
+        days=tuple(_days_of(tariff, delivered, slots, estimated)),
+        open_nano=sum(each.bill.due_nano for each in billed),
+        wrong=tuple(wrong),
+        rebates_nano=slots.rebate_nano,
+        served=served,
+    )
+
+
+def slot_figures(period: Period, sums: Sums, home: HomeEnergy) -> Ints:
+    """Return (9, T): metered and traded Wh, paid for trades, shared Wh, the bill's cost, and `Prices`."""
+    slots = slot_bills(period, sums, home)
+    traded = (slots.agreed_wh + slots.private_wh, slots.paid_nano, slots.shared_wh, slots.cost_nano)
+    prices = (slots.shortfall_nano_per_wh, slots.surplus_nano_per_wh, slots.inside_nano_per_wh)
+    return np.array([slots.metered_wh, *traded, *prices, slots.fee_nano_per_wh], dtype=np.int64)
+
+
+def _with_parts_of_wh(delivered: Delivered, missing_nano: Ints) -> Delivered:
+    """Add what whole Wh do not explain to neighbours' energy; bought and sold apart, because VAT differs."""
+    paid_nano = delivered.neighbours_nano.copy()
+    for side in (1, -1):
+        energy_wh = side * delivered.neighbours_wh
+        if energy_wh.max() > 0:
+            paid_nano[energy_wh.argmax()] += missing_nano[side * delivered.metered_wh > 0].sum()
+    return replace(delivered, neighbours_nano=paid_nano)
+
+
+def _with_losses(plain: Delivered, missing_nano: Ints, unkept_wh: Ints) -> Delivered:
+    """Add what prices and whole Wh do not explain to trades that were not kept, or to neighbours' energy.
+
+    Under rules 1 a trade that is not kept earns nothing, so it may cost more than its energy. The rest comes
+    from parts of a Wh.
+    """
+    lost_nano = int(missing_nano[unkept_wh > 0].sum())
+    is_told = lost_nano >= NANO_PER_CENT
+    rest_nano = int(missing_nano.sum()) - (lost_nano if is_told else 0)
+    paid_nano = plain.neighbours_nano.copy()
+    if plain.neighbours_wh.any():
+        paid_nano[np.abs(plain.neighbours_wh).argmax()] += rest_nano
+    return replace(
+        plain,
+        neighbours_nano=paid_nano,
+        unkept_wh=int(unkept_wh.sum()) if is_told else 0,
+        unkept_nano=lost_nano if is_told else 0,
+    )
+
+
+def reconcile(
+    invoice: Invoice,
+    *,
+    trades_nano: int,
+    bills_nano: int,
+    on_trades_nano: int,
+    by_tariff_nano: int = 0,
+    returned_nano: int = 0,
+) -> Reconciliation:
+    """Return the way from these amounts to an invoice's total; what stays unexplained is its rounding."""
+    net_nano = sum(line.amount_nano for line in invoice.charges)
+    fixed_nano = sum(line.amount_nano for line in invoice.charges if line.part in ("peak", "fixed"))
+    vat_nano = round(Fraction(invoice.vat_percent) * net_nano / 100)
+    services_nano = sum(line.amount_nano for line in invoice.income if line.part == SERVICES)
+    known_nano = trades_nano + bills_nano + services_nano + on_trades_nano + fixed_nano + vat_nano
+    known_nano += by_tariff_nano + returned_nano
+    return Reconciliation(
+        trades_nano=trades_nano,
+        bills_nano=bills_nano,
+        services_nano=services_nano,
+        on_trades_nano=on_trades_nano,
+        by_tariff_nano=by_tariff_nano,
+        returned_nano=returned_nano,
+        fixed_nano=fixed_nano,
+        vat_nano=vat_nano,
+        rounding_nano=invoice.total_cents * NANO_PER_CENT - known_nano,
+    )
+
+
+def _faults(tariff: Tariff, billed: BilledPeriod, slots: SlotBills, expected: Ints) -> Iterator[str]:
+    """Yield what does not fit between a period's bill, its statement and the tariff's prices."""
+    day = f"{local_time(billed.period.slot_start_s, tariff.zone):%Y-%m-%d}"
+    cost_nano = int(slots.cost_nano.sum())
+    if billed.bill.amount_nano != cost_nano:
+        yield f"{day}: the ledger's bill is {billed.bill.amount_nano} nano, the readings make {cost_nano}"
+    agreed = np.array([slots.shortfall_nano_per_wh, slots.surplus_nano_per_wh, slots.fee_nano_per_wh])
+    named = (
+        slice(None) if billed.period.sharing is not None else slice(2)
+    )  # nobody pays the fee unless they share
+    if (agreed[named] != expected[named]).any():
+        yield f"{day}: the ledger has other prices than the tariff {tariff.name}; name the tariff of that day"
+
+
+def _days_of(
+    tariff: Tariff, delivered: Delivered, slots: SlotBills, estimated: Container[int]
+) -> Iterator[DayFigures]:
+    starts_s = delivered.starts_s
+    days = tariff.calendar(starts_s).day
+    firsts = np.flatnonzero(np.diff(days, prepend=-1))
+    rows = (
+        delivered.metered_wh,
+        np.maximum(delivered.neighbours_wh, 0),
+        np.maximum(-delivered.neighbours_wh, 0),
+        delivered.from_utility_wh,
+        delivered.fed_in_wh,
+        slots.total_nano,
+        slots.rebate_nano,
+    )
+    sums = np.add.reduceat(np.array(rows), firsts, axis=1).T.tolist()
+    for first, row in zip(firsts, sums, strict=True):
+        day = date.fromordinal(int(days[first]))
+        figures = dict(zip(DayFigures.__struct_fields__[1:], row, strict=False))
+        yield DayFigures(day=day, estimated=int(starts_s[first]) in estimated, **figures)

@@ -1,0 +1,123 @@
+"""An invoice as it was sent: what `issued/NUMBER.json` holds."""
+
+from collections.abc import Iterator
+from datetime import date, timedelta
+from decimal import Decimal
+
+import msgspec
+
+from chaincode.api import Record
+from chaincode.api.records import PartyId, split_party
+from market.billing.customers import Customer, Utility
+from market.billing.invoicing.home_month import DayFigures, Reconciliation
+from market.billing.invoicing.meters import Metered
+from market.billing.invoicing.payment import Payment
+from market.tariffs.invoice_lines import Invoice
+
+
+class Difference(Record, frozen=True, kw_only=True):
+    """What a correction of an earlier month adds, where that is too little for an invoice of its own.
+
+    Fields
+    ------
+    month, corrects : the first day of that month, and the number of its latest invoice
+    net_cents, vat_cents, income_cents, income_vat_cents : what it adds to these totals of that invoice
+    ledger_nano : what it adds to the ledger's amounts
+    days : that month's days as they stand with it
+    """
+
+    month: date
+    corrects: int
+    net_cents: int
+    vat_percent: Decimal
+    vat_cents: int
+    income_cents: int
+    income_vat_cents: int = 0
+    ledger_nano: int
+    days: tuple[DayFigures, ...]
+
+    @property
+    def total_cents(self) -> int:
+        """What the home pays for it; negative: is paid."""
+        return self.net_cents + self.vat_cents + self.income_cents + self.income_vat_cents
+
+
+class IssuedInvoice(Record, frozen=True, kw_only=True):
+    """A home's invoice of a month as it was sent.
+
+    Fields
+    ------
+    number : from 1, without gaps over all homes
+    first, last : the days that it is for; if a move has left no `days`, those of the invoice before
+    version : from 1; a later one corrects the invoice with the number `corrects`, whose figures are `before`
+    alone_cents : the total for the same metered energy at the tariff alone
+    rebate_nano : what shared energy took off the tariff, without VAT; None in invoices of earlier releases
+    metered : its meters, and what they have counted; None in invoices of earlier releases
+    differences : small corrections of earlier months; they are not in `invoice`, which is the month's own
+    format : of the folder when it was written; up to 2, days that were never opened were billed by hand
+    """
+
+    format: int = 2
+    number: int
+    party_id: PartyId
+    first: date
+    last: date
+    version: int = 1
+    corrects: int | None = None
+    before_cents: int = 0
+    before_days: tuple[DayFigures, ...] = ()
+    issued_on: date
+    due_on: date
+    utility: Utility
+    customer: Customer
+    tariff: str
+    invoice: Invoice
+    alone_cents: int
+    rebate_nano: int | None = None
+    reconciliation: Reconciliation
+    days: tuple[DayFigures, ...]
+    payment: Payment
+    metered: Metered | None = None
+    differences: tuple[Difference, ...] = ()
+
+    @property
+    def asked_cents(self) -> int:
+        """What this document adds to all earlier ones; negative: it is a credit note."""
+        return (
+            self.invoice.total_cents - self.before_cents + sum(each.total_cents for each in self.differences)
+        )
+
+    @property
+    def tariff_days(self) -> list[date]:
+        """The days that it bills by the tariff, off the ledger and without sharing."""
+        return [each.day for each in self.days if each.by_tariff_nano is not None]
+
+    @property
+    def month(self) -> str:
+        """Such as 2026-03."""
+        return f"{self.first:%Y-%m}"
+
+    @property
+    def home(self) -> str:
+        """The home's name in readings."""
+        return split_party(self.party_id)[1]
+
+    @property
+    def reference(self) -> str:
+        """Names the invoice's payment at the bank and on the ledger."""
+        return f"invoice-{self.number}"
+
+    @property
+    def left_out(self) -> list[date]:
+        """The days between its first and last that it does not bill."""
+        days = (self.first + timedelta(days=more) for more in range((self.last - self.first).days))
+        return sorted(set(days) - {each.day for each in self.days}) if self.days else []
+
+    def changed_days(self) -> Iterator[tuple[DayFigures, DayFigures]]:
+        """Yield the days that a correction changes, before and after."""
+        before = {each.day: each for each in self.before_days}
+        for after in self.days:
+            told = before.get(after.day, after)
+            alike = msgspec.structs.replace(told, rebate_nano=after.rebate_nano, estimated=after.estimated)
+            if alike != after:  # older invoices state neither
+                yield told, after

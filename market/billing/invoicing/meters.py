@@ -1,0 +1,49 @@
+"""What an invoice says of a home's meters: their IDs, their times, and what they have counted."""
+
+from collections.abc import Callable, Iterable
+from datetime import datetime, tzinfo
+
+from chaincode.api import Record
+from market.local_time import local_time
+from market.tariffs.invoice_lines import Delivered
+
+MetersOf = Callable[[str, int, int], Iterable[tuple[str, bool, int, int]]]
+"""Gives a home's meters between two times: ID, whether it is a feed-in meter, start and end, Unix seconds."""
+
+
+class MeterUse(Record, frozen=True, kw_only=True):
+    """A meter ID, and the half-open time in which it has counted, by the local clock."""
+
+    meter: str
+    feed_in: bool
+    start: datetime
+    end: datetime
+
+
+class Metered(Record, frozen=True, kw_only=True):
+    """A home's meters in an invoice's time, and the sums of the slots in which it drew and fed in."""
+
+    meters: tuple[MeterUse, ...]
+    drawn_wh: int
+    fed_in_wh: int
+
+
+def metered_of(home: str, delivered: Delivered, zone: tzinfo, meters_of: MetersOf | None) -> Metered:
+    """Return what a home's meters have counted; without `meters_of`, their IDs are not known."""
+    energy_wh, starts_s = delivered.metered_wh, delivered.starts_s
+    found: Iterable[tuple[str, bool, int, int]] = ()
+    if meters_of is not None and starts_s.size:
+        found = meters_of(home, int(starts_s[0]), int(starts_s[-1]) + delivered.slot_s)
+    return Metered(
+        meters=tuple(
+            MeterUse(meter=meter, feed_in=feed_in, start=_clock(start_s, zone), end=_clock(end_s, zone))
+            for meter, feed_in, start_s, end_s in found
+        ),
+        drawn_wh=int(energy_wh[energy_wh > 0].sum()),
+        fed_in_wh=-int(energy_wh[energy_wh < 0].sum()),
+    )
+
+
+def _clock(at_s: int, zone: tzinfo) -> datetime:
+    """Return a local time with a fixed offset, as it is after it has been stored."""
+    return datetime.fromisoformat(local_time(at_s, zone).isoformat())

@@ -1,0 +1,148 @@
+"""A month of all homes as invoices need it: each home's figures, or why it has none yet."""
+
+from collections.abc import Container, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from datetime import date, timedelta
+from itertools import groupby
+from typing import Final
+
+from market.billing.bills.billed import BilledPeriod
+from market.billing.customers import Customer
+from market.billing.invoicing.corrections import Standing
+from market.billing.invoicing.home_month import HomeMonth, bill_month
+from market.billing.invoicing.other_days import TariffDay, is_withdrawn, no_days, with_other_days
+from market.local_time import local_time
+from market.tariffs.tariff import Tariff
+
+DAY: Final = timedelta(days=1)
+
+NO_BILL: Final = "the ledger has no bill; settle these readings first"
+MOVE_WAITS: Final = "the ledger follows the move with the next morning's bills"
+NO_CUSTOMER: Final = "is billed on the ledger, but is not in the file of customers; add it"
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class Month:
+    """What is known of a month; homes go by their names in readings.
+
+    Attributes
+    ----------
+    first : its first day
+    billed : the periods of all homes; see `read_billed`
+    by_tariff : by home and day, the readings of days that the ledger cannot bill
+    reasons : by day, why a home that has neither waits for it, if not for `NO_BILL`
+    left_out : days that only those invoices bill which have them already
+    due : days that the ledger is about to bill again
+    organisation : that of the homes; needed with `by_tariff`
+    """
+
+    first: date
+    tariff: Tariff
+    billed: Sequence[BilledPeriod]
+    by_tariff: Mapping[str, Mapping[date, TariffDay]] = field(default_factory=dict)
+    reasons: Mapping[date, str] = field(default_factory=dict)
+    left_out: Container[date] = ()
+    due: Container[date] = ()
+    organisation: str = ""
+
+    def day(self, at_s: int) -> date:
+        """Return the local day of a time."""
+        return local_time(at_s, self.tariff.zone).date()
+
+
+def days_of(first: date) -> list[date]:
+    """Return the days of the month that begins on `first`."""
+    return [day for more in range(31) if (day := first + more * DAY).month == first.month]
+
+
+def months_later(first: date, months: int) -> date:
+    """Return the first day of a later month, or of an earlier one."""
+    year, month = divmod(12 * first.year + first.month - 1 + months, 12)
+    return date(year, month + 1, 1)
+
+
+def bill_home(
+    month: Month,
+    home: str,
+    customer: Customer | None,
+    periods: Sequence[BilledPeriod],
+    before: Standing | None,
+) -> HomeMonth | list[str]:
+    """Return a home's month from its periods, which are in order; or why there is none, empty if none is due.
+
+    Raises
+    ------
+    NoPrice : the tariff does not cover the month
+    """
+    if customer is None:
+        is_billed = any(each.bill.amount_nano or not is_withdrawn(each) for each in periods)
+        return [NO_CUSTOMER] if is_billed or month.by_tariff.get(home) else []
+    invoiced = {each.day for each in before.days} if before else set()
+    days = [day for day in days_of(month.first) if day in invoiced or day not in month.left_out]
+    days = [day for day in days if customer.is_there(day)]
+    own, outside = list[BilledPeriod](), list[BilledPeriod]()
+    for each in periods:
+        if (first := month.day(each.period.slot_start_s)) in days:
+            own.append(each)
+        elif first.replace(day=1) == month.first and first not in month.left_out:
+            outside.append(each)
+    on_ledger = _whole_days(month, own)
+    readings = month.by_tariff.get(home, {})
+    by_tariff = [readings[day] for day in days if day in readings and day not in on_ledger]
+    lacking = [day for day in days if day not in on_ledger and day not in readings]
+    if obstacles := [*_gaps(month, lacking), *_faults(month, own, by_tariff, outside)]:
+        return obstacles
+    if own:
+        found = bill_month(month.tariff, own)
+    elif by_tariff:
+        found = no_days(month.tariff, f"{month.organisation}.{home}", by_tariff[0].slots.step)
+    elif outside:
+        found = no_days(month.tariff, outside[0].bill.party_id, outside[0].period.slot_s)
+    elif before:
+        found = no_days(month.tariff, before.latest.party_id, 3_600)
+    else:
+        return []
+    found = with_other_days(month.tariff, found, by_tariff, outside)
+    return list(found.wrong) or (found if days or before or found.invoice.total_cents else [])
+
+
+def _whole_days(month: Month, periods: Sequence[BilledPeriod]) -> set[date]:
+    """Return the days that periods cover from their start to their end."""
+    days, from_s, end_s = set[date](), 0, 0
+    for each in periods:
+        if each.period.slot_start_s != end_s:
+            from_s = each.period.slot_start_s
+        end_s = each.period.end_s
+        first = max(month.day(from_s - 1) + DAY, month.day(each.period.slot_start_s))
+        days.update(first + more * DAY for more in range((month.day(end_s) - first).days))
+    return days
+
+
+def name_days(days: Sequence[date]) -> list[str]:
+    """Return each stretch of days that follow each other, such as 2026-03-04 to 2026-03-06."""
+    runs = ([day for _, day in run] for _, run in groupby(enumerate(days), lambda at: at[1] - at[0] * DAY))
+    return [str(run[0]) if len(run) == 1 else f"{run[0]} to {run[-1]}" for run in runs]
+
+
+def _gaps(month: Month, lacking: Sequence[date]) -> Iterator[str]:
+    for reason, days in groupby(lacking, lambda day: month.reasons.get(day, NO_BILL)):
+        yield from (f"{named}: {reason}" for named in name_days(list(days)))
+
+
+def _faults(
+    month: Month, own: Sequence[BilledPeriod], by_tariff: Sequence[TariffDay], outside: Sequence[BilledPeriod]
+) -> Iterator[str]:
+    """Yield what makes a day unusable."""
+    slots_s: list[tuple[date, int]] = [
+        (month.day(each.period.slot_start_s), each.period.slot_s) for each in own
+    ]
+    slots_s += [(each.day, each.slots.step) for each in by_tariff]
+    for day, slot_s in slots_s:
+        if slot_s != slots_s[0][1]:
+            yield f"{day}: has slots of another length than earlier days"
+    for each in own:
+        if mismatch := each.mismatch():
+            yield f"{month.day(each.period.slot_start_s)}: {mismatch}"
+    moved = [month.day(each.period.slot_start_s) for each in outside if not is_withdrawn(each)]
+    for named in name_days([day for day in moved if day in month.due]):
+        yield f"{named}: {MOVE_WAITS}"

@@ -1,0 +1,139 @@
+"""Invoice numbers across a restore: what was sent after the backup must not be sent again.
+
+The lost machine may have used numbers, and written bank files, of which the backup knows nothing. No ledger
+has them all. So a restored folder of invoices is held until its operator names the last number that was sent.
+"""
+
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Final
+
+from chaincode.api import Record
+from chaincode.api.records import MalformedRecord, decode, encode
+from identity import files
+from market.billing.bills.key import BillingError
+from wattloom.formats import FolderFormat
+
+ISSUED, BANK, GAP = "issued", "bank", "restored.json"
+
+INVOICES_FOLDER: Final = FolderFormat("invoices", version=3)
+"""An earlier release would not respect the `Gap` of format 2, nor read the invoices of format 3."""
+
+LOCK: Final = "writing.lock"
+LOOK_AGAIN_S: Final = 0.05
+
+LOST: Final = "invoices that were sent are lost, so the market writes no more for it; correct it by hand"
+
+
+class InvoicesHeld(BillingError):
+    """A restored market does not know yet which invoices were sent."""
+
+    def __init__(self, folder: Path) -> None:
+        super().__init__(
+            "invoices are held since the restore; name the last one that was sent: "
+            f"wattloom market resume-invoices {folder.parent} --last-invoice NUMBER"
+        )
+
+
+class InvoicesBusy(BillingError):
+    """Another process or thread writes in the folder of invoices."""
+
+    def __init__(self) -> None:
+        super().__init__("invoices or bank files are being written; try again when that has ended")
+
+
+class Gap(Record, frozen=True, kw_only=True):
+    """What restores have left open in a folder of invoices; months are such as 2026-03.
+
+    Fields
+    ------
+    held_since_s : when it was restored, while nothing may be written; else None
+    months_in_doubt : those that the lost machine may have invoiced or corrected
+    seen_number : the highest number that payments on the ledger name
+    last_number : numbers up to it are taken, and have had their bank files
+    lost_months : their invoices may be among the lost ones; a new one would collect them again
+    unbooked : invoices that were paid out, of which a restored solo ledger does not know
+    """
+
+    held_since_s: int | None = None
+    months_in_doubt: tuple[str, ...] = ()
+    seen_number: int = 0
+    last_number: int = 0
+    lost_months: tuple[str, ...] = ()
+    unbooked: tuple[int, ...] = ()
+
+
+@contextmanager
+def writing(folder: Path, *, patience_s: float = 0) -> Iterator[None]:
+    """Be the only writer of a folder of invoices. The lock ends with its process, and does not nest.
+
+    Raises
+    ------
+    InvoicesBusy : another writer has not ended within `patience_s`, for which this thread sleeps
+    FormatRefused : a later release has written the folder
+    """
+    INVOICES_FOLDER.require(folder)
+    files.make_folder(folder)
+    until_s = time.monotonic() + patience_s
+    while True:
+        try:
+            lock = files.lock(folder / LOCK)
+            break
+        except BlockingIOError:
+            if time.monotonic() >= until_s:
+                raise InvoicesBusy from None
+            time.sleep(LOOK_AGAIN_S)
+        except OSError as error:
+            raise BillingError(f"{folder}: cannot be written ({error.strerror})") from error
+    with lock:
+        yield
+
+
+def state_format(folder: Path) -> None:
+    """State this release's format in a folder of invoices, before anything of that format is written."""
+    files.make_folder(folder)
+    if INVOICES_FOLDER.require(folder).get("format") != INVOICES_FOLDER.version:
+        INVOICES_FOLDER.write(folder)
+
+
+def read_gap(folder: Path) -> Gap:
+    """Return what restores have left open; raise `BillingError` if the file is damaged."""
+    try:
+        return decode((folder / GAP).read_bytes(), Gap)
+    except FileNotFoundError:
+        return Gap()
+    except MalformedRecord as error:
+        raise BillingError(f"{folder / GAP}: is damaged: {error}; restore it from a backup") from error
+
+
+def write_gap(folder: Path, gap: Gap) -> None:
+    """Keep what restores have left open, durably."""
+    state_format(folder)
+    files.replace(folder / GAP, encode(gap), mode=files.PRIVATE)
+    files.sync_folder(folder)
+
+
+def require_resumed(folder: Path) -> Gap:
+    """Return what restores have left open; raise `InvoicesHeld` while no invoice may be written."""
+    gap = read_gap(folder)
+    if gap.held_since_s is not None:
+        raise InvoicesHeld(folder)
+    return gap
+
+
+def issued_numbers(folder: Path) -> set[int]:
+    """Return the numbers of the invoices in a folder, without reading them."""
+    return {int(file.stem) for file in (folder / ISSUED).glob("*.json") if file.stem.isdecimal()}
+
+
+def last_number(folder: Path) -> int:
+    """Return the highest number that is taken; 0 if none is."""
+    return max([read_gap(folder).last_number, *issued_numbers(folder)])
+
+
+def last_banked(folder: Path) -> int:
+    """Return the highest number that has had its bank files."""
+    written = (int(file.stem.split("-")[2]) for file in (folder / BANK).glob("owed-*.json"))
+    return max([read_gap(folder).last_number, *written])

@@ -1,0 +1,76 @@
+"""What the bank moves for an invoice, and what of it stays in the home's account."""
+
+from chaincode.accounts.records import Account
+from chaincode.api import Record
+from market.tariffs.invoice_lines import NANO_PER_CENT, to_cents
+
+
+class Payment(Record, frozen=True, kw_only=True):
+    """What an invoice moves; positive: the home pays.
+
+    Fields
+    ------
+    due_cents : what the bank moves
+    ledger_nano : what the ledger counts of that: money that comes to the home's account, or leaves it
+    carried_cents : paid with earnings of earlier invoices; negative: earned, and left in the home's account
+    left_nano : all earnings that are left there now, for a later invoice
+    set_off_cents : the part of these that has paid for VAT and charges, and is still to be taken out
+    """
+
+    due_cents: int
+    ledger_nano: int
+    carried_cents: int
+    left_nano: int
+    set_off_cents: int = 0
+
+    @property
+    def credit_cents(self) -> int:
+        """What invoices have credited to the home, and have not paid out yet."""
+        return to_cents(self.left_nano) - self.set_off_cents
+
+
+def split_payment(
+    total_cents: int,
+    billed_nano: int,
+    account: Account | None,
+    *,
+    open_nano: int = 0,
+    left_nano: int = 0,
+    set_off_cents: int = 0,
+    has_bank: bool = True,
+) -> Payment:
+    """Return what the bank moves for an invoice, and what the ledger counts of that.
+
+    It is the invoice's total, and the ledger's part of it. Only earnings may differ: what a home has locked
+    or spent stays out, and later invoices make up for it as far as the money is there. So over all invoices
+    the home's own deposits stay as they are, whatever else has moved meanwhile.
+
+    Earnings that stay out still pay for the invoice's VAT and charges. So the bank never collects more than
+    the total, and nothing for a credit note.
+
+    Parameters
+    ----------
+    total_cents, billed_nano : what the invoice asks for, and how much of that the ledger has billed
+    account : None if it is not known; then nothing is locked or spent
+    open_nano : what the ledger has billed and not yet moved
+    left_nano, set_off_cents : those of the home's invoice before
+    has_bank : whether earnings can be paid out; if not, they stay and pay for later invoices
+    """
+    ledger_nano = billed_nano - left_nano
+    if not has_bank:  # only those earnings leave the account that pay for VAT and charges
+        charges_nano = (total_cents + set_off_cents) * NANO_PER_CENT - billed_nano
+        ledger_nano = max(ledger_nano, min(-charges_nano, 0))
+    if account is not None:
+        lacking_nano = open_nano - account.balance_nano
+        ledger_nano = max(min(max(lacking_nano, ledger_nano), billed_nano), ledger_nano, -account.own_nano)
+    now_left_nano = left_nano - billed_nano + ledger_nano
+    # Rounding what is left, and not each change of it, lets no cent get lost over many invoices.
+    owed_cents = total_cents + set_off_cents + to_cents(now_left_nano) - to_cents(left_nano)
+    due_cents = min(owed_cents, max(total_cents, 0))
+    return Payment(
+        due_cents=due_cents,
+        ledger_nano=ledger_nano,
+        carried_cents=total_cents - due_cents,
+        left_nano=now_left_nano,
+        set_off_cents=owed_cents - due_cents,
+    )

@@ -1,0 +1,220 @@
+"""An invoice from its second page on: meters, all lines, self-billing, the ledger, and whom to ask."""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from decimal import Decimal
+from typing import Final
+
+from market.billing.customers import Customer, Utility
+from market.billing.invoicing.issued import Difference, IssuedInvoice
+from market.billing.pdf.paper import LEFT, PALE, WIDTH, Paper
+from market.billing.wording import Wording, later
+from market.tariffs.invoice_lines import Line
+from market.units import NANO
+
+LINES: Final = (84, 31, 25, 30), "LRRR"
+METERS: Final = (96, 37, 37), "LRR"
+"""Widths in mm, and alignments, of the columns of two tables."""
+
+RECONCILED: Final = {
+    "trades_nano": later("Energy traded with neighbours"),
+    "bills_nano": later("Energy as metered and shared"),
+    "services_nano": later("Services to the grid"),
+    "on_trades_nano": later("Charges on traded energy"),
+    "by_tariff_nano": later("Days billed by the tariff, off the ledger"),
+    "returned_nano": later("Ledger amounts returned"),
+    "fixed_nano": later("Fixed charges"),
+    "vat_nano": later("VAT"),
+    "income_vat_nano": later("VAT on your supplies"),
+    "rounding_nano": later("Rounding to cents"),
+}
+"""The fields of `Reconciliation`."""
+
+
+def draw_details(paper: Paper, issued: IssuedInvoice, words: Wording, table: str) -> None:
+    """Write the details from where the paper stands; `table` names the file that has the slots."""
+    details = _Details(paper, issued, words)
+    details.meters()
+    details.charges()
+    if issued.invoice.self_billed:
+        details.self_billing()
+    details.totals()
+    details.ledger()
+    details.questions(table)
+
+
+@dataclass(frozen=True, slots=True)
+class _Details:
+    paper: Paper
+    issued: IssuedInvoice
+    words: Wording
+
+    def meters(self) -> None:
+        """Write each meter with its time, and the energy in each direction; earlier releases kept neither."""
+        paper, words, metered = self.paper, self.words, self.issued.metered
+        if metered is None or not self.issued.days:
+            return
+        paper.heading(words.say("What was metered"))
+        if metered.meters:
+            paper.row((words.say("Meter ID"), words.say("From"), words.say("Until")), *METERS, colour=PALE)
+        for each in metered.meters:
+            name = words.say("%(meter)s (feed-in)", meter=each.meter) if each.feed_in else each.meter
+            paper.row((name, words.moment(each.start), words.moment(each.end)), *METERS)
+        drawn, fed_in = (f"{words.kwh(each, 3)} kWh" for each in (metered.drawn_wh, metered.fed_in_wh))
+        paper.row((words.say("Drawn from the grid"), "", drawn), *METERS, ruled=True)
+        paper.row((words.say("Fed into the grid"), "", fed_in), *METERS)
+        if days := words.days(each.day for each in self.issued.days if each.estimated):
+            paper.paragraph(words.say("This includes estimates for %(days)s.", days=days), colour=PALE)
+
+    def charges(self) -> None:
+        """Write what the home has bought, with its VAT."""
+        invoice, words = self.issued.invoice, self.words
+        self.paper.heading(words.say("What you pay for"))
+        self._lines(invoice.charges)
+        self._amount(words.say("Charges without VAT"), invoice.net_cents, ruled=True)
+        self._amount(self._vat(invoice.vat_percent), invoice.vat_cents)
+        if invoice.self_billed:
+            self._total(words.say("Charges with VAT"), invoice.net_cents + invoice.vat_cents)
+
+    def self_billing(self) -> None:
+        """Write what the home has supplied as an invoice of its own, on one page: amounts are positive."""
+        paper, issued, invoice, words = self.paper, self.issued, self.issued.invoice, self.words
+        paper.heading(words.say("Self-billing: what you have supplied"), room=95)
+        period = words.span(issued.first, issued.last)
+        paper.paragraph(words.say("We issue this part in your name, for %(period)s.", period=period))
+        top, below = paper.y + 1, paper.y
+        for x, role, party in (
+            (LEFT, words.say("Supplier"), issued.customer),
+            (LEFT + WIDTH / 2, words.say("Recipient"), issued.utility),
+        ):
+            paper.set_xy(x, top)
+            self._party(role, party)
+            below = max(below, paper.y)
+        paper.set_y(below + 1)
+        self._lines([line for line in invoice.income if line.is_supplied], sign=-1)
+        self._amount(words.say("Supplies without VAT"), -invoice.supplied_cents, ruled=True)
+        self._amount(self._vat(invoice.vat_percent), -invoice.income_vat_cents)
+        self._total(words.say("Supplies with VAT"), -invoice.supplied_cents - invoice.income_vat_cents)
+        paper.heading(words.say("Both together"))
+        self._amount(words.say("Charges with VAT"), invoice.net_cents + invoice.vat_cents)
+        self._amount(words.say("Supplies with VAT"), invoice.supplied_cents + invoice.income_vat_cents)
+
+    def totals(self) -> None:
+        """Write the lines without VAT, the month's total, and what leads from it to the bank's amount."""
+        issued, invoice, words = self.issued, self.issued.invoice, self.words
+        for line in invoice.income:
+            if not (invoice.self_billed and line.is_supplied):
+                self._line(line)
+        self._total(words.say("Total"), invoice.total_cents)
+        steps = list(self._steps())
+        for name, cents in steps:
+            self._amount(name, cents)
+        if steps:
+            due_cents = issued.payment.due_cents
+            self._total(words.say("To pay") if due_cents >= 0 else words.say("You get"), abs(due_cents))
+
+    def ledger(self) -> None:
+        """Write how the ledger's amounts make the total."""
+        paper, words = self.paper, self.words
+        amounts = {name: getattr(self.issued.reconciliation, field) for field, name in RECONCILED.items()}
+        paper.heading(words.say("How this fits the ledger"), room=16 + 5.4 * sum(map(bool, amounts.values())))
+        paper.paragraph(
+            words.say(
+                "The community's ledger bills your energy every day. Everybody in the community can check "
+                "that nobody has changed it."
+            )
+        )
+        paper.ln(1)
+        for name, nano in amounts.items():
+            if nano:
+                paper.row((words.say(name), "", "", words.number(Decimal(nano) / NANO, 4)), *LINES)
+        self._total(words.say("Total"), self.issued.invoice.total_cents)
+
+    def questions(self, table: str) -> None:
+        """Write how the home checks all this, whom it can ask, and where it can complain."""
+        paper, words, utility = self.paper, self.words, self.issued.utility
+        paper.heading(words.say("How to check this invoice"), room=15)
+        paper.paragraph(
+            words.say(
+                "The table that comes with this invoice (%(file)s) has your energy and its price for each "
+                "quarter hour or hour. Get the month's proof in the portal or from us, and run: wattloom "
+                "bill check FILE --genesis HASH. It computes this invoice again, offline.",
+                file=table,
+            )
+        )
+        if self.issued.tariff_days:
+            paper.paragraph(words.say("The proof covers only the days that the ledger has billed."))
+        paper.heading(words.say("Questions and complaints"), room=10)
+        contact = utility.contact or ", ".join((utility.name, *utility.address))
+        paper.paragraph(words.say("Please ask us first: %(contact)s", contact=contact))
+        if utility.complaints:
+            paper.paragraph(words.say("You can complain here: %(place)s", place=utility.complaints))
+
+    def _steps(self) -> Iterator[tuple[str, int]]:
+        """Yield what the bank's amount has beside the month's total."""
+        issued, words = self.issued, self.words
+        if issued.corrects is not None:
+            yield (
+                words.say("Billed so far (invoice %(number)s)", number=issued.corrects),
+                -issued.before_cents,
+            )
+        for each in issued.differences:
+            if parts := ", ".join(self._parts(each)):
+                told = {"month": words.month(each.month), "number": each.corrects, "parts": parts}
+                yield (
+                    words.say("Correction of %(month)s (invoice %(number)s): %(parts)s", **told),
+                    each.total_cents,
+                )
+        if (carried_cents := issued.payment.carried_cents) > 0:
+            yield words.say("Earned in earlier months"), -carried_cents
+        elif carried_cents:
+            yield words.say("Stays in your account in the market"), -carried_cents
+
+    def _parts(self, difference: Difference) -> Iterator[str]:
+        words = self.words
+        for name, cents in (
+            (words.say("charges"), difference.net_cents),
+            (self._vat(difference.vat_percent), difference.vat_cents),
+            (words.say("income"), difference.income_cents),
+            (words.say("VAT on your supplies"), difference.income_vat_cents),
+        ):
+            if cents:
+                yield f"{name} {words.cents(cents)}".replace(" ", "\N{NO-BREAK SPACE}")
+
+    def _party(self, role: str, party: Customer | Utility) -> None:
+        width = WIDTH / 2 - 5
+        self.paper.paragraph(role, width=width, colour=PALE)
+        vat_id = party.vat_id and self.words.say("VAT ID %(id)s", id=party.vat_id)
+        for line in filter(None, (party.name, *party.address, vat_id)):
+            self.paper.paragraph(line, width=width)
+
+    def _lines(self, lines: Sequence[Line], *, sign: int = 1) -> None:
+        words = self.words
+        heads = ("", words.say("Quantity"), words.say("Net price"), words.say("Amount"))
+        self.paper.row(heads, *LINES, colour=PALE)
+        for line in lines:
+            self._line(line, sign=sign)
+
+    def _line(self, line: Line, *, sign: int = 1) -> None:
+        """Write a line; a price that changes from slot to slot is told as its mean."""
+        words = self.words
+        price = "" if line.price is None else words.exact(line.price, least_digits=2)
+        if line.price is None and line.mean_price is not None:
+            price = words.say("avg. %(price)s", price=words.number(line.mean_price, 4))
+        digits = 0 if line.quantity == line.quantity.to_integral() and line.unit != "kWh" else 3
+        unit = words.name(line.unit.removesuffix("s") if line.quantity == 1 else line.unit)
+        quantity = f"{words.number(line.quantity, digits)} {unit}" if unit else ""
+        name = words.name(line.name.removesuffix(f", {self.issued.month}"))
+        if line.first and line.last:
+            name += f", {words.span(line.first, line.last)}"
+        self.paper.row((name, quantity, price, words.cents(sign * line.cents)), *LINES)
+
+    def _vat(self, percent: Decimal) -> str:
+        rate = f"{self.words.exact(percent)} %"
+        return self.words.say("VAT %(rate)s", rate=rate)
+
+    def _amount(self, name: str, cents: int, *, ruled: bool = False) -> None:
+        self.paper.row((name, "", "", self.words.cents(cents)), *LINES, ruled=ruled)
+
+    def _total(self, name: str, cents: int) -> None:
+        self.paper.row((name, "", "", self.words.money(cents)), *LINES, bold=True, ruled=True)

@@ -1,0 +1,188 @@
+"""An invoice as a PDF. Its first page says what to pay and why; `invoice_details` has the pages after it."""
+
+from collections.abc import Iterable
+from datetime import UTC, datetime, time
+from typing import Final
+
+from market.billing.invoicing.issued import IssuedInvoice
+from market.billing.pdf.fonts import printable
+from market.billing.pdf.invoice_details import draw_details
+from market.billing.pdf.invoice_sentences import (
+    correction_sentences,
+    day_sentences,
+    in_fours,
+    payment_sentences,
+    rebate_sentences,
+    title_of,
+)
+from market.billing.pdf.paper import LEFT, PALE, RIGHT, RULE, WIDTH, Paper
+from market.billing.pdf.particulars import text_of
+from market.billing.wording import Wording, later
+from market.units import WH_PER_KWH
+
+NEIGHBOURS, UTILITY, SOLD, FED_IN = (46, 139, 87), (112, 128, 144), (240, 165, 0), (250, 214, 130)
+
+FLOWS: Final = (
+    ("from_neighbours_wh", later("From neighbours"), NEIGHBOURS),
+    ("from_utility_wh", later("From us"), UTILITY),
+    ("to_neighbours_wh", later("To neighbours"), SOLD),
+    ("to_utility_wh", later("To us"), FED_IN),
+)
+"""Field of `DayFigures`, name and colour; the first two come in."""
+
+CHART_END, LOWEST_CHART = 262, 30
+"""In mm. A page that has less room left goes without the chart."""
+
+
+def draw_invoice(issued: IssuedInvoice, table: str) -> bytes:
+    """Return the PDF of an invoice; `table` names the file that has its slots."""
+    with _Invoice(issued, table) as page:
+        page.letterhead()
+        page.amount()
+        page.remarks()
+        if issued.days:
+            page.flows()
+            page.chart()
+        if page.page == 1:
+            page.add_page()
+        draw_details(page, issued, page.words, table)
+        return bytes(page.output())
+
+
+class _Invoice(Paper):
+    """The parts of the first page from top to bottom, and the foot of every page."""
+
+    def __init__(self, issued: IssuedInvoice, table: str) -> None:
+        super().__init__(issued.customer.language, text_of(issued) + table)
+        self.issued, self.words = issued, Wording(issued.customer.language, issued.invoice.currency)
+        self.set_creation_date(datetime.combine(issued.issued_on, time(), UTC))  # the same file each time
+        self.set_title(title_of(issued, self.words))
+        self.set_author(printable(issued.utility.name))
+        self.add_page()
+
+    def footer(self) -> None:
+        """Write the utility's details below each page."""
+        utility, words = self.issued.utility, self.words
+        vat_id = utility.vat_id and words.say("VAT ID %(id)s", id=utility.vat_id)
+        bank = (f"IBAN {in_fours(utility.iban)}", utility.bic and f"BIC {utility.bic}")
+        self.set_y(-18)
+        self.put(" · ".join((utility.name, *utility.address)), size=7, height=3.6, colour=PALE)
+        self.ln(3.6)
+        self.put(" · ".join(filter(None, (vat_id, *bank))), size=7, width=112, height=3.6, colour=PALE)
+        number = f"{title_of(self.issued, words)} · {self.page_no()}"
+        self.put(number, size=7, width=WIDTH - 112, height=3.6, colour=PALE, align="R")
+
+    def letterhead(self) -> None:
+        """Write who sends it to whom."""
+        issued, words = self.issued, self.words
+        self.set_fill_color(*NEIGHBOURS)
+        self.rect(0, 0, 210, 4, style="F")
+        self.put(issued.utility.name, size=15, bold=True)
+        self.ln(7)
+        self.paragraph(", ".join(issued.utility.address), size=8, colour=PALE)
+        if issued.utility.vat_id:
+            self.paragraph(words.say("VAT ID %(id)s", id=issued.utility.vat_id), size=8, colour=PALE)
+        self.set_y(45)  # the window of an envelope
+        for line in (issued.customer.name, *issued.customer.address):
+            self.paragraph(line, size=10, width=85)
+        below = self.y
+        facts = {
+            words.say("Date"): words.day(issued.issued_on),
+            words.say("Period"): words.span(issued.first, issued.last),
+            words.say("Home"): issued.home,
+            words.say("Tariff"): issued.tariff,
+            words.say("Your VAT ID"): issued.customer.vat_id,
+        }
+        self.set_y(45)
+        for name, value in facts.items():
+            if value:
+                self.set_x(112)
+                self.put(name, size=8, colour=PALE, width=23, height=4)
+                self.paragraph(value, size=8, width=RIGHT - 135)
+                self.ln(0.6)
+        self.set_y(max(80, below + 5, self.y + 5))
+
+    def amount(self) -> None:
+        """Write the month, what is due, and how it is paid."""
+        issued, words, due_cents = self.issued, self.words, self.issued.payment.due_cents
+        self.put(words.say("Your energy in %(month)s", month=words.month(issued.first)), size=18, bold=True)
+        self.ln(8)
+        self.put(title_of(issued, words), size=11)
+        self.ln(9)
+        top, width, sentences = self.y, WIDTH - 70, payment_sentences(issued, words)
+        height = max(24, 9 + 4.5 * sum(len(self.wrap(each, size=9, width=width)) for each in sentences))
+        self.set_fill_color(238, 246, 241)
+        self.rect(LEFT, top, WIDTH, height, style="F", round_corners=True, corner_radius=2)
+        self.set_xy(LEFT + 5, top + 4)
+        self.put(
+            words.say("To pay") if due_cents >= 0 else words.say("You get"), size=9, colour=PALE, width=56
+        )
+        self.set_xy(LEFT + 5, top + 11)
+        self.put(words.money(abs(due_cents)), size=19, bold=True, width=56)
+        self.set_xy(LEFT + 66, top + 4.5)
+        for sentence in sentences:
+            self.paragraph(sentence, width=width)
+        self.set_y(top + height + 4)
+
+    def remarks(self) -> None:
+        """Write what a correction has changed, what was saved, and which days are special."""
+        issued, words = self.issued, self.words
+        rebate = " ".join(rebate_sentences(issued, words))
+        for group in (correction_sentences(issued, words), [rebate], day_sentences(issued, words)):
+            if sentences := list(filter(None, group)):
+                for sentence in sentences:
+                    self.paragraph(sentence)
+                self.ln(2)
+        self.ln(2)
+
+    def flows(self) -> None:
+        """Write the month's energy, from and to whom."""
+        self.make_room(14)
+        top, step = self.y, WIDTH / len(FLOWS)
+        for number, (flow, name, colour) in enumerate(FLOWS):
+            x, energy_wh = LEFT + number * step, sum(getattr(day, flow) for day in self.issued.days)
+            self.set_fill_color(*colour)
+            self.rect(x, top, 1.2, 12, style="F")
+            self.set_xy(x + 3, top)
+            self.put(self.words.say(name), size=8.5, colour=PALE, width=step - 5)
+            self.set_xy(x + 3, top + 5.5)
+            self.put(f"{self.words.kwh(energy_wh)} kWh", size=12.5, bold=True, width=step - 5)
+        self.set_y(top + 17)
+
+    def chart(self) -> None:
+        """Draw each day's energy: what came in upwards, what went out downwards."""
+        issued, top, left = self.issued, self.y + 8, LEFT + 10
+        if self.page > 1 or (height := CHART_END - top) < LOWEST_CHART:
+            return
+        self.put(self.words.say("Each day, in kWh"), size=8.5, colour=PALE)
+        coming = max(day.from_neighbours_wh + day.from_utility_wh for day in issued.days)
+        going = max(day.to_neighbours_wh + day.to_utility_wh for day in issued.days)
+        scale = height / max(coming + going, 1)
+        zero, step = top + coming * scale, (RIGHT - left) / max((issued.last - issued.first).days + 1, 10)
+        self.set_draw_color(*RULE)
+        for mark_wh in _marks(coming, going):
+            y = zero - mark_wh * scale
+            self.line(left, y, RIGHT, y)
+            self.set_xy(LEFT, y - 2)
+            self.put(self.words.kwh(abs(mark_wh), 0), size=7, colour=PALE, width=8, height=4, align="R")
+        for day in issued.days:
+            x, up, down = left + (day.day - issued.first).days * step, zero, zero
+            for flow, _, colour in FLOWS:
+                if size := getattr(day, flow) * scale:
+                    up, down = (up - size, down) if flow.startswith("from") else (up, down + size)
+                    self.set_fill_color(*colour)
+                    y = up if flow.startswith("from") else down - size
+                    self.rect(x + 0.15 * step, y, 0.7 * step, size, style="F")
+            if day.estimated or day.day.day % 5 == 0 or day.day == issued.first:
+                self.set_xy(x, CHART_END + 1)
+                label = f"{day.day.day}{'*' * day.estimated}"
+                self.put(label, size=7, colour=PALE, width=step, height=4, align="C")
+
+
+def _marks(coming_wh: int, going_wh: int) -> Iterable[int]:
+    """Return round numbers of Wh for the chart's lines, at most about six."""
+    span = max(coming_wh + going_wh, WH_PER_KWH)
+    step = next(
+        size * 10**power for power in range(3, 12) for size in (1, 2, 5) if span <= size * 10**power * 6
+    )
+    return range(-(going_wh // step) * step, coming_wh + 1, step)

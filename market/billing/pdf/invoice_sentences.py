@@ -1,0 +1,130 @@
+"""What an invoice says in sentences: how it is paid, what was saved, and what is special about the month."""
+
+from collections.abc import Iterator
+from typing import Final
+
+from market.billing.bank import sepa
+from market.billing.invoicing.issued import IssuedInvoice
+from market.billing.wording import Wording
+from market.tariffs.invoice_lines import to_cents
+
+MOST_DAYS: Final = 6
+"""Changed days that a correction names."""
+
+
+def title_of(issued: IssuedInvoice, words: Wording) -> str:
+    """Return the document's kind and number, such as Invoice 17."""
+    title = words.say("Invoice %(number)s", number=issued.number)
+    if issued.corrects is not None:
+        title = words.say("%(invoice)s, corrects %(number)s", invoice=title, number=issued.corrects)
+    return " · ".join((title, words.say("Self-billing"))) if issued.invoice.self_billed else title
+
+
+def payment_sentences(issued: IssuedInvoice, words: Wording) -> list[str]:
+    """Return how the amount is paid; for a direct debit, this is the pre-notification."""
+    customer, utility, due_cents = issued.customer, issued.utility, issued.payment.due_cents
+    iban = "".join(customer.iban.split()).upper()
+    told = {"amount": _whole(words.money(abs(due_cents))), "day": words.day(issued.due_on)}
+    told["iban"] = f"{iban[:4]}…{iban[-4:]}"
+    if due_cents == 0:
+        return [words.say("There is nothing to pay.")]
+    if due_cents < 0 and not iban:
+        return [words.say("Please tell us your bank account, so that we can pay you.")]
+    if due_cents < 0:
+        return [words.say("We transfer %(amount)s to your account %(iban)s by %(day)s.", **told)]
+    if customer.mandate is not None and sepa.can_collect(issued):
+        return [
+            words.say(
+                "We collect %(amount)s from your account %(iban)s by SEPA direct debit on %(day)s.", **told
+            ),
+            words.say("Mandate reference: %(reference)s", reference=customer.mandate.reference),
+            words.say("Creditor ID: %(id)s", id="".join(utility.creditor_id.split()).upper()),
+        ]
+    told["iban"] = _whole(in_fours(utility.iban))
+    return [
+        words.say("Please transfer %(amount)s by %(day)s to %(iban)s.", **told),
+        words.say("Payment reference: %(reference)s", reference=issued.reference),
+    ]
+
+
+def rebate_sentences(issued: IssuedInvoice, words: Wording) -> list[str]:
+    """Return the exact rebate, and the tariff's price of the same energy, whether that is more or less."""
+    sentences = []
+    if rebate_cents := to_cents(issued.rebate_nano or 0):
+        rebate = words.money(rebate_cents)
+        sentences.append(
+            words.say("This month includes your community rebate of %(amount)s, before VAT.", amount=rebate)
+        )
+    if (earned_cents := to_cents(-issued.reconciliation.services_nano)) > 0:
+        earned = words.money(earned_cents)
+        sentences.append(words.say("You earned %(amount)s by services to the grid.", amount=earned))
+    if more_cents := issued.invoice.total_cents - issued.alone_cents:
+        told = {"amount": words.money(abs(issued.alone_cents))}
+        sentences.append(
+            words.say("At the tariff alone, the same metered energy would cost %(amount)s in all.", **told)
+            if issued.alone_cents >= 0
+            else words.say(
+                "At the tariff alone, the same metered energy would earn %(amount)s in all.", **told
+            )
+        )
+    if more_cents > 0:
+        more = words.money(more_cents)
+        sentences.append(words.say("This invoice is %(amount)s worse for you than that.", amount=more))
+    if rebate_cents and rebate_cents != -more_cents and not issued.reconciliation.services_nano:
+        sentences.append(words.say("Each amount is rounded to cents by itself."))
+    return sentences
+
+
+def day_sentences(issued: IssuedInvoice, words: Wording) -> Iterator[str]:
+    """Yield which days are estimated, billed by the tariff alone, or left out."""
+    if not issued.days:
+        yield words.say("You were not our customer in this month.")
+    if days := words.days(each.day for each in issued.days if each.estimated):
+        yield words.say(
+            "* Estimated, because readings are missing: %(days)s. If they still come in time, we correct the "
+            "amount.",
+            days=days,
+        )
+    if days := words.days(issued.tariff_days):
+        yield words.say("Billed by the tariff alone, without sharing: %(days)s.", days=days)
+    if days := words.days(issued.left_out):
+        yield words.say("This invoice leaves out these days: %(days)s.", days=days)
+
+
+def correction_sentences(issued: IssuedInvoice, words: Wording) -> Iterator[str]:
+    """Yield what a correction changes, a line each; nothing for a month's first invoice."""
+    if issued.corrects is None:
+        return
+    yield words.say(
+        "This corrects invoice %(number)s. The month makes %(total)s in place of %(before)s.",
+        number=issued.corrects,
+        total=words.money(issued.invoice.total_cents),
+        before=words.money(issued.before_cents),
+    )
+    now, earlier = ({each.day for each in days} for days in (issued.days, issued.before_days))
+    if days := words.days(earlier - now):
+        yield words.say("Days taken off: %(days)s", days=days)
+    if days := words.days(now - earlier):
+        yield words.say("Days added: %(days)s", days=days)
+    changed = list(issued.changed_days())
+    read = [(before, after) for before, after in changed if before.metered_wh != after.metered_wh]
+    for before, after in read[:MOST_DAYS]:
+        energy = {"before": words.kwh(before.metered_wh, 3), "after": words.kwh(after.metered_wh, 3)}
+        yield words.say(
+            "%(day)s: %(after)s kWh in place of %(before)s kWh", day=words.day(after.day), **energy
+        )
+    if days := words.days(after.day for _, after in read[MOST_DAYS:]):
+        yield words.say("More days with other readings: %(days)s", days=days)
+    if days := words.days(after.day for before, after in changed if before.metered_wh == after.metered_wh):
+        yield words.say("Other shares of energy from or to neighbours: %(days)s", days=days)
+
+
+def in_fours(iban: str) -> str:
+    """Return an IBAN as it is printed on paper."""
+    plain = "".join(iban.split()).upper()
+    return " ".join(plain[at : at + 4] for at in range(0, len(plain), 4))
+
+
+def _whole(text: str) -> str:
+    """Return a text that stays on one line."""
+    return text.replace(" ", "\N{NO-BREAK SPACE}")

@@ -1,0 +1,206 @@
+"""A4 paper with pens: text in any script, in cells, paragraphs and rows. Lengths are in mm."""
+
+import re
+import string
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import Final, Self
+
+from fpdf import FPDF
+from fpdf.fonts import TTFFont
+
+from market.billing.pdf.fonts import BOLD, REGULAR, Font, choose_fonts, printable
+
+Colour = tuple[int, int, int]
+
+LEFT, RIGHT, WIDTH = 20.0, 190.0, 170.0
+"""The page's text."""
+
+INK, PALE, RULE = (33, 43, 54), (100, 110, 120), (214, 220, 226)
+
+OWN_LETTERS: Final = (
+    f"{string.ascii_letters}{string.digits}{string.punctuation} "
+    "ÄÖÜäöüßø€·…\N{NO-BREAK SPACE}\N{NARROW NO-BREAK SPACE}"
+)
+"""What our own sentences and numbers need in any language."""
+
+FIRST_SHAPED: Final = "\N{COMBINING GRAVE ACCENT}"
+"""Letters before it are Latin, and print without text shaping, which is slow."""
+
+_RIGHT_TO_LEFT: Final = "\u0590-\u08ff\ufb1d-\ufdff\ufe70-\ufefc"
+RUN: Final = re.compile(
+    rf"([{_RIGHT_TO_LEFT}](?:[{_RIGHT_TO_LEFT}\u200c\u200d\d ./-]*[{_RIGHT_TO_LEFT}\d])?)"
+)
+"""Hebrew or Arabic words with their numbers, such as a street and its house."""
+
+ROW: Final = 5.4
+
+
+class Paper(FPDF):
+    """A document, to be used in a `with` block.
+
+    `text` has every letter beyond `OWN_LETTERS` that will be written. One that no font has is printed as its
+    code, such as [U+738B].
+    """
+
+    def __init__(self, language: str, text: str) -> None:
+        super().__init__(format="A4")
+        self._folder = TemporaryDirectory(prefix="wattloom-fonts-")  # fpdf2 reads fonts from files only
+        letters = choose_fonts(OWN_LETTERS + text).letters
+        self._printed = frozenset(letter for each in letters.values() for letter in each)
+        self._latin = frozenset(
+            each for each in letters[REGULAR] if each < FIRST_SHAPED or each in OWN_LETTERS
+        )
+        self._add(BOLD, "sans", "B", letters[REGULAR])
+        self._add(REGULAR, "sans", "", letters.pop(REGULAR))
+        others = [f"other{number}" for number in range(len(letters))]
+        for family, (font, own) in zip(others, letters.items(), strict=True):
+            self._add(font, family, "", own)
+        if self._printed != self._latin:
+            self.set_fallback_fonts(["sans", *others], exact_match=False)
+        self.alias_nb_pages("")  # or {nb} in a name would become the number of pages
+        self.set_lang(language)
+        self.c_margin = 0
+        self.set_margins(LEFT, 18, 210 - RIGHT)
+        self.set_auto_page_break(True, margin=22)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        for font in self.fonts.values():
+            if isinstance(font, TTFFont):
+                font.close()
+        self._folder.cleanup()
+
+    def put(
+        self,
+        text: str,
+        *,
+        size: float,
+        width: float = WIDTH,
+        height: float = ROW,
+        bold: bool = False,
+        colour: Colour = INK,
+        align: str = "L",
+    ) -> None:
+        """Write a text on one line, smaller if it is too long, and move right."""
+        if not text:
+            self.x += width
+            return
+        self.make_room(height)
+        text = self._pen(text, size, bold=bold)
+        if (needed := self._width(text)) > width:
+            self.set_font_size(size * width / needed)
+        self.set_text_color(*colour)
+        end = self.x + width
+        self.x += max(width - needed, 0) * {"L": 0, "C": 0.5, "R": 1}[align]
+        if self.text_shaping:
+            for piece in _pieces(text):
+                self.cell(None, height, piece)
+        else:  # the same as a cell, and quicker
+            self.text(self.x, self.y + height / 2 + 0.3 * self.font_size, text)
+        self.x = end
+
+    def paragraph(self, text: str, *, size: float = 9, width: float = WIDTH, colour: Colour = INK) -> None:
+        """Write a text on as many lines as it needs, and move below them."""
+        left = self.x
+        for line in self.wrap(text, size=size, width=width):
+            self.put(line, size=size, width=width, height=size * 0.5, colour=colour)
+            self.set_xy(left, self.y + size * 0.5)
+
+    def row(
+        self,
+        cells: Sequence[str],
+        widths: Sequence[float],
+        aligns: str,
+        *,
+        bold: bool = False,
+        colour: Colour = INK,
+        ruled: bool = False,
+    ) -> None:
+        """Write a row of a table; a long first text takes the empty cells after it, then further lines."""
+        spans = list(widths)
+        for at in range(len(cells) - 1, 0, -1):
+            if not any(cells[1 : at + 1]):
+                spans[at - 1], spans[at] = spans[at - 1] + spans[at], 0
+        columns = [
+            self.wrap(text, size=9, width=width - 2) if align == "L" else [text]
+            for text, width, align in zip(cells, spans, aligns, strict=True)
+        ]
+        lines = max(map(len, columns))
+        self.make_room(ROW + (lines - 1) * 4.2)
+        if ruled:
+            self.set_draw_color(*RULE)
+            self.line(LEFT, self.y, RIGHT, self.y)
+        for at in range(lines):
+            for column, width, align in zip(columns, spans, aligns, strict=True):
+                text = column[at] if at < len(column) else ""
+                self.put(text, size=9, width=width, bold=bold, colour=colour, align=align)
+            self.ln(ROW if at == lines - 1 else 4.2)
+
+    def rows(self, rows: Sequence[Sequence[str]], widths: Sequence[float], aligns: str) -> None:
+        """Write a row of column names, and the other rows between rules."""
+        for at, cells in enumerate(rows):
+            self.row(cells, widths, aligns, colour=INK if at else PALE, ruled=at > 0)
+
+    def heading(self, text: str, *, room: float = 20) -> None:
+        """Write a heading, on a new page unless so much room is left below it."""
+        self.ln(4)
+        self.make_room(7 + room)
+        self.put(text, size=12, bold=True)
+        self.ln(7)
+
+    def make_room(self, height: float) -> None:
+        """Begin a new page unless this one has so much room left."""
+        if self.will_page_break(height):
+            left = self.x
+            self.add_page()
+            self.x = left
+
+    def wrap(self, text: str, *, size: float, width: float) -> list[str]:
+        """Return the lines of a text, broken at spaces; fpdf2's own way is much slower."""
+        return list(self._lines(self._pen(text, size).split(" "), width))
+
+    def _lines(self, words: Sequence[str], width: float) -> Iterator[str]:
+        line: list[str] = []
+        used, space = 0.0, self._width(" ")
+        for word in words:
+            needed = self._width(word)
+            if line and used + needed > width:
+                yield " ".join(line)
+                line, used = [], 0.0
+            line.append(word)
+            used += needed + space
+        yield " ".join(line)
+
+    def _pen(self, text: str, size: float, *, bold: bool = False) -> str:
+        """Choose font and shaping for a text, and return it as it will be printed."""
+        text = printable(text)
+        if not self._printed.issuperset(text):
+            text = "".join(each if each in self._printed else f"[U+{ord(each):04X}]" for each in text)
+        self.set_font("sans", "B" if bold else "", size)
+        shaped = not self._latin.issuperset(text)
+        if shaped != bool(self.text_shaping):
+            self.set_text_shaping(shaped)
+        return text
+
+    def _width(self, text: str) -> float:
+        if self.text_shaping or self.current_font is None:
+            return self.get_string_width(text)
+        return self.current_font.get_text_width(text, self.font_size_pt, None)[1] / self.k
+
+    def _add(self, font: Font, family: str, style: str, letters: set[str]) -> None:
+        file = Path(self._folder.name, f"{family}{style}.otf")
+        file.write_bytes(font.cut(frozenset(letters), shaped=self._printed != self._latin))
+        self.add_font(family, style, file)
+        added = self.fonts[family + style]
+        if isinstance(added, TTFFont):
+            added.ttfont.recalcBBoxes = False  # they are right; computing them takes a third of the time
+
+
+def _pieces(text: str) -> list[str]:
+    """Split a left-to-right line at each `RUN`, whose numbers fpdf2 would put on the wrong side."""
+    pieces = RUN.split(text)
+    return list(filter(None, pieces)) if any(map(str.isalpha, pieces[0])) else [text]

@@ -1,0 +1,62 @@
+"""What invoices lack of the details that the law asks for. They are written all the same.
+
+A market that an earlier release has set up may lack them, and must go on billing. Source: Council Directive
+2006/112/EC, article 226.
+"""
+
+from collections.abc import Sequence
+from typing import Final
+
+import msgspec
+
+from market.billing.invoicing.issued import IssuedInvoice
+
+MOST_NAMED: Final = 5
+"""Homes or letters that a warning names."""
+
+
+def missing_particulars(invoices: Sequence[IssuedInvoice]) -> list[str]:
+    """Return a warning with its remedy for each detail that some of these invoices lack."""
+    taxed = [each for each in invoices if each.invoice.vat_cents or each.invoice.self_billed]
+    warnings = [
+        f"invoices charge VAT, so they need the utility's {name}; add `{field}` under `utility` in "
+        "customers.yaml"
+        for field, name in (("vat_id", "VAT ID"), ("address", "address"))
+        if any(not getattr(each.utility, field) for each in taxed)
+    ]
+    if homes := [each.home for each in taxed if not each.customer.address]:
+        warnings.append(f"invoices charge VAT, so they need the address of {_some(homes)}; add `address`")
+    if any(not (each.utility.complaints or each.utility.contact) for each in invoices):
+        warnings.append(
+            "invoices do not say where to complain; add `complaints` under `utility` in customers.yaml"
+        )
+    return list(filter(None, (*warnings, missing_fonts(invoices))))
+
+
+def text_of(issued: IssuedInvoice) -> str:
+    """Return a text that has every letter which people have written for an invoice."""
+    lines = [line.name for line in (*issued.invoice.charges, *issued.invoice.income)]
+    written = (issued.utility, issued.customer, issued.tariff, issued.home, issued.metered, lines)
+    return msgspec.json.encode(written).decode()
+
+
+def missing_fonts(invoices: Sequence[IssuedInvoice]) -> str:
+    """Return which letters of these invoices no font has, with the remedy; empty if all can be printed."""
+    texts = [(each.home, text) for each in invoices if not (text := text_of(each)).isascii()]
+    if not texts:
+        return ""
+    from market.billing.pdf.fonts import REMEDY, choose_fonts, printable  # loads slowly
+
+    if not (missing := choose_fonts("".join(text for _, text in texts)).missing):
+        return ""
+    homes = [home for home, text in texts if not missing.isdisjoint(printable(text))]
+    return (
+        f"no font has the letters {_some(sorted(missing))}, so the invoices of {_some(homes)} show codes "
+        f"such as [U+{ord(min(missing)):04X}]; {REMEDY}, then run `wattloom bill draw` for those written"
+    )
+
+
+def _some(names: Sequence[str]) -> str:
+    names = list(dict.fromkeys(names))
+    more = len(names) - MOST_NAMED
+    return ", ".join(names[:MOST_NAMED]) + (f" and {more} more" if more > 0 else "")

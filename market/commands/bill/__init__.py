@@ -1,0 +1,1 @@
+"""`wattloom bill`; `main` joins its commands."""

@@ -1,0 +1,329 @@
+"""The commands of `wattloom bill` that settle a period on a ledger, collect money, and check bills there."""
+
+from collections.abc import Callable, Mapping, Sequence
+from pathlib import Path
+from typing import Annotated, Final, TypeVar
+
+import numpy as np
+import typer
+from msgspec.structs import replace
+
+from chaincode.api.records import MalformedRecord, decode, encode
+from chaincode.metering.records import Period, PeriodRef
+from chaincode.registry.membership import claimed_organisation
+from identity import files
+from market.billing.bank.collection import Collection, make_collection, record_received
+from market.billing.bills.inputs import alone, paid_per_slot, per_slot, read_billable, read_split, read_trades
+from market.billing.bills.key import SharingKey, make_period, read_key
+from market.billing.bills.proof import MOST_BYTES, MOST_PERIODS, NEWEST_FORMAT, BillProof, make_proof
+from market.billing.bills.settlement import make_statements, settle
+from market.billing.bills.signed_readings import read_signed, salts_of, vouch
+from market.billing.bills.statement import Check, Statement, audit, check_bill
+from market.commands.bill.proof_report import check_offline, write_proof
+from market.commands.meter_file_options import Connections, Layouts
+from market.commands.tariff import days_of
+from market.data.curves.plausibility import parse_connections
+from market.data.curves.recording import Answers
+from market.local_time import local_time
+from market.tariffs.files import read_tariff
+from market.tariffs.sealed import digest_of, seal
+from market.units import NANO
+from network.client import AsyncClient
+from network.ledger_options import LedgerOptions
+from wattloom.formats import read_stated
+from wattloom.terminal import AsJson, fail, require_folder, show_table
+
+T = TypeVar("T")
+
+Readings = Annotated[
+    Path, typer.Argument(help="Meter file, such as homes.csv. Check it with `wattloom readings check`.")
+]
+TariffName = Annotated[
+    str,
+    typer.Option(
+        "--tariff",
+        help="Tariff file or published tariff, such as de-leipzig-2026; see `wattloom tariff list`.",
+    ),
+]
+KeyFile = Annotated[
+    Path | None,
+    typer.Option(
+        "--key",
+        help="File with the community's sharing key (allocation rule), such as key.yaml. Default: share in "
+        "proportion to consumption.",
+    ),
+]
+PeriodName = Annotated[
+    str,
+    typer.Option("--period", help="Billing period: a month such as 2025-06, or a day such as 2025-06-01."),
+]
+Statements = Annotated[
+    Path, typer.Argument(help="Folder with the statements of all homes for one period, such as statements.")
+]
+Signed = Annotated[
+    Path,
+    typer.Argument(
+        help="Folder with the output of `wattloom meter reading` as HOME.json for each home, such as signed."
+    ),
+]
+
+
+def open_period(
+    tariff: TariffName,
+    period: PeriodName,
+    ledger: LedgerOptions,
+    key: KeyFile = None,
+    slot_minutes: Annotated[int, typer.Option(help="Length of a slot, in minutes: 1, 5, 15, 30 or 60.")] = 15,
+) -> None:
+    """Put a period's prices and sharing key on the ledger, before the period begins (utility)."""
+    terms = read_tariff(tariff)
+    first, days = days_of(period)
+    request = make_period(
+        terms,
+        SharingKey() if key is None else read_key(key),
+        first=first,
+        days=days,
+        slot_s=slot_minutes * 60,
+        organisation=claimed_organisation(ledger.identity().certificate),
+    )
+
+    async def submit(client: AsyncClient) -> Period:
+        is_sealed = (await client.describe()).rules_version >= 2
+        whole = replace(request, tariff_digest=digest_of(seal(terms, first, days))) if is_sealed else request
+        return (await client.submit("metering:open_period", whole, Period)).result
+
+    opened = ledger.run(submit)
+    typer.echo(f"{period} is open for the homes of {opened.organisation}: {opened.slots} slots")
+
+
+def settle_period(
+    readings: Readings,
+    period: PeriodName,
+    tariff: TariffName,
+    to: Annotated[Path, typer.Option(help="New folder for the homes' statements, such as statements.")],
+    ledger: LedgerOptions,
+    private: Annotated[
+        Path | None,
+        typer.Option(
+            help="File with the output of `wattloom hold trades`, such as trades.json: bills leave these "
+            "private trades out. Default: none."
+        ),
+    ] = None,
+    signed: Annotated[
+        Path | None,
+        typer.Option(
+            help="Folder of the signed readings that were given to `wattloom bill vouch`, such as signed. "
+            "Default: no reading is signed."
+        ),
+    ] = None,
+    official: Annotated[
+        Path | None,
+        typer.Option(
+            help="The grid operator's official allocation as a meter file, such as split.csv: load is "
+            "energy from neighbours, pv is energy to them. Default: the period's sharing key decides."
+        ),
+    ] = None,
+    connection_kw: Connections = None,
+    layout: Layouts = None,
+) -> None:
+    """Bill a period's homes on the ledger, or correct their bills (utility).
+
+    Give each home its statement, and keep the folder for auditors. Homes with faulty or missing readings are
+    left out and named: settle again when their readings arrive.
+    """
+    require_folder("--to", to, new=True)
+    first, days = days_of(period)
+    zone = read_tariff(tariff).zone
+    answers, connections_kw = Answers(layouts=tuple(layout or ())), parse_connections(connection_kw or ())
+    measured = read_billable(
+        readings, answers, first, days, zone, connections_kw=connections_kw, leave_out_gaps=True
+    )
+    if not measured.homes:
+        fail(f"{readings}: no home has complete readings for {period}")
+    organisation = claimed_organisation(ledger.identity().certificate)
+    homes = [f"{organisation}.{each.home_id}" for each in measured.homes]
+    metered_wh = np.array([alone(measured, each).metered_wh for each in measured.homes])
+    trades = [] if private is None else read_trades(private)
+    statements = make_statements(
+        PeriodRef(organisation=organisation, slot_start_s=measured.slot_start_s),
+        homes,
+        metered_wh,
+        salts=None if signed is None else salts_of(read_signed(signed, organisation), homes, metered_wh),
+        private_wh=None if private is None else per_slot(trades, homes, measured.starts()),
+        private_nano=paid_per_slot(trades, measured.starts()),
+        official_nano_kwh=None
+        if official is None
+        else read_split(official, measured, connections_kw=connections_kw),
+    )
+    for each in statements:
+        files.write_new(to / f"{each.party_id.partition('.')[2]}.json", encode(each), mode=0o600)
+    amounts = ledger.run(lambda client: settle(client, statements))
+    typer.echo(f"{readings}: {measured.understood}")
+    show_table(("home", "pays"), [(home, _amount(nano)) for home, nano in amounts.items()])
+
+
+def collect(folder: Statements, ledger: LedgerOptions, as_json: AsJson = False) -> None:
+    """Show what each home owes (settlement agent).
+
+    `wattloom bill received` takes the output of --json.
+    """
+    homes = sorted({each.party_id for each in _read_statements(folder)})
+    found = ledger.run(lambda client: make_collection(client, homes))
+    if as_json:
+        typer.echo(encode(found))
+    else:
+        show_table(("home", "owes"), [(home, _amount(nano)) for home, nano in found.owed_nano.items()])
+
+
+def received(
+    file: Annotated[
+        Path,
+        typer.Argument(
+            help="Output of `wattloom bill collect --json` with failed debits removed, such as "
+            "collected.json."
+        ),
+    ],
+    ledger: LedgerOptions,
+) -> None:
+    """Credit collected payments to the homes' accounts, each once (settlement agent)."""
+    collected = read_record(file, Collection)
+    new = ledger.run(lambda client: record_received(client, collected))
+    typer.echo(f"{len(new)} of {len(collected.owed_nano)} payments are new and counted")
+
+
+def vouch_readings(folder: Signed, ledger: LedgerOptions) -> None:
+    """Put the hashes of signed meter readings on the ledger (metering agent)."""
+    organisation = claimed_organisation(ledger.identity().certificate)
+    readings = read_signed(folder, organisation)
+    ledger.run(lambda client: vouch(client, readings))
+    typer.echo(f"{len(readings)} signed readings are on the ledger, as hashes")
+
+
+def check(
+    statement: Annotated[
+        Path,
+        typer.Argument(
+            help="A proof from the portal or from `wattloom bill prove`, such as proof-2026-05.json; or a "
+            "statement, such as statements/ann.json."
+        ),
+    ],
+    ledger: LedgerOptions,
+    genesis: Annotated[
+        str | None,
+        typer.Option(
+            metavar="HASH",
+            help="Trusted genesis hash of the ledger in 64 hexadecimal digits, or its genesis file, such as "
+            "genesis.json. A proof needs it. Default: none, for a statement.",
+        ),
+    ] = None,
+    as_json: AsJson = False,
+) -> None:
+    """Check a bill: a proof offline (anybody), or a statement against the ledger (home).
+
+    A proof needs --genesis and nothing else. A statement needs a member's key and access to a gateway. The
+    exit code is 1 if the bill is wrong, or the proof is not valid.
+    """
+    if _is_proof(statement):
+        check_offline(statement, read_record(statement, BillProof), genesis, as_json=as_json)
+        return
+    if genesis is not None or as_json:
+        fail(
+            f"{statement}: is not a proof, and --genesis and --json are for proofs; download one in the "
+            "portal, or make one of a statement with `wattloom bill prove`"
+        )
+    told = read_record(statement, Statement)
+    found = ledger.run(lambda client: check_bill(client, told))
+    _show([found])
+
+
+def prove(
+    statements: Annotated[
+        list[Path],
+        typer.Argument(help="Statements of one home, up to 31 periods, such as statements/ann.json."),
+    ],
+    tariff: TariffName,
+    to: Annotated[Path, typer.Option(help="New file for the proof, such as proof.json.")],
+    ledger: LedgerOptions,
+) -> None:
+    """Write a proof of a home's bills, which anybody can check offline (utility or home).
+
+    Name the tariff with which the periods were opened.
+    """
+    terms = read_tariff(tariff)
+    told = sorted((read_record(each, Statement) for each in statements), key=lambda each: each.slot_start_s)
+    if len(told) > MOST_PERIODS:
+        fail(f"{len(told)} statements are too many for one proof: name at most {MOST_PERIODS}")
+
+    def tariff_of(period: Period) -> str:
+        first, end = (local_time(at_s, terms.zone).date() for at_s in (period.slot_start_s, period.end_s))
+        return seal(terms, first, (end - first).days)
+
+    with ledger.client() as client:
+        proof = make_proof(client, told, tariff_of)
+    write_proof(proof, to)
+
+
+def _is_proof(file: Path) -> bool:
+    try:
+        if file.stat().st_size > MOST_BYTES:
+            fail(f"{file}: has more than {MOST_BYTES >> 20} MiB, so it is neither a proof nor a statement")
+        return b'"bill-proof"' in file.read_bytes()
+    except OSError as error:
+        fail(f"{file}: cannot be read: {error.strerror}")
+
+
+def audit_period(
+    folder: Statements,
+    ledger: LedgerOptions,
+) -> None:
+    """Recompute a period's sums and all its bills (auditor).
+
+    The exit code is 1 if anything is wrong.
+    """
+    told = _read_statements(folder)
+    _show(ledger.run(lambda client: audit(client, told)))
+
+
+def _read_statements(folder: Path) -> list[Statement]:
+    told = [read_record(file, Statement) for file in sorted(folder.glob("*.json"))]
+    if not told or len({each.period for each in told}) > 1:
+        fail(f"{folder}: must hold the statements of one period, each a .json file")
+    return told
+
+
+def read_record(file: Path, kind: type[T]) -> T:
+    """Return a file's record; end the command if it has none."""
+    try:
+        data = file.read_bytes()
+        read_stated(data, file, known=NEWEST_FORMAT if kind is BillProof else 1)
+        return decode(data, kind)
+    except OSError as error:
+        fail(f"{file}: cannot be read: {error.strerror}")
+    except MalformedRecord as error:
+        fail(f"{file}: is not a valid {kind.__name__.lower()}: {error}")
+
+
+def _show(checks: Sequence[Check]) -> None:
+    amounts = ["-" if each.bill is None else _amount(each.bill.amount_nano) for each in checks]
+    found = ["; ".join(each.wrong) or "right" for each in checks]
+    show_table(
+        ("home", "pays", "found"), zip((each.party_id for each in checks), amounts, found, strict=True)
+    )
+    if any(each.wrong for each in checks):
+        raise typer.Exit(1)
+
+
+def _amount(nano: int) -> str:
+    return f"{nano / NANO:.2f}"
+
+
+LEDGER_COMMANDS: Final[Mapping[str, Callable[..., None]]] = {
+    "open": open_period,
+    "vouch": vouch_readings,
+    "settle": settle_period,
+    "collect": collect,
+    "received": received,
+    "prove": prove,
+    "check": check,
+    "audit": audit_period,
+}

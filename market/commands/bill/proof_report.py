@@ -1,0 +1,99 @@
+"""Proofs of bills on the command line: write one, or check it offline and say what it shows."""
+
+from datetime import UTC, datetime
+from pathlib import Path
+
+import msgspec
+import typer
+
+from chaincode.api.records import encode
+from identity import files
+from market.billing.bills.proof import BillProof, ProofInvalid, Verdict, check_proof
+from market.tariffs.invoice_lines import to_cents
+from market.units import money
+from network.chain.errors import ChainError
+from network.chain.genesis import Genesis
+from network.proofs import public_genesis
+from wattloom.terminal import fail, show_facts
+
+HASH_BYTES = 32
+
+
+def check_offline(file: Path, proof: BillProof, genesis: str | None, *, as_json: bool) -> None:
+    """Print what a proof shows; end the command with 1 unless it is valid and its bills are right."""
+    if genesis is None:
+        fail(
+            f"{file}: is a proof; add --genesis with the ledger's genesis hash. The file names "
+            f"{proof.state.lineage.genesis_hash.hex()}: compare that with your contract, or ask a member of "
+            "the network"
+        )
+    try:
+        verdict = check_proof(proof, _trusted_hash(genesis))
+    except ProofInvalid as error:
+        fail(_printable(f"{file}: proves nothing: {error}"), exit_code=1)
+    if as_json:
+        show_facts(msgspec.to_builtins(verdict), as_json=True)
+    else:
+        for name, value in _lines(verdict):
+            show_facts({name: _printable(value)}, as_json=False)
+    if verdict.wrong:
+        raise typer.Exit(1)
+
+
+def write_proof(proof: BillProof, to: Path) -> None:
+    """Write a proof to a new file, and say how to check it; end the command if it would prove nothing."""
+    genesis_hash = proof.state.lineage.genesis_hash
+    try:
+        check_proof(proof, genesis_hash)
+    except ProofInvalid as error:
+        fail(f"no proof is written: {error}")
+    files.write_new(to, encode(proof), mode=files.PRIVATE)
+    typer.echo(f"check it with: wattloom bill check {to} --genesis {genesis_hash.hex()}")
+
+
+def _trusted_hash(genesis: str) -> bytes:
+    """Return the hash that `--genesis` gives, or that proofs of a genesis file's ledger begin with."""
+    try:
+        if len(found := bytes.fromhex(genesis)) == HASH_BYTES:
+            return found
+    except ValueError:
+        pass
+    try:
+        return public_genesis(Genesis.decode(Path(genesis).read_bytes())).hash
+    except OSError:
+        fail(f"--genesis {genesis}: write 64 hexadecimal digits, or name the ledger's genesis.json")
+    except ChainError as error:
+        fail(f"--genesis {genesis}: {error}")
+
+
+def _lines(verdict: Verdict) -> list[tuple[str, str]]:
+    bills, signed = verdict.bills, datetime.fromtimestamp(verdict.signed_s, UTC)
+    first, last = bills[0].day, bills[-1].day
+    lines = [
+        ("home", verdict.party_id),
+        ("ledger", f"{verdict.chain_id}, after block {verdict.height}, signed {signed:%Y-%m-%d %H:%M} UTC"),
+        ("bills", str(first) if first == last else f"{len(bills)} from {first} to {last}"),
+    ]
+    if corrected := [f"{each.day} (version {each.version})" for each in bills if each.version > 1]:
+        lines.append(("corrected", ", ".join(corrected)))
+    if len(bills) == 1 and bills[0].tx_id:
+        lines.append(("transaction", bills[0].tx_id))
+    if verdict.total_nano is not None and verdict.rebate_nano is not None:
+        rebate = f"{money(to_cents(verdict.rebate_nano))} {verdict.currency}"
+        total = _amount(to_cents(verdict.total_nano), verdict.currency)
+        lines.append(("energy", f"{total} without VAT, after a rebate of {rebate}"))
+    if verdict.invoice_cents is not None:
+        name = "if invoiced" if verdict.invoice is None else f"invoice {verdict.invoice.number}"
+        total = _amount(verdict.invoice_cents, verdict.currency)
+        lines.append((name, f"{total} with VAT, fixed and peak charges"))
+    lines += [("not proven", each) for each in verdict.unproven]
+    return lines + ([("WRONG", each) for each in verdict.wrong] or [("found", "right")])
+
+
+def _amount(cents: int, currency: str) -> str:
+    return f"{'earns' if cents < 0 else 'costs'} {money(abs(cents))} {currency}"
+
+
+def _printable(text: str) -> str:
+    """Return a text of a stranger's file without the signs that steer a terminal."""
+    return "".join(each if each.isprintable() else "?" for each in text)

@@ -1,0 +1,1 @@
+"""`wattloom grid`; `main` joins its commands."""

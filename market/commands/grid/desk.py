@@ -1,0 +1,137 @@
+"""What all commands of `wattloom grid` share: who signs, the market's clock, and refusals in their words."""
+
+import asyncio
+import time
+from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import dataclass, replace
+from datetime import tzinfo
+from functools import cached_property
+from typing import Annotated, Final, TypeVar
+
+import msgspec
+import typer
+
+from chaincode.registry.membership import claimed_organisation
+from chaincode.services.records import EventRef
+from market.grid import asking
+from market.grid.operator import GridError, explain
+from market.local_time import time_zone
+from market.town.folder import GRID_OPERATOR, SETTINGS, SIMULATED, Town
+from market.town.heartbeat import read_heartbeat
+from network.client import AsyncClient, NotAnswered, Refused
+from network.ledger_options import LedgerOptions
+from wattloom.terminal import fail
+from wattloom.toml_form import parse_form
+
+T = TypeVar("T")
+
+LOOK_S: Final = 0.2
+AHEAD_S: Final = 240
+"""A simulation's clock jumps, so commands look at it often, and sign for as far ahead as a ledger takes."""
+
+ProgrammeName = Annotated[
+    str, typer.Argument(metavar="PROGRAMME", help="Name of the programme, such as evening.")
+]
+Start = Annotated[
+    str,
+    typer.Argument(
+        help="Start of the event in the market's time zone, such as 2026-01-15T18:00, or with an offset."
+    ),
+]
+
+
+class _Clock(msgspec.Struct, frozen=True):
+    time_zone: str = ""
+    chain_id: str = ""
+
+
+@dataclass(frozen=True)
+class Desk:
+    """A member at a ledger, and the clock of its market."""
+
+    ledger: LedgerOptions
+
+    @classmethod
+    def of(cls, ledger: LedgerOptions, usual: str = GRID_OPERATOR) -> "Desk":
+        """Return a desk at which the usual member signs, if the folder has its key and none is named."""
+        if not ledger.town.is_dir() and ledger.ledger_ca is None:
+            raise GridError(
+                f"--town {ledger.town}: there is no such folder; name the market's, or the one that "
+                "wattloom grid enrol --to has made"
+            )
+        is_there = (ledger.town / "keys" / usual).is_dir()
+        return cls(replace(ledger, member=usual) if ledger.member is None and is_there else ledger)
+
+    @cached_property
+    def organisation(self) -> str:
+        """The organisation of the member who signs."""
+        return claimed_organisation(self.ledger.identity().certificate)
+
+    @cached_property
+    def zone(self) -> tzinfo | None:
+        """The market's time zone, if the folder has its settings."""
+        return time_zone(self._clock.time_zone) if self._clock.time_zone else None
+
+    @cached_property
+    def _clock(self) -> _Clock:
+        file = self.ledger.town / SETTINGS
+        return parse_form(file.read_bytes(), _Clock) if file.is_file() else _Clock()
+
+    def time(self, at_s: int) -> str:
+        """Write a time by the market's clock."""
+        return asking.time_text(at_s, self.zone)
+
+    def event(self, name: str, start: str) -> EventRef:
+        """Return the reference to an event as it was typed; raise `GridError`."""
+        start_s = asking.moment_s("START", start, self.zone)
+        return asking.checked(EventRef(organisation=self.organisation, programme_id=name, start_s=start_s))
+
+    def run(self, act: Callable[[AsyncClient], Awaitable[T]]) -> T:
+        """Return what a coroutine returns; raise `GridError` for the ledger's refusal."""
+        try:
+            if gateways := self._simulation():
+                return asyncio.run(self._run_simulated(gateways, act))
+            return self.ledger.run(act)
+        except Refused as refusal:
+            raise GridError(explain(refusal)) from refusal
+        except NotAnswered as error:
+            fail(
+                f"the ledger does not answer; check that the market runs, or name its address with --ledger "
+                f"({error})",
+                exit_code=1,
+            )
+
+    def _simulation(self) -> Sequence[str]:
+        """Return where a demo or replay that runs in the folder has its own ledger, on any free port."""
+        if self._clock.chain_id != SIMULATED or (town := Town(self.ledger.town)).settings.ledger.gateways:
+            return ()
+        beat = read_heartbeat(town, "service")
+        if beat is None or not beat.is_fresh(time.time()):
+            return ()
+        return self.ledger.ledger or beat.gateways
+
+    async def _run_simulated(self, gateways: Sequence[str], act: Callable[[AsyncClient], Awaitable[T]]) -> T:
+        """Sign by the ledger's time, which is not the machine's."""
+        roots, member, now_s = self.ledger.ca_certificate(), self.ledger.identity(), 0
+
+        async def follow() -> None:
+            nonlocal now_s
+            while True:
+                await asyncio.sleep(LOOK_S)
+                now_s = (await client.describe()).block_time_s
+
+        async with AsyncClient(
+            gateways, ca_certificate=roots, identity=member, clock=lambda: now_s + AHEAD_S
+        ) as client:
+            now_s = (await client.describe()).block_time_s
+            following = asyncio.create_task(follow())
+            try:
+                return await act(client)
+            finally:
+                following.cancel()
+                await asyncio.gather(following, return_exceptions=True)
+
+
+def print_record(record: msgspec.Struct, sentence: str, *, as_json: bool) -> None:
+    """Print a sentence, or the record behind it."""
+    typer.echo(msgspec.json.format(msgspec.json.encode(record)).decode() if as_json else sentence)

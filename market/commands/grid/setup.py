@@ -1,0 +1,125 @@
+"""`wattloom grid enrol`, `fund` and `refund`: a utility gives a grid operator its key and its money."""
+
+from collections.abc import Awaitable, Callable
+from dataclasses import replace
+from pathlib import Path
+from typing import Annotated, Final
+
+import msgspec
+import typer
+
+from chaincode.accounts.records import Account, Amount, Party
+from identity import files
+from market.commands.grid.desk import Desk
+from market.grid import asking, operator
+from market.town.folder import GRID_OPERATOR, SETTINGS, Town
+from market.town.ledger import endpoint_of
+from market.town.membership import GATEWAY_CA
+from market.units import NANO
+from network.client import AsyncClient
+from network.ledger_options import LedgerOptions
+from wattloom.terminal import fail, require_folder, warn
+
+MOST_MONEY: Final = 10**9
+
+Money = Annotated[str, typer.Argument(metavar="AMOUNT", help="Amount in the market's currency, such as 500.")]
+Reference = Annotated[
+    str,
+    typer.Option(
+        help="Reference of the bank's payment, in lower-case letters, digits and hyphens, such as "
+        "2026-01-a. Each counts once."
+    ),
+]
+OperatorName = Annotated[str, typer.Option("--name", help="Name of the grid operator on the ledger.")]
+
+
+def enrol(
+    folder: Annotated[Path, typer.Argument(help="Folder of the market, such as town.")],
+    to: Annotated[
+        Path | None,
+        typer.Option(
+            help="New folder to hand to the grid operator, with its key and the ledger's address, such as "
+            "grid. Default: the market keeps the key, and staff can use it in the console."
+        ),
+    ] = None,
+    name: OperatorName = GRID_OPERATOR,
+) -> None:
+    """Give a grid operator a key, with which it buys services and states limits."""
+    town = Town(folder)
+    if to is None:
+        if name != GRID_OPERATOR:
+            fail(f"--name {name}: needs --to; the market keeps only the key of {GRID_OPERATOR}")
+        town.grid_operator()
+        typer.echo(f"{town.party(name)} has its key in {town.keys / name}")
+    else:
+        if (town.keys / name).exists():
+            fail(
+                f"the market keeps the key of {name} already: use it with --town {folder}, or give a second "
+                "grid operator its own --name"
+            )
+        require_folder("--to", to, new=True)
+        _hand_over(town, name, to)
+        typer.echo(f"{town.party(name)} has its key in {to}; it runs: wattloom grid status --town {to}")
+        if town.is_simulated:
+            warn(
+                f"{to} cannot follow a simulation's port and clock; use --town {folder} --as {to}/keys/{name}"
+            )
+    named = "" if name == GRID_OPERATOR else f" --name {name}"
+    typer.echo(f"when it has paid: wattloom grid fund AMOUNT --reference REFERENCE --town {folder}{named}")
+
+
+def _hand_over(town: Town, name: str, to: Path) -> None:
+    """Write a folder that `--town` takes: the key, the gateways with their root, and the market's slots."""
+    key, endpoint = town.certify_grid_operator(name), endpoint_of(town)
+    zone, gateways = (
+        msgspec.json.encode(each).decode() for each in (town.settings.time_zone, endpoint.addresses)
+    )
+    clock = f"time_zone = {zone}\nslot_minutes = {town.settings.slot_minutes}"
+    settings = f'{clock}\n\n[ledger]\ngateways = {gateways}\ngateway_ca = "{GATEWAY_CA}"\n'
+    key.save(to / "keys" / name)
+    files.write_new(to / GATEWAY_CA, endpoint.ca_certificate, mode=files.PUBLIC)
+    files.write_new(to / SETTINGS, settings.encode(), mode=files.PUBLIC)
+
+
+def fund(
+    amount: Money, reference: Reference, ledger: LedgerOptions, name: OperatorName = GRID_OPERATOR
+) -> None:
+    """Credit what a grid operator has paid to the utility's bank account (settlement agent)."""
+    bank = Desk.of(ledger, "bank")
+    payment = _payment(bank, name, amount, reference)
+    if (ledger.town / "keys" / "registrar").is_dir():
+        registrar = Desk(replace(ledger, member="registrar"))
+        is_new = registrar.run(lambda client: operator.open_account(client, payment.party_id))
+        if is_new and name != GRID_OPERATOR:
+            warn(f"{name} had no account; if --name is misspelt, take the money back: wattloom grid refund")
+    _move(bank, operator.pay_in, payment)
+
+
+def refund(
+    amount: Money, reference: Reference, ledger: LedgerOptions, name: OperatorName = GRID_OPERATOR
+) -> None:
+    """Debit free money that the utility pays back to a grid operator (settlement agent)."""
+    bank = Desk.of(ledger, "bank")
+    _move(bank, operator.pay_out, _payment(bank, name, amount, reference))
+
+
+def _payment(bank: Desk, name: str, amount: str, reference: str) -> Amount:
+    amount_nano = asking.scaled("AMOUNT", amount, NANO, most=MOST_MONEY)
+    if not amount_nano:
+        fail("AMOUNT: is 0; give what was paid, such as 500")
+    if not reference:
+        fail("--reference: is empty; name the bank's payment, so that it counts once")
+    return asking.checked(
+        Amount(party_id=f"{bank.organisation}.{name}", amount_nano=amount_nano, reference=reference)
+    )
+
+
+def _move(bank: Desk, move: Callable[[AsyncClient, Amount], Awaitable[bool]], payment: Amount) -> None:
+    async def act(client: AsyncClient) -> tuple[bool, Account]:
+        is_new = await move(client, payment)
+        return is_new, await client.evaluate("accounts:statement", Party(party_id=payment.party_id), Account)
+
+    is_new, account = bank.run(act)
+    again = "" if is_new else f"{payment.reference} was counted before; "
+    free, locked = account.free_nano / NANO, account.locked_nano / NANO
+    typer.echo(f"{again}{account.party_id} has {free:.2f} free and {locked:.2f} locked")

@@ -1,0 +1,295 @@
+"""`wattloom home`: run a home's own agent on a computer at home."""
+
+import asyncio
+import getpass
+import os
+import sys
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated, Final
+
+import msgspec
+import typer
+
+from identity import files
+from wattloom import logs
+from wattloom.systemd import Unit
+from wattloom.terminal import AsJson, Commands, fail, is_address, require_file, show_facts, tell, warn
+
+if TYPE_CHECKING:
+    from market.at_home.folder import HomeFolder
+    from market.at_home.settings import HomeSettings
+
+app = Commands("home", help="Run a home's own agent, which plans privately and steers its devices.")
+
+Folder = Annotated[Path, typer.Argument(help="Folder of the home's agent, such as my-home.")]
+
+PACKAGE: Final = "home-assistant-package.yaml"
+TOKEN: Final = "keys/home-assistant.token"  # noqa: S105 - a file's name
+
+
+@app.command()
+def init(
+    folder: Annotated[
+        Path,
+        typer.Argument(help="New folder for the agent, such as my-home; or its own, to pick devices anew."),
+    ],
+    portal: Annotated[
+        str,
+        typer.Option(help="URL of the utility's portal, such as https://energy.example.org. Default: asked."),
+    ] = "",
+    code: Annotated[
+        str, typer.Option(help="Pairing code from the portal, such as 7K2M-Q9XD-41TR. Default: asked.")
+    ] = "",
+    home_assistant: Annotated[
+        str,
+        typer.Option(
+            help="URL of Home Assistant, such as http://homeassistant.local:8123. Default: asked; without a "
+            "terminal no devices are linked."
+        ),
+    ] = "",
+    token_file: Annotated[
+        Path | None,
+        typer.Option(
+            help="File with a long-lived access token of Home Assistant, such as token.txt. Default: asked."
+        ),
+    ] = None,
+    answers: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--set",
+            metavar="NAME=VALUE",
+            help="Answer to a question about devices, such as grid=sensor.grid_power or "
+            "battery.capacity_kwh=10; repeat it for each. Default: asked.",
+        ),
+    ] = None,
+    gateway: Annotated[
+        list[str] | None,
+        typer.Option(
+            help="Address of the ledger's gateway, such as node.example.org:7460. Default: those that the "
+            "portal names."
+        ),
+    ] = None,
+    portal_ca: Annotated[
+        Path | None,
+        typer.Option(help="TLS root certificate (PEM) of the portal, such as ca.pem. Default: the system's."),
+    ] = None,
+    page: Annotated[
+        str,
+        typer.Option(
+            metavar="HOST:PORT",
+            help="Address of the family's page, such as 0.0.0.0:8380 for the home network. Default: "
+            "127.0.0.1:8380.",
+        ),
+    ] = "",
+    ask: Annotated[
+        bool | None,
+        typer.Option(help="Ask for what the options leave open. Default: at a terminal."),
+    ] = None,
+) -> None:
+    """Pair this computer with the utility's portal, and pick the home's devices.
+
+    The key is made here, and never leaves. Once all is ready, the utility forgets the home's devices and
+    plan, and its own key for the agent ends. If this fails before that, run it again with the same code.
+    """
+    from market.at_home import joining
+    from market.at_home.folder import HomeFolder
+    from market.at_home.page.settings import PageSettings
+
+    may_ask, given = sys.stdin.isatty() if ask is None else ask, _pairs(answers or [])
+    if (given or token_file) and not (home_assistant or may_ask):
+        fail("--set and --token-file need --home-assistant URL as well")
+    settings = _first_settings(folder, portal, gateway or [], portal_ca, may_ask=may_ask)
+    if page:
+        try:
+            settings = msgspec.structs.replace(
+                settings, page=PageSettings(listen=page, names=settings.page.names)
+            )
+        except ValueError as error:
+            fail(f"--page: {str(error).removeprefix('listen: ')}")
+    home = HomeFolder.create(folder)
+    with home.lock():
+        is_new = not joining.is_paired(home, settings)
+        if is_new:
+            settings = joining.pair(home, settings, code or _asked("Pairing code", "--code", may_ask=may_ask))
+        if may_ask and not home_assistant:
+            question = "URL of Home Assistant, such as http://homeassistant.local:8123 (Enter for none)"
+            home_assistant = typer.prompt(question, default="", show_default=False)
+        if home_assistant:
+            settings = _with_devices(home, settings, home_assistant, token_file, given, may_ask=may_ask)
+        if not home.settings_file.exists() or settings != home.settings():
+            home.put_settings(settings)
+        if is_new:
+            joining.start(home, settings, tell)
+    _say_what_is_next(home, settings)
+
+
+@app.command()
+def run(
+    folder: Folder,
+    dry_run: Annotated[
+        bool, typer.Option("--dry-run", help="Read and plan, and only log what devices would be told.")
+    ] = False,
+) -> None:
+    """Run the agent until interrupted: plan, take part in sessions, and steer the devices.
+
+    Devices are in their normal mode when it starts and when it stops. It goes on while the ledger, the portal
+    or Home Assistant is away.
+    """
+    os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")  # one home's problem gains nothing by more
+    from market.at_home.folder import HomeFolder
+    from market.at_home.status import MOVED_BACK, status_of
+
+    home = HomeFolder(folder)
+    if status_of(home).has_left:
+        fail(MOVED_BACK)
+    logs.configure("info")
+    with home.lock():
+        from market.at_home.run import run_home
+
+        asyncio.run(run_home(home, dry_run=dry_run, tell=tell))
+    tell("stopped; nothing is steered any more")
+
+
+@app.command()
+def status(folder: Folder, as_json: AsJson = False) -> None:
+    """Show what the agent does, its last session and bill, and what is wrong; then the exit code is 1."""
+    from market.at_home.folder import HomeFolder
+    from market.at_home.status import in_words, status_of
+
+    home = HomeFolder(folder)
+    found = status_of(home)
+    problems = found.problems
+    facts = msgspec.to_builtins(found) | {"problems": problems} if as_json else in_words(found, home)
+    show_facts(facts, as_json=as_json)
+    for sentence in () if as_json else problems:
+        warn(sentence)
+    raise typer.Exit(1 if problems else 0)
+
+
+@app.command()
+def leave(folder: Folder) -> None:
+    """Move the agent back to the utility, which gets the model of the home's devices; this key ends."""
+    from market.at_home import joining
+    from market.at_home.folder import HomeFolder
+
+    home = HomeFolder(folder)
+    with home.lock():
+        joining.leave(home)
+    typer.echo(f"your utility runs your agent again; {folder} holds your readings until you delete it")
+
+
+@app.command()
+def unit(folder: Folder) -> None:
+    """Print a systemd unit that runs the agent as this user, and starts it again after a failure."""
+    from market.at_home.folder import HomeFolder
+
+    HomeFolder(folder).settings()
+    made = Unit(
+        name="wattloom-home",
+        description="Wattloom agent of this home",
+        user=getpass.getuser(),
+        words=("home", "run", folder.resolve()),
+        writes=[folder.resolve()],
+        stop_s=90,  # the agent releases the devices before it ends
+        final_exit_code=2,  # a mistake in the settings, or a key that has ended
+    )
+    typer.echo(made.service(), nl=False)
+
+
+def _pairs(answers: list[str]) -> dict[str, str]:
+    given: dict[str, str] = {}
+    for each in answers:
+        name, _, value = (part.strip() for part in each.partition("="))
+        if not (name and value) or name in given:
+            fail(f"--set {each}: write NAME=VALUE, and each name once, such as grid=sensor.grid_power")
+        given[name] = value
+    return given
+
+
+def _asked(question: str, option: str, *, may_ask: bool, is_secret: bool = False) -> str:
+    if not may_ask:
+        fail(f"{question}: add {option}")
+    return str(typer.prompt(question, hide_input=is_secret)).strip()
+
+
+def _first_settings(
+    folder: Path, portal: str, gateways: list[str], portal_ca: Path | None, *, may_ask: bool
+) -> "HomeSettings":
+    """Return the folder's settings, or new ones, with what the options say; write nothing."""
+    from market.at_home.folder import SETTINGS
+    from market.at_home.settings import HomeSettings, portal_problem, read_settings
+
+    before = read_settings(folder / SETTINGS) if (folder / SETTINGS).exists() else None
+    portal = portal or (before.portal if before else _asked("URL of the portal", "--portal", may_ask=may_ask))
+    if problem := portal_problem(portal):
+        fail(f"--portal: {problem}")
+    for each in gateways:
+        if not is_address(each):
+            fail(f"--gateway {each}: write host:port, such as node.example.org:7460")
+    changes: dict[str, object] = {"portal": portal.rstrip("/")}
+    if gateways:
+        changes["gateways"] = tuple(gateways)
+    if portal_ca is not None:
+        require_file("--portal-ca", portal_ca)
+        changes["portal_ca"] = str(portal_ca.resolve())
+    return msgspec.structs.replace(before or HomeSettings(portal=portal), **changes)
+
+
+def _with_devices(
+    home: "HomeFolder",
+    settings: "HomeSettings",
+    url: str,
+    token_file: Path | None,
+    given: dict[str, str],
+    *,
+    may_ask: bool,
+) -> "HomeSettings":
+    """Return settings with the devices that are picked in Home Assistant."""
+    from market.commands.home.picking import DEVICES, Picker
+    from market.devices.home_assistant.api import HomeAssistant
+    from market.devices.home_assistant.candidates import find_candidates
+    from market.devices.settings import HOME_ASSISTANT, DevicesSettings, url_mistake
+
+    if mistake := url_mistake(url):
+        fail(f"--home-assistant: {mistake}")
+    if token_file is not None:
+        require_file("--token-file", token_file)
+        files.replace(home.path / TOKEN, files.read_public(token_file), mode=files.PRIVATE)
+    elif may_ask or not (home.path / TOKEN).exists():
+        question = "Long-lived access token (in Home Assistant: your profile, Security)"
+        token = _asked(question, "--token-file", may_ask=may_ask, is_secret=True)
+        files.replace(home.path / TOKEN, token.encode(), mode=files.PRIVATE)
+    ca = given.get("ca")
+    api = HomeAssistant(url, home.path / TOKEN, home.path / ca if ca else None)
+    try:
+        candidates = find_candidates(api)
+    finally:
+        api.close()
+    entities, model = Picker(given, candidates, may_ask=may_ask).pick({"url": url}, settings.model)
+    for name in DEVICES:
+        if getattr(settings, name) and not getattr(model, name):
+            warn(f"no entities are picked for {DEVICES[name]}, so it is neither planned nor steered")
+    before = settings.devices or DevicesSettings(link=HOME_ASSISTANT, home_assistant=entities)
+    devices = msgspec.structs.replace(before, link=HOME_ASSISTANT, home_assistant=entities)
+    return msgspec.structs.replace(settings, devices=devices, **msgspec.structs.asdict(model))
+
+
+def _say_what_is_next(home: "HomeFolder", settings: "HomeSettings") -> None:
+    from market.devices.home_assistant.release import release_package
+
+    facts = home.facts()
+    typer.echo(
+        f"paired: this computer is the agent of {facts.party_id}, under the tariff {facts.tariff.name}"
+    )
+    typer.echo(f"{home.settings_file}: read it, and change what does not fit")
+    if settings.devices is None:
+        typer.echo("no devices are linked, so the home only shares; to link some, add --home-assistant URL")
+    elif (entities := settings.devices.home_assistant) is not None:
+        package = release_package(entities)
+        files.replace(home.path / PACKAGE, package.encode(), mode=files.PUBLIC)
+        typer.echo(
+            f"{home.path / PACKAGE}: save it as packages/wattloom.yaml of Home Assistant, and restart that;"
+        )
+        typer.echo("  it releases your devices if the agent falls silent, and nothing is steered without it")
+        typer.echo(f"try it:     wattloom home run {home.path} --dry-run")
+    typer.echo(f"then start: wattloom home run {home.path}")

@@ -1,0 +1,1 @@
+"""`wattloom market`; `main` joins its commands."""

@@ -1,0 +1,317 @@
+"""`wattloom market backup`, and the commands that verify and restore one, and that renew a market's keys."""
+
+import asyncio
+from collections.abc import Iterator, Sequence
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from identity import files
+from identity.certificates import Authority
+from identity.parsing import describe
+from market.town.folder import Town
+from wattloom.terminal import AsJson, Commands, fail, is_address, show_facts, show_progress, tell, warn
+
+if TYPE_CHECKING:  # they load SQLAlchemy and the portal, which other commands should not wait for
+    from market.backup.archive import Facts
+    from market.backup.lost_invoices import Resumed
+    from market.backup.restoring import Restored
+    from market.service.renewal import Outcome
+
+Folder = Annotated[Path, typer.Argument(help="Folder of the market, such as town.")]
+File = Annotated[
+    Path, typer.Argument(help="Backup of a market, such as backups/town-20261224T030000Z.tar.gz.")
+]
+
+MAX_INVOICE = 10**9
+LAST_INVOICE = (
+    "Highest invoice number that the old machine has written, such as 240; 0 if it never wrote one."
+)
+
+
+def add_to(app: Commands) -> None:
+    """Add the commands to the group `market`."""
+    app.command("backup")(backup)
+    app.command("verify-backup")(verify_backup)
+    app.command("restore")(restore)
+    app.command("resume-invoices")(resume_invoices)
+    app.command("renew-keys")(renew_keys)
+
+
+def backup(
+    folder: Folder,
+    to: Annotated[
+        Path,
+        typer.Option(
+            help="Folder in which the backup is named by its time, such as backups; or a new file, such as "
+            "town.tar.gz."
+        ),
+    ],
+    keep: Annotated[
+        int | None,
+        typer.Option(
+            min=1,
+            help="Number of this market's backups to keep in that folder, such as 30; older ones are "
+            "deleted. Default: all.",
+        ),
+    ] = None,
+    as_json: AsJson = False,
+) -> None:
+    """Write the whole market into one file, also while it runs.
+
+    The file holds private keys and all homes' data, and is not encrypted. The exit code is 1 if a part of
+    the market was damaged already; the file is kept all the same.
+    """
+    from market.backup import taking
+
+    if keep is not None and not to.is_dir():
+        fail(f"--keep: needs a folder, and --to {to} is none; make it first")
+    town = Town(folder)
+    with show_progress() as shown:
+        taken = taking.back_up(town, to, tell=shown.show)
+    deleted = [] if keep is None or taken.problems else taking.prune(taken, keep)
+    facts = {"file": str(taken.file), "bytes": taken.file.stat().st_size, **_shown(taken.facts)}
+    show_facts(facts | {"deleted": len(deleted)}, as_json=as_json)
+    tell("it holds private keys and all homes' data: encrypt it, and keep it on another machine")
+    for each in taking.named_elsewhere(town):
+        warn(f"{each} is outside the market's folder, and not in the backup")
+    if taken.problems:
+        fail(f"the market is damaged, and so is its backup: {'; '.join(taken.problems)}", exit_code=1)
+
+
+def verify_backup(
+    file: File,
+    replay: Annotated[
+        bool, typer.Option("--replay", help="Also execute all blocks of the market's own ledger again.")
+    ] = False,
+    as_json: AsJson = False,
+) -> None:
+    """Check that a backup is whole, without restoring it.
+
+    It is unpacked into a temporary folder, which TMPDIR names. The exit code is 1 if it is damaged.
+    """
+    from market.backup.verifying import verify
+
+    with show_progress() as shown:
+        facts = verify(file, replay=replay, tell=shown.show)
+    show_facts({"whole": True, **_shown(facts)}, as_json=as_json)
+    if replay and not facts.is_solo:
+        warn("--replay: no block was executed, for they are on the network; see `wattloom ledger verify`")
+
+
+def _database(name: str) -> str:
+    return (
+        f"URL of an empty database for the {name}, such as postgresql://wattloom@localhost/{name}. "
+        "Default: as in the backup's market.toml."
+    )
+
+
+def restore(
+    file: File,
+    folder: Annotated[Path, typer.Argument(help="New or empty folder for the market, such as town.")],
+    take_over: Annotated[
+        bool, typer.Option("--take-over", help="Confirm that the old machine is off for good.")
+    ] = False,
+    last_invoice: Annotated[
+        int | None, typer.Option(min=0, max=MAX_INVOICE, help=f"{LAST_INVOICE} Default: invoices are held.")
+    ] = None,
+    records: Annotated[str | None, typer.Option(metavar="URL", help=_database("records"))] = None,
+    views: Annotated[str | None, typer.Option(metavar="URL", help=_database("views"))] = None,
+    accounts: Annotated[str | None, typer.Option(metavar="URL", help=_database("accounts"))] = None,
+    sqlite: Annotated[
+        bool, typer.Option("--sqlite", help="Keep the databases as files in the folder, not in PostgreSQL.")
+    ] = False,
+    gateway: Annotated[
+        list[str] | None,
+        typer.Option(
+            help="Address of a gateway of the market's network, such as node.example.org:7460. "
+            "Default: those in the backup's market.toml."
+        ),
+    ] = None,
+    erased: Annotated[
+        list[str] | None,
+        typer.Option(
+            metavar="HOME",
+            help="Home that has asked for erasure since the backup, such as home0007. Default: none.",
+        ),
+    ] = None,
+) -> None:
+    """Bring a market back from a backup, in the place of a machine that is lost.
+
+    On a network this locks the old machine out, so never do it for practice: use verify-backup.
+    """
+    from market.backup import archive, restoring
+
+    for address in gateway or ():
+        if not is_address(address):
+            fail(f"--gateway {address}: is not an address; write host:port")
+    if not take_over:
+        facts = archive.read_manifest(file).facts
+        harm = "would sign two histories of its ledger" if facts.is_solo else "would bill against each other"
+        fail(
+            f"this is the market {facts.organisation} of {facts.host}, as of {_moment(facts)}. Two copies "
+            f"{harm}: make sure that the old one is off for good, then add --take-over"
+        )
+    named = {"records": records, "views": views, "accounts": accounts}
+    wishes = restoring.Wishes(
+        databases={name: url for name, url in named.items() if url},
+        sqlite=sqlite,
+        gateways=gateway or (),
+        last_invoice=last_invoice,
+        erased=erased or (),
+    )
+    with show_progress() as shown:
+        restored = restoring.restore(file, folder, wishes, tell=shown.show)
+    typer.echo(f"{folder}: is restored as of {_moment(restored.facts)}")
+    for line in _what_follows(restored, folder):
+        typer.echo(f"- {line}")
+    typer.echo(f"then start: wattloom market serve {folder}")
+
+
+def resume_invoices(
+    folder: Folder,
+    last_invoice: Annotated[int, typer.Option(min=0, max=MAX_INVOICE, help=LAST_INVOICE)],
+    copy: Annotated[
+        Path | None,
+        typer.Option(
+            help="Copy of the old machine's folder of invoices that is newer than the backup, such as "
+            "saved/invoices. Default: none; later invoices are lost."
+        ),
+    ] = None,
+) -> None:
+    """Let a restored market write invoices again, after the last one that was sent."""
+    from market.backup.lost_invoices import resume
+
+    for line in _resumed(resume(Town(folder), last_invoice, copy=copy)):
+        typer.echo(line)
+
+
+def renew_keys(
+    folder: Folder,
+    authority: Annotated[
+        Path | None,
+        typer.Option(
+            help="Folder with ca.key and ca.pem, if the organisation has handed over to a new authority, "
+            "such as ca/north-2. Default: the market's own."
+        ),
+    ] = None,
+    take_back: Annotated[
+        list[str] | None,
+        typer.Option(
+            metavar="HOME",
+            help="Home that shall act through the market's key again, such as home0007. Default: none.",
+        ),
+    ] = None,
+    as_json: AsJson = False,
+) -> None:
+    """Give the market's authority, officers, homes, agents and own ledger another ten years.
+
+    Stop the service first. Accounts, mandates and proofs stay good. Private keys stay too, so this is no
+    remedy for a theft. If it is interrupted, run it again.
+    """
+    from market.service import renewal
+    from market.town.clock import LiveClock
+    from market.town.ledger import running_ledger
+
+    town, issuer = Town(folder), None if authority is None else Authority.load(authority)
+
+    async def main() -> "dict[str, Outcome]":
+        async with running_ledger(town, LiveClock()) as endpoint:
+            return await renewal.renew_keys(town, endpoint, authority=issuer, take_back=take_back or ())
+
+    try:
+        lock = files.lock(town.path / "service.lock")
+    except BlockingIOError:
+        fail(f"{folder}: its service runs, and would lose its keys; stop it for some minutes")
+    with lock, show_progress() as shown:
+        shown.show("certificates are renewed on the ledger")
+        outcomes = asyncio.run(main())
+    by = {kind: [name for name in outcomes if outcomes[name] is kind] for kind in renewal.Outcome}
+    in_browser, unknown = by[renewal.Outcome.IN_BROWSER], by[renewal.Outcome.UNKNOWN_KEY]
+    ends = describe(town.member("utility").certificate).not_after[:10]
+    facts: dict[str, object] = {"keys_end": ends, "renewed": len(by[renewal.Outcome.RENEWED])}
+    show_facts(
+        facts | ({"in_browser": in_browser, "unknown_key": unknown} if as_json else {}), as_json=as_json
+    )
+    if in_browser:
+        warn(
+            f"keys in a browser keep their end, until they are given back and taken again: {_all(in_browser)}"
+        )
+    if unknown:
+        warn(f"not renewed, because they act through an unknown key; see --take-back: {_all(unknown)}")
+    if town.settings.ledger.gateways:
+        tell(f"{town.keys / 'ca' / 'ca.pem'} is the organisation's certificate now; replace its other copies")
+    tell(f"start the service again, and back up: wattloom market backup {folder} --to FOLDER")
+
+
+def _what_follows(restored: "Restored", folder: Path) -> Iterator[str]:
+    """Say what a restore could not bring back, and what the operator has to do about it."""
+    from market.billing.invoicing.numbering import Gap
+
+    yield from restored.notes
+    if (missed := restored.missed) is None:
+        yield f"its ledger goes on after block {restored.facts.height}; the old one's later blocks are void"
+        yield f"put later meter files into {folder / 'readings'} again, and enter later homes and payments"
+    else:
+        yield "the ledger refuses the old machine's officers from now on"
+        if missed.billed_days:
+            days = _all(missed.billed_days)
+            yield f"put the meter files of these days into {folder / 'readings'} again: {days}"
+        if missed.dropped_days:
+            days = _all(missed.dropped_days)
+            yield f"restore a newer backup, if any; this one cannot prove or invoice these days: {days}"
+        if missed.new_homes:
+            yield f"add these homes again, then name each to renew-keys --take-back: {_all(missed.new_homes)}"
+        if missed.other_keys:
+            yield f"homes with a newer key; name each to renew-keys --take-back: {_all(missed.other_keys)}"
+        if missed.left:
+            yield f"these homes have left, and have their last day again: {_all(missed.left)}"
+        if (day := missed.other_tariff) is not None:
+            place = folder / "tariffs" / f"{day}.yaml"
+            yield f"{day} has a newer tariff: make it the market's tariff, and copy it to {place}"
+    if not isinstance(gap := restored.invoices, Gap):
+        yield from _resumed(gap)
+        return
+    known = max(restored.facts.last_invoice, gap.seen_number)
+    since = "were due since the backup" if gap.months_in_doubt else "were not due since the backup"
+    yield (
+        f"invoices are held. They {since}, and the last one known is {known}. Name the last one that was "
+        f"written: wattloom market resume-invoices {folder} --last-invoice NUMBER"
+    )
+
+
+def _resumed(resumed: "Resumed") -> Iterator[str]:
+    if resumed.copied:
+        yield f"{resumed.copied} invoices are back from the copy; hand in no bank file that the bank has had"
+    if lost := resumed.lost:
+        yield (
+            f"the invoices {lost[0]} to {lost[-1]} are lost, so the market writes no more invoices or "
+            f"corrections for {_all(resumed.lost_months)}"
+        )
+    if unbanked := resumed.unbanked:
+        yield (
+            f"the invoices {unbanked[0]} to {unbanked[-1]} get no bank file, because the old machine may "
+            "have written one; if the bank has none, collect them by hand"
+        )
+    yield f"the next invoice has the number {resumed.next_number}"
+
+
+def _all(names: Sequence[object]) -> str:
+    return ", ".join(map(str, names))
+
+
+def _moment(facts: "Facts") -> str:
+    return f"{datetime.fromtimestamp(facts.made_at_s, UTC):%Y-%m-%d %H:%M:%S} UTC"
+
+
+def _shown(facts: "Facts") -> dict[str, object]:
+    return {
+        "organisation": facts.organisation,
+        "made": _moment(facts),
+        "ledger": "solo" if facts.is_solo else "network",
+        "ledger_height": facts.height,
+        "homes": facts.homes,
+        "last_invoice": facts.last_invoice,
+    }

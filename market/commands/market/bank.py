@@ -1,0 +1,237 @@
+"""Commands of `wattloom market` for money that comes back: statements, arrears, second debits, refunds."""
+
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import closing
+from pathlib import Path
+from typing import Annotated, TypeVar
+
+import typer
+
+from market.billing.bank.arrears import AGES, Arrear, Line, lines_of
+from market.billing.bank.delivery import read_file
+from market.billing.bank.items import Books, State
+from market.billing.bank.reasons import reason_in_words
+from market.office.bank import BankDesk, LaterOrders, Outcome
+from market.office.bank_files import as_bank
+from market.office.today import bank_today
+from market.town.folder import Town
+from market.town.ledger import endpoint_of
+from market.units import money
+from network.client import ClientError
+from wattloom.terminal import AsJson, Commands, fail, show_json, show_table, tell, warn
+
+T = TypeVar("T")
+
+Folder = Annotated[Path, typer.Argument(help="Folder of the market, such as town.")]
+Numbers = Annotated[list[int], typer.Argument(help="Invoice numbers, such as 17 21.")]
+Book = Annotated[bool, typer.Option("--book", help="Book it. Default: only show what would be booked.")]
+Write = Annotated[bool, typer.Option("--write", help="Write the bank file. Default: only show its payments.")]
+Anyway = Annotated[
+    bool,
+    typer.Option(
+        "--anyway", help="Go on despite a warning, such as a return for a missing mandate: it is cleared."
+    ),
+]
+
+
+def statement(
+    folder: Folder,
+    files: Annotated[
+        list[Path],
+        typer.Argument(help="Statement files (camt.053 or camt.054), as XML or ZIP, such as statement.xml."),
+    ],
+    book: Book = False,
+    as_json: AsJson = False,
+) -> None:
+    """Match the bank's statements to invoices, and count payments and returns on the ledger.
+
+    Do this every month, a week after the invoices were due. A movement counts once, however often it is
+    handed in. The exit code is 1 if the ledger has not taken all that was booked.
+    """
+    contents = [(str(each), read_file(each)) for each in files]
+    _show_outcome(_at_desk(folder, lambda desk: desk.statement(contents, book=book)), as_json=as_json)
+
+
+def assign(
+    folder: Folder,
+    movement: Annotated[
+        str, typer.Argument(help="ID of a movement from `wattloom market arrears`, such as 3fa85f6457174562.")
+    ],
+    invoices: Numbers,
+    book: Book = False,
+    as_json: AsJson = False,
+) -> None:
+    """Assign a movement of the bank to the invoices that it pays.
+
+    This also corrects a movement that is booked already.
+    """
+    _show_outcome(_at_desk(folder, lambda desk: desk.assign(movement, invoices, book=book)), as_json=as_json)
+
+
+def set_aside(
+    folder: Folder,
+    movements: Annotated[
+        list[str],
+        typer.Argument(help="IDs of movements from `wattloom market arrears`, such as 3fa85f6457174562."),
+    ],
+    book: Book = False,
+    as_json: AsJson = False,
+) -> None:
+    """Set aside movements of the bank that belong to no invoice."""
+    _show_outcome(_at_desk(folder, lambda desk: desk.set_aside(movements, book=book)), as_json=as_json)
+
+
+def mark_paid(
+    folder: Folder,
+    invoices: Numbers,
+    note: Annotated[str, typer.Option(help="Note for the journal, such as 'cash' or 'written off'.")],
+    book: Book = False,
+    as_json: AsJson = False,
+) -> None:
+    """Close invoices without the bank, as for cash or a write-off."""
+    _show_outcome(_at_desk(folder, lambda desk: desk.settle(invoices, note, book=book)), as_json=as_json)
+
+
+def arrears(
+    folder: Folder,
+    movements: Annotated[
+        bool, typer.Option("--movements", help="List all booked movements with their IDs instead.")
+    ] = False,
+    as_json: AsJson = False,
+) -> None:
+    """Show overdue invoices with their age, refunds that are due, and movements that wait for a decision."""
+    if movements:
+        lines = lines_of(Books(Town(folder).invoices))
+        (show_json if as_json else _show_lines)(lines)
+        return
+    found, problem = _at_desk(folder, BankDesk.arrears)
+    if problem:
+        warn(f"payments that only the ledger knows may be missing: {problem}")
+    for each in found.after_gap[-3:]:
+        warn(f"a statement may be missing before {each.statement_id}, so arrears may be false")
+    if found.uncounted:
+        warn(f"the ledger still lacks payments or returns of invoices {_listed(found.uncounted)}")
+    if as_json:
+        show_json(found)
+        return
+    typer.echo(f"{found.today}: statements reach to {found.statements_until or 'no day yet'}")
+    for title, rows in (("overdue", found.overdue), ("refunds due", found.refunds)):
+        if rows:
+            show_table(
+                ("invoice", "home", "name", "due", "days", "open", "state"), map(_row, rows), title=title
+            )
+    if found.in_doubt:
+        _show_lines(found.in_doubt)
+        tell(f"decide about each: wattloom market assign {folder} ID INVOICE, or set-aside {folder} ID")
+    ages = [*(f"up to {each} days" for each in AGES), "longer"]
+    by_age = ", ".join(f"{age} {money(cents)}" for age, cents in zip(ages, found.by_age_cents, strict=True))
+    typer.echo(f"overdue: {money(sum(found.by_age_cents))} ({by_age})")
+    typer.echo(f"not due yet, or on its way: {money(found.expected_cents)}")
+
+
+def collect_again(
+    folder: Folder, invoices: Numbers, anyway: Anyway = False, write: Write = False, as_json: AsJson = False
+) -> None:
+    """Write a bank file that collects what is open of invoices, such as after a returned direct debit.
+
+    It uses the customers' present accounts and mandates, and is dated after the period of notice.
+    """
+    found = _at_desk(folder, lambda desk: desk.order(invoices, is_debit=True, anyway=anyway, write=write))
+    _show_orders(folder, found, as_json=as_json)
+    if write:
+        tell(f"tell these customers today: amount, day, mandate, and the creditor ID {found.creditor_id}")
+
+
+def refund(
+    folder: Folder, invoices: Numbers, anyway: Anyway = False, write: Write = False, as_json: AsJson = False
+) -> None:
+    """Write a bank file that refunds overpayments, credit notes and returned payouts."""
+    found = _at_desk(folder, lambda desk: desk.order(invoices, is_debit=False, anyway=anyway, write=write))
+    _show_orders(folder, found, as_json=as_json)
+
+
+def add_to(app: Commands) -> None:
+    """Add these commands to `wattloom market`."""
+    for command in (statement, assign, set_aside, arrears, mark_paid, collect_again, refund):
+        app.command(command.__name__.replace("_", "-"))(command)
+
+
+def _at_desk(folder: Path, act: Callable[[BankDesk], Awaitable[T]]) -> T:
+    town = Town(folder)
+    endpoint = endpoint_of(town)
+    try:
+        with closing(town.records()) as records:
+            today = bank_today(town, records, endpoint.clock)
+            return as_bank(town, endpoint, lambda client: act(BankDesk(town, records, client, today)))
+    except ClientError as error:
+        fail(f"nothing is changed, because the ledger fails: {error}; see that the market runs", exit_code=1)
+
+
+def _show_outcome(found: Outcome, *, as_json: bool) -> None:
+    if as_json:
+        show_json(found)
+    else:
+        _show_lines(found.lines)
+        if left := [each for each in found.items if each.state is not State.PAID]:
+            rows = [(each.number, each.home, money(each.open_cents), each.state) for each in left]
+            show_table(("invoice", "home", "open then", "state"), rows)
+        matched = sum(bool(each.shares) for each in found.lines)
+        in_doubt = sum(each.doubt is not None for each in found.lines)
+        typer.echo(
+            f"{'booked' if found.is_booked else 'to book'}: {matched} matched, {in_doubt} in doubt; "
+            f"left out: {found.known} booked before, {found.pending} pending at the bank"
+        )
+    for account in found.other_accounts:
+        warn(f"the statements of {account} are left out: it is not the utility's account")
+    for each in found.after_gap:
+        warn(
+            f"a statement may be missing before {each.statement_id}: no other closes with its opening balance"
+        )
+    for sentence in found.waiting:
+        warn(sentence)
+    if not found.is_booked:
+        tell("nothing is booked yet; add --book")
+    if found.waiting:
+        raise typer.Exit(1)
+
+
+def _show_lines(lines: Sequence[Line]) -> None:
+    if lines:
+        rows = [(e.movement_id, e.day, money(e.cents), e.name, e.text[:60], _meaning(e)) for e in lines]
+        show_table(("ID", "day", "amount", "from or to", "text", "meaning"), rows)
+
+
+def _meaning(line: Line) -> str:
+    reason = f" {line.reason} {reason_in_words(line.reason)}" if line.is_return or line.reason else ""
+    if line.doubt is not None:
+        hint = f" Perhaps invoice {_listed(line.suggested)}." if line.suggested else ""
+        return f"in doubt. {line.doubt.sentence}{reason}{hint}"
+    if not line.shares:
+        return "set aside"
+    fee = f" The bank's fee is {money(line.fee_cents)}." if line.fee_cents else ""
+    return f"invoice {_listed(list(line.shares))}{' came back:' if line.is_return else ''}{reason}{fee}"
+
+
+def _show_orders(folder: Path, found: LaterOrders, *, as_json: bool) -> None:
+    if as_json:
+        show_json(found)
+        return
+    rows = [(e.number, e.name, e.email, e.iban, e.mandate, money(abs(e.cents)), e.day) for e in found.orders]
+    show_table(("invoice", "name", "e-mail", "IBAN", "mandate", "amount", "day"), rows)
+    if found.is_written:
+        typer.echo(f"for the bank: {Town(folder).invoices / 'bank' / found.file}")
+    else:
+        tell("nothing is written yet; add --write")
+
+
+def _row(each: Arrear) -> tuple[object, ...]:
+    item, state = each.item, str(each.item.state)
+    if item.state is State.RETURNED:
+        state += f": {reason_in_words(item.reason)}"
+    elif item.expected_on is not None:
+        state += f" on {item.expected_on}; no statement shows it yet"
+    return item.number, item.home, each.name, item.due_on, each.days, money(item.open_cents), state
+
+
+def _listed(numbers: Sequence[int]) -> str:
+    return ", ".join(map(str, numbers))

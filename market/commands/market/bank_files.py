@@ -1,0 +1,193 @@
+"""`wattloom market bank-files` and `bookkeeping`."""
+
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import closing
+from datetime import datetime
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated, TypeVar
+
+import msgspec
+import typer
+
+from identity import files
+from market.endpoint import LedgerClient
+from market.office.today import bank_today
+from market.town.folder import Town
+from market.units import money
+from network.client import ClientError
+from wattloom.terminal import AsJson, fail, require_folder, show_json, show_table, warn
+
+if TYPE_CHECKING:
+    from market.office.bank_files import BankFilesState, Payment, Renewed, WaitingPayment
+
+T = TypeVar("T")
+
+Folder = Annotated[Path, typer.Argument(help="Folder of the market, such as town.")]
+
+FILES = 12
+"""So many of the latest files are listed; JSON has all."""
+
+
+def bank_files(
+    folder: Folder,
+    write: Annotated[
+        bool, typer.Option("--write", help="Write new files with the payments that have been mended.")
+    ] = False,
+    renew: Annotated[
+        str | None,
+        typer.Option(
+            metavar="FILE", help="Show a file with new dates, such as debits-1-200.xml. Default: none."
+        ),
+    ] = None,
+    not_handed_in: Annotated[
+        bool,
+        typer.Option(
+            "--not-handed-in", help="Write the file of --renew: the bank never got it, or has refused it."
+        ),
+    ] = False,
+    release: Annotated[
+        list[int] | None,
+        typer.Option(
+            metavar="NUMBER",
+            help="Invoice whose payment is held since a restore or a return, and may go to the bank, such as "
+            "17. Default: none.",
+        ),
+    ] = None,
+    as_json: AsJson = False,
+) -> None:
+    """List the SEPA files for the bank, and the payments that wait because a bank would refuse them.
+
+    The exit code is 1 while a payment waits for you.
+    """
+    from market.office import bank_files as office
+    from market.town.ledger import endpoint_of  # loads the service
+
+    if not_handed_in and renew is None:
+        fail("--not-handed-in needs the file: add --renew FILE")
+    if renew is not None and (write or release):
+        fail("--renew goes with neither --write nor --release; confirm it with --not-handed-in")
+    town, written = Town(folder), list[str]()
+
+    def on_ledger(act: Callable[[LedgerClient], Awaitable[T]]) -> T:
+        try:
+            return office.as_bank(town, endpoint_of(town), act)
+        except ClientError as error:
+            fail(f"no file is written, because the ledger fails: {error}; start the market", exit_code=1)
+
+    with closing(town.records()) as records:
+        today = bank_today(town, records, endpoint_of(town).clock)
+        if renew is not None:
+            name = Path(renew).name
+            renewed = on_ledger(
+                lambda bank: office.renew(town, records, bank, name, today, write=not_handed_in)
+            )
+            (show_json if as_json else _show_renewed)(renewed)
+            raise typer.Exit(1 if renewed.waiting else 0)
+        if release:
+            office.release(town, release)
+        if write:
+            written = on_ledger(lambda bank: office.write_ready(town, records, bank, today))
+        state = office.state_of(town, records, today)
+    if as_json:
+        show_json(msgspec.to_builtins(state) | {"written": written})
+    else:
+        _show_state(state)
+        for name in written:
+            typer.echo(f"for the bank: {town.invoices / 'bank' / name}")
+    raise typer.Exit(1 if state.waiting else 0)
+
+
+def bookkeeping(
+    folder: Folder,
+    month: Annotated[
+        datetime,
+        typer.Option(
+            formats=["%Y-%m"],
+            metavar="YYYY-MM",
+            help="Month in which the invoices were written and the bank has booked, such as 2026-05.",
+        ),
+    ],
+    to: Annotated[
+        Path | None,
+        typer.Option(help="Folder for the three CSV files, such as books. Default: only show the sums."),
+    ] = None,
+    semicolons: Annotated[
+        bool,
+        typer.Option("--semicolons", help="Write semicolons and decimal commas, for German spreadsheets."),
+    ] = False,
+    as_json: AsJson = False,
+) -> None:
+    """Export a month's invoices, bank movements and control sums for bookkeeping.
+
+    The exit code is 1 if a control sum differs, or the ledger cannot be asked.
+    """
+    from market.office.bookkeeping import export_month, tables_of
+    from market.town.ledger import endpoint_of  # as above
+
+    town = Town(folder)
+    if to is not None and to.exists():
+        require_folder("--to", to)
+    export = export_month(town, endpoint_of(town), month.date())
+    written = []
+    if to is not None:
+        for name, content in tables_of(export, semicolons=semicolons).items():
+            written.append(to / f"{export.month}-{name}.csv")
+            files.replace(written[-1], content, mode=files.PRIVATE)
+    if as_json:
+        show_json(export)
+    else:
+        rows = [(it.check, it.item, it.vat_percent or "", money(it.cents)) for it in export.sums]
+        show_table(("check", "item", "VAT, %", "amount"), rows)
+        for file in written:
+            typer.echo(file)
+    for problem in export.problems:
+        warn(problem)
+    raise typer.Exit(1 if export.problems else 0)
+
+
+def _show_state(state: "BankFilesState") -> None:
+    rows = []
+    for each in state.files[:FILES]:
+        is_late = each.hand_in_by < state.today
+        step = f"{'was to be handed in' if is_late else 'hand it in'} by {each.hand_in_by}"
+        rows.append(
+            (each.name, each.payments, money(each.cents), each.day, "booked" if each.is_booked else step)
+        )
+    if rows:
+        show_table(("file", "payments", "amount", "paid on", "state"), rows)
+    else:
+        typer.echo("there are no bank files yet; they come with the invoices")
+    if notices := [notice for each in state.files for notice in each.notices]:
+        show_table(
+            ("invoice", "home", "amount", "collected on", "mandate"),
+            [(each.number, each.home, money(each.cents), each.day, each.mandate) for each in notices],
+            title="Tell these customers the new date",
+        )
+    if state.ready:
+        _show_payments(state.ready)
+        typer.echo("these payments are ready; put them into a file with --write")
+    _show_waiting(state.waiting)
+
+
+def _show_renewed(renewed: "Renewed") -> None:
+    _show_payments(renewed.payments)
+    if renewed.left_out:
+        typer.echo(f"left out, as paid or in a later file: invoices {', '.join(map(str, renewed.left_out))}")
+    _show_waiting(renewed.waiting)
+    if not renewed.is_written:
+        typer.echo(f"nothing is written; if the bank does not have {renewed.name}, add --not-handed-in")
+    elif renewed.payments:
+        typer.echo(f"{renewed.name} is written again; delete older copies, and tell the customers new dates")
+    else:
+        typer.echo(f"{renewed.name} is removed: no payment is left in it")
+
+
+def _show_payments(payments: Sequence["Payment"]) -> None:
+    rows = [(each.number, each.home, money(each.cents), each.day) for each in payments]
+    show_table(("invoice", "home", "amount", "paid on"), rows)
+
+
+def _show_waiting(waiting: Sequence["WaitingPayment"]) -> None:
+    for each in waiting:
+        for field, what in each.faults:
+            typer.echo(f"{each.home}: invoice {each.number} waits: {field}: {what}")

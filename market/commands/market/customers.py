@@ -1,0 +1,307 @@
+"""`wattloom market import-homes`, `export-homes`, `homes`, `customer` and `invite-homes`."""
+
+import time
+from contextlib import closing
+from pathlib import Path
+from typing import Annotated
+
+import msgspec
+import typer
+
+from identity import files
+from market.billing.bank.items import open_items
+from market.office import importing
+from market.office.cells import Slip, printable
+from market.office.customer_cells import cells_of
+from market.office.customers import customer_of
+from market.office.home_cells import home_cells
+from market.office.home_table import read_home_table
+from market.office.homes import HomeState, find_homes
+from market.office.importing import ImportResult, Remark
+from market.office.today import market_now_s, market_today
+from market.town.folder import Town
+from wattloom.terminal import AsJson, Commands, fail, show_json, show_progress, show_table, tell, warn
+
+Folder = Annotated[Path, typer.Argument(help="Folder of the market, such as town.")]
+Apply = Annotated[bool, typer.Option("--apply", help="Make the changes, instead of only showing them.")]
+Semicolons = Annotated[
+    bool, typer.Option("--semicolons", help="Separate cells by semicolons, as a German spreadsheet expects.")
+]
+
+
+def add_to(app: Commands) -> None:
+    """Add these commands to `wattloom market`."""
+    for command in (import_homes, export_homes, homes, customer, invite_homes):
+        app.command()(command)
+
+
+def import_homes(
+    folder: Folder,
+    file: Annotated[
+        Path, typer.Argument(help="CSV file or workbook with a row for each home, such as homes.csv.")
+    ],
+    apply: Apply = False,
+    skip_bad_rows: Annotated[
+        bool, typer.Option("--skip-bad-rows", help="Take the good rows of a file that also has bad ones.")
+    ] = False,
+    as_json: AsJson = False,
+) -> None:
+    """Import homes, meters, customers and mandates from a table, or show what that would change.
+
+    A file with a bad row changes nothing, and makes the exit code 2. The same file can be imported again.
+    `wattloom market export-homes --template` writes an empty one.
+    """
+    town = Town(folder)
+    try:
+        table = read_home_table(file)
+    except Slip as slip:
+        fail(f"{file}: {slip}")
+    with closing(town.records()) as records, show_progress() as shown:
+        shown.show(f"{len(table.rows)} rows")
+        result = importing.import_homes(
+            town,
+            records,
+            table,
+            today=market_today(town, records),
+            now_s=market_now_s(town, records),
+            apply=apply,
+            skip_bad_rows=skip_bad_rows,
+        )
+    counts = (
+        f"{len(result.new)} new, {len(result.changed)} changed, {len(result.unchanged)} unchanged, "
+        f"{result.bad_rows} bad rows"
+    )
+    _report(result, file, as_json=as_json, summary=f"imported: {counts}" if result.is_applied else counts)
+    if result.faults and not skip_bad_rows:
+        fail("nothing was changed; correct these rows, or take the good ones with --apply --skip-bad-rows")
+    if not apply and (result.new or result.changed):
+        tell("nothing was changed; --apply imports it")
+
+
+def export_homes(
+    folder: Folder,
+    file: Annotated[Path, typer.Argument(help="New CSV file, such as homes.csv.")],
+    template: Annotated[
+        bool, typer.Option("--template", help="Write only the headings, to fill in.")
+    ] = False,
+    semicolons: Semicolons = False,
+    as_json: AsJson = False,
+) -> None:
+    """Write all homes and customers to a CSV file, which `import-homes` reads again."""
+    town, separator = Town(folder), ";" if semicolons else ","
+    _require_new(file)
+    with closing(town.records()) as records:
+        count = 0 if template else len(records.households())
+        if template:
+            data = importing.template(separator=separator)
+        else:
+            data = importing.export_homes(town, records, separator=separator)
+    files.write_new(file, data, mode=files.PRIVATE)
+    if as_json:
+        show_json({"file": str(file), "homes": count})
+    else:
+        typer.echo(f"{file}: {count} homes")
+
+
+def homes(
+    folder: Folder,
+    as_json: AsJson = False,
+    search: Annotated[
+        str,
+        typer.Option(
+            help='Words of a name, an address or a meter ID, such as "miller 4020". Default: all homes.'
+        ),
+    ] = "",
+    state: Annotated[
+        HomeState | None, typer.Option(help="Only homes in this state. Default: all states.")
+    ] = None,
+) -> None:
+    """List or search the homes, with customer, meter IDs, days, last reading and open amount."""
+    town = Town(folder)
+    with closing(town.records()) as records:
+        found = find_homes(town, records, today=market_today(town, records), search=search, state=state)
+    for problem in found.problems:
+        warn(problem)
+    if as_json:
+        show_json([each.pop("household") | each for each in msgspec.to_builtins(found.homes)])
+        return
+    rows = (
+        (
+            each.household.home,
+            *map(printable, (each.name, ", ".join(each.address), "/".join(each.household.meters))),
+            each.state.value,
+            *(day or "" for day in (each.household.since, each.household.until, each.last_reading)),
+            _amount(each.open_cents) if each.open_cents else "",
+        )
+        for each in found.homes
+    )
+    show_table(("home", "name", "address", "meter", "state", "since", "until", "last reading", "open"), rows)
+
+
+def customer(
+    folder: Folder,
+    home: Annotated[str, typer.Argument(help="Name of the home on the ledger, such as home0001.")],
+    change: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--set",
+            metavar="COLUMN=TEXT",
+            help='New value of a column of `export-homes`, such as "address=Main Street 1, 4020 Linz"; '
+            "iban= empties one. Repeat it for several. Default: show the customer.",
+        ),
+    ] = None,
+    apply: Apply = False,
+    as_json: AsJson = False,
+) -> None:
+    """Show a home's customer and invoices, or change name, address, bank account and mandate."""
+    town, cells = Town(folder), {}
+    for column, equals, text in (each.partition("=") for each in change or ()):
+        if not equals or column not in cells_of(None):
+            fail(f"--set {column}: write COLUMN=TEXT with one of {', '.join(cells_of(None))}")
+        cells[column] = text
+    with closing(town.records()) as records:
+        if (household := records.household(home)) is None:
+            fail(f"{home}: is not a home of this market; see wattloom market homes {folder}")
+        if cells:
+            today, now_s = market_today(town, records), market_now_s(town, records)
+            table = importing.one_row(home, cells)
+            result = importing.import_homes(town, records, table, today=today, now_s=now_s, apply=apply)
+            is_saved = result.is_applied and result.changed
+            _report(result, None, as_json=as_json, summary="saved" if is_saved else "nothing was changed")
+            if result.faults:
+                raise typer.Exit(2)
+            if result.changed and not apply:
+                tell("--apply saves it")
+            return
+        facts = home_cells(household) | cells_of(customer_of(town, records, home))
+    invoices = open_items(town.invoices, home)
+    if as_json:
+        show_json(facts | {"invoices": invoices})
+        return
+    show_table(("column", "value"), ((name, _line(text)) for name, text in facts.items() if text))
+    if invoices:
+        rows = (
+            (
+                each.number,
+                each.month,
+                each.due_on,
+                _amount(each.due_cents),
+                _amount(each.open_cents),
+                each.state,
+            )
+            for each in invoices
+        )
+        show_table(("invoice", "month", "due on", "amount", "open", "state"), rows)
+
+
+def invite_homes(
+    folder: Folder,
+    names: Annotated[
+        list[str] | None,
+        typer.Argument(metavar="[HOMES]...", help="Names of homes, such as home0001. Default: all."),
+    ] = None,
+    apply: Annotated[
+        bool, typer.Option("--apply", help="Invite them, instead of only counting them.")
+    ] = False,
+    letters: Annotated[
+        Path | None,
+        typer.Option(
+            help="New CSV file for a mail merge, such as letters.csv, for homes that get no e-mail. Default: "
+            "these homes wait."
+        ),
+    ] = None,
+    again: Annotated[
+        bool, typer.Option("--again", help="Also invite homes that were invited before; their old links end.")
+    ] = False,
+    url: Annotated[
+        str,
+        typer.Option(
+            help="Public URL of the portal, such as https://energy.example.org. Default: the URL at which "
+            "it was last served."
+        ),
+    ] = "",
+    semicolons: Semicolons = False,
+    as_json: AsJson = False,
+) -> None:
+    """Invite all homes that have no portal account and no invitation, by e-mail or by letter."""
+    from market.commands.market.portal import last_url
+    from market.portal.people.accounts import Accounts
+    from market.portal.people.inviting import Inviting, Mailed, Way
+    from market.portal.proxies import origin_of
+
+    town, now_s, written, mailed = Town(folder), int(time.time()), list[str](), Mailed([], {})
+    url = origin_of(url) if url else last_url(town)
+    with closing(town.records()) as records, closing(Accounts(town.accounts_url)) as accounts:
+        if unknown := [name for name in names or () if records.household(name) is None]:
+            fail(f"{unknown[0]}: is not a home of this market; see wattloom market homes {folder}")
+        inviting = Inviting(
+            town,
+            records,
+            accounts,
+            url=url,
+            today=market_today(town, records),
+            now_s=now_s,
+            again_before_s=now_s + 1 if again else 0,
+            only=names or (),
+        )
+        if apply and letters is not None and inviting.ways[Way.LETTER]:
+            _require_new(letters)
+            files.write_new(letters, b"", mode=files.PRIVATE)  # before anybody counts as invited
+            written, data = inviting.letters(separator=";" if semicolons else ",")
+            files.replace(letters, data, mode=files.PRIVATE)
+        if apply:
+            with show_progress() as shown:
+                mailed = inviting.send_mails(told=lambda count: shown.show(f"{count} e-mails sent"))
+    if as_json:
+        show_json({"url": url, "ways": inviting.ways, "mailed": mailed, "letters": written})
+    elif apply:
+        typer.echo(
+            f"{len(mailed.sent)} e-mails sent, {len(written)} letters{f' in {letters}' * bool(written)}"
+        )
+    else:
+        show_table(("way", "homes"), ((way.value, len(each)) for way, each in inviting.ways.items()))
+        tell(f"nobody was invited; --apply sends links to {url}")
+    if apply and letters is None and inviting.ways[Way.LETTER]:
+        warn(f"{len(inviting.ways[Way.LETTER])} homes get no e-mail; --letters FILE invites them")
+    for home, reason in mailed.failed.items():
+        warn(f"{home}: {reason}")
+    if mailed.problem or mailed.failed:
+        fail(mailed.problem or "some e-mails may not have left; check these homes' addresses", exit_code=1)
+
+
+def _report(result: ImportResult, file: Path | None, *, as_json: bool, summary: str) -> None:
+    if as_json:
+        show_json(result)
+        return
+    for each in result.new:
+        told = {field.column: field.after for field in each.fields}
+        parts = (each.name, told.get("address"), f"meter {told['meter']}", f"from {told['since']}")
+        typer.echo(f"new      {each.home}: {_line(', '.join(filter(None, parts)))}")
+    for each in result.changed:
+        for column, before, after in map(msgspec.structs.astuple, each.fields):
+            typer.echo(f"changed  {each.home}, {column}: {_line(before) or '-'} -> {_line(after) or '-'}")
+    for remark in result.warnings:
+        warn(_placed(remark, file))
+    for remark in result.faults:
+        typer.echo(f"error: {_placed(remark, file)}", err=True)
+    typer.echo(summary)
+
+
+def _placed(remark: Remark, file: Path | None) -> str:
+    if file is None:
+        return ": ".join(filter(None, (remark.column, remark.sentence)))
+    place = (str(file), remark.line and f"line {remark.line}", remark.column and f"column {remark.column}")
+    return f"{', '.join(str(each) for each in place if each)}: {remark.sentence}"
+
+
+def _require_new(file: Path) -> None:
+    if file.exists():
+        fail(f"{file}: exists already; name a new file")
+
+
+def _line(text: str) -> str:
+    return printable(text.replace("\n", ", "))
+
+
+def _amount(cents: int) -> str:
+    return f"{cents / 100:.2f}"

@@ -1,0 +1,156 @@
+"""The example: homes that trade, with accounts to sign in to the portal as one of them, and as staff."""
+
+from contextlib import suppress
+from dataclasses import replace
+from datetime import timedelta
+from pathlib import Path
+from typing import Final
+
+import numpy as np
+
+from chaincode.services.messages import Announce, CallReserve, OpenProgramme
+from chaincode.services.records import HOUR_S, EventRef, Service, Terms
+from chaincode.transactive.masked_records import MIN_AGENTS
+from market.agents.devices import HeatPump, HomeCar
+from market.agents.forecast.forecasts import LOAD_DAYS
+from market.agents.store import Reading, Source
+from market.communities.folder import find_pairs
+from market.data.curves.quality import Quality
+from market.data.tables.table import NotMeasured
+from market.local_time import day_start_s
+from market.portal.people.accounts import Accounts, Role
+from market.replay.generated import generated_homes
+from market.replay.grid import GridScript, HomeOptIn, Step
+from market.replay.own_agents import move_home
+from market.replay.town import EXAMPLE_TARIFF, Replayed, open_town
+from market.town.folder import SETTINGS, Town
+from market.town.records import Records
+from market.town.settings import SettingsError
+from market.units import NANO
+
+DAYS: Final = (14, 7, 4, 2)
+"""As many are traded as the data allow; 14 take five and a half hours at sixty times life's speed."""
+
+SHOWN_FROM_H: Final = 11
+"""By then the first day is billed, and the sun is up."""
+
+NO_BOOKS: Final = '# market = "north"'
+"""Some agents order in each slot's book here, so that people who do find a partner."""
+
+ENOUGH_HOMES: Final = 6
+
+PROGRAMMES: Final = {
+    "evening": Terms(service=Service.DEMAND_RESPONSE, price_nano_per_wh=500_000, penalty_nano_per_wh=500_000),
+    "reserve": Terms(
+        service=Service.RESERVE,
+        price_nano_per_wh=500_000,
+        ready_nano_per_wh=50_000,
+        penalty_nano_per_wh=500_000,
+    ),
+}
+OPT_IN_W: Final = 2_000
+FUNDS_NANO: Final = 100_000 * NANO
+
+NAME, STAFF = "anna", "staff"
+PASSWORD: Final = "three plain words"  # noqa: S105 - of a home that nobody lives in
+
+
+def open_example(path: Path, *, homes: int, data: Path | None = None) -> Replayed:
+    """Return the example in a folder; make it first if there is none, of measured homes or generated ones.
+
+    Raises as `open_town` does.
+    """
+    made = _longest(path, data or generated_homes(path, homes=homes, days=DAYS[0]), homes)
+    settings = path / SETTINGS
+    text = settings.read_text(encoding="utf-8")
+    if NO_BOOKS not in text:
+        return made
+    _equip(made)
+    text = text.replace(NO_BOOKS, 'market = "town"').replace("# co2_g_per_kwh", "co2_g_per_kwh")
+    settings.write_text(text, encoding="utf-8")
+    return replace(made, town=Town(path))
+
+
+def _longest(path: Path, data: Path, homes: int) -> Replayed:
+    """Open a town for as many days as the data allow; a folder may be one for `make demo`."""
+    has_pairs = data.is_dir() and not any(data.glob("homes.csv*"))
+    files = [file for file, _ in find_pairs(data)] if has_pairs else [data]
+    for days in DAYS:
+        for file in files:
+            with suppress(NotMeasured):
+                return open_town(
+                    path, file, days=days, tariff=str(EXAMPLE_TARIFF), most_homes=homes, live_balance=True
+                )
+    raise SettingsError(f"{data}: has too few days; a market needs {LOAD_DAYS + 1 + DAYS[-1]} in a row")
+
+
+def _equip(example: Replayed) -> None:
+    """Give the shown home and every fifth a car and a heat pump; let some order, and three plan at home."""
+    records = example.town.records()
+    pump = None if example.houses.outdoor_c(np.array([example.start_s])) is None else HeatPump()
+    for each in _sunny_first(example, records)[::5]:
+        records.change_household(each, car=HomeCar(), heat_pump=pump)
+    for each in _ordering(_sunny_first(example, records)):
+        records.change_household(each, agent_orders=True)
+    if len(at_home := _sunny_first(example, records)[2::2][:MIN_AGENTS]) == MIN_AGENTS:
+        for each in at_home:
+            move_home(example.town, records, each)
+    _measure_history(example, records)
+    records.close()
+
+
+def _measure_history(example: Replayed, records: Records) -> None:
+    """Let meters have counted the days before the market, so that the first event has baselines."""
+    for midnight, told in records.readings(0, example.start_s, source=Source.LIVE).items():
+        counted = {
+            home: Reading(net_wh=each.net_wh, quality=[Quality.MEASURED] * len(each.net_wh))
+            for home, each in told.items()
+        }
+        records.put_readings(midnight, counted, source=Source.METER)
+
+
+def grid_script(example: Replayed) -> GridScript:
+    """Return a grid operator with an event each evening, by turns demand response and reserve."""
+    settings, records, opens_s = example.town.settings, example.town.records(), example.start_s + HOUR_S
+    homes = [each.home for each in records.households() if each.battery or not each.is_hosted]
+    records.close()
+    steps = [
+        Step(opens_s, OpenProgramme(programme_id=name, terms=terms)) for name, terms in PROGRAMMES.items()
+    ]
+    steps += [Step(opens_s, HomeOptIn(home, name, OPT_IN_W)) for home in homes for name in PROGRAMMES]
+    for number in range(example.days):
+        midnight = settings.slots_of(example.first + timedelta(days=number)).start
+        name, start_s = list(PROGRAMMES)[number % 2], midnight + 18 * HOUR_S
+        steps.append(Step(midnight, Announce(programme_id=name, start_s=start_s, duration_s=2 * HOUR_S)))
+        if PROGRAMMES[name].service is Service.RESERVE:
+            ref = EventRef(organisation=settings.organisation, programme_id=name, start_s=start_s)
+            steps.append(Step(start_s, CallReserve(event=ref, start_s=start_s + HOUR_S)))
+    return GridScript(FUNDS_NANO, steps)
+
+
+def _ordering(homes: list[str]) -> list[str]:
+    """Return every second home: some sell, some buy. The shown one is left out if the others are enough."""
+    return homes[1::2] if len(homes) >= ENOUGH_HOMES else homes[::2]
+
+
+def _sunny_first(example: Replayed, records: Records) -> list[str]:
+    """Return all homes by the sun that they have to spare: the first has the most to show."""
+    lacks_kwh = {each.home_id: (each.load_kwh - each.pv_kwh).sum() for each in example.measured.homes}
+    return [each.home for each in sorted(records.households(), key=lambda each: lacks_kwh[each.meter])]
+
+
+def shown_from_s(example: Replayed) -> int:
+    """Return when there is enough to see: on the morning after the first day."""
+    zone = example.town.settings.zone
+    return day_start_s(example.first + timedelta(days=1), zone) + SHOWN_FROM_H * 3600
+
+
+def let_in(example: Replayed) -> None:
+    """Make the example's accounts: for the home with the most sun to spare, and for the utility's staff."""
+    records, accounts = example.town.records(), Accounts(example.town.accounts_url)
+    home = _sunny_first(example, records)[0]
+    for name, role, own in ((NAME, Role.HOME, home), (STAFF, Role.STAFF, "")):
+        if accounts.account(name) is None:
+            accounts.accept(accounts.invite(role, own, now_s=0), name, PASSWORD, now_s=0)
+    records.close()
+    accounts.close()

@@ -1,0 +1,192 @@
+"""`wattloom market change-home` and `readings`: homes leave, and files of their meters come."""
+
+import json
+from datetime import date, datetime, timedelta
+from pathlib import Path
+from typing import Annotated, Any, Final
+
+import msgspec
+import typer
+
+from market.data.curves.plausibility import LARGEST_CONNECTION_KW
+from market.data.curves.quality import Quality
+from market.data.meter_table.layouts import described_in
+from market.data.tables.table import DataError
+from market.office.moves import require_invoiced
+from market.office.today import market_today
+from market.town.folder import Town
+from market.town.readings.day_readings import readings_of
+from market.town.readings.inbox import UNKNOWN, keep_layout, take_file
+from market.town.readings.silent_meters import SilentMeter, silent_meters
+from market.town.records import Records
+from wattloom.terminal import AsJson, fail, show_table, warn
+
+Folder = Annotated[Path, typer.Argument(help="Folder of the market, such as town.")]
+
+NAMED: Final = 5
+"""Meters in one line of the table; JSON has all."""
+
+MOST_SILENT: Final = 20
+
+
+def change_home(
+    folder: Folder,
+    name: Annotated[str, typer.Argument(help="Name of the home on the ledger, such as home0001.")],
+    until: Annotated[
+        datetime | None,
+        typer.Option(
+            formats=["%Y-%m-%d"],
+            metavar="YYYY-MM-DD",
+            help="Last day of a home that moves out or withdraws its consent, such as 2026-12-31; up to 58 "
+            "days ago. Default: unchanged.",
+        ),
+    ] = None,
+    meter: Annotated[
+        str | None,
+        typer.Option(
+            help="Corrected ID of the home's meter, such as AT0010002; for another meter, use change-meter. "
+            "Default: unchanged."
+        ),
+    ] = None,
+    agent_orders: Annotated[
+        bool | None,
+        typer.Option(
+            help="Let the home's agent place orders in the books of trading.market. Only with orders can a "
+            "home pay more than its tariff, so set it at the home's wish. Default: unchanged; off at first.",
+        ),
+    ] = None,
+    connection_kw: Annotated[
+        float | None,
+        typer.Option(
+            min=0.1,
+            help="New grid connection limit, in kW, such as 80. Default: unchanged.",
+        ),
+    ] = None,
+) -> None:
+    """Change a home's last day, meter ID or grid connection limit, or whether its agent places orders."""
+    require_connection(connection_kw)
+    town = Town(folder)
+    records = town.records()
+    last = None if until is None else until.date()
+    if last is not None and (before := records.household(name)) is not None:
+        require_invoiced(town, before, msgspec.structs.replace(before, until=last))
+    home = town.change_home(records, name, until=last, meter=meter, today=market_today(town, records))
+    if connection_kw is not None:
+        records.change_household(name, connection_kw=connection_kw)
+    if agent_orders is not None:
+        home = records.change_household(name, agent_orders=agent_orders)
+    records.close()
+    typer.echo(f"{name}: takes part until {home.until or 'further notice'}, with the meter {home.meter}")
+    if agent_orders is not None:
+        typer.echo(f"{name}: its agent places {'orders' if home.agent_orders else 'no orders'}")
+    if agent_orders and not town.settings.trading.market:
+        warn(f'no agent orders until market.toml has market = "{town.settings.organisation}" in [trading]')
+    if connection_kw is not None:
+        typer.echo(
+            f"{name}: has a connection of {connection_kw:g} kW; its agent's trading limit is unchanged"
+        )
+
+
+def readings(
+    folder: Folder,
+    files: Annotated[
+        list[Path] | None,
+        typer.Argument(help="Meter files to import now, such as june.csv. Default: import nothing."),
+    ] = None,
+    days: Annotated[int, typer.Option(min=1, max=366, help="Number of past days to show.")] = 7,
+    as_json: AsJson = False,
+    layout: Annotated[
+        Path | None,
+        typer.Option(
+            exists=True,
+            dir_okay=False,
+            help="Layout file that describes the meter files, such as grid.yaml; the market keeps it for "
+            "later files. Default: the layouts that the market has.",
+        ),
+    ] = None,
+) -> None:
+    """Import meter files, and show which meters are missing on each day.
+
+    Days whose readings have changed are billed again with the next morning's bills. A refused file stops no
+    other, and makes the exit code 2.
+    """
+    if layout is not None and not files:
+        fail(f"--layout {layout}: name a meter file that it describes, too")
+    town = Town(folder)
+    records = town.records()
+    refusals = []
+    for file in files or ():
+        try:
+            _import(town, records, file, layout)
+        except DataError as fault:
+            refusals.append(_with_next_step(str(fault)))
+    if refusals:
+        records.close()
+        fail("\nerror: ".join(refusals))
+    today = market_today(town, records)
+    found = [_facts(town, records, today - timedelta(days=number)) for number in range(days, 0, -1)]
+    silent = silent_meters(town, records, today)
+    records.close()
+    if as_json:
+        typer.echo(json.dumps({"days": found, "silent": msgspec.to_builtins(silent)}, indent=2))
+        return
+    rows = [(*list(each.values())[:-1], _named(each["awaited"])) for each in found]
+    show_table(("day", "measured", "estimated", "missing", "awaited meters"), rows)
+    if silent:
+        columns = ("home", "silent meters", "since", "days estimated", "days missing", "next estimate")
+        show_table(columns, map(_silent_row, silent[:MOST_SILENT]))
+    if len(silent) > MOST_SILENT:
+        typer.echo(f"and {len(silent) - MOST_SILENT} more; --json lists all")
+
+
+def _silent_row(silent: SilentMeter) -> tuple[object, ...]:
+    since, counts = min([*silent.missing, *silent.estimated]), (len(silent.estimated), len(silent.missing))
+    return silent.home, "/".join(silent.meters), since, *counts, silent.next_estimate or ""
+
+
+def require_connection(connection_kw: float | None) -> None:
+    """End the command for a connection that the ledger would refuse, or for `nan`, which passes `min`."""
+    if connection_kw is not None and not connection_kw <= LARGEST_CONNECTION_KW:
+        fail(f"--connection-kw {connection_kw:g}: the ledger takes up to {LARGEST_CONNECTION_KW:g} kW")
+
+
+def _import(town: Town, records: Records, file: Path, layout: Path | None) -> None:
+    """Take a file and say what came of it; a layout that has described it is kept."""
+    taken = take_file(town, records, file, layouts=[] if layout is None else [layout])
+    typer.echo(f"{file}: {taken.understood}", err=True)
+    typer.echo(f"{len(taken.homes)} homes, new readings on {len(taken.days)} days", err=True)
+    for sentence in (*taken.left_out, *taken.warnings):
+        warn(_with_next_step(sentence))
+    if layout is not None and taken.layout != next(described_in([layout]))[1]["name"]:
+        warn(f"--layout {layout}: does not fit the header of {file}, and is not kept for it")
+    elif layout is not None:
+        typer.echo(f"{keep_layout(town, layout)}: is kept for later files of this layout", err=True)
+
+
+def _with_next_step(sentence: str) -> str:
+    """Say what to do about an unknown meter: only files in the inbox are taken again by themselves."""
+    return f"{sentence}; then import this file again" if UNKNOWN in sentence else sentence
+
+
+def _facts(town: Town, records: Records, day: date) -> dict[str, Any]:
+    """Return how many homes are measured, estimated and missing on a day, and which meters lack readings."""
+    known, missing = readings_of(town, records, day)
+    measured = {home for home, each in known.items() if min(each.quality) == Quality.MEASURED}
+    slots = town.settings.slots_of(day)
+    awaited = [
+        "/".join(period.meter for period in each.meters_between(slots.start, slots.stop))
+        for each in records.households()
+        if each.takes_part(day) and each.home not in measured
+    ]
+    return {
+        "day": str(day),
+        "measured": len(measured),
+        "estimated": len(known) - len(measured),
+        "missing": len(missing),
+        "awaited": awaited,
+    }
+
+
+def _named(meters: list[str]) -> str:
+    more = len(meters) - NAMED
+    return ", ".join(meters[:NAMED]) + (f" and {more} more" if more > 0 else "")

@@ -1,0 +1,123 @@
+"""`wattloom market invoices`: preview a run of invoices, write it, and find the invoices that were sent."""
+
+import asyncio
+from collections.abc import Sequence
+from contextlib import closing
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from market.town.folder import Town
+from market.units import money
+from network.client import ClientError
+from wattloom.terminal import AsJson, fail, show_json, show_progress, show_table, warn
+
+if TYPE_CHECKING:
+    from market.office.invoice_runs.report import Document, Run
+
+COLUMNS = ("invoice", "home", "month", "corrects", "amount", "by bank", "due on")
+
+
+def invoices(
+    folder: Annotated[Path, typer.Argument(help="Folder of the market, such as town.")],
+    write: Annotated[
+        bool, typer.Option("--write", help="Write the invoices and the bank's files. Default: a preview.")
+    ] = False,
+    is_list: Annotated[bool, typer.Option("--list", help="List the invoices that were sent.")] = False,
+    search: Annotated[
+        str | None,
+        typer.Option(
+            metavar="WORDS",
+            help="List the invoices of a number, month, home or customer, such as 2026-05. Default: none.",
+        ),
+    ] = None,
+    as_json: AsJson = False,
+) -> None:
+    """Preview or write the invoices and corrections of months that are over, while the market runs.
+
+    Only what is new is written, so it is safe to run it again. The exit code is 1 if a home is held back.
+    """
+    from market.office.invoice_list import find_invoices, read_listed
+    from market.office.invoice_runs.run import clerks_run
+    from market.town.ledger import endpoint_of  # loads the service
+
+    if write and (is_list or search):
+        fail("--write goes with neither --list nor --search; run them one after the other")
+    town = Town(folder)
+    with closing(town.records()) as records:
+        if is_list or search:
+            listed = read_listed(town, find_invoices(town, records, search or ""))
+            if as_json:
+                show_json(listed)
+            elif listed:
+                rows = [(*_row(each), town.invoices / each.file) for each in listed]
+                show_table((*COLUMNS, "file"), rows)
+            else:
+                typer.echo("no invoice fits" if search else "there are no invoices yet")
+            return
+        with show_progress() as shown:
+
+            def progress(is_drawing: bool, done: int, of: int) -> None:
+                step = f"{'writing invoice' if is_drawing else 'checking month'} {done + 1} of {of}"
+                (shown.begin if is_drawing and done % 100 == 0 and of > 100 else shown.show)(step)
+
+            try:
+                run = asyncio.run(
+                    clerks_run(town, records, endpoint_of(town), is_preview=not write, progress=progress)
+                )
+            except ClientError as error:
+                fail(f"start the market, and run this again; the ledger fails: {error}", exit_code=1)
+    if as_json:
+        show_json(run)
+    else:
+        _show_run(run, town)
+    raise typer.Exit(1 if run.held else 0)
+
+
+def _show_run(run: "Run", town: Town) -> None:
+    if run.invoices:
+        show_table(COLUMNS, map(_row, run.invoices))
+    for sentence in _sentences(run):
+        typer.echo(sentence)
+    for warning in (*run.warnings, *run.payments_waiting):
+        warn(warning)
+    for name in run.bank_files:
+        typer.echo(f"for the bank: {town.invoices / 'bank' / name}")
+    amounts = [each.due_cents for each in run.invoices]
+    collected, paid = (money(sum(max(sign * each, 0) for each in amounts)) for sign in (1, -1))
+    told = (
+        f"{len(amounts)} invoices: {collected} to collect, {paid} to pay out" if amounts else "nothing is new"
+    )
+    typer.echo(f"{told}; nothing is written without --write" if run.is_preview and amounts else told)
+
+
+def _sentences(run: "Run") -> Sequence[str]:
+    by_tariff = sum(bool(each.tariff_days) for each in run.invoices)
+    return [
+        *(
+            [f"{by_tariff} invoices have days that are billed by the tariff, without sharing"]
+            if by_tariff
+            else []
+        ),
+        *(
+            f"{each.month:%Y-%m}, {each.home}: held back: {reason}"
+            for each in run.held
+            for reason in each.reasons
+        ),
+        *(
+            f"{each.month:%Y-%m}, {each.home}: {money(each.cents)} waits for the next invoice"
+            for each in run.small
+        ),
+        *(
+            f"{each.home}: has left, and has {money(-each.cents)} to get; a run pays it out once the home "
+            "has an IBAN, and the money is free in its account"
+            for each in run.unpaid
+        ),
+        *run.notes,
+    ]
+
+
+def _row(each: "Document") -> tuple[object, ...]:
+    amounts = money(each.asked_cents), money(each.due_cents)
+    return each.number, each.home, f"{each.month:%Y-%m}", each.corrects or "", *amounts, each.due_on

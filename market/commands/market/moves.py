@@ -1,0 +1,147 @@
+"""`wattloom market move` and `change-meter`: tenants and meters change, and are often reported late."""
+
+from contextlib import closing
+from datetime import date, datetime
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from market.local_time import local_time
+from market.office import moves
+from market.office.moves import MeterChange, MeterTime, Move, Outcome
+from market.office.today import market_today
+from market.town.folder import Town
+from wattloom.terminal import AsJson, fail, show_json
+
+Folder = Annotated[Path, typer.Argument(help="Folder of the market, such as town.")]
+Name = Annotated[str, typer.Argument(help="Name of the home on the ledger, such as home0001.")]
+Preview = Annotated[bool, typer.Option("--preview", help="Show what would change, and change nothing.")]
+
+DAY = ["%Y-%m-%d"]
+
+
+def move(
+    folder: Folder,
+    name: Name,
+    out: Annotated[
+        datetime | None,
+        typer.Option(
+            formats=DAY,
+            metavar="YYYY-MM-DD",
+            help="Last day of the home's tenant, such as 2026-06-10; up to 58 days ago. Default: unchanged.",
+        ),
+    ] = None,
+    next_home: Annotated[
+        str,
+        typer.Option(
+            "--next",
+            help="Name of the next tenant's home on the ledger: a pseudonym, such as home0201. It gets the "
+            "same meters. Default: no next tenant, or the one that is entered.",
+        ),
+    ] = "",
+    moves_in: Annotated[
+        datetime | None,
+        typer.Option(
+            "--in",
+            formats=DAY,
+            metavar="YYYY-MM-DD",
+            help="First day of the next tenant, such as 2026-06-15; without --next, that of the home itself. "
+            "Default: the day after the move-out.",
+        ),
+    ] = None,
+    stays: Annotated[
+        bool, typer.Option("--stays", help="Take back the move-out, and the next tenant's move-in.")
+    ] = False,
+    preview: Preview = False,
+    as_json: AsJson = False,
+) -> None:
+    """Enter a move-out, a move-in or both, also afterwards; enter it again to correct it.
+
+    Readings go to the tenant of each day at once. Bills follow the next morning, and invoices after them.
+    """
+    if not (out or next_home or moves_in or stays):
+        fail("say what has changed: --out DAY, --next NAME, --in DAY or --stays")
+    first_day = None if moves_in is None else moves_in.date()
+    told = Move(
+        home=name,
+        first_day=None if next_home else first_day,
+        last_day=None if out is None else out.date(),
+        stays=stays,
+        next_home=next_home,
+        next_first_day=first_day if next_home else None,
+    )
+    town = Town(folder)
+    with closing(town.records()) as records:
+        outcome = moves.move(town, records, told, today=market_today(town, records), save=not preview)
+    _show(town, outcome, as_json=as_json)
+
+
+def change_meter(
+    folder: Folder,
+    name: Name,
+    meter: Annotated[str, typer.Argument(help="ID of the new meter in the meter files, such as AT0020001.")],
+    at: Annotated[
+        datetime,
+        typer.Option(
+            formats=["%Y-%m-%d %H:%M", "%Y-%m-%dT%H:%M", "%Y-%m-%dT%H:%M%z"],
+            metavar="'YYYY-MM-DD HH:MM'",
+            help="Start of the new meter's first slot in the market's time zone, such as '2026-06-10 11:00'; "
+            "up to 58 days ago.",
+        ),
+    ],
+    feed_in: Annotated[
+        bool,
+        typer.Option("--feed-in", help="Change the feed-in meter, or add one, instead of the main meter."),
+    ] = False,
+    preview: Preview = False,
+    as_json: AsJson = False,
+) -> None:
+    """Enter a change of meters, also afterwards; each meter's readings count for its own time.
+
+    Files that were left out for the new meter are taken again. To correct a change, enter the same meter at
+    another time, or another meter at the same time.
+    """
+    town, told = Town(folder), MeterChange(home=name, meter=meter, at=at, feed_in=feed_in)
+    with closing(town.records()) as records:
+        outcome = moves.change_meter(town, records, told, today=market_today(town, records), save=not preview)
+    _show(town, outcome, as_json=as_json)
+
+
+def _show(town: Town, outcome: Outcome, *, as_json: bool) -> None:
+    if as_json:
+        show_json(outcome)
+        return
+    for each in outcome.homes:
+        if each.is_taken_back:
+            typer.echo(f"{each.home}: takes part on no day")
+            continue
+        since = f"from {each.since} " if each.since else ""
+        typer.echo(f"{each.home}: takes part {since}until {each.until or 'further notice'}")
+        for meter in each.meters:
+            typer.echo(f"  {_meter(town, meter)}")
+    if outcome.days:
+        typer.echo(f"{_span(outcome.days)}: readings follow at once, bills the next morning, then invoices")
+    for name in outcome.files:
+        typer.echo(f"{name}: is taken again")
+    if not outcome.homes:
+        typer.echo("nothing changes: this is entered already")
+    elif not outcome.is_saved:
+        typer.echo("nothing is changed yet; run this again without --preview")
+    else:
+        for name in outcome.new_homes:
+            typer.echo(f"{name}: gets no invoice until it has a customer; see wattloom market import-homes")
+
+
+def _meter(town: Town, meter: MeterTime) -> str:
+    times = {"from": meter.from_s, "until": meter.until_s}
+    told = [
+        f"{word} {local_time(at_s, town.settings.zone):%Y-%m-%d %H:%M}"
+        for word, at_s in times.items()
+        if at_s
+    ]
+    return " ".join(["feed-in meter" if meter.feed_in else "meter", meter.meter, *told])
+
+
+def _span(days: list[date]) -> str:
+    return str(days[0]) if len(days) == 1 else f"{days[0]} to {days[-1]}"

@@ -1,0 +1,312 @@
+"""`wattloom market portal`, `invite` and `demo`: serve the portal, and let people in."""
+
+import gc
+import socket
+import tempfile
+import threading
+import time
+from collections.abc import Iterator
+from concurrent.futures import Future
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated, Final, Literal
+
+import typer
+
+from market.town.agenda import Event
+from market.town.folder import Town
+from wattloom.processes import run_until_stopped, until_stopped
+from wattloom.terminal import Commands, fail, host_and_port, show_progress, tell, warn
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from uvicorn import Server
+
+    from market.endpoint import Endpoint
+
+ADDRESS: Final = "127.0.0.1:8470"
+URL: Final = "http://localhost:8470"
+LAST_URL: Final = "portal.url"
+"""The file in a town that tells where its portal was served last."""
+
+Folder = Annotated[Path, typer.Argument(help="Folder of the market, such as town.")]
+Address = Annotated[
+    str, typer.Option(parser=host_and_port, metavar="HOST:PORT", help="Address on which the portal listens.")
+]
+
+
+Url = Annotated[
+    str,
+    typer.Option(
+        help="Public URL of the portal, such as https://energy.example.org; passkeys and links hold for "
+        "it alone. Default: http://localhost with the port of --address."
+    ),
+]
+
+
+def add_to(app: Commands) -> None:
+    """Add these commands to `wattloom market`."""
+    for command in (portal, invite, demo):
+        app.command()(command)
+
+
+def portal(
+    folder: Folder,
+    address: Address = ADDRESS,
+    url: Url = "",
+    replayed: Annotated[
+        bool,
+        typer.Option(
+            "--replayed", help="Use the clock of a replay, for a folder of `wattloom market replay`."
+        ),
+    ] = False,
+    trusted_proxy: Annotated[
+        list[str] | None,
+        typer.Option(
+            metavar="ADDRESS",
+            help="IP address or network of a reverse proxy, such as 192.0.2.10 or 192.0.2.0/24. Only its "
+            "X-Forwarded-For header names visitors for rate limits. Default: 127.0.0.1 and ::1.",
+        ),
+    ] = None,
+    metrics_port: Annotated[
+        int | None,
+        typer.Option(
+            min=1,
+            max=65_535,
+            help="Loopback port for Prometheus metrics and /healthz, such as 9481. Default: no metrics.",
+        ),
+    ] = None,
+) -> None:
+    """Serve the web portal, where homes see their energy and bills.
+
+    Run it beside `wattloom market serve`.
+    """
+    from market.portal.proxies import THIS_MACHINE, origin_of, proxy_network
+    from wattloom import logs
+
+    logs.configure()
+    origin, proxies = url and origin_of(url), [proxy_network(each) for each in trusted_proxy or ()]
+    host, _, port = address.rpartition(":")
+    if origin.startswith("https:") and not proxies and host.strip("[]") not in (*THIS_MACHINE, "localhost"):
+        warn("visitors behind a proxy on another host share one rate limit; name it with --trusted-proxy")
+    with (
+        until_stopped(),
+        _server(
+            town := Town(folder),
+            address,
+            origin=origin,
+            proxies=proxies,
+            is_replayed=replayed,
+            metrics_port=metrics_port,
+        ) as server,
+    ):
+        tell(f"the portal of {town.settings.organisation} is at {origin or f'http://localhost:{port}'}")
+        gc.freeze()  # else each full collection walks all loaded libraries, while pages wait
+        server.run()
+
+
+def invite(
+    folder: Folder,
+    home: Annotated[
+        str,
+        typer.Argument(help="Name of the home, such as home0001. Default: none, as for staff and auditors."),
+    ] = "",
+    role: Annotated[
+        Literal["home", "guest", "staff", "auditor"],
+        typer.Option(
+            help="Role of the account. Only `home` may change things; staff and auditors see all homes."
+        ),
+    ] = "home",
+    lost: Annotated[
+        str,
+        typer.Option(
+            metavar="NAME",
+            help="Existing account whose password or second factor is lost, such as ann: the link resets "
+            "it. Default: a new account.",
+        ),
+    ] = "",
+    url: Annotated[
+        str,
+        typer.Option(
+            help="Public URL of the portal, such as https://energy.example.org. Default: the URL at which "
+            "it was last served."
+        ),
+    ] = "",
+) -> None:
+    """Print an invitation link for one portal account, valid for two weeks."""
+    from market.portal.people.accounts import OFFICE, Accounts, Role
+
+    town, becomes = Town(folder), Role(role)
+    accounts = Accounts(town.accounts_url)
+    if lost:
+        account = accounts.account(lost)
+        if account is None:
+            fail(f"--lost {lost}: there is no such account")
+        home, becomes = account.home, account.role
+    elif becomes in OFFICE:
+        if home:
+            fail(f"{home}: leave the home out; --role {role} sees all")
+    elif (household := town.records().household(home)) is None:
+        fail(f"{home or 'HOME'}: is not a home of this market; see `wattloom market add-home`")
+    elif household.wants_erasure:
+        fail(f"{home}: has asked for erasure; add the home under a new name")
+    code = accounts.invite(becomes, home, now_s=int(time.time()), account=lost)
+    typer.echo(f"{(url or last_url(town)).rstrip('/')}/welcome/{code}")
+
+
+def demo(
+    address: Address = ADDRESS,
+    to: Annotated[
+        Path | None,
+        typer.Option(
+            help="Folder in which to keep the market and resume it next time, such as town. Default: a "
+            "temporary folder."
+        ),
+    ] = None,
+    data: Annotated[
+        Path | None,
+        typer.Option(
+            help="Meter file of ten days or more, such as homes.csv, or a folder with a homes.csv. "
+            "Default: synthetic homes."
+        ),
+    ] = None,
+    homes: Annotated[int, typer.Option(min=2, max=50, help="Number of homes.")] = 10,
+    speed: Annotated[float, typer.Option(min=1, help="Speed, as a multiple of real time.")] = 60.0,
+) -> None:
+    """Simulate a small market, and show it in the web portal. Start here.
+
+    It prints the portal's URL and how to sign in as a home and as staff, and runs until you press Ctrl-C.
+    Batteries and other devices are simulated too.
+    """
+    from market.commands.market import example
+    from market.homes.community_solver import compile_solvers
+    from market.replay.run import replay
+
+    with until_stopped(), tempfile.TemporaryDirectory(prefix="wattloom-") as scratch, ExitStack() as ending:
+        replayed = example.open_example(to or Path(scratch) / "town", homes=homes, data=data)
+        town, from_s = replayed.town, example.shown_from_s(replayed)
+        reached: Future[Endpoint] = Future()
+        ending.enter_context(town.take_duties(tell))
+        example.let_in(replayed)
+        server = ending.enter_context(portal_beside(town, address, ledger=reached.result))
+        with show_progress() as shown:
+            shown.begin("the home solver is loaded")
+            compile_solvers()
+            shown.begin("homes trade their first day")
+            is_open = False
+
+            def told(event: Event, _: str) -> None:
+                nonlocal is_open
+                if event.at_s < from_s:
+                    shown.show(f"{100 * (event.at_s - replayed.start_s) // (from_s - replayed.start_s)} %")
+                elif not server.started:
+                    fail(f"--address {address}: cannot listen there; is the port in use?", exit_code=1)
+                elif not is_open:
+                    is_open = True
+                    tell(f"open http://localhost:{address.rpartition(':')[2]}")
+                    tell(f"sign in as {example.NAME}, with the password: {example.PASSWORD}")
+                    tell(f"for the operators' console, sign in as {example.STAFF}, with the same password")
+                    shown.show("the market runs until you press Ctrl-C")
+
+            run_until_stopped(
+                replay(
+                    replayed,
+                    speed=speed,
+                    slow_from_s=from_s,
+                    told=told,
+                    reached=reached.set_result,
+                    grid=example.grid_script(replayed),
+                )
+            )
+
+
+@contextmanager
+def portal_beside(
+    town: Town, address: str, *, ledger: "Callable[[], Endpoint] | None" = None
+) -> Iterator["Server"]:
+    """Serve a simulation's pages from a thread, by its clock, while the context lasts."""
+    with _server(town, address, is_replayed=True, ledger=ledger) as server:
+        pages = threading.Thread(target=server.run, daemon=True)
+        pages.start()
+        try:
+            yield server
+        finally:
+            server.should_exit = True
+            pages.join()  # before the folder goes, in which a late page would make new files
+
+
+def last_url(town: Town) -> str:
+    """Return where the portal was served last; warn if it never was."""
+    try:
+        return (town.path / LAST_URL).read_text(encoding="utf-8").strip()
+    except FileNotFoundError:
+        warn(f"the portal has not run yet, so the link assumes {URL}; --url names another address")
+        return URL
+
+
+@contextmanager
+def _server(
+    town: Town,
+    address: str,
+    *,
+    origin: str = "",
+    proxies: "Sequence[str]" = (),
+    is_replayed: bool,
+    ledger: "Callable[[], Endpoint] | None" = None,
+    metrics_port: int | None = None,
+) -> Iterator["Server"]:
+    """Give a server of the town's pages, with its tasks and metrics; end the command if its port is taken."""
+    from prometheus_client import CollectorRegistry, ProcessCollector
+
+    from market.portal.app import create_app
+    from market.portal.console.ledger import keep_indexing
+    from market.portal.context import Portal
+    from market.portal.notices.sending import keep_sending
+    from market.portal.people.accounts import Accounts
+    from market.portal.proxies import THIS_MACHINE, pin_origin
+    from market.portal.server import serve
+    from market.service.views import open_views
+    from market.store.views import Views
+    from market.town.heartbeat import beating
+    from market.town.ledger import endpoint_of
+    from wattloom.monitoring import serving_metrics
+
+    host, port = address.rpartition(":")[0].strip("[]"), int(address.rpartition(":")[2])
+    try:
+        socket.create_server((host, port), family=socket.AF_INET6 if ":" in host else socket.AF_INET).close()
+    except OSError:
+        fail(
+            f"--address {address}: the port is in use, or the host is not this machine; choose another port",
+            exit_code=1,
+        )
+    url = origin or f"http://localhost:{port}"
+    (town.path / LAST_URL).write_text(url, encoding="utf-8")
+    records = town.records()
+
+    def last_s() -> int:
+        entry = records.last_entry()
+        return 0 if entry is None else entry.at_s
+
+    pages = Portal(
+        town=town,
+        records=records,
+        views=Views(open_views(town)),
+        accounts=Accounts(town.accounts_url),
+        now_s=last_s if is_replayed else time.time,
+        ledger=ledger or (lambda: endpoint_of(town)),
+    )
+    app = create_app(pages, url=origin)
+    if origin:
+        pin_origin(app, origin)
+    elif ledger is None:  # not the demo, which answers by any name; a tunnel may bring it to any port
+        app.config["TRUSTED_HOSTS"] = ["localhost", "127.0.0.1"]
+    keep_indexing(pages)
+    if town.settings.mail is not None:
+        keep_sending(app, pages, town.settings.mail, url)
+    ProcessCollector(registry=(registry := CollectorRegistry()))
+    with (
+        serving_metrics(metrics_port, registry, pages.health.checks, organisation=town.settings.organisation),
+        beating(town, "portal", pages.tasks),
+    ):
+        yield serve(app, last_s, host=host, port=port, proxies=proxies or THIS_MACHINE)

@@ -1,0 +1,228 @@
+"""`wattloom market replay`: a market lives through measured days."""
+
+import asyncio
+import atexit
+import gc
+import math
+from collections.abc import Sequence
+from datetime import timedelta
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated, Literal
+
+import typer
+
+from market.local_time import local_time
+from market.town.agenda import Duty, Event
+from wattloom.terminal import AsJson, fail, show_facts, show_progress, show_table, tell, warn
+
+if TYPE_CHECKING:
+    from market.agents.household import Household
+    from market.replay.result import TownResult
+
+NAMED_HOMES = 20
+"""Of so many homes of a meter file the command tells the new name."""
+
+WAYS = {
+    "inverter": "alone, by the inverter's rule",
+    "alone": "alone, each with its agent",
+    "sharing": "the same, and sharing",
+    "market": "in this market",
+    "perfect": "one planner who knows the days",
+}
+
+
+def replay(
+    data: Annotated[
+        Path | None,
+        typer.Option(
+            help="Meter file, such as homes.csv, or a folder with a homes.csv. Its homes are renamed "
+            "home0001 and so on, and those with solar get a battery of 5 kWh. Default: synthetic homes."
+        ),
+    ] = None,
+    days: Annotated[int, typer.Option(min=1, max=366, help="Number of days to trade.")] = 7,
+    to: Annotated[
+        Path, typer.Option(help="Folder of the simulated market. A replay that was stopped resumes there.")
+    ] = Path("replay"),
+    homes: Annotated[int, typer.Option(min=2, max=10_000, help="Maximum number of homes.")] = 10,
+    tariff: Annotated[
+        str | None,
+        typer.Option(
+            help="Tariff file or published tariff, such as de-leipzig-2026, applied whatever its dates and "
+            "time zone. Default: an example tariff."
+        ),
+    ] = None,
+    speed: Annotated[
+        float, typer.Option(min=0, help="Speed, as a multiple of real time; 0 is as fast as possible.")
+    ] = 0,
+    engine: Annotated[
+        Literal["solo", "cometbft"],
+        typer.Option(
+            help="Ledger engine: inside the service (solo), or four validators on this machine (cometbft)."
+        ),
+    ] = "solo",
+    as_json: AsJson = False,
+    live_balance: Annotated[
+        bool,
+        typer.Option(
+            "--live-balance",
+            help="Let all homes of a new replay follow the community's live balance within each slot. "
+            "Default: each keeps to its own plan.",
+        ),
+    ] = False,
+    import_limit_kw: Annotated[
+        float | None,
+        typer.Option(
+            min=0,
+            max=10**6,
+            help="Grid limit on the draw of all homes of a new replay, in kW, such as 12. Default: none.",
+        ),
+    ] = None,
+    export_limit_kw: Annotated[
+        float | None,
+        typer.Option(min=0, max=10**6, help="Grid limit on their feed-in, in kW, such as 8. Default: none."),
+    ] = None,
+) -> None:
+    """Simulate a market on past meter data, and show what each home paid.
+
+    The comparison is with each home alone with the same forecasts and devices, with an inverter's
+    self-consumption rule, with sharing alone, and with one planner who knows the days.
+    """
+    _spare_collector()
+    from market.homes.community_solver import compile_solvers
+    from market.replay.generated import generated_homes
+    from market.replay.grid import standing_limit
+    from market.replay.network import network_of, running_network
+    from market.replay.run import replay as run_replay
+    from market.replay.town import EXAMPLE_TARIFF, open_town
+    from market.service.run import SKIPPED
+
+    if any(kw is not None and math.isnan(kw) for kw in (import_limit_kw, export_limit_kw)):
+        fail("a limit must be a number of kW, such as 12")
+    network_speed = int(speed) if engine == "cometbft" else None
+    file = generated_homes(to, homes=homes, days=days) if data is None else data
+    with show_progress() as shown:
+        shown.begin("the home solver is loaded")
+        compile_solvers()  # before a network begins, whose time waits for nobody
+        replayed = open_town(
+            to,
+            file,
+            days=days,
+            tariff=tariff or str(EXAMPLE_TARIFF),
+            most_homes=homes,
+            network_speed=network_speed,
+            live_balance=live_balance,
+        )
+        zone = replayed.town.settings.zone
+
+        late: list[Event] = []
+
+        def told(event: Event, note: str) -> None:
+            if note == SKIPPED:
+                late.append(event)
+            day = local_time(event.subject_s, zone).date()
+            if event.duty is not Duty.SLOT:
+                shown.begin(f"{day}: {note}")
+            else:
+                shown.show(f"{local_time(event.at_s, zone):%Y-%m-%d %H:%M}")
+
+        with replayed.town.take_duties(shown.begin), running_network(network_of(to), shown.begin):
+            was_finished = replayed.is_finished()
+            grid = standing_limit(replayed, import_kw=import_limit_kw, export_kw=export_limit_kw)
+            found = asyncio.run(run_replay(replayed, speed=speed, told=told, grid=grid))
+    if was_finished:
+        warn(
+            f"{to} was finished before: this is its old result, by its own homes and tariff; "
+            "for a new replay, name another folder with --to"
+        )
+    if grid is not None and not found.limits.slots:
+        warn(f"{to} has lived without a limit; to replay one, name a new folder with --to")
+    if late:
+        tell(f"{len(late)} duties came too late and were skipped: replay with a lower --speed")
+    if found.billed < days:
+        fail(
+            f"only {found.billed} of {days} days were billed; see the journal: wattloom market status {to}",
+            exit_code=1,
+        )
+    last = replayed.first + timedelta(days=days - 1)
+    if data is not None:
+        records = replayed.town.records()
+        tell(_changes(records.households()))
+        records.close()
+    _show(found, f"{replayed.first} to {last}", as_json=as_json)
+
+
+def _spare_collector() -> None:
+    """Collect garbage as rarely as the service, already during imports, and not at the exit: 1.5 s of CPU."""
+    from network.gateway.server import YOUNG_OBJECTS
+
+    gc.set_threshold(YOUNG_OBJECTS)
+    atexit.register(gc.freeze)
+
+
+def _changes(homes: "Sequence[Household]") -> str:
+    """Say how the replayed homes differ from those of the meter file."""
+    names = ", ".join(
+        f"{each.meter} is {each.home}"
+        + (f" (with a simulated battery of {each.battery.capacity_kwh:g} kWh)" if each.battery else "")
+        for each in homes[:NAMED_HOMES]
+    )
+    more = f", and {len(homes) - NAMED_HOMES} more in the file's order" if len(homes) > NAMED_HOMES else ""
+    return f"homes are renamed, and those with solar panels get a battery: {names}{more}"
+
+
+def _show(found: "TownResult", days: str, *, as_json: bool) -> None:
+    from market.replay.baselines import ONE_PROBLEM_HOMES
+
+    ways, saved = found.ways, float(found.saved.sum())
+    if len(found.homes) > ONE_PROBLEM_HOMES:
+        tell("in so large a town the one planner works in groups, which costs a little more than the least")
+    if as_json:
+        facts = {
+            "days": days,
+            "homes": len(found.homes),
+            "paid": round(ways["market"].paid, 2),
+            **{name: round(cost.paid, 2) for name, cost in ways.items() if name != "market"},
+            "wear": {name: round(cost.wear, 2) for name, cost in ways.items()},
+            "invoiced": found.invoiced_cents / 100,
+            "rebate": round(float(found.rebate.sum()), 2),
+            "saved": round(saved, 2),
+            "kept_percent": round(100 * found.kept, 1),
+            "kept_is_valid": found.is_bounded,
+            "losers": found.losers,
+            "currency": found.currency,
+        }
+        limits = {"limits": found.limits._asdict()} if found.limits.slots else {}
+        show_facts(facts | limits, as_json=True)
+        return
+    more_wear = found.alone - found.paid - found.saved
+    rows = zip(found.homes, found.alone, found.paid, found.rebate, more_wear, found.saved, strict=True)
+    typer.echo(f"amounts in {found.currency}, without VAT and fixed charges")
+    show_table(
+        ("home", "alone", "paid", "after a rebate of", "more wear", "saved"),
+        [(name, *map(_money, amounts)) for name, *amounts in rows],
+    )
+    typer.echo()
+    _show_ways(found)
+    if found.limits.slots:
+        typer.echo(found.limits.sentence)
+    outcome = f"saved {_money(saved)}" if round(saved, 2) >= 0 else f"lost {_money(-saved)}"
+    paid, invoiced, unit = _money(ways["market"].paid), _money(found.invoiced_cents / 100), found.currency
+    typer.echo(f"{days}: {len(found.homes)} homes paid {paid} {unit}, and {outcome} {unit}")
+    typer.echo(f"with VAT and fixed charges, their invoices come to {invoiced} {unit}")
+
+
+def _show_ways(found: "TownResult") -> None:
+    columns = ["all homes", f"pay, {found.currency}", f"battery wear, {found.currency}"]
+    rows = {name: [WAYS[name], _money(cost.paid), _money(cost.wear)] for name, cost in found.ways.items()}
+    if found.is_bounded:
+        shares = ([*row, f"{round(100 * found.kept_by(name))} %"] for name, row in rows.items())
+        show_table([*columns, "of the possible saving"], shares)
+        return
+    show_table(columns, rows.values())
+    typer.echo(
+        "no share of the possible saving is shown: at these prices the planner may miss the least cost"
+    )
+
+
+def _money(amount: float) -> str:
+    return f"{amount:z.2f}"

@@ -1,0 +1,333 @@
+"""The commands of `wattloom market` that look: what the service did, and what homes pay."""
+
+import json
+import textwrap
+from collections.abc import Mapping, Sequence
+from contextlib import closing, suppress
+from dataclasses import asdict, dataclass
+from datetime import datetime, timedelta
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated, Any
+
+import msgspec
+import typer
+
+from identity.parsing import describe
+from market.local_time import day_start_s, local_time
+from market.store.records import HomeTrades
+from market.tariffs.kept import Origin, Stage
+from market.tariffs.tariff import TariffError
+from market.town.agenda import Duty
+from market.town.folder import Town
+from market.units import NANO, WH_PER_KWH
+from wattloom.errors import WattloomError
+from wattloom.health import Check, State, worst
+from wattloom.terminal import AsJson, fail, show_facts, show_table
+
+if TYPE_CHECKING:
+    from market.store.views import Views
+    from market.town.readings.inbox import FileNote
+
+Folder = Annotated[Path, typer.Argument(help="Folder of the market, such as town.")]
+
+ENTRIES = 12
+"""Entries of the journal that `status` shows."""
+
+FILES, SENTENCES = 10, 4
+"""Meter files whose notes `status` shows, and sentences of each."""
+
+SPOT_DAYS = 31
+"""Newest days whose spot prices `status` looks at."""
+
+WIDTH = 100
+
+PATIENCE_S = 3.0
+"""So long `status` waits for a network."""
+
+
+def status(folder: Folder, as_json: AsJson = False) -> None:
+    """Show what needs attention in the market, its portal and its ledger, and the journal's last entries.
+
+    The exit code is 1 while a check fails, and 0 if there are only warnings.
+    """
+    from market.service.health.checks import town_checks  # loads the service
+    from market.town.readings.inbox import file_notes
+
+    town = Town(folder)
+    checks, (notes, noted) = town_checks(town), file_notes(town, FILES)
+    facts = _facts(town, {each.key: each for each in checks}) | {
+        "meter_files_with_notes": noted,
+        "meter_files": [
+            {"note": str(each.path), "refused": each.is_refused, "sentences": each.sentences}
+            for each in notes
+        ],
+    }
+    if as_json:
+        show_facts(facts | {"state": worst(checks), "checks": msgspec.to_builtins(checks)}, as_json=True)
+    else:
+        journal = facts.pop("journal")
+        del facts["meter_files"], facts["meter_files_with_notes"], facts["failing"]
+        if (height := facts.pop("ledger_height")) is not None:  # the read model passes over empty blocks
+            facts["last_change"] = f"in block {height}, as far as the service has read"
+        show_facts({name: value for name, value in facts.items() if value is not None}, as_json=False)
+        if journal:
+            show_table(("due", "duty", "outcome", "note"), [tuple(entry.values()) for entry in journal])
+        _show_notes(notes, noted)
+        _show_checks(town, checks)
+    raise typer.Exit(1 if worst(checks) is State.FAILING else 0)
+
+
+def _facts(town: Town, checks: Mapping[str, Check]) -> dict[str, Any]:
+    """Return what there is to say beside the checks; None for what a database that is away would tell."""
+    from sqlalchemy.exc import SQLAlchemyError
+
+    customers = checks.get("market.customers")
+    facts: dict[str, Any] = {
+        "organisation": town.settings.organisation,
+        "service": "runs" if town.is_served() else f"stopped; start it: {_start(town)}",
+        "network": _network(town, checks.get("ledger.gateways")),
+        "homes": None,
+        "tariff": _tariff(town),
+        "spot_prices": _spot_prices(town),
+        "settlement": None,
+        "customers": None if customers is None else customers.sentence,
+        "keys_end": describe(town.member("utility").chain[-1]).not_after[:10],
+        "last_slot": None,
+        "genesis_hash": _genesis_hash(town),
+        "ledger_height": None,
+        "journal": [],
+        "failing": [],
+    }
+    for read in (_of_records, _of_views):
+        with suppress(SQLAlchemyError, WattloomError):  # a check tells of it
+            facts |= read(town)
+    return facts
+
+
+def _start(town: Town) -> str:
+    if town.is_simulated:
+        return f"wattloom market replay --to {town.path} (or demo), with the options that made it"
+    return f"wattloom market serve {town.path}"
+
+
+def _of_records(town: Town) -> dict[str, Any]:
+    from market.service.health.work import failing_duties
+
+    with closing(town.records()) as records:
+        newest = records.last_entry()
+        return {
+            "homes": len(records.households()),
+            "last_slot": None if newest is None else _moment(town, newest.at_s),
+            "journal": [
+                {
+                    "due": _moment(town, each.at_s),
+                    "duty": each.duty.name.lower(),
+                    "outcome": each.outcome,
+                    "note": each.note,
+                }
+                for each in records.journal(ENTRIES, without=Duty.SLOT)
+            ],
+            "failing": [
+                {
+                    "duty": each.duty.name.lower(),
+                    "times": each.times,
+                    "first": _moment(town, each.first_s),
+                    "reason": each.reason,
+                }
+                for each in failing_duties(town, records)
+            ],
+        }
+
+
+def _of_views(town: Town) -> dict[str, Any]:
+    from market.service.views import open_views
+    from market.store.views import Views
+
+    with closing(open_views(town)) as database:
+        if (standing := Views(database).standing()) is None:
+            return {}
+        settlement = _settlement(town, Views(database), standing.time_s)
+        return {"settlement": settlement, "ledger_height": standing.height}
+
+
+def _show_notes(notes: Sequence["FileNote"], noted: int) -> None:
+    for each in notes:
+        typer.echo(
+            _printable(f"{each.path.with_suffix('')} {'is refused' if each.is_refused else 'has notes'}:")
+        )
+        for sentence in each.sentences[:SENTENCES]:
+            typer.echo(f"  {_printable(sentence)}")
+        if len(each.sentences) > SENTENCES:
+            typer.echo(_printable(f"  and {len(each.sentences) - SENTENCES} more in {each.path}"))
+    if notes:
+        more = f"{noted - len(notes)} more files have notes. " if noted > len(notes) else ""
+        typer.echo(f"{more}To clear a note, delete the .txt file beside its meter file.")
+
+
+def _show_checks(town: Town, checks: Sequence[Check]) -> None:
+    """Print the worst last, where a terminal keeps it in sight."""
+    fine = [each.key for each in checks if each.state is State.OK]
+    typer.echo(textwrap.fill(f"{len(fine)} of {len(checks)} checks are ok: {', '.join(fine)}", WIDTH))
+    for each in sorted(checks, key=lambda check: check.state.level)[len(fine) :]:
+        typer.echo(_printable(f"{each.state.upper()} {each.key}: {each.sentence}"))
+        for name, value in (
+            ("since", _moment(town, each.since_s)),
+            ("affects", each.affects),
+            ("do", each.remedy),
+        ):
+            typer.echo(_printable(f"{name:>9}  {value}"))
+
+
+def _genesis_hash(town: Town) -> str | None:
+    """Return the hash with which proofs of bills are checked; of a network, once the service has run."""
+    from market.town.proofs import read_lineage  # loads the billing
+    from network.proofs import public_genesis
+
+    if not town.settings.ledger.gateways:
+        return public_genesis(town.ledger().genesis()).hash.hex()
+    lineage = read_lineage(town)
+    return None if lineage is None else lineage.genesis_hash.hex()
+
+
+def _printable(text: str) -> str:
+    """Return a text of a stranger's file without the signs that steer a terminal."""
+    return "".join(each if each.isprintable() else "?" for each in text)
+
+
+def _settlement(town: Town, views: "Views", now_s: int) -> str | None:
+    """Say how today and the open days are settled; None before the first is open."""
+    from market.service.duties.opening import AHEAD  # loads the service
+    from market.service.duties.settlement_mode import describe_days
+
+    today = local_time(now_s, town.settings.zone).date()
+    days = (today + timedelta(days=ahead) for ahead in range(AHEAD + 1))
+    periods = {day: views.period(town.settings.slots_of(day).start) for day in days}
+    return "; ".join(describe_days(town.settings.trading, periods)) or None
+
+
+def _tariff(town: Town) -> str:
+    """Say from when the newest tariff holds and when prices end, or what is wrong with it."""
+    from market.service.health.files import tariff_standing  # loads the service
+
+    try:
+        return tariff_standing(town)[0]
+    except TariffError as error:
+        return f"cannot be used: {error}"
+
+
+def _spot_prices(town: Town) -> str | None:
+    """Say up to which day spot prices are final, and which days went by the rule for missing ones."""
+    kept = town.spot_prices
+    days = kept.days(Stage.FINAL)[-SPOT_DAYS:]
+    if not days:
+        return "none are set yet; each day's come the day before" if kept.waiting_days() else None
+    try:
+        origins = {day: found.origin for day in days if (found := kept.read(day))}
+    except TariffError as error:
+        return f"cannot be used: {error}"
+    replaced = [f"{day} ({origin})" for day, origin in origins.items() if origin is not Origin.EXCHANGE]
+    return f"set up to {days[-1]}" + (f"; not the exchange's on {', '.join(replaced)}" if replaced else "")
+
+
+def _network(town: Town, gateways: Check | None) -> str | None:
+    """Ask the network of a town where it stands, and whether it is a test; None for a ledger of its own."""
+    from identity.credentials import load_roots
+    from network.client import Client, ClientError
+
+    settings = town.settings.ledger
+    if not settings.gateways:
+        return None
+    if gateways is not None and gateways.state is State.FAILING:
+        return "no gateway answers"
+    roots = load_roots(town.path / settings.gateway_ca)
+    try:
+        with Client(settings.gateways, ca_certificate=roots, patience_s=PATIENCE_S) as client:
+            found = client.describe()
+    except ClientError:
+        return "no gateway answers"
+    return f"{found.chain_id}, {found.market_clock.mark}" if found.market_clock else found.chain_id
+
+
+def bills(
+    folder: Folder,
+    month: Annotated[
+        datetime | None,
+        typer.Option(
+            formats=["%Y-%m"],
+            metavar="YYYY-MM",
+            help="Month to show, such as 2026-03. Default: the month of the ledger's newest block.",
+        ),
+    ] = None,
+    home: Annotated[
+        str | None,
+        typer.Option(help="Name of one home to show day by day, such as home0001. Default: all homes."),
+    ] = None,
+    as_json: AsJson = False,
+) -> None:
+    """Show what homes pay for a month's energy.
+
+    Amounts are without VAT, fixed charges and peak charges. A negative amount is paid to the home.
+    """
+    from market.service.views import open_views  # as above
+    from market.store.views import Views
+
+    town = Town(folder)
+    database = open_views(town)
+    views, zone = Views(database), town.settings.zone
+    known = {each.party_id.partition(".")[2]: each.party_id for each in views.homes()}
+    if home is not None and home not in known:
+        fail(f"--home {home}: is not on the ledger; it has {', '.join(known) or 'no homes yet'}")
+    standing = views.standing()
+    if standing is None or not known:
+        fail(f"{folder}: has no bills yet; they come the morning after the first whole day")
+    chosen = local_time(standing.time_s, zone) if month is None else month
+    first = chosen.date().replace(day=1)
+    end = (first + timedelta(days=31)).replace(day=1)
+    lines: dict[str, _Line] = {}
+    for name, party_id in known.items():
+        if home not in (None, name):
+            continue
+        for bill in views.bills(party_id, day_start_s(first, zone), day_start_s(end, zone)):
+            day = f"{local_time(bill.slot_start_s, zone):%Y-%m-%d}"
+            trades = views.trades(party_id, range(bill.slot_start_s, bill.end_s, town.settings.slot_s))
+            line = lines.setdefault(name if home is None else day, _Line())
+            line.add(trades, bill.amount_nano)
+    database.close()
+    if not lines:
+        fail(f"{first:%Y-%m}: has no bills; name another month with --month")
+    named = "home" if home is None else "day"
+    if as_json:
+        typer.echo(json.dumps([{named: name} | asdict(line) for name, line in lines.items()], indent=2))
+        return
+    typer.echo(f"{first:%Y-%m}, without VAT, fixed charges and peak charges")
+    show_table(
+        (named, "days", "traded, kWh", "for trades", "for the rest", "together"),
+        [(name, *line.cells()) for name, line in lines.items()],
+    )
+
+
+@dataclass(slots=True)
+class _Line:
+    """What a home pays on some days; energy is positive if bought."""
+
+    days: int = 0
+    traded_wh: int = 0
+    trades_nano: int = 0
+    rest_nano: int = 0
+
+    def add(self, trades: HomeTrades, rest_nano: int) -> None:
+        """Add a day."""
+        self.days += 1
+        self.rest_nano += rest_nano
+        for each in (trades.session, trades.orders):
+            self.traded_wh += sum(each.energy_wh)
+            self.trades_nano += sum(each.paid_nano)
+
+    def cells(self) -> tuple[object, ...]:
+        """Return it as it stands in the table."""
+        money = (self.trades_nano, self.rest_nano, self.trades_nano + self.rest_nano)
+        return self.days, f"{self.traded_wh / WH_PER_KWH:.1f}", *(f"{nano / NANO:.2f}" for nano in money)
+
+
+def _moment(town: Town, at_s: int) -> str:
+    return f"{local_time(at_s, town.settings.zone):%Y-%m-%d %H:%M}"

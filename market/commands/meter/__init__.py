@@ -1,0 +1,1 @@
+"""`wattloom meter`; `main` joins its commands."""

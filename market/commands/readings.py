@@ -1,0 +1,297 @@
+"""`wattloom readings`: see how a meter file is understood, and convert files into one of a community."""
+
+import csv
+from collections import Counter as Tally
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Annotated, Any
+
+import numpy as np
+import typer
+
+from market.commands.meter_file_options import (
+    Connections,
+    Counter,
+    Dates,
+    Direction,
+    HomeColumns,
+    LabelOption,
+    Layouts,
+    Meanings,
+    Part,
+    TimeZone,
+    UnitOption,
+    answers_of,
+)
+from market.data.account import Account, Verdict
+from market.data.curves.coverage import coverage_warnings, missing_intervals
+from market.data.curves.plausibility import MOST_IN_WHOLE_KWH, parse_connections
+from market.data.curves.registers import in_steps
+from market.data.meter_file import MeteredHome, MeterFile, read_meter_file
+from market.data.meter_table.layouts import OPEN, draft_text
+from market.data.tables.table import Unclear
+from market.local_time import local_time
+from wattloom.terminal import AsJson, Commands, fail, require_file, show_facts, show_table, tell, warn
+
+app = Commands(help="Check meter files, and convert them.")
+
+FORMULA = ("=", "+", "-", "@")
+"""A spreadsheet computes a cell that begins so; such a name is written as `="NAME"`, which is read back."""
+MOST_DRAWN = 200
+"""More homes are listed as plain lines: drawing a table of 1,000 takes a second."""
+MOST_SHOWN = 40
+"""Lines of the account, and warnings, that are printed as text; JSON has all."""
+
+
+@app.command()
+def check(
+    file: Annotated[
+        Path,
+        typer.Argument(help="Meter file, such as june.csv: CSV, workbook, NEM12, Green Button or zip."),
+    ],
+    time_zone: TimeZone = None,
+    label: LabelOption = None,
+    unit: UnitOption = None,
+    dates: Dates = None,
+    counter: Counter = None,
+    as_json: AsJson = False,
+    direction: Direction = None,
+    meanings: Meanings = None,
+    home_columns: HomeColumns = False,
+    part: Part = None,
+    layouts: Layouts = None,
+    connections: Connections = None,
+    draft: Annotated[
+        Path | None,
+        typer.Option(
+            help="New layout file to write, such as layouts/grid.yaml, with the options given "
+            "and a question mark for each open question. Default: none is written."
+        ),
+    ] = None,
+) -> None:
+    """Show how each column of a meter file is read, and each home's use and generation."""
+    if draft is not None and draft.exists():
+        fail(f"--draft {draft}: exists already; name a new file")
+    answers = answers_of(
+        time_zone,
+        label,
+        unit,
+        dates,
+        counter,
+        direction=direction,
+        meanings=meanings,
+        home_columns=home_columns,
+        part=part,
+        layouts=layouts,
+    )
+    try:
+        found = read_meter_file(
+            file, answers, leave_out_faults=True, connections_kw=parse_connections(connections or ())
+        )
+    except Unclear as question:
+        _show_question(question, file, draft, as_json=as_json)
+        raise
+    homes, warnings = [_facts(home, found) for home in found.homes], _warnings(found)
+    if as_json:
+        facts = {
+            "file": str(file),
+            "understood": found.understood,
+            "time_zone": str(found.zone),
+            "homes": homes,
+        }
+        left_out = {home: str(fault) for home, fault in found.faults.items()}
+        show_facts(
+            facts | _account_facts(found.account) | {"warnings": warnings, "left_out": left_out}, as_json=True
+        )
+    else:
+        typer.echo(f"{file}: {found.understood}")
+        _show_account(found.account)
+        _show_homes(homes)
+    _warn(warnings)
+    if draft is not None:
+        _write_draft(found.account, draft)
+    if found.faults:
+        for home, fault in list(found.faults.items())[1:MOST_SHOWN]:
+            warn(f"{home} is left out: {fault}")
+        home, fault = next(iter(found.faults.items()))
+        fail(f"{home} is left out: {fault}")
+
+
+def _show_question(question: Unclear, file: Path, draft: Path | None, *, as_json: bool) -> None:
+    """Show what is known of a file that needs an answer, and draft its layout."""
+    if question.account is None:
+        return
+    if as_json:
+        show_facts(
+            {"file": str(file), "question": str(question), **_account_facts(question.account)}, as_json=True
+        )
+    else:
+        _show_account(question.account)
+    if draft is not None:
+        _write_draft(question.account, draft)
+    elif question.account.draft:
+        tell("To answer once for all such files, write a layout with --draft LAYOUT.yaml.")
+
+
+def _write_draft(account: Account, draft: Path) -> None:
+    if not account.draft:
+        warn(f"--draft {draft}: not written, because only tables have a layout")
+        return
+    require_file("--draft", draft)
+    text = draft_text(account)
+    draft.write_text(text, encoding="utf-8")
+    todo = "replace each question mark, then " * (f': "{OPEN}"' in text)
+    tell(f"Wrote {draft}: {todo}pass it with --layout, or put it into the town's folder layouts/.")
+
+
+def _account_facts(account: Account) -> dict[str, Any]:
+    return {"layout": account.layout or None, "account": [each._asdict() for each in account.entries]}
+
+
+def _show_account(account: Account) -> None:
+    """Print what became of each column; of a long account, questions and ignored things first."""
+    entries = account.entries
+    if account.layout:
+        typer.echo(f"layout: {account.layout}")
+    if len(entries) > MOST_SHOWN:
+        entries = sorted(
+            entries, key=lambda each: (each.verdict is not Verdict.ASKED, each.verdict is Verdict.UNDERSTOOD)
+        )
+    if entries:
+        show_table(("in the file", "is", "meaning or reason"), entries[:MOST_SHOWN])
+    if len(entries) > MOST_SHOWN:
+        typer.echo(f"and {len(entries) - MOST_SHOWN} more; --json lists all")
+
+
+def _show_homes(homes: list[dict[str, Any]]) -> None:
+    names = ["home", "from", "until", "minutes", "missing", "use, kWh", "generation, kWh"]
+    rows = [list(map(_cell, home.values())) for home in homes]
+    if len(rows) <= MOST_DRAWN:
+        show_table(names, rows)
+        return
+    widths = [max(map(len, column)) for column in zip(names, *rows, strict=True)]
+    for row in (names, *rows):
+        cells = [(cell.ljust if at < 3 else cell.rjust)(widths[at]) for at, cell in enumerate(row)]
+        typer.echo("  " + "   ".join(cells))
+
+
+def _warnings(found: MeterFile) -> list[str]:
+    told = [each.text for each in found.account.warnings if each.home not in found.faults]
+    return [*told, *coverage_warnings(found)]
+
+
+def _warn(warnings: list[str]) -> None:
+    for text in warnings[:MOST_SHOWN]:
+        warn(text)
+    if len(warnings) > MOST_SHOWN:
+        warn(f"and {len(warnings) - MOST_SHOWN} more; wattloom readings check --json lists all")
+
+
+def _cell(value: object) -> str:
+    if value is None:
+        return "-"
+    return f"{value:.3f}" if isinstance(value, float) else str(value)
+
+
+def _facts(home: MeteredHome, found: MeterFile) -> dict[str, Any]:
+    load_kwh, pv_kwh = (
+        None if series is None else round(float(np.nansum(series.values)), 3)
+        for series in (home.load, home.pv)
+    )
+    first, end = min(each.start_s for each in home.series), max(each.end_s for each in home.series)
+    return {
+        "home_id": home.home_id,
+        "from": local_time(first, found.zone).isoformat(timespec="minutes"),
+        "until": local_time(end, found.zone).isoformat(timespec="minutes"),
+        "interval_minutes": max(each.step_s for each in home.series) // 60,
+        "missing": missing_intervals(home),
+        "load_kwh": load_kwh,
+        "pv_kwh": pv_kwh,
+    }
+
+
+@app.command()
+def convert(
+    files: Annotated[list[Path], typer.Argument(help="Meter files, such as ann.csv bob.csv.")],
+    to: Annotated[Path, typer.Option(help="CSV file to write with all homes.")] = Path("homes.csv"),
+    time_zone: TimeZone = None,
+    label: LabelOption = None,
+    unit: UnitOption = None,
+    dates: Dates = None,
+    counter: Counter = None,
+    direction: Direction = None,
+    meanings: Meanings = None,
+    home_columns: HomeColumns = False,
+    part: Part = None,
+    layouts: Layouts = None,
+    connections: Connections = None,
+) -> None:
+    """Merge meter files into one CSV file that every command reads without options."""
+    answers = answers_of(
+        time_zone,
+        label,
+        unit,
+        dates,
+        counter,
+        direction=direction,
+        meanings=meanings,
+        home_columns=home_columns,
+        part=part,
+        layouts=layouts,
+    )
+    connections_kw = parse_connections(connections or ())
+    found = [read_meter_file(file, answers, connections_kw=connections_kw) for file in files]
+    ids = Tally(home.home_id for each in found for home in each.homes)
+    if twins := sorted(home_id for home_id, count in ids.items() if count > 1):
+        fail(f"{twins[0]} is in several files; give each home's file the home's name")
+    if formulas := [home_id for home_id in ids if home_id.startswith(FORMULA) and '"' in home_id]:
+        fail(f"a spreadsheet would take the home {formulas[0]} for a formula; rename it")
+    if to.exists() and any(to.samefile(file) for file in files):
+        fail(f"--to {to}: is one of the files to convert, and would be lost; name another")
+    require_file("--to", to)
+    has_connections = any(_needs_connection(home) for each in found for home in each.homes)
+    with to.open("w", encoding="utf-8", newline="") as out:
+        rows = csv.writer(out, lineterminator="\n")
+        names = ["slot_start", "home_id", "load_kwh", "pv_kwh", "pv_capacity_kw"]
+        rows.writerow(names + ["connection_kw"] * has_connections)
+        for each in found:
+            times: dict[int, str] = {}
+            for home in each.homes:
+                more = [_number(home.connection_kw or np.nan)] * has_connections
+                rows.writerows((*row, *more) for row in _rows(home, each, times))
+    for each in found:
+        typer.echo(f"{each.file}: {each.understood}")
+        _warn([f"{each.file}: {text}" for text in _warnings(each)])
+    typer.echo(f"{to}: {len(ids)} home{'s' * (len(ids) > 1)}")
+
+
+def _needs_connection(home: MeteredHome) -> bool:
+    """Tell whether a home has a connection to pass on, or whole kWh that would be taken for Wh."""
+    values = (np.round(each.values, 6) for each in home.series)
+    return bool(home.connection_kw) or any(each[each % 1 == 0].sum() > MOST_IN_WHOLE_KWH for each in values)
+
+
+def _rows(home: MeteredHome, found: MeterFile, times: dict[int, str]) -> Iterator[tuple[object, ...]]:
+    """Yield a home's rows; what is missing stays blank. `times` remembers how each time is written."""
+    longest = max(home.series, key=lambda each: each.step_s)
+    step_s = longest.step_s
+    both = [series and in_steps(series, step_s, like_s=longest.start_s) for series in (home.load, home.pv)]
+    first, end = min(each.start_s for each in both if each), max(each.end_s for each in both if each)
+    columns = [
+        ["0"] * ((end - first) // step_s)
+        if series is None
+        else [_number(value) for value in series.between(first, end).values.tolist()]
+        for series in both
+    ]
+    rating = "" if home.pv_kw is None else f"{home.pv_kw:g}"
+    name = f'="{home.home_id}"' if home.home_id.startswith(FORMULA) else home.home_id
+    for start_s, load_kwh, pv_kwh in zip(range(first, end, step_s), *columns, strict=True):
+        if start_s not in times:
+            times[start_s] = local_time(start_s, found.zone).isoformat(timespec="minutes")
+        yield times[start_s], name, load_kwh, pv_kwh, rating
+
+
+def _number(value: float) -> str:
+    """Return a number that cannot be taken for thousands, as 1.234 could; nothing for a gap."""
+    text = f"{value:.9g}"
+    return "" if text == "nan" else text + "0" * (value >= 1 and text[-4:-3] == ".")

@@ -1,0 +1,310 @@
+"""`wattloom tariff`: check a tariff file, show what energy costs on a day, and bill readings."""
+
+import json
+from calendar import monthrange
+from datetime import date, datetime, timedelta
+from decimal import Decimal
+from pathlib import Path
+from typing import Annotated, Any
+
+import numpy as np
+import typer
+
+from market.billing.bills.inputs import alone
+from market.commands.meter_file_options import Connections
+from market.communities.measurements import read_homes
+from market.data.curves.plausibility import parse_connections
+from market.local_time import day_after, day_start_s, local_time
+from market.tariffs.charges import CENT_PER_KWH
+from market.tariffs.files import published_names, read_tariff
+from market.tariffs.invoice_lines import Invoice, Line, make_invoice
+from market.tariffs.marketable import needs_rules_2, require_marketable
+from market.tariffs.slips import doubts, spot_unit_doubts
+from market.tariffs.sources import PriceSource
+from market.tariffs.spot import QUARTER_S, quarters_of
+from market.tariffs.tariff import Tariff, TariffError
+from market.units import money
+from wattloom.terminal import AsJson, Commands, fail, show_table, warn
+
+app = Commands("tariff", help="Check tariff files, show what energy costs, and bill readings.")
+
+COLUMNS = ("from_utility", "on_neighbours", "feed_in")
+LINE_COLUMNS = ("what", "quantity", "unit", "price", "amount")
+TARIFF_HELP = "Tariff file, such as tariff.yaml, or a name from `wattloom tariff list`."
+AnyTariff = Annotated[str, typer.Argument(help=TARIFF_HELP)]
+Day = Annotated[
+    datetime | None,
+    typer.Option(
+        "--at",
+        formats=["%Y-%m-%d"],
+        metavar="YYYY-MM-DD",
+        help="Day to show, such as 2026-03-01. Default: today, in the tariff's time zone.",
+    ),
+]
+
+
+@app.command("list")
+def list_tariffs(as_json: AsJson = False) -> None:
+    """List the tariffs that come with Wattloom."""
+    found = {name: read_tariff(name) for name in published_names()}
+    if as_json:
+        typer.echo(json.dumps({name: tariff.name for name, tariff in found.items()}, indent=2))
+    else:
+        show_table(["name", "tariff"], [(name, tariff.name) for name, tariff in found.items()])
+
+
+@app.command()
+def check(
+    tariff: AnyTariff,
+    replaces: Annotated[
+        str | None,
+        typer.Option(
+            metavar="TARIFF",
+            help="Tariff in force until now, such as town/tariff.yaml: days before today must cost the same. "
+            "Default: no comparison.",
+        ),
+    ] = None,
+    town: Annotated[
+        Path | None,
+        typer.Option(
+            metavar="FOLDER",
+            help="Folder of the market that is to use it, such as town: time zone, currency, VAT, dates, "
+            "sharing key and the ledger's rules must fit. Default: only what every market needs.",
+        ),
+    ] = None,
+    as_json: AsJson = False,
+) -> None:
+    """Check that a market can use a tariff file.
+
+    A mistake is named with line, field and remedy. What is valid but often a slip gets a warning. Files of
+    spot prices are read too; `tariff show` tries a URL.
+    """
+    found = read_tariff(tariff)
+    require_marketable(found)
+    if town is not None:
+        from market.commands.tariff_check import require_fit  # the service loads slowly
+        from market.town.folder import Town
+
+        require_fit(Town(town), found, today=datetime.now(found.zone).date())
+    if replaces is not None:
+        found.require_same_past(_read_earlier(replaces), until=datetime.now(found.zone).date())
+    spot, spot_warnings = _check_spot(found)
+    warnings = [*doubts(found), *spot_warnings]
+    if found.spot is None and needs_rules_2(found):
+        warnings.append(
+            "at some times feed-in and the charges on neighbours' energy together are above the utility's "
+            "price, so neighbours share nothing then; a network needs rules 2 for that"
+        )
+    if as_json:
+        days = {"valid_from": found.valid_from, "valid_until": found.valid_until}
+        facts = {"tariff": found.name, "charges": len(found.charges), **days, "warnings": warnings}
+        facts |= {"spot_prices": spot} if spot else {}
+        typer.echo(json.dumps(facts, indent=2, default=str))
+        return
+    verdict = "can be used, but read the warnings" if warnings else "is fine"
+    days_held = f"from {found.valid_from} until {found.valid_until or 'further notice'}"
+    typer.echo(f"{tariff} {verdict}: {found.name}, {len(found.charges)} charges {days_held}")
+    if spot:
+        typer.echo(f"spot prices: {spot}")
+    for warning in warnings:
+        typer.echo(f"warning: {warning}", err=True)
+
+
+def _check_spot(tariff: Tariff) -> tuple[str, list[str]]:
+    """Say what a tariff's source of spot prices holds, with warnings; raise if it cannot be read."""
+    source = tariff.spot_prices
+    if tariff.spot is None or not isinstance(source, PriceSource):
+        return "", []
+    if tariff.spot.is_url:
+        source.token()
+        return f"from {source.name}, which was not asked; try it with `wattloom tariff show`", []
+    series, problems = source.read_files()
+    if problems:
+        raise TariffError(problems[0])
+    if not series:
+        return f"{source.name} has none yet", []
+    first, last = (local_time(at_s, tariff.zone).date() for at_s in (min(series), max(series)))
+    days = (first + timedelta(days=more) for more in range((last - first).days + 1))
+    gaps = [day for day in days if not all(at_s in series for at_s in quarters_of(day, tariff.zone))]
+    lowest, highest = (f"{pick(series.values()) / CENT_PER_KWH:.2f}" for pick in (min, max))
+    told = f"{source.name}, {first} to {last}, from {lowest} to {highest} cents per kWh"
+    warnings = spot_unit_doubts(tariff, series.values())
+    if gaps:
+        warnings.append(f"spot prices are not complete on {len(gaps)} of these days, first on {gaps[0]}")
+    return told, warnings
+
+
+def _read_earlier(name_or_file: str) -> Tariff:
+    """Read the tariff to be replaced, also if the new one mends a slip for which it is refused."""
+    try:
+        return read_tariff(name_or_file)
+    except TariffError:
+        return read_tariff(name_or_file, stored=True)
+
+
+@app.command()
+def show(tariff: AnyTariff, at: Day = None, as_json: AsJson = False) -> None:
+    """Show what a kWh costs at each hour of a day, without VAT."""
+    found = read_tariff(tariff)
+    day = datetime.now(found.zone).date() if at is None else at.date()
+    hours = prices_of_day(found, day)
+    others = [
+        *(
+            f"{peak.name}: {peak.per_kw_month} for each kW of the month's highest import"
+            for peak in found.peak
+            if peak.covers(day.toordinal())
+        ),
+        *(
+            f"{fixed.name}: {price} a {span}"
+            for fixed in found.fixed
+            for price, span in ((fixed.per_month, "month"), (fixed.per_day, "day"))
+            if price and fixed.covers(day.toordinal())
+        ),
+    ]
+    if as_json:
+        facts = {"tariff": found.name, "day": str(day), "cents_per_kwh": hours, "others": others}
+        typer.echo(json.dumps(facts, indent=2))
+        return
+    titles = ["from", "until", "utility", "charges on neighbours' energy", "feed-in"]
+    typer.echo(
+        f"{found.name}\n{day}, hundredths of {found.currency} per kWh without VAT of {found.vat_percent} %"
+    )
+    show_table(
+        titles,
+        [(hour["from"], hour["until"], *(f"{hour[name]:.4f}" for name in COLUMNS)) for hour in hours],
+    )
+    for sentence in others:
+        typer.echo(sentence)
+
+
+@app.command()
+def bill(
+    readings: Annotated[
+        Path, typer.Argument(help="Meter file, such as march.csv; see `wattloom readings check`.")
+    ],
+    tariff: Annotated[str, typer.Option(help=TARIFF_HELP)],
+    period: Annotated[
+        str, typer.Option(help="Month to bill, such as 2025-06, or one day, such as 2025-06-01.")
+    ],
+    home: Annotated[
+        str | None,
+        typer.Option(
+            help="Home to show with all lines of its bill, such as ann. Default: totals of all homes."
+        ),
+    ] = None,
+    as_json: AsJson = False,
+    connection_kw: Connections = None,
+) -> None:
+    """Bill homes that neither trade nor share, from their readings.
+
+    A home with faulty or missing readings is left out and named in a warning.
+    """
+    terms = read_tariff(tariff)
+    first, days = days_of(period)
+    measured = read_homes(
+        readings,
+        day=first,
+        days=days,
+        zone=terms.zone,
+        leave_out_faults=True,
+        connections_kw=parse_connections(connection_kw or ()),
+    )
+    for sentence in measured.notes:
+        warn(sentence)
+    if home in measured.faults:
+        fail(f"--home {home}: has no bill, because it is left out")
+    invoices = {
+        each.home_id: make_invoice(terms, alone(measured, each))
+        for each in measured.homes
+        if home in (None, each.home_id)
+    }
+    if not invoices:
+        known = ", ".join(each.home_id for each in measured.homes)
+        fail(f"--home {home}: is not in {readings}; it has {known}")
+    if as_json:
+        typer.echo(json.dumps({name: as_facts(invoice) for name, invoice in invoices.items()}, indent=2))
+        return
+    typer.echo(f"{readings}: {measured.understood}")
+    typer.echo(f"{terms.name}, {period}, {terms.currency}")
+    if home is None:
+        rows = [(name, *map(money, totals_of(invoice))) for name, invoice in invoices.items()]
+        show_table(("home", "charges", "VAT", "income", "to pay"), rows)
+    else:
+        show_table(LINE_COLUMNS, lines_of(invoices[home]))
+
+
+def days_of(period: str) -> tuple[date, int]:
+    """Return a period's first day and how many it has; end the command if it is neither month nor day."""
+    is_month = period.count("-") == 1
+    try:
+        first = date.fromisoformat(f"{period}-01" if is_month else period)
+    except ValueError:
+        fail(f"--period {period}: write a month such as 2025-06, or a day such as 2025-06-01")
+    return first, monthrange(first.year, first.month)[1] if is_month else 1
+
+
+def totals_of(invoice: Invoice) -> tuple[int, int, int, int]:
+    """Return charges, VAT, income and what is to be paid, in cents."""
+    return invoice.net_cents, invoice.vat_cents, invoice.income_cents, invoice.total_cents
+
+
+def lines_of(invoice: Invoice) -> list[tuple[str, ...]]:
+    """Return an invoice's lines and totals as rows."""
+    lines = [
+        (_name(line), f"{line.quantity:.3f}", line.unit, _price(line), money(line.cents))
+        for line in (*invoice.charges, *invoice.income)
+    ]
+    names = ("Charges", f"VAT {invoice.vat_percent} %", "Income", "To pay")
+    totals = zip(names, map(money, totals_of(invoice)), strict=True)
+    return [*lines, *((name, "", "", "", amount) for name, amount in totals)]
+
+
+def _name(line: Line) -> str:
+    return line.name if line.first is None else f"{line.name}, {line.first} to {line.last}"
+
+
+def _price(line: Line) -> str:
+    """Return a line's price; of one that changes from slot to slot, the mean."""
+    if line.price is None and line.mean_price is not None:
+        return f"mean {line.mean_price:.4f}"
+    return f"{line.price or ''}"
+
+
+def as_facts(invoice: Invoice) -> dict[str, Any]:
+    """Return an invoice for programs; amounts are whole cents."""
+    lines = [
+        {
+            "part": line.part,
+            "name": line.name,
+            "quantity": float(line.quantity),
+            "unit": line.unit,
+            "price": None if line.price is None else str(line.price),
+            "cents": line.cents,
+            **({} if line.first is None else {"first": str(line.first), "last": str(line.last)}),
+        }
+        for line in (*invoice.charges, *invoice.income)
+    ]
+    names = ("charges_cents", "vat_cents", "income_cents", "total_cents")
+    return {"currency": invoice.currency, "lines": lines, **dict(zip(names, totals_of(invoice), strict=True))}
+
+
+def prices_of_day(tariff: Tariff, day: date) -> list[dict[str, Any]]:
+    """Return a day's prices, hundredths of the currency per kWh, from each change to the next."""
+    midnight_s = day_start_s(day, tariff.zone)
+    starts_s = np.arange(midnight_s, day_after(midnight_s, tariff.zone), QUARTER_S)
+    prices = tariff.prices(starts_s)
+    table = np.array([prices.utility, prices.neighbours, prices.feed_in]).T
+    changes = np.flatnonzero(np.any(np.diff(table, axis=0, prepend=table[:1] - 1), axis=1))
+    ends_s = [*starts_s[changes[1:]], starts_s[-1] + QUARTER_S]
+    return [
+        {"from": _clock(tariff, starts_s[first]), "until": _clock(tariff, end_s)}
+        | {
+            name: float(Decimal(int(nano)) / CENT_PER_KWH)
+            for name, nano in zip(COLUMNS, table[first], strict=True)
+        }
+        for first, end_s in zip(changes, ends_s, strict=True)
+    ]
+
+
+def _clock(tariff: Tariff, at_s: np.int64) -> str:
+    return f"{local_time(int(at_s), tariff.zone):%H:%M}"

@@ -1,0 +1,311 @@
+"""Homes and weather on chosen days, checked and complete, from any file that `meter_file` reads."""
+
+import math
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field, replace
+from datetime import UTC, date, timedelta, tzinfo
+from pathlib import Path
+
+import numpy as np
+
+from market.data.account import Notice
+from market.data.columns import Channel
+from market.data.curves.clocks import zone_of
+from market.data.curves.quality import Quality
+from market.data.curves.recording import Answers, Recording
+from market.data.curves.series import MOST_BRIDGED_S, Series, bridged, place_in_time
+from market.data.file_formats import record_file
+from market.data.meter_file import NO_ANSWERS, MeteredHome, MeterFile, read_meter_file
+from market.data.tables.table import DataError, NotMeasured
+from market.homes.checks import FloatArray
+from market.local_time import day_start_s, local_time
+
+MOST_WARNINGS = 20
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class MeasuredHome:
+    """One home's days: kWh per slot, (T,); `pv_kwh` is zero without generation, `pv_kw` its known rating."""
+
+    home_id: str
+    load_kwh: FloatArray
+    pv_kwh: FloatArray
+    pv_kw: float | None = None
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class MeasuredDays:
+    """The homes of one file on days of their time zone, which have 23, 24 or 25 hours.
+
+    Attributes
+    ----------
+    slot_start_s : when the first slot begins, Unix seconds: midnight in `zone`
+    understood : how the file was read, in words
+    warnings : what a person should look at
+    faults : what is wrong with each home that was left out
+    """
+
+    file: Path
+    day: date
+    days: int
+    slots: int
+    slot_s: int
+    slot_start_s: int
+    zone: tzinfo
+    homes: tuple[MeasuredHome, ...]
+    understood: str = ""
+    warnings: tuple[Notice, ...] = ()
+    faults: Mapping[str, DataError] = field(default_factory=dict)
+
+    @property
+    def notes(self) -> list[str]:
+        """In sentences, which homes were left out and why, and the first warnings of the others."""
+        told = [f"{self.file}: {each.text}" for each in self.warnings if each.home not in self.faults]
+        if len(told) > MOST_WARNINGS:
+            more = f"{len(told) - MOST_WARNINGS} more warnings: see wattloom readings check {self.file}"
+            told = [*told[:MOST_WARNINGS], more]
+        return [*told, *(f"{home} is left out: {fault}" for home, fault in self.faults.items())]
+
+    def starts(self) -> range:
+        """Return when each slot begins."""
+        return range(self.slot_start_s, self.slot_start_s + self.slots * self.slot_s, self.slot_s)
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class MeasuredWeather:
+    """Weather of some slots, (T,) each; `wind_pu` is None when the file has no wind."""
+
+    file: Path
+    temp_c: FloatArray
+    wind_pu: FloatArray | None
+
+
+def read_homes(
+    file: Path,
+    answers: Answers = NO_ANSWERS,
+    *,
+    day: date | None = None,
+    days: int = 1,
+    zone: tzinfo | None = None,
+    leave_out_gaps: bool = False,
+    leave_out_faults: bool = False,
+    connections_kw: Mapping[str, float] | None = None,
+) -> MeasuredDays:
+    """Read every home's load and generation on days from `day` on (None: the first that is complete).
+
+    Days go by the clock of `zone` (None: the file's own).
+
+    Gaps of up to two hours are filled by a straight line between their neighbours. With `leave_out_gaps`
+    homes that lack a slot are left out instead. With `leave_out_faults` so are homes whose values cannot be
+    used, unless no home remains. `connections_kw` is as in `read_meter_file`.
+
+    Raises
+    ------
+    NotMeasured : the file has nothing of one of the days
+    DataError : something in the file is not clear or not possible, or a home lacks more than two hours
+    """
+    found = read_meter_file(
+        file, answers, day=day, days=days, leave_out_faults=leave_out_faults, connections_kw=connections_kw
+    )
+    found = found if zone is None else replace(found, zone=zone)
+    if leave_out_faults and day is not None:
+        found = _on_grid(found, day, days)
+    first = day or _first_day(found, days)
+    _require_days(found, first, days)
+    span = _Span(found, first, days)
+    measured, faults = list[MeasuredHome](), dict(found.faults)
+    for home in found.homes:
+        if leave_out_gaps and not span.is_whole(home):
+            problem, remedy = f"home {home.home_id} lacks values", "ask for its readings again"
+            faults[home.home_id] = DataError(file=file, problem=problem, remedy=remedy)
+            continue
+        try:
+            measured.append(span.measured(home))
+        except DataError as fault:
+            if not leave_out_faults:
+                raise
+            faults[home.home_id] = fault
+    if faults and not measured and not leave_out_gaps:
+        raise next(iter(faults.values()))
+    filled = f", {span.filled} missing interval{'s' * (span.filled > 1)} filled" if span.filled else ""
+    slots = (span.end_s - span.start_s) // found.step_s
+    return MeasuredDays(
+        file,
+        first,
+        days,
+        slots,
+        found.step_s,
+        span.start_s,
+        found.zone,
+        tuple(measured),
+        found.understood + filled,
+        tuple(found.account.warnings),
+        faults,
+    )
+
+
+def _on_grid(found: MeterFile, first: date, days: int) -> MeterFile:
+    """Return a file without the homes whose intervals do not begin with the days; raise if none remains."""
+    span, faults = _Span(found, first, days), dict(found.faults)
+    for home in found.homes:
+        try:
+            span.is_whole(home)
+        except DataError as fault:
+            faults[home.home_id] = fault
+    if not (homes := tuple(home for home in found.homes if home.home_id not in faults)):
+        raise faults[found.homes[0].home_id]
+    return replace(found, homes=homes, faults=faults)
+
+
+def _days_of(found: MeterFile) -> Iterator[date]:
+    day, last = (local_time(at_s, found.zone).date() for at_s in (found.start_s, found.end_s - 1))
+    while day <= last:
+        yield day
+        day += timedelta(days=1)
+
+
+def _first_day(found: MeterFile, days: int) -> date:
+    """Return the first day from which on all homes are complete; if none is, the first that any has whole."""
+    candidates = list(_days_of(found))
+    for day in candidates:
+        span = _Span(found, day, days)
+        if all(not np.isnan(span.cut(series)).any() for home in found.homes for series in home.series):
+            return day
+    return next((day for day in candidates if day_start_s(day, found.zone) >= found.start_s), candidates[0])
+
+
+def _require_days(found: MeterFile, first: date, days: int) -> None:
+    for number in range(days):
+        day = first + timedelta(days=number)
+        span = _Span(found, day, 1)
+        if not any(span.holds(series) for home in found.homes for series in home.series):
+            is_named = any(span.names(series) for home in found.homes for series in home.series)
+            problem = f"has only null or blank values on {day}" if is_named else f"has no rows of {day}"
+            raise NotMeasured(file=found.file, problem=problem, remedy="choose days that it covers")
+
+
+class _Span:
+    """Cuts series of a file to whole days, and counts what it fills."""
+
+    def __init__(self, found: MeterFile, first: date, days: int) -> None:
+        self._found, self.filled = found, 0
+        self.start_s, self.end_s = (
+            day_start_s(first + timedelta(days=number), found.zone) for number in (0, days)
+        )
+        self._first = first
+
+    def holds(self, series: Series) -> bool:
+        """Tell whether anything was measured on these days."""
+        return not np.isnan(self._between(series).values).all()
+
+    def names(self, series: Series) -> bool:
+        """Tell whether any line is about these days."""
+        return bool(self._between(series).lines.any())
+
+    def is_whole(self, home: MeteredHome) -> bool:
+        """Tell whether the home lacks nothing on these days."""
+        return not any(np.isnan(self._between(series).values).any() for series in home.series)
+
+    def cut(self, series: Series) -> FloatArray:
+        """Return the energy of each interval on these days, short gaps filled."""
+        return bridged(self._between(series).values, most=MOST_BRIDGED_S // series.step_s)
+
+    def measured(self, home: MeteredHome) -> MeasuredHome:
+        """Return a home on these days, in the file's slots; raise `DataError` where it lacks too much."""
+        slots = (self.end_s - self.start_s) // self._found.step_s
+        load_kwh, pv_kwh = (
+            np.zeros(slots) if series is None else self._in_slots(series) for series in (home.load, home.pv)
+        )
+        parts = [self._between(series) for series in home.series]
+        self.filled += max(int(np.isnan(each.values).sum()) for each in parts)
+        if guessed := max(int((each.qualities == Quality.ESTIMATED).sum()) for each in parts):
+            text = f"{home.home_id}: {guessed} of its intervals are estimates, which may be revised"
+            self._found.account.warn(text, home=home.home_id)
+        return MeasuredHome(home.home_id, load_kwh, pv_kwh, home.pv_kw)
+
+    def _between(self, series: Series) -> Series:
+        if (self.start_s - series.start_s) % series.step_s or (
+            self.end_s - self.start_s
+        ) % self._found.step_s:
+            problem = f"has intervals of {series.step_s // 60} minutes that do not begin with {self._first}"
+            zone = self._found.zone
+            remedy = f"say whose clock it is, if not {zone}: wattloom readings convert FILE --time-zone NAME"
+            raise self._fail(series, 0, problem, remedy)
+        return series.between(self.start_s, self.end_s)
+
+    def _in_slots(self, series: Series) -> FloatArray:
+        measured, energy_kwh = self._between(series), self.cut(series)
+        missing = np.flatnonzero(np.isnan(energy_kwh))
+        if missing.size:
+            when = local_time(self.start_s + int(missing[0]) * series.step_s, self._found.zone)
+            since = f"{when:%Y-%m-%d %H:%M} on, by the clock of {self._found.zone}"
+            problem = f"home {series.written.home} lacks {missing.size} values from {since}"
+            remedy = "fill the gap, leave the home out, or choose another day"
+            raise self._fail(measured, max(int(missing[0]) - 1, 0), problem, remedy)
+        per_slot = self._found.step_s // series.step_s
+        return np.asarray(energy_kwh.reshape(-1, per_slot).sum(axis=1))
+
+    def _fail(self, series: Series, place: int, problem: str, remedy: str) -> DataError:
+        line = int(series.lines[place]) if series.lines.size else 0
+        column = series.written.column
+        return DataError(
+            file=self._found.file, line=line or None, column=column, problem=problem, remedy=remedy
+        )
+
+
+RANGES = {
+    Channel.TEMPERATURE: (-60.0, 60.0, "temperature is degrees Celsius: convert from K or F"),
+    Channel.WIND: (0.0, 1.0, "wind is the share of rated power, not a speed in m/s"),
+}
+
+
+def read_weather(
+    file: Path, answers: Answers = NO_ANSWERS, *, slot_start_s: int, slots: int, slot_s: int
+) -> MeasuredWeather:
+    """Read the weather of `slots` slots from `slot_start_s`: the mean over each, gaps filled as for homes.
+
+    Raises
+    ------
+    NotMeasured : the file has nothing of these slots
+    DataError : as `read_homes`; also when the file does not cover all of the slots
+    """
+    recording = record_file(file, answers, weather=True)
+    zone, end_s = zone_of(recording), slot_start_s + slots * slot_s
+    found: dict[Channel, FloatArray] = {}
+    for written in recording.series.values():
+        if written.channel in RANGES:
+            series = place_in_time(recording, written, zone)
+            found[written.channel] = _weather(recording, series, slot_start_s, end_s, slot_s)
+    if Channel.TEMPERATURE not in found:
+        raise DataError(file=file, problem="holds no temperature", remedy="name its column temp_c")
+    return MeasuredWeather(file, found[Channel.TEMPERATURE], found.get(Channel.WIND))
+
+
+def _weather(recording: Recording, series: Series, start_s: int, end_s: int, slot_s: int) -> FloatArray:
+    """Return the mean over each slot, (T,); the weather's intervals may be longer, or begin elsewhere."""
+    step_s = math.gcd(series.step_s, slot_s, start_s - series.start_s)
+    places = (np.arange(start_s, end_s, step_s) - series.start_s) // series.step_s
+    inside = (places >= 0) & (places < series.values.size)
+    values = np.where(inside, series.values[np.where(inside, places, 0)], np.nan)
+    if np.isnan(values).all():
+        problem = f"has nothing from {_utc(start_s)} to {_utc(end_s)}"
+        raise NotMeasured(file=recording.file, problem=problem, remedy="choose days that the file covers")
+    values = bridged(values, most=MOST_BRIDGED_S // step_s)
+    missing = np.flatnonzero(np.isnan(values))
+    if missing.size:
+        problem = f"lacks the weather from {_utc(start_s + int(missing[0]) * step_s)} on"
+        remedy = f"give it from {_utc(start_s)} to {_utc(end_s)}"
+        raise DataError(file=recording.file, column=series.written.column, problem=problem, remedy=remedy)
+    low, high, remedy = RANGES[series.written.channel]
+    wrong = np.flatnonzero((values < low) | (values > high))
+    if wrong.size:
+        line, problem = (
+            int(series.lines[places[wrong[0]]]),
+            f"{values[wrong[0]]:g} is outside {low:g} to {high:g}",
+        )
+        raise recording.fail(line or None, series.written.column, problem, remedy)
+    return np.asarray(values.reshape(-1, slot_s // step_s).mean(axis=1))
+
+
+def _utc(at_s: int) -> str:
+    return local_time(at_s, UTC).strftime("%Y-%m-%dT%H:%MZ")

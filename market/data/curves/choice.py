@@ -1,0 +1,221 @@
+"""Which of a home's columns and kinds of rows count: registers add up, and nothing counts twice."""
+
+from collections import defaultdict
+from collections.abc import Callable, Sequence
+from itertools import combinations
+
+import numpy as np
+
+from market.data.account import Verdict
+from market.data.columns import Channel
+from market.data.curves.doubts import doubt_use
+from market.data.curves.recording import Recording, Written, reads
+from market.data.meter_table.words import Name
+
+SAME_SUM = 0.02
+"""Registers make up a whole if their sums differ by at most this share; values are rounded."""
+
+
+def choose_series(recording: Recording) -> None:
+    """Drop the series of tables that do not count, and note why; what is not clear becomes a question."""
+    homes = defaultdict[str, list[Written]](list)
+    for written in recording.series.values():
+        if written.name is not None:
+            homes[written.home].append(written)
+    kept = [each for series in homes.values() for each in _Home(recording, series).chosen()]
+    asked = {each.subject for each in recording.account.entries if each.verdict is Verdict.ASKED}
+    meanings = defaultdict[str, dict[str, str]](dict)
+    for each in kept:
+        meanings[each.subject].setdefault(_in_words(each), each.part)
+    for subject, parts in meanings.items():
+        differs = len(set(parts.values())) > 1
+        if subject not in asked:
+            words = (f"{said} in {part}" if differs else said for said, part in parts.items())
+            recording.account.understood(subject, "; ".join(words))
+    for each in kept:
+        if each.kind:
+            recording.account.understood(f"column {each.column}", "values, as the kind of each row says")
+        if each.fault is not None:
+            recording.leave_out(each.home, each.fault)
+    counted, used = set(map(id, kept)), {each.home for each in kept}
+    recording.series = {
+        key: each for key, each in recording.series.items() if each.name is None or id(each) in counted
+    }
+    for home in homes.keys() - used if not recording.questions else ():
+        recording.account.warn(f"{home} has no values, and is left out", home=home)
+
+
+def _name(written: Written) -> Name:
+    return written.name or Name()
+
+
+def _in_words(written: Written) -> str:
+    name, unit = _name(written), written.unit or "an unknown unit"
+    direction = (
+        "use less generation" if name.net else "use" if written.channel is Channel.LOAD else "generation"
+    )
+    form = (
+        f"running total in {unit}"
+        if written.counter
+        else f"mean {unit}"
+        if _form(written)
+        else f"{unit} per interval"
+    )
+    return f"{direction}{' by the layout' * name.assumed}, {form}"
+
+
+def _form(written: Written) -> int:
+    """Return 0 for energy per interval, which is the most exact, 1 for power, 2 for a counter."""
+    return 2 if written.counter else int(bool(written.unit and written.unit.is_power))
+
+
+def _overlap(one: Written, other: Written) -> float:
+    """Return the share of one's values at whose times the other has a row, too."""
+    clock_s = np.asarray(one.clock_s)[~np.isnan(one.values)]
+    return float(np.isin(clock_s, np.asarray(other.clock_s)).mean()) if clock_s.size else 0.0
+
+
+def _sum_kilo(series: Sequence[Written]) -> float:
+    sums = [
+        np.nanmax(each.values) - np.nanmin(each.values) if each.counter else np.nansum(each.values)
+        for each in series
+    ]
+    return sum(
+        float(total) * (each.unit.per_kilo if each.unit else 1.0)
+        for total, each in zip(sums, series, strict=True)
+    )
+
+
+class _Home:
+    """Chooses among the series of one home."""
+
+    def __init__(self, recording: Recording, series: Sequence[Written]) -> None:
+        self._recording, self._series = recording, list(series)
+
+    def chosen(self) -> list[Written]:
+        """Return the series that count."""
+        blank = [each for each in self._series if each.fault is None and np.isnan(each.values).all()]
+        self._drop("has no values", lambda each: any(each is other for other in blank))
+        self._drop_beside("the rest of a whole that has its column", _is_rest_of)
+        self._drop_beside("a counter or power beside more exact values", _is_less_exact)
+        if len({each.channel for each in self._series if _name(each).grid and not _name(each).unknown}) == 2:
+            self._drop_beside(
+                "behind the meter; import and export count",
+                lambda one, other: (
+                    _name(one).grid < _name(other).grid and not _name(one).unknown and not _name(one).register
+                ),
+            )
+        for channel in (Channel.LOAD, Channel.PV):
+            self._choose([each for each in self._series if each.channel is channel])
+        for each in self._series:
+            self._doubt(each)
+        doubt_use(self._recording, self._series)
+        if self._series and not any(
+            each.channel is Channel.LOAD and not _name(each).register for each in self._series
+        ):
+            for each in (each for each in blank if each.channel is Channel.LOAD and not each.counter):
+                self._recording.account.warn(f"{each.home}: {each.subject} has no values", home=each.home)
+        return self._series
+
+    def _drop(self, reason: str, is_dropped: Callable[[Written], bool]) -> None:
+        dropped = [each for each in self._series if is_dropped(each)]
+        for each in dropped:
+            self._recording.account.ignored(each.subject, reason)
+        self._series = [each for each in self._series if not any(each is other for other in dropped)]
+
+    def _drop_beside(self, reason: str, is_worse: Callable[[Written, Written], bool]) -> None:
+        """Drop each series whose times better ones of its direction cover."""
+        self._drop(
+            reason,
+            lambda one: (
+                sum(
+                    _overlap(one, other)
+                    for other in self._series
+                    if other.channel is one.channel and is_worse(one, other)
+                )
+                > 0.9
+            ),
+        )
+
+    def _choose(self, rivals: list[Written]) -> None:
+        """Keep the series of one direction that add up, or their whole; else ask."""
+        if len({each.register for each in rivals}) < 2 or any(each.fault for each in rivals):
+            return
+        if len({_name(each).unknown for each in rivals}) > 1 or any(_name(each).device for each in rivals):
+            self._ask(rivals, "may be a part, a register or a home of its own")
+            return
+        wholes, parts = (
+            [each for each in rivals if bool(_name(each).register) is wanted] for wanted in (False, True)
+        )
+        if wholes and any(_overlap(part, whole) for part in parts for whole in wholes):
+            whole_kwh, parts_kwh = _sum_kilo(wholes), _sum_kilo(parts)
+            is_total = all(_name(each).total for each in wholes) and parts_kwh <= whole_kwh
+            if not is_total and abs(whole_kwh - parts_kwh) > SAME_SUM * whole_kwh:
+                self._ask(rivals, "may be within the whole beside it, or on top of it")
+                return
+            self._drop("a register of a whole that counts", lambda each: any(each is part for part in parts))
+            rivals = wholes
+        for one, other in combinations(rivals, 2):
+            first, second = _name(one).register, _name(other).register
+            add_up = first != second and dict(first).keys() == dict(second).keys()
+            if not add_up and one.register != other.register and _overlap(one, other) > 0:
+                self._ask([one, other], f"has the same direction and times as {one.subject}")
+                return
+
+    def _doubt(self, written: Written) -> None:
+        """Ask or warn where the only series of a direction may be something else."""
+        name, account = _name(written), self._recording.account
+        if name.device and len(self._series) > 1:
+            self._ask([written], "may be of one appliance")
+        elif name.rest:
+            account.warn(f"{written.subject} may lack the energy that a community supplied or took")
+        elif name.unknown and (
+            name.device or any(_name(each).unknown != name.unknown for each in self._series)
+        ):
+            account.warn(
+                f"{written.subject} is read as {_in_words(written)}; "
+                f"unknown words: {', '.join(sorted(name.unknown))}"
+            )
+
+    def _ask(self, rivals: Sequence[Written], problem: str) -> None:
+        """Ask about each rival, the least known first; all that a person calls use are added up."""
+        by_kind = len({each.kind for each in rivals}) > 1
+        texts = {id(each): each.kind if each.kind and by_kind else each.column for each in rivals}
+        for each in sorted(rivals, key=_is_little_known)[::-1]:
+            text, role = texts[id(each)], "use" if each.channel is Channel.LOAD else "generation"
+            added = " ".join(reads(name, role)[0] for name in dict.fromkeys(texts.values()))
+            ignored, other, own = reads(
+                text, "ignore", "generation" if role == "use" else "use", f"{role}, home NAME"
+            )
+            options = [
+                added + " to add them up" * (len(rivals) > 1),
+                f"{ignored} if it is within another",
+                other,
+                own,
+            ]
+            self._recording.part = each.part
+            self._recording.question(
+                each.subject,
+                each.lines[0],
+                each.column,
+                f"{each.kind} {problem}".strip(),
+                options,
+                ("rows" if text == each.kind else "columns", text),
+            )
+
+
+def _is_little_known(written: Written) -> bool:
+    name = _name(written)
+    return bool(name.unknown or name.device or name.rest or "described" in dict(name.register))
+
+
+def _is_rest_of(one: Written, other: Written) -> bool:
+    """Tell whether one is what a community left over, and the other has the whole for about the same time."""
+    counts = [np.count_nonzero(~np.isnan(each.values)) for each in (one, other) if _name(one).rest]
+    return _name(one).rest > _name(other).rest and bool(counts[1] >= 0.9 * counts[0])
+
+
+def _is_less_exact(one: Written, other: Written) -> bool:
+    first, second = _name(one), _name(other)
+    is_same = first.register == second.register or not first.register or not second.register
+    return _form(one) > _form(other) and is_same and first.unknown >= second.unknown and not second.device

@@ -1,0 +1,147 @@
+"""Whose clock a file's times show, and which moments they are: also where the clock changes."""
+
+from datetime import UTC, datetime, timedelta, tzinfo
+from functools import lru_cache
+from typing import NamedTuple
+from zoneinfo import ZoneInfo, available_timezones
+
+import numpy as np
+import numpy.typing as npt
+
+from market.data.columns import Label
+from market.data.curves.recording import NO_OFFSET, Recording, Written
+from market.local_time import Ints, fixed_offset, time_zone
+from wattloom import DAY_S
+
+Bools = npt.NDArray[np.bool_]
+
+ZONES = (
+    "Europe/Berlin", "Europe/London", "Europe/Helsinki", "America/New_York", "America/Chicago",
+    "America/Denver", "America/Los_Angeles", "America/Halifax", "Australia/Sydney", "Australia/Adelaide",
+    "Pacific/Auckland",
+)  # fmt: skip
+"""Zones that are tried first where offsets alone show how a clock changes."""
+ZONE_OPTION = "--time-zone Europe/Berlin"
+
+
+def zone_of(recording: Recording) -> tzinfo:
+    """Return the time zone by whose clock the file's days go.
+
+    Times with offsets show it: a clock that changes goes before one that does not, and that before UTC, which
+    devices write wherever they are.
+
+    Raises
+    ------
+    DataError : nothing says the zone, or homes use several
+    """
+    if recording.zone is not None:
+        return time_zone(recording.zone)
+    changing, offsets = None, set[int]()
+    for series in recording.series.values():
+        offsets_s = np.asarray(series.offset_s)
+        if (bare := offsets_s == NO_OFFSET).any():
+            line = series.lines[int(bare.argmax())]
+            raise recording.ask(line, None, "the time has no offset from UTC", ZONE_OPTION)
+        if changing is None and (offsets_s != offsets_s[0]).any():
+            changing = series
+        offsets.add(int(offsets_s[0]))
+    if changing is not None:
+        return _zone_like(recording, changing)
+    if len(offsets) > 1:
+        offsets -= {0}
+    if len(offsets) > 1:
+        hours = ", ".join(str(fixed_offset(offset)) for offset in sorted(offsets))
+        raise recording.ask(None, None, f"its times are in {hours}", ZONE_OPTION)
+    return fixed_offset(offsets.pop())
+
+
+def _zone_like(recording: Recording, series: Written) -> ZoneInfo:
+    """Return a zone whose clock changes as a series' offsets do."""
+    offsets_s = np.asarray(series.offset_s)
+    at_s = np.asarray(series.clock_s) - offsets_s
+    order = np.argsort(at_s, kind="stable")
+    changes = np.flatnonzero(np.diff(offsets_s[order]))
+    around = {(int(at_s[place]), int(offsets_s[place])) for place in order[np.r_[changes, changes + 1]]}
+    for name in (*ZONES, *sorted(available_timezones())):
+        zone = ZoneInfo(name)
+        if all(
+            datetime.fromtimestamp(at_s, zone).utcoffset() == timedelta(seconds=off_s)
+            for at_s, off_s in around
+        ):
+            return zone
+    raise recording.ask(series.lines[0], None, "its offsets from UTC change as in no time zone", ZONE_OPTION)
+
+
+@lru_cache(maxsize=200_000)
+def _offsets_s(clock_s: int, zone: tzinfo) -> tuple[int, int]:
+    """Return the offsets that a civil time may have: two where the clock repeats or skips it."""
+    civil = datetime.fromtimestamp(clock_s, UTC).replace(tzinfo=zone)
+    first, second = (civil.replace(fold=fold).utcoffset() for fold in (0, 1))
+    assert first is not None  # noqa: S101 - for the type checker: zones have offsets
+    assert second is not None  # noqa: S101
+    return int(first.total_seconds()), int(second.total_seconds())
+
+
+class Times(NamedTuple):
+    """When the values of a series are, (T,) each: Unix seconds, and whether the clock skipped that time."""
+
+    at_s: Ints
+    skipped: Bools
+
+
+def instants(written: Written, zone: tzinfo, label: Label | None) -> Times:
+    """Return the moments that the times of a series name.
+
+    Where the clock repeats an hour, the same times stand there twice, the earlier ones first. Some files name
+    the end of an interval by its beginning and length; then the beginnings are repeated or skipped.
+    """
+    clock_s = np.array(written.clock_s, dtype=np.int64)
+    offsets_s = np.asarray(written.offset_s)
+    if not (offsets_s == NO_OFFSET).any():
+        return Times(clock_s - offsets_s, np.zeros(clock_s.size, dtype=bool))
+    found = _civil_times(clock_s, zone)
+    if label is Label.START or np.unique(found.at_s).size == clock_s.size:
+        return found
+    length_s = int(np.median(np.abs(np.diff(clock_s))))
+    beginnings = _civil_times(clock_s - length_s, zone)
+    return Times(beginnings.at_s + length_s, beginnings.skipped)
+
+
+def _both_offsets_s(clock_s: Ints, zone: tzinfo) -> Ints:
+    """Return `_offsets_s` of each time, (2, T); only the days on which the clock changes are looked into."""
+    days, places = np.unique(clock_s // DAY_S, return_inverse=True)
+    ends_s = np.array(
+        [(*_offsets_s(day * DAY_S, zone), *_offsets_s((day + 1) * DAY_S, zone)) for day in days.tolist()]
+    )
+    found = ends_s[places, :2]
+    for place in np.flatnonzero((ends_s != ends_s[:, :1]).any(axis=1)[places]).tolist():
+        found[place] = _offsets_s(int(clock_s[place]), zone)
+    return np.asarray(found.T)
+
+
+def _civil_times(clock_s: Ints, zone: tzinfo) -> Times:
+    first_s, second_s = _both_offsets_s(clock_s, zone)
+    again = np.zeros(clock_s.size, dtype=bool)
+    again[_met_before(np.flatnonzero(first_s > second_s), clock_s)] = True
+    return Times(clock_s - np.where(again, second_s, first_s), first_s < second_s)
+
+
+def _met_before(places: Ints, clock_s: Ints) -> list[int]:
+    """Return those places whose time stands at an earlier one, too; files may begin with the newest time."""
+    met, found = set[int](), []
+    for place in places.tolist() if clock_s[0] <= clock_s[-1] else places[::-1].tolist():
+        if int(clock_s[place]) in met:
+            found.append(place)
+        met.add(int(clock_s[place]))
+    return found
+
+
+def split_repeated_hour(written: Written, zone: tzinfo) -> Written:
+    """Return a series that has the clock's repeated hour twice, where the file has the sum of both."""
+    first_s, second_s = _both_offsets_s(np.asarray(written.clock_s), zone)
+    copies = 1 + ((first_s > second_s) & (np.asarray(written.offset_s) == NO_OFFSET))
+    halves = np.asarray(written.values) / copies
+    columns = (written.clock_s, written.offset_s, halves, written.lines, written.qualities)
+    split = written.emptied()
+    split.extend(*(np.repeat(np.asarray(column), copies) for column in columns))
+    return split

@@ -1,0 +1,93 @@
+"""Signs of a misread: use that follows the sun, a file's name, and options without effect."""
+
+from collections.abc import Sequence
+
+import numpy as np
+
+from market.data.columns import Channel, FlowDirection
+from market.data.curves.recording import Recording, Written, reads
+from market.data.meter_table.part_names import other_medium, suggested
+from market.data.meter_table.words import read_name
+
+NIGHT_HOURS, NOON_HOURS = (22, 23, 0, 1, 2, 3), (10, 11, 12, 13)
+NIGHT_SHARE = 0.002
+"""With less than this share of the noon's energy at night, energy follows the sun."""
+
+
+def doubt_use(recording: Recording, series: Sequence[Written]) -> None:
+    """Warn if a home's use comes only with the sun; ask if something else speaks for generation, too."""
+    use = [each for each in series if each.channel is Channel.LOAD and each.name and not each.name.net]
+    names = [each.name for each in use if each.name]
+    is_said = any(family == "described" for name in names for family, _ in name.register)
+    if not use or is_said or recording.given.direction is FlowDirection.USE or not _follows_the_sun(use):
+        return
+    first, problem = use[0], "has energy by day and none at night"
+    text = first.kind or first.column
+    is_meant = (
+        recording.given.direction or Channel.PV in read_name(first.part or recording.file.name).directions
+    )
+    if any(name.assumed for name in names):
+        problem += ", but does not say that it is generation"
+        options = ["--direction generation", "--direction use"]
+    elif is_meant and len(use) == len(series) and first.home == recording.default_home:
+        problem, options = f"{problem}, but is named as use", reads(text, "generation", "use")
+    else:
+        remedy = f"if it is generation, give {reads(text, 'generation')[0]}"
+        recording.account.warn(
+            f"{first.home}: {first.subject} is read as use, but {problem}; {remedy}", home=first.home
+        )
+        return
+    recording.part = first.part
+    recording.question(first.subject, first.lines[0], first.column, problem, options)
+
+
+def _follows_the_sun(series: Sequence[Written]) -> bool:
+    sums, counts = np.zeros(24), np.zeros(24)
+    for each in series:
+        hours, values = np.asarray(each.clock_s) // 3600 % 24, np.asarray(each.values)
+        values = np.abs(np.diff(values, prepend=values[:1])) if each.counter else values
+        known = ~np.isnan(values)
+        sums += np.bincount(hours[known], values[known], 24)
+        counts += np.bincount(hours[known], minlength=24)
+    night, noon = sums[list(NIGHT_HOURS)].sum(), sums[list(NOON_HOURS)].sum()
+    return bool(counts[list(NIGHT_HOURS)].any() and noon > 0 and night < NIGHT_SHARE * noon)
+
+
+def doubt_file(recording: Recording) -> None:
+    """Warn of options that changed nothing, and of a file's name that says something else than the file."""
+    given, warn, name = recording.given, recording.account.warn, recording.file.name
+    if unused := [each for each in recording.meanings if each not in recording.used_meanings]:
+        warn(f"--read {unused[0]}: no column, kind of row or part has this name")
+    series = [each for each in recording.series.values() if each.channel in (Channel.LOAD, Channel.PV)]
+    if not series:
+        return
+    first, channels = series[0], {each.channel for each in series}
+    text, wanted = (
+        first.kind or first.column,
+        Channel.LOAD if given.direction is FlowDirection.USE else Channel.PV,
+    )
+    if given.direction and not recording.used_direction and channels != {wanted}:
+        other = next(each for each in series if each.channel is not wanted)
+        option = reads(other.kind or other.column, given.direction)[0]
+        warn(
+            f"--direction {given.direction} has no effect, because the file states its directions"
+            + f"; to overrule it, give {option}" * bool(other.name)
+        )
+    if given.unit and all(each.unit is not given.unit for each in series):
+        role = "use" if first.channel is Channel.LOAD else "generation"
+        warn(
+            f"--unit {given.unit} has no effect, because the file states {first.unit}"
+            + f"; to overrule it, give {reads(first.column, f'{role}, {given.unit}')[0]}" * bool(first.name)
+        )
+    counters = {each.column for each in series if each.counter}
+    for column in (each for each in given.counter if each not in counters):
+        warn(f"--counter {column} has no effect: no column that counts has this name")
+    if first.name is None or first.part or recording.meanings:
+        return
+    if medium := other_medium(name)[0]:
+        warn(f"the file's name says {medium}, but it is read as electricity; if it is that, rename it")
+    elif suggested(name) == {Channel.PV} and channels == {Channel.LOAD} and not given.direction:
+        option = reads(text, "generation")[0]
+        warn(
+            f"the file's name speaks of generation, but it is read as use; if it is generation, give {option}"
+        )

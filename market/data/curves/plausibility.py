@@ -1,0 +1,169 @@
+"""Whether a home can have used or generated what a file says: by its registered connection, if it is known.
+
+Nothing limits a home whose connection is unknown. What no house draws is then read with a warning, and only
+the marks of a wrong unit or a wrong cell are refused.
+"""
+
+import math
+from collections.abc import Iterable
+from datetime import timedelta, tzinfo
+from functools import lru_cache
+
+import numpy as np
+
+from market.data.columns import Channel, Unit
+from market.data.curves.recording import Recording
+from market.data.curves.series import Series
+from market.data.tables.table import DataError
+from market.local_time import Ints, day_start_s, local_time
+from wattloom.errors import WattloomError
+
+OVER_CONNECTION = 2.0
+"""Fuses carry more than their rating for a while, but not twice as much for a whole interval."""
+HOUSE_KW = 25.0
+"""More than a house draws or feeds in for a whole interval; a school or farm may."""
+LARGEST_CONNECTION_KW = 1_000.0
+"""The most that the ledger registers for a home."""
+IMPOSSIBLE_KW = 1_000_000.0
+"""No meter of a member counts a gigawatt, and whole Wh times a price would overflow not far above it."""
+SPIKE_KW, SPIKE_OVER_USUAL = 100.0, 100.0
+"""Above this power, so many times a home's median is a wrong cell, such as a counter's reading."""
+PV_OVER_RATING = 1.3
+"""Real systems exceed their rated power a little; more than this is a wrong unit or a wrong rating."""
+HIGHEST_RATING_KW = 100.0
+"""A higher rating is taken for one in W, unless the connection or the generation bears it out."""
+COUNTED = 12
+"""A series that grows in so many intervals of a day, and never falls, is a running total."""
+MOST_IN_WHOLE_KWH = 100.0
+"""kWh of a day; where whole numbers add up to more and the connection is unknown, they are Wh."""
+
+
+class BeyondConnection(DataError):
+    """A home has more energy than its registered connection can have carried."""
+
+    home_id: str
+
+
+class NotAConnection(WattloomError):
+    """An option's value does not name a home and its connection."""
+
+
+def parse_connections(given: Iterable[str]) -> dict[str, float]:
+    """Return the kW of each home from values such as `school=80`; raise `NotAConnection`."""
+    found = {}
+    for text in given:
+        home, _, number = text.rpartition("=")
+        try:
+            found[home] = float(number.replace(",", "."))
+        except ValueError:
+            home = ""
+        if not home or not 0 < found[home] <= IMPOSSIBLE_KW:
+            raise NotAConnection(f"--connection-kw {text}: write the home and its kW, such as school=80")
+    return found
+
+
+def check_power(
+    recording: Recording, series: Series, *, connection_kw: float | None, pv_kw: float | None = None
+) -> None:
+    """Refuse energy that the home cannot have had, and warn of what it is unlikely to have had.
+
+    Raises
+    ------
+    DataError : negative energy, more than connection or panels give, or the marks of a wrong unit
+    """
+    home, column = series.written.home, series.written.column
+    if np.isnan(series.values).all():
+        return
+    if (negative := series.values < 0).any():
+        place, remedy = int(negative.argmax()), "give use and generation in columns of their own"
+        problem = f"{series.values[place]:g} kWh is negative"
+        raise recording.fail(int(series.lines[place]) or None, column, problem, remedy)
+    place = int(np.nanargmax(series.values))
+    line, peak_kw = int(series.lines[place]) or None, series.values[place] * 3600 / series.step_s
+    peak = f"{series.values[place]:g} kWh in {series.step_s // 60} minutes"
+    by_unit = "name the column by its unit, such as load_wh or load_kw"
+    if pv_kw is not None and peak_kw > pv_kw * PV_OVER_RATING:
+        raise recording.fail(
+            line, column, f"{peak} is more than {pv_kw * PV_OVER_RATING:g} kW gives", by_unit
+        )
+    has = f"{home} has {peak}, which is {peak_kw:.4g} kW"
+    if peak_kw > IMPOSSIBLE_KW:
+        raise recording.fail(
+            line, column, f"{has}: more than any connection carries", "correct the value or its unit"
+        )
+    if connection_kw is not None:
+        beyond = f"{has}, with a connection of {connection_kw:g} kW"
+        if peak_kw > OVER_CONNECTION * connection_kw:
+            remedy = "correct the value or its unit, or the home's connection with --connection-kw"
+            fault = BeyondConnection(
+                file=recording.file, line=line, column=column, problem=beyond, remedy=remedy
+            )
+            fault.home_id = home
+            raise fault
+        if peak_kw > connection_kw:
+            recording.account.warn(f"line {line}: {beyond}; check the value and the connection", home=home)
+    elif peak_kw > max(HOUSE_KW, (pv_kw or 0.0) * PV_OVER_RATING):
+        say_it = f"if it is right, give the home's connection: --connection-kw {home}=KW"
+        usual_kw = float(np.median(series.values[series.values > 0])) * 3600 / series.step_s
+        most_kw = min(LARGEST_CONNECTION_KW, max(SPIKE_KW, SPIKE_OVER_USUAL * usual_kw))
+        if peak_kw > most_kw and home not in recording.specified:
+            raise recording.fail(line, column, has, f"correct the value, or {by_unit}; {say_it}")
+        recording.account.warn(f"line {line}: {has}, more than a house has; {say_it}", home=home)
+
+
+def check_meaning(recording: Recording, series: Series, zone: tzinfo, *, connection_kw: float | None) -> None:
+    """Refuse running totals, and Wh that their column calls kWh, unless a specification fixes them."""
+    written, known = series.written, np.flatnonzero(~np.isnan(series.values))
+    if written.counter or written.home in recording.specified or not known.size:
+        return
+    midnights_s = _midnights_s(series.start_s, series.end_s, zone)
+    days = np.searchsorted(midnights_s, series.start_s + known * series.step_s, side="right")
+    values, is_first = series.values[known], np.diff(days, prepend=-1) != 0
+    firsts, changes = np.flatnonzero(is_first), np.where(is_first, 0.0, np.diff(values, prepend=0.0))
+    rises = np.add.reduceat(changes > 0, firsts, dtype=np.int64)
+    if (grows := (np.minimum.reduceat(changes, firsts) >= 0) & (rises >= COUNTED)).any():
+        line = int(series.lines[known[firsts[grows.argmax()]]])
+        problem = f"{written.home} never falls all day: a running total, not energy per interval"
+        raise recording.ask(line, written.column, problem, f"--counter {written.column}")
+    if connection_kw is not None or recording.states_connections or written.unit is not Unit.KWH:
+        return
+    if not (large := np.add.reduceat(values, firsts) > MOST_IN_WHOLE_KWH).any():
+        return
+    if (whole := large & np.logical_and.reduceat(values % 1 == 0, firsts)).any():
+        day = int(whole.argmax())
+        line, day_kwh = int(series.lines[known[firsts[day]]]), np.add.reduceat(values, firsts)[day]
+        problem = f"{written.home} has {day_kwh:.0f} kWh a day in whole numbers, as if in Wh"
+        remedy = f"name the column load_wh if it is Wh, else give --connection-kw {written.home}=KW"
+        raise recording.fail(line, written.column, problem, remedy)
+
+
+@lru_cache(maxsize=64)
+def _midnights_s(start_s: int, end_s: int, zone: tzinfo) -> Ints:
+    first, last = (local_time(at_s, zone).date() for at_s in (start_s, end_s))
+    return np.array(
+        [day_start_s(first + timedelta(days=more), zone) for more in range((last - first).days + 1)]
+    )
+
+
+def stated_connection_kw(recording: Recording, home: str) -> float | None:
+    """Return a home's connection if the file has it; raise `DataError` if it can be none."""
+    written = recording.series.get((home, Channel.CONNECTION, "", 0))
+    if written is not None and not 0 < written.values[0] <= IMPOSSIBLE_KW:
+        problem, remedy = f"{written.values[0]:g} is no connection", "write its kW, or leave it blank"
+        raise recording.fail(written.lines[0], written.column, problem, remedy)
+    return None if written is None else written.values[0]
+
+
+def rating_of(
+    recording: Recording, home: str, pv: Series | None, *, connection_kw: float | None
+) -> float | None:
+    """Return the rated power of a home's panels, if the file has it; raise `DataError` if it is in W."""
+    written = recording.series.get((home, Channel.RATING, "", 0))
+    if written is None or math.isnan(rating_kw := written.values[0]):
+        return None
+    peak_kw = 0.0 if pv is None else float(np.nanmax(pv.values, initial=0.0)) * 3600 / pv.step_s
+    highest_kw = max(HIGHEST_RATING_KW, OVER_CONNECTION * (connection_kw or 0.0), 50 * peak_kw)
+    if not 0.0 <= rating_kw <= highest_kw:
+        problem, remedy = f"{rating_kw:g} is no rating of a home", "rated power is kW: convert from W"
+        raise recording.fail(written.lines[0], written.column, problem, remedy)
+    return rating_kw

@@ -1,0 +1,335 @@
+"""What a file of meters or weather says, cell by cell: each series as written, before its times are placed.
+
+Tables with a row for each time are read by `meter_tables`, files of other shapes by `file_formats`.
+"""
+
+import shlex
+from array import array
+from collections.abc import Sequence
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+import numpy.typing as npt
+
+from market.data.account import Account
+from market.data.columns import Channel, FlowDirection, Label, Unit, Value
+from market.data.curves.quality import Quality
+from market.data.meter_table.layouts import OPEN, Layout, read_meaning
+from market.data.meter_table.words import Name
+from market.data.tables.moments import DateOrder, Moment, NotAMoment, UnknownOrder, read_moment
+from market.data.tables.numbers import GAPS, NotANumber, Notation
+from market.data.tables.table import DataError, Unclear
+from wattloom import DAY_S
+
+NO_OFFSET = 1 << 30
+"""Stands for the offset from UTC of a time that has none."""
+MAX_VALUES = 25_000_000
+"""Most values that are read from one file; each takes about 30 bytes."""
+
+
+def reads(name: str, *meanings: str) -> list[str]:
+    """Return for each meaning the option that gives it to a column, a kind of row or a part."""
+    return [f"--read {shlex.quote(f'{name}={meaning}')}" for meaning in meanings]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Answers:
+    """What a person adds to a file that leaves it open; None: the file says it.
+
+    Attributes
+    ----------
+    time_zone : whose clock its times show, such as Europe/Berlin
+    label : which end of each interval a time names
+    unit : of the values whose unit it does not name
+    dates : the order of dates such as 05/01/2026
+    counter : columns of a running total, read at their times
+    layouts : layout files, or folders of them; each is used for the files whose header it fits
+    direction : of the values whose direction it does not name
+    meanings : `NAME=MEANING` for columns and kinds of rows, as in a layout file
+    home_columns : whether each column of energy is a home
+    part : the only sheet, or member of a zip file, to read
+    """
+
+    time_zone: str | None = None
+    label: Label | None = None
+    unit: Unit | None = None
+    dates: DateOrder | None = None
+    counter: tuple[str, ...] = ()
+    layouts: tuple[Path, ...] = ()
+    direction: FlowDirection | None = None
+    meanings: tuple[str, ...] = ()
+    home_columns: bool = False
+    part: str | None = None
+
+    def options(self) -> list[str]:
+        """Return the options that say the same on a command line."""
+        one = {"time-zone": self.time_zone, "label": self.label, "unit": self.unit, "dates": self.dates}
+        one |= {"direction": self.direction, "part": self.part}
+        many = {"counter": self.counter, "layout": self.layouts, "read": self.meanings}
+        said = [f"--{name}={value}" for name, value in one.items() if value is not None]
+        said += [f"--{name}={value}" for name, values in many.items() for value in values]
+        return said + ["--home-columns"] * self.home_columns
+
+
+@dataclass(slots=True)
+class Written:
+    """One series of a file: a column, or the rows of one home and register in it.
+
+    Attributes
+    ----------
+    length_s : of its intervals, where the file states it; else 0
+    part : the sheet or the member of a zip file in which it begins
+    alternates : whether it is a tariff's register, which may be blank while another one counts
+    name, kind, subject : what its column and rows say, its rows' kind, and its name in the account
+    fault : its first cell that is no number, which matters only if the series counts
+    clock_s, offset_s, values, lines, qualities : of each cell; a gap is not a number
+    """
+
+    home: str
+    channel: Channel
+    register: str
+    column: str
+    unit: Unit | None
+    counter: bool
+    length_s: int = 0
+    part: str = ""
+    alternates: bool = False
+    name: Name | None = None
+    kind: str = ""
+    subject: str = ""
+    fault: DataError | None = None
+    clock_s: "array[int]" = field(default_factory=lambda: array("q"))
+    offset_s: "array[int]" = field(default_factory=lambda: array("i"))
+    values: "array[float]" = field(default_factory=lambda: array("d"))
+    lines: "array[int]" = field(default_factory=lambda: array("i"))
+    qualities: "array[int]" = field(default_factory=lambda: array("b"))
+
+    def extend(self, *columns: npt.ArrayLike) -> None:
+        """Append clocks, offsets, values, lines and qualities; a single number stands for every cell."""
+        count = np.size(columns[0])
+        stores: tuple[array[Any], ...] = (
+            self.clock_s,
+            self.offset_s,
+            self.values,
+            self.lines,
+            self.qualities,
+        )
+        for store, column in zip(stores, columns, strict=True):
+            cells = np.asarray(column, dtype=store.typecode)
+            store.frombytes(cells.tobytes() if cells.ndim else cells.tobytes() * count)
+
+    def emptied(self) -> "Written":
+        """Return the same series without its cells."""
+        return replace(
+            self,
+            clock_s=array("q"),
+            offset_s=array("i"),
+            values=array("d"),
+            lines=array("i"),
+            qualities=array("b"),
+        )
+
+
+class Recording:
+    """All series of a file, and what it says about all of them together.
+
+    Attributes
+    ----------
+    given, answers : what a person said; the same with what the layout and the cells add
+    zone : the time zone of times without an offset, None if nothing says it
+    label : the end of an interval that a time names, None if nothing says it
+    sums_repeated_hour : whether the hour that a clock repeats stands there once, with the energy of both
+    faults : the first of each home whose values cannot be used; None: the first fault ends the reading
+    account : what was understood, ignored and asked, and the warnings
+    questions : what must be answered before any value counts
+    meanings, used_meanings : what a person said of columns and kinds of rows, and which of these the file has
+    used_direction : whether the direction that a person gave was needed
+    states_connections : whether a table has a column for them, as one has that `convert` wrote
+    extent : the first and the last time in a table, also outside of the days that are read
+    weather : whether temperature and wind are read, in place of energy
+    part : the sheet or the member of a zip file that is being read
+    default_home : the home of values that name none
+    specified : homes whose units and directions a specification fixes, so that nothing is guessed of them
+    """
+
+    def __init__(
+        self,
+        file: Path,
+        answers: Answers,
+        *,
+        days: range | None = None,
+        leave_out_faults: bool = False,
+        weather: bool = False,
+    ) -> None:
+        self.file, self.answers, self.given = file, answers, answers
+        self.faults: dict[str, DataError] | None = {} if leave_out_faults else None
+        self.zone, self.label, self.sums_repeated_hour = answers.time_zone, answers.label, False
+        self.notation = Notation(None)
+        self.series: dict[tuple[str, Channel, str, int], Written] = {}
+        self.account, self.part, self.default_home = Account(), "", file.name.split(".")[0]
+        self.specified = set[str]()
+        self.weather, self.questions, self.extent = weather, list[Unclear](), tuple[Moment, ...]()
+        self.meanings, self.used_meanings = dict(map(self._meaning, answers.meanings)), set[str]()
+        self.used_direction, self.states_connections = False, False
+        self._count = 0
+        self._days = days
+
+    def _meaning(self, given: str) -> tuple[str, str]:
+        name, _, said = given.rpartition("=")
+        try:
+            read_meaning(said if name else "")
+        except ValueError as failure:
+            remedy = str(failure) if name else "write NAME=MEANING, such as Feed=generation"
+            raise self.fail(None, None, f"--read {given} cannot be used", remedy) from None
+        return name, said
+
+    def follow(self, layout: Layout) -> None:
+        """Take from a layout what no person has answered."""
+        self.zone, self.label = self.zone or layout.time_zone, self.label or layout.label
+        self.sums_repeated_hour = layout.sums_repeated_hour
+        self.account.layout = layout.name or self.account.layout
+        self.answers = replace(
+            self.answers,
+            unit=self.answers.unit or layout.unit,
+            dates=self.answers.dates or layout.dates,
+            direction=self.answers.direction or layout.direction,
+        )
+
+    def wanted(self, clock_s: npt.NDArray[np.int64]) -> npt.NDArray[np.bool_] | bool:
+        """Tell `wants` for many times at once."""
+        days = self._days
+        return days is None or (clock_s >= days.start * DAY_S) & (clock_s < days.stop * DAY_S)
+
+    def wants(self, moment: Moment) -> bool:
+        """Tell whether a moment may belong to the days that are read, whatever its clock and label."""
+        return self._days is None or moment.clock_s // DAY_S in self._days
+
+    def fail(self, line: int | None, column: str | None, problem: str, remedy: str) -> DataError:
+        """Return the error that a cell deserves."""
+        return DataError(
+            file=self.file, part=self.part, line=line, column=column, problem=problem, remedy=remedy
+        )
+
+    def ask(self, line: int | None, column: str | None, problem: str, option: str | Sequence[str]) -> Unclear:
+        """Return the error for what only a person can say, with the option that says it.
+
+        Several options are alternatives: a ready command would be a guess that people copy.
+        """
+        option, *others = [option] if isinstance(option, str) else option
+        offered = " ".join([option, *others])
+        kept = [each for each in self.given.options() if not _is_replaced(each, offered)]
+        command = f"wattloom readings check {shlex.join([str(self.file), *kept])}"
+        remedy = f"say it: {command} {option}"
+        if others:
+            remedy = f"say which is true: {', or '.join([option, *others])}; add it to {command}"
+        question = Unclear(
+            file=self.file, part=self.part, line=line, column=column, problem=problem, remedy=remedy
+        )
+        question.account, (name, _, said) = self.account, option.removeprefix("--").partition(" ")
+        if self.account.draft and name in ("time-zone", "label", "unit", "dates", "direction"):
+            self.account.draft[name.replace("-", "_")] = OPEN
+        elif name == "counter":
+            self._open("columns", said, "energy, counter")
+        return question
+
+    def question(
+        self,
+        subject: str,
+        line: int,
+        column: str,
+        problem: str,
+        option: str | Sequence[str],
+        place: tuple[str, str] | None = None,
+    ) -> None:
+        """Note a question and read on, so that all come to light; `place` is where a layout answers it."""
+        self.account.asked(subject, problem)
+        if place is not None and self.given.layouts and not isinstance(option, str):
+            option = [*option, f"the same as NAME: MEANING under `{place[0]}` in the layout file"]
+        question = self.ask(line, column, problem, option)
+        self.questions = self.questions or [question]
+        if place is not None:
+            self._open(*place, OPEN)
+
+    def _open(self, table: str, name: str, said: str) -> None:
+        if isinstance(entries := self.account.draft.get(table), dict):
+            entries[name] = said
+
+    def moment(self, line: int, column: str, text: str) -> Moment:
+        """Return the moment that a cell names; raise `DataError`."""
+        try:
+            return read_moment(text, self.answers.dates)
+        except UnknownOrder as failure:
+            raise self.ask(line, column, str(failure), ("--dates day-first", "--dates month-first")) from None
+        except NotAMoment as failure:
+            remedy = "write a date and time such as 2012-11-05 13:30"
+            raise self.fail(line, column, str(failure) if text else "is blank", remedy) from None
+
+    def number(self, line: int, column: str, cell: str) -> float:
+        """Return a cell's number, not a number for a gap; raise `DataError`."""
+        try:
+            return self.notation.read(cell)
+        except NotANumber as failure:
+            if cell.lower() in GAPS:
+                return float("nan")
+            raise self.fail(line, column, str(failure), "write a plain decimal such as 0.25") from None
+
+    def leave_out(self, home: str, fault: DataError) -> None:
+        """Go on without a home; raise its fault if it ends the reading."""
+        if self.faults is None:
+            raise fault
+        self.faults.setdefault(home, fault)
+
+    def extend(
+        self,
+        value: Value,
+        *,
+        clock_s: npt.ArrayLike,
+        values: npt.ArrayLike,
+        lines: npt.ArrayLike,
+        offset_s: npt.ArrayLike = NO_OFFSET,
+        qualities: npt.ArrayLike = Quality.MEASURED,
+        home: str = "",
+        register: str = "",
+        length_s: int = 0,
+    ) -> None:
+        """Add many numbers to their series; one line, offset or quality may stand for all of them."""
+        if not np.size(clock_s):
+            return
+        self.count(np.size(clock_s))
+        try:
+            line = int(np.ravel(lines)[0])
+            series = self.written(line, value, home=home, register=register, length_s=length_s)
+        except DataError as fault:
+            self.leave_out(home or value.home or self.default_home, fault)
+        else:
+            series.extend(clock_s, offset_s, values, lines, qualities)
+
+    def written(self, line: int, value: Value, *, home: str, register: str, length_s: int) -> Written:
+        """Return the series of a home's register, a new one at first; raise `DataError` for another unit."""
+        home, channel = home or value.home or self.default_home, value.channel
+        series, unit = self.series.get((home, channel, register, length_s)), value.unit or self.answers.unit
+        if series is None:
+            counter = value.counter or value.name in self.answers.counter
+            series = Written(home, channel, register, value.name, unit, counter, length_s, self.part)
+            self.series[home, channel, register, length_s] = series
+        elif unit is not series.unit:
+            problem = f"is in {unit} where the rows before are in {series.unit}"
+            raise self.fail(line, value.name, problem, "give each home's values in one unit")
+        return series
+
+    def count(self, values: int) -> None:
+        """Count values that take memory; raise `DataError` beyond `MAX_VALUES`."""
+        self._count += values
+        if self._count > MAX_VALUES:
+            problem = f"has more than {MAX_VALUES:,} values"
+            raise self.fail(None, None, problem, "split it into files of fewer homes or days")
+
+
+def _is_replaced(given: str, offered: str) -> bool:
+    """Tell whether an option that was given, such as `--read=Feed=use`, is asked for anew."""
+    option, _, value = given.partition("=")
+    if option == "--read":
+        return any(f"--read {quote}{value.rpartition('=')[0]}=" in offered for quote in ("", "'"))
+    return option in ("--time-zone", "--direction") and option in offered

@@ -1,0 +1,232 @@
+"""A written series becomes values on a regular grid of time: labels, units and counters are resolved."""
+
+from dataclasses import dataclass, replace
+from datetime import UTC, tzinfo
+from typing import NamedTuple
+
+import numpy as np
+import numpy.typing as npt
+
+from market.data.columns import Channel, Label
+from market.data.curves.clocks import Bools, instants, split_repeated_hour
+from market.data.curves.quality import Quality
+from market.data.curves.recording import Recording, Written
+from market.homes.checks import FloatArray
+from market.local_time import Ints, local_time
+
+STEPS_S = (60, 300, 600, 900, 1800, 3600)
+"""Lengths of intervals that add up to slots."""
+
+MOST_BRIDGED_S = 2 * 3600
+"""Longest gap that is filled."""
+
+MOST_SPARSE = 20
+"""A long series may span so many intervals for each that has a row."""
+
+CHANGED_STEPS = 3
+"""So many equal steps of another length are no gaps: intervals have changed."""
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class Series:
+    """One channel of a home, or of the weather, in intervals of equal length, (T,).
+
+    Attributes
+    ----------
+    start_s, step_s : when the first interval begins, and each one's seconds
+    values : kWh, or what the channel measures; not a number for gaps
+    lines : where each value stands in the file, 0 for gaps
+    qualities : `Quality` of each value
+    repeats : how many values stand there twice
+    """
+
+    written: Written
+    start_s: int
+    step_s: int
+    values: FloatArray
+    lines: npt.NDArray[np.int32]
+    qualities: npt.NDArray[np.int8]
+    repeats: int = 0
+
+    @property
+    def end_s(self) -> int:
+        """When the last interval ends."""
+        return self.start_s + self.step_s * self.values.size
+
+    def between(self, start_s: int, end_s: int) -> "Series":
+        """Return the part from one time to another, with gaps where nothing was measured."""
+        first, last = (start_s - self.start_s) // self.step_s, (end_s - self.start_s) // self.step_s
+        if (first, last) == (0, self.values.size):
+            return replace(self, start_s=start_s)
+        before, after = max(-first, 0), max(last - self.values.size, 0)
+        cut = slice(max(first, 0), max(last, 0))
+        return replace(
+            self,
+            start_s=start_s,
+            values=np.pad(self.values[cut], (before, after), constant_values=np.nan)[: last - first],
+            lines=np.pad(self.lines[cut], (before, after))[: last - first],
+            qualities=np.pad(self.qualities[cut], (before, after))[: last - first],
+        )
+
+
+def bridged(values: FloatArray, *, most: int) -> FloatArray:
+    """Return values with a straight line over each gap of at most so many; a gap at an end is held level."""
+    gaps = np.isnan(values)
+    if not gaps.any() or gaps.all():
+        return values
+    places = np.arange(values.size)
+    filled = np.interp(places, places[~gaps], values[~gaps])
+    edges = np.flatnonzero(np.diff(np.concatenate(([False], gaps, [False]))))
+    for first, end in edges.reshape(-1, 2):
+        if end - first > most:
+            filled[first:end] = np.nan
+    return filled
+
+
+def place_in_time(recording: Recording, written: Written, zone: tzinfo) -> Series:
+    """Return a written series in time.
+
+    Raises
+    ------
+    DataError : a time that stands twice, intervals of changing or unknown length, no unit, a counter that
+        runs backwards, or times that may be beginnings or ends
+    """
+    recording.part = written.part
+    if recording.sums_repeated_hour:
+        written = split_repeated_hour(written, zone)
+    times, values = instants(written, zone, recording.label), np.array(written.values, dtype=np.float64)
+    is_ordered = (np.diff(times.at_s) > 0).all()  # else of equal times the best comes first
+    order = (
+        np.arange(values.size) if is_ordered else np.lexsort((np.isnan(values), times.skipped, times.at_s))
+    )
+    rows = _Rows(times.at_s[order], times.skipped[order], values[order], np.array(written.lines)[order])
+    once = _once(recording, written, rows, zone)
+    at_s, values, lines = rows.at_s[once], rows.values[once], rows.lines[once]
+    qualities = np.where(np.isnan(values), Quality.MISSING, np.array(written.qualities)[order][once])
+    step_s = written.length_s or _step_s(recording, written, at_s, lines)
+    if not written.counter and _label(recording, step_s, zone) is Label.END:
+        at_s = at_s - step_s
+    places, off_s = np.divmod(at_s - at_s[0], step_s)
+    if off_s.any():
+        line = int(lines[np.flatnonzero(off_s)[0]])
+        problem = f"is not a multiple of {step_s // 60} minutes after the rows before"
+        raise recording.fail(line, None, problem, "give times of equal distance")
+    size = int(places[-1]) + 1
+    if size > max(MOST_SPARSE * places.size, 100_000):
+        line, problem = int(lines[np.diff(places).argmax() + 1]), "is far away from the rows before"
+        raise recording.fail(line, None, problem, "correct the date")
+    recording.count(size - places.size)
+    grid, sources, marks = (
+        np.full(size, np.nan),
+        np.zeros(size, dtype=np.int32),
+        np.zeros(size, dtype=np.int8),
+    )
+    grid[places], sources[places], marks[places] = values, lines, qualities
+    repeats = int((~np.delete(rows.skipped, once)).sum())
+    series = Series(written.emptied(), int(at_s[0]), step_s, grid, sources, marks, repeats)
+    return _as_energy(recording, series) if written.channel in (Channel.LOAD, Channel.PV) else series
+
+
+class _Rows(NamedTuple):
+    at_s: Ints
+    skipped: Bools
+    values: FloatArray
+    lines: Ints
+
+
+def _once(recording: Recording, written: Written, rows: _Rows, zone: tzinfo) -> Ints:
+    """Return the places of the values to keep: of a time that stands twice one, if both say the same.
+
+    A clock that skips an hour never shows it; some files have it all the same, without energy.
+    """
+    again = np.flatnonzero(np.diff(rows.at_s) == 0) + 1
+    for place in again.tolist():
+        value, is_skipped = rows.values[place], rows.skipped[place]
+        if np.isnan(value) or value == rows.values[place - 1] or (is_skipped and value == 0.0):
+            continue
+        line, other = int(rows.lines[place]), int(rows.lines[place - 1])
+        if is_skipped:
+            problem = f"the clock of {zone} skipped this time; the meter's own may never change"
+            raise recording.ask(line, written.column, problem, "--time-zone +01:00")
+        when = f"{local_time(int(rows.at_s[place]), zone):%Y-%m-%d %H:%M}"
+        problem = f"repeats {when} of {written.home} with another value than line {min(line, other)}"
+        raise recording.fail(
+            max(line, other), written.column, problem, "remove the wrong row, or name each row's home"
+        )
+    return np.delete(np.arange(rows.at_s.size), again)
+
+
+def _step_s(recording: Recording, written: Written, at_s: Ints, lines: Ints) -> int:
+    """Return the seconds from one time to the next."""
+    steps = np.diff(at_s)
+    if not steps.size:
+        problem = f"{written.home} has one time only"
+        raise recording.fail(int(lines[0]), written.column, problem, "give at least a day of measurements")
+    if steps[0] in STEPS_S and (steps == steps[0]).all():
+        return int(steps[0])
+    lengths, counts = np.unique(steps, return_counts=True)
+    step_s = int(lengths[counts.argmax()])
+    if step_s not in STEPS_S:
+        problem = f"{written.home} has a value every {step_s / 60:g} minutes"
+        remedy = "ask for intervals of an hour, half an hour or a quarter"
+        raise recording.fail(int(lines[0]), written.column, problem, remedy)
+    other = np.isin(steps, STEPS_S) & (steps != step_s)
+    for place in np.flatnonzero(other).tolist():
+        run = steps[place : place + CHANGED_STEPS]
+        if run.size == CHANGED_STEPS and (run == run[0]).all():
+            problem = f"{written.home} changes between intervals of {step_s // 60} and {run[0] // 60} minutes"
+            remedy = "split the file here, and read each part"
+            raise recording.fail(int(lines[place + 1]), written.column, problem, remedy)
+    return step_s
+
+
+def shown_label(first_s: int, last_s: int, *, step_s: int) -> Label | None:
+    """Return what times name, if their first and last, in seconds after midnight, are those of whole days."""
+    if first_s == 0 and last_s > 0:
+        return Label.START
+    return Label.END if first_s == step_s and last_s == 0 else None
+
+
+def _label(recording: Recording, step_s: int, zone: tzinfo) -> Label:
+    """Return what times name; where nothing says it, the table's first and last time may."""
+    if recording.label is None:
+        first, last = (
+            local_time(clock_s, UTC) if offset_s is None else local_time(clock_s - offset_s, zone)
+            for clock_s, offset_s in recording.extent
+        )
+        recording.label = shown_label(
+            *(each.hour * 3600 + each.minute * 60 for each in (first, last)), step_s=step_s
+        )
+        if recording.label is None:
+            problem = f"times from {first:%H:%M} to {last:%H:%M} may name beginnings or ends of intervals"
+            raise recording.ask(None, None, problem, ("--label start", "--label end"))
+    return recording.label
+
+
+def _as_energy(recording: Recording, series: Series) -> Series:
+    """Return a series in kWh per interval."""
+    written = series.written
+    if written.unit is None:
+        line = int(series.lines[0])
+        options = [f"--unit {unit}" for unit in ("kWh", "Wh", "kW", "W")]
+        raise recording.ask(line, written.column, "does not say whether it is Wh, kWh or kW", options)
+    values = series.values * written.unit.per_kilo
+    if written.name and written.channel is Channel.PV and (values < 0).any() and not (values > 0).any():
+        recording.account.understood(written.subject, f"generation, written as negative {written.unit}")
+        values = np.abs(values)
+    if written.counter:
+        return _of_counter(recording, replace(series, values=values))
+    return replace(series, values=values * series.step_s / 3600 if written.unit.is_power else values)
+
+
+def _of_counter(recording: Recording, series: Series) -> Series:
+    """Return what a running total has grown by from each reading to the next."""
+    readings = bridged(series.values, most=MOST_BRIDGED_S // series.step_s)
+    grown = np.diff(readings)
+    if (back := np.flatnonzero(grown < 0)).size:
+        line = int(series.lines[back[0] + 1])
+        problem = f"the counter of {series.written.home} runs backwards"
+        remedy = "split the file where the meter was changed, and read each part"
+        raise recording.fail(line or None, series.written.column, problem, remedy)
+    qualities = np.minimum(series.qualities[:-1], series.qualities[1:])
+    return replace(series, values=grown, lines=series.lines[:-1], qualities=qualities)

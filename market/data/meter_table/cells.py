@@ -1,0 +1,106 @@
+"""The numbers and quality codes of a table's rows; each different text is read once."""
+
+from collections.abc import Callable, Hashable, Iterable, Sequence
+from typing import Any, TypeVar
+
+import numpy as np
+import numpy.typing as npt
+
+from market.data.columns import Channel
+from market.data.curves.quality import ZERO_WORDS, Quality, quality_in
+from market.data.curves.recording import Recording, reads
+from market.data.meter_table.header import Header
+from market.data.meter_table.layouts import key_for
+from market.data.meter_table.roles import Roles, Values
+from market.data.meter_table.time_columns import Samples
+from market.data.meter_table.words import fold
+from market.data.tables.numbers import EITHER, GAPS, NotANumber
+from market.data.tables.table import DataError, clean
+from market.homes.checks import FloatArray
+from market.local_time import Ints
+
+ZERO = 4
+"""Beside `Quality`: a code by which a blank cell is a measured zero."""
+MOST_REMEMBERED = 100_000
+
+KeyT = TypeVar("KeyT", bound=Hashable)
+
+
+class Memo(dict[KeyT, Any]):
+    """Works out what a cell means when it is first met."""
+
+    def __init__(self, work: Callable[[KeyT], object]) -> None:
+        self._work = work
+
+    def __missing__(self, key: KeyT) -> object:
+        found = self[key] = self._work(key)
+        return found
+
+    def of(self, cells: Iterable[KeyT], count: int, kind: type[np.generic]) -> npt.NDArray[Any]:
+        """Return what each cell means."""
+        return np.fromiter(map(self.__getitem__, cells), kind, count)
+
+
+class Cells:
+    """Reads the values of these columns, whose `places` in the table are P in all."""
+
+    def __init__(self, recording: Recording, header: Header, roles: Roles, columns: Sequence[Values]) -> None:
+        self._recording, self._header, self._roles = recording, header, roles
+        self.places = [at for column in columns for at in column.places]
+        self._quality_places = [column.quality for column in columns for _ in column.places]
+        self._number_of, self._quality_of = Memo(self._number), Memo(self._quality)
+        self._bad: dict[tuple[int, int], tuple[int, int, str]] = {}
+
+    def read(self, columns: Samples, groups: Ints, lines: Ints) -> tuple[FloatArray, npt.NDArray[np.int8]]:
+        """Return numbers and qualities, (R, P); a cell that is no number is a gap, and kept for `fault`."""
+        count, roles = len(lines), self._roles
+        if len(self._number_of) > MOST_REMEMBERED:
+            self._number_of.clear()
+        values = np.array([self._number_of.of(columns[at], count, np.float64) for at in self.places]).T
+        for row, place in np.argwhere(np.isinf(values)).tolist():
+            at = self.places[place]
+            self._bad.setdefault((int(groups[row]), at), (int(lines[row]), at, clean(columns[at][row])))
+            values[row, place] = np.nan
+        codes = {at: self._quality_of.of(columns[at], count, np.int8) for at in roles.qualities}
+        measured = np.full(count, Quality.MEASURED, dtype=np.int8)
+        marks = np.array([measured if at is None else codes[at] for at in self._quality_places]).T
+        if codes:
+            values[(marks == ZERO) & np.isnan(values)] = 0.0
+            values[marks == Quality.MISSING] = np.nan
+        if roles.substitute is not None:
+            given = self._number_of.of(columns[roles.substitute], count, np.float64)[:, None]
+            marks = np.where(np.isnan(given), marks, np.clip(marks, Quality.ESTIMATED, Quality.PROVISIONAL))
+            if len(self.places) == 1:
+                values = np.where(np.isnan(values) & np.isfinite(given), given, values)
+        return values, np.minimum(marks, Quality.MEASURED).astype(np.int8)
+
+    def fault(self, column: Values, group: int) -> DataError | None:
+        """Return what is wrong with the first cell of a column, in rows of a group, that is no number."""
+        found = [self._bad.pop((group, at)) for at in column.places if (group, at) in self._bad]
+        if not found:
+            return None
+        line, at, cell = min(found)
+        try:
+            self._recording.number(line, self._header.names[at], cell)
+        except DataError as fault:
+            if column.fixed is not None or len(column.places) > 1 or not EITHER.fullmatch(cell):
+                return fault
+            role = "use" if column.name.channel is Channel.LOAD else "generation"
+            role = "net" if column.name.net else role if column.described else "energy"
+            options = reads(column.label, f"{role}, decimal point", f"{role}, decimal comma")
+            return self._recording.ask(line, column.label, fault.problem, options)
+        return self._recording.fail(line, self._header.names[at], f"{cell!r} is too large", "correct it")
+
+    def _number(self, cell: str) -> float:
+        text = clean(cell)
+        try:
+            return self._recording.notation.read(text)
+        except NotANumber:
+            return np.nan if text.lower() in GAPS else np.inf
+
+    def _quality(self, cell: str) -> int:
+        codes, text = self._header.layout.quality or {}, clean(cell)
+        said = None if (key := key_for(codes, text)) is None else codes[key]
+        if said == "zero" or (said is None and fold(text) in ZERO_WORDS):
+            return ZERO
+        return quality_in(text) if said is None else Quality[said.upper()]

@@ -1,0 +1,275 @@
+"""Layouts: what a publisher's files do not say themselves, as data.
+
+The built-in ones are in `publishers.yaml`; a clerk's layout file has the same fields.
+"""
+
+import json
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from enum import StrEnum
+from functools import cache, lru_cache
+from pathlib import Path
+from typing import Any, Literal, NamedTuple
+
+import msgspec
+import yaml
+
+from market.data.account import Account, Verdict
+from market.data.columns import FlowDirection, Label, Unit
+from market.data.meter_table.words import fold
+from market.data.tables.moments import DateOrder
+from market.data.tables.numbers import Mark
+from market.data.tables.table import DataError, Unclear, read_text
+from market.local_time import UnknownTimeZone, time_zone
+
+OPEN = "?"
+"""Stands in a draft where a person must answer."""
+MAX_LAYOUT_BYTES = 1 << 20
+
+
+class Role(StrEnum):
+    """What a column holds, or what a kind of row is."""
+
+    USE = "use"
+    GENERATION = "generation"
+    NET = "net"
+    ENERGY = "energy"
+    IGNORE = "ignore"
+    TIME = "time"
+    START = "start"
+    END = "end"
+    HOME = "home"
+    KIND = "kind"
+    UNIT = "unit"
+    QUALITY = "quality"
+    SUBSTITUTE = "substitute"
+    RATING = "rating"
+    CONNECTION = "connection"
+    TEMPERATURE = "temperature"
+    WIND = "wind"
+
+
+class Meaning(NamedTuple):
+    """A role with its details, written such as `use, Wh, counter, home ann` or `ignore, gas`."""
+
+    role: Role
+    unit: Unit | None = None
+    counter: bool = False
+    home: str = ""
+    remark: str = ""
+    mark: Mark | None = None
+
+
+def read_meaning(text: str) -> Meaning:
+    """Return the meaning that a text gives; raise `ValueError` with the remedy."""
+    role, *details = (word.strip() for word in text.split(","))
+    if role.lower() not in tuple(Role):
+        raise ValueError(f"{role!r} is no meaning; write one of {', '.join(Role)}")
+    meaning = Meaning(Role(role.lower()))
+    if meaning.role is Role.IGNORE or (meaning.role is Role.QUALITY and details == ["generation"]):
+        return meaning._replace(remark=", ".join(details))
+    for detail in details:
+        if unit := next((unit for unit in Unit if unit.lower() == detail.lower()), None):
+            meaning = meaning._replace(unit=unit)
+        elif detail == "counter":
+            meaning = meaning._replace(counter=True)
+        elif detail in ("decimal point", "decimal comma"):
+            meaning = meaning._replace(mark="." if detail == "decimal point" else ",")
+        elif detail.startswith("home "):
+            meaning = meaning._replace(home=detail.removeprefix("home ").strip())
+        else:
+            raise ValueError(
+                f"{detail!r} is unknown; write a unit such as kWh, counter, decimal comma, or home NAME"
+            )
+    return meaning
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Layout:
+    """One publisher's files; the fields are documented in docs/reference/meter-files.md."""
+
+    name: str = ""
+    header: tuple[str, ...] = ()
+    titles: tuple[str, ...] = ()
+    time_zone: str | None = None
+    label: Label | None = None
+    unit: Unit | None = None
+    dates: DateOrder | None = None
+    direction: FlowDirection | None = None
+    usual_direction: FlowDirection | None = None
+    columns: dict[str, str] | None = None
+    rows: dict[str, str] | None = None
+    quality: dict[str, Literal["measured", "provisional", "estimated", "missing", "zero"]] | None = None
+    home_columns: bool = False
+    home_prefix: str = ""
+    sums_repeated_hour: bool = False
+
+
+@lru_cache(maxsize=4_096)
+def _key(text: str) -> str:
+    return fold(text).replace(" ", "") or text
+
+
+def fits(pattern: str, text: str) -> bool:
+    """Tell whether a name fits a pattern, in which `*` is any text; case, accents and signs do not count."""
+    first, *others = (_key(piece) if piece.strip() else "" for piece in pattern.split("*"))
+    rest = _key(text)
+    if not others or not rest.startswith(first):
+        return not others and rest == first
+    rest = rest.removeprefix(first)
+    for piece in (re.sub(r"\W", "", each) for each in others[:-1]):
+        if piece not in rest:
+            return False
+        rest = rest.partition(piece)[2] if piece else rest
+    return rest.endswith(re.sub(r"\W", "", others[-1]))
+
+
+def key_for(table: Mapping[str, object], text: str) -> str | None:
+    """Return the entry of a layout's table for a name: the very name, else the first pattern that fits."""
+    if text in table or not text:
+        return text if text in table else None
+    return next((pattern for pattern in table if fits(pattern, text)), None)
+
+
+Described = tuple[Path, dict[str, Any]]
+"""A layout as it is written, and its file."""
+
+
+@cache
+def built_in() -> tuple[Described, ...]:
+    """Return the layouts that come with Wattloom."""
+    file = Path(__file__).with_name("publishers.yaml")
+    return tuple((file, each) for each in _parsed(file))
+
+
+def described_in(places: Sequence[Path]) -> Iterator[Described]:
+    """Yield the layouts of files and folders; raise `DataError` for one that cannot be read."""
+    for place in places:
+        for file in sorted([*place.glob("*.yaml"), *place.glob("*.yml")]) if place.is_dir() else [place]:
+            tree = _parsed(file)
+            names = tree.get("header") or tree.get("columns") if isinstance(tree, dict) else None
+            if not isinstance(names, list | dict) or not all(isinstance(name, str) for name in names):
+                remedy = (
+                    "list the file's column names under `header`, or draft it with `readings check --draft`"
+                )
+                raise DataError(file=file, problem="is no layout", remedy=remedy)
+            yield file, {"name": file.stem} | tree
+
+
+class _Loader(getattr(yaml, "CBaseLoader", yaml.BaseLoader)):  # type: ignore[misc]
+    """Reads every value as text, so that a column `010` or `No` keeps its name; refuses a key twice."""
+
+    def construct_mapping(self, node: yaml.MappingNode, deep: bool = False) -> dict[str, Any]:
+        """Build one mapping."""
+        names = [str(key.value) for key, _ in node.value]
+        for place, (key, _) in enumerate(node.value):
+            if names[place] in names[:place]:
+                raise yaml.MarkedYAMLError(
+                    problem=f"{key.value} is written twice", problem_mark=key.start_mark
+                )
+        return dict(super().construct_mapping(node, deep))
+
+
+def _parsed(file: Path) -> Any:  # noqa: ANN401 - YAML
+    try:
+        return yaml.load(read_text(file, most_bytes=MAX_LAYOUT_BYTES), Loader=_Loader)  # noqa: S506 - text only
+    except (yaml.YAMLError, RecursionError) as failure:
+        mark = getattr(failure, "problem_mark", None)
+        problem = f"is not valid YAML: {getattr(failure, 'problem', None) or type(failure).__name__}"
+        remedy = "correct it, and put names that hold * or : in quotes"
+        raise DataError(file=file, line=mark and mark.line + 1, problem=problem, remedy=remedy) from failure
+
+
+def recognise(layouts: Sequence[Described], header: Sequence[str], titles: Sequence[str]) -> Layout | None:
+    """Return the layout of which the file has every column and title; of several, the one that names most.
+
+    Raises
+    ------
+    DataError : that layout is faulty, or another file's fits just as well
+    """
+    found = []
+    for file, tree in layouts:
+        wanted = ((tree.get("header") or tree["columns"], header), (tree.get("titles", ()), titles))
+        if all(any(fits(str(name), cell) for cell in cells) for names, cells in wanted for name in names):
+            found.append((sum(len(names) for names, _ in wanted), file, tree))
+    if not found:
+        return None
+    count, file, tree = max(found, key=lambda each: each[0])
+    for other_count, other_file, other in found:
+        if other_count == count and other_file != file and other | {"name": ""} != tree | {"name": ""}:
+            remedy = "remove one, or tell them apart by `titles`"
+            raise DataError(file=file, problem=f"fits the same files as {other_file}", remedy=remedy)
+    return _checked(file, tree)
+
+
+def _checked(file: Path, tree: Mapping[str, Any]) -> Layout:
+    def fault(key: str, problem: str, remedy: str, kind: type[DataError] = DataError) -> DataError:
+        lines = enumerate(read_text(file).splitlines(), 1)
+        line = next(
+            (number for number, text in lines if re.match(rf"\W*{re.escape(key)}['\"]?:", text)), None
+        )
+        return kind(file=file, line=line, problem=f"{key} {problem}", remedy=remedy)
+
+    layout = Layout()
+    for key, value in tree.items():
+        if key not in Layout.__dataclass_fields__:
+            raise fault(
+                key, "is no field of a layout", f"write one of {', '.join(Layout.__dataclass_fields__)}"
+            )
+        for name, said in value.items() if isinstance(value, dict) else [(key, value)]:
+            if said == OPEN:
+                raise fault(name, "is not answered yet", "replace the question mark", Unclear)
+        try:
+            layout = replace(
+                layout, **{key: getattr(msgspec.convert({key: value}, Layout, strict=False), key)}
+            )
+            if key == "time_zone":
+                time_zone(value)
+        except (msgspec.ValidationError, UnknownTimeZone):
+            raise fault(
+                key, f"cannot be {value!r}", f"write {EXAMPLES.get(key, 'it as the manual shows')}"
+            ) from None
+    for name, said in (*(layout.columns or {}).items(), *(layout.rows or {}).items()):
+        try:
+            read_meaning(said)
+        except ValueError as failure:
+            problem, _, remedy = str(failure).rpartition("; ")
+            raise fault(name, f"cannot be read: {problem}", remedy) from None
+    return layout
+
+
+EXAMPLES = {
+    "time_zone": "a time zone such as Europe/Berlin, or an offset such as +05:30",
+    "label": "start or end",
+    "unit": "Wh, kWh, MWh, W or kW",
+    "dates": "day-first or month-first",
+    "direction": "use or generation",
+    "columns": "use, generation, net or ignore after each name; use and generation may be followed by a unit",
+    "rows": "use, generation, net or ignore after each name",
+    "quality": "measured, provisional, estimated, missing or zero after each code",
+    "home_columns": "true or false",
+}
+
+
+def draft_text(account: Account) -> str:
+    """Return a layout file for the file of an account; `?` stands where a person must answer."""
+
+    def quoted(value: object) -> str:
+        return json.dumps(value, ensure_ascii=False)
+
+    lines = [f"# Layout of a meter file, used for every file with this header. Replace each {quoted(OPEN)}."]
+    for key, value in account.draft.items():
+        entries = value if isinstance(value, dict) else {}
+        hint = f"  # {EXAMPLES[key]}" if OPEN in (value, *entries.values()) else ""
+        if value:
+            lines.append(f"{key}:{hint}" if entries else f"{key}: {quoted(value)}{hint}")
+        lines += [f"  {quoted(name)}: {quoted(said)}" for name, said in entries.items()]
+        if entries and hint:
+            lines.append(
+                "  # All that are called use are added up. Write ignore for one that is within another."
+            )
+    known = [each for each in account.entries if each.verdict is not Verdict.ASKED][:50]
+    lines += ["", "# Read without being told:"] * bool(known)
+    lines += [" ".join(f"# {each.subject}: {each.verdict}, {each.detail}".split()) for each in known]
+    return "\n".join(lines) + "\n"

@@ -1,0 +1,240 @@
+"""What a value means, by its column, its row's kind and unit, the titles and the layout; else a question."""
+
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import NamedTuple
+
+from market.data.columns import Channel, FlowDirection
+from market.data.curves.recording import Recording, reads
+from market.data.meter_table.header import Header
+from market.data.meter_table.layouts import Meaning, Role, key_for, read_meaning
+from market.data.meter_table.roles import Roles, Values, described_name
+from market.data.meter_table.titles import Titles
+from market.data.meter_table.words import GENERATION, NOT_ELECTRICITY, USE, Name, fold, read_name
+
+DIRECTIONS = {FlowDirection.USE: USE, FlowDirection.GENERATION: GENERATION}
+
+
+class Source(NamedTuple):
+    """The values of one column in rows of one kind; `kind` is empty where rows have none."""
+
+    name: Name
+    column: Values
+    kind: str = ""
+    register: str = ""
+
+
+def said_of(recording: Recording, table: dict[str, str] | None, *names: str) -> Meaning | None:
+    """Return what a person, or else a table of the layout, says about a column or kind with these names."""
+    for entries in (recording.meanings, table):
+        for name in names:
+            if entries and (key := key_for(entries, name)) is not None:
+                recording.used_meanings.add(key)
+                return read_meaning(entries[key])
+    return None
+
+
+class Meanings:
+    """Tells the source of values; what is not clear is noted as a question of the recording."""
+
+    def __init__(self, recording: Recording, header: Header, titles: Titles, roles: Roles) -> None:
+        self._recording, self._header, self._titles, self._roles = recording, header, titles, roles
+        self._energy = [each for each in roles.values if each.fixed is None]
+        self._named = {each.name.channel for each in self._energy if not each.name.net} - {None}
+        self._plain = [each for each in self._energy if _is_energy(each.name) or each.home]
+        self._has_home_columns = roles.home is None and sum(bool(each.home) for each in self._energy) > (
+            not (recording.answers.home_columns or header.layout.home_columns)
+        )
+        self._known: dict[tuple[int, tuple[str, ...], str], Source | None] = {}
+        self.columns = [each for each in roles.values if each.fixed is not None or self._counts(each)]
+
+    def source(self, column: Values, kinds: tuple[str, ...], unit: str, line: int) -> Source | None:
+        """Return the source of a column's values in rows of these kinds; None if they do not count."""
+        key = column.places[0], kinds, unit
+        if key not in self._known:
+            self._known[key] = self._source(column, kinds, unit, line)
+        return self._known[key]
+
+    def _counts(self, column: Values) -> bool:
+        """Tell whether a column may count beside the others, whatever its rows say."""
+        name, account = column.name, self._recording.account
+        if self._has_home_columns and not column.home and (_is_energy(name) or not self._named):
+            self._ask(column, "names no home, as the other columns do")
+            return False
+        if column.described or len(self._energy) == 1:
+            return True
+        if name.net or (name.total and not name.directions and self._named):
+            if len(self._named) == 2:
+                account.ignored(
+                    column.subject, "calculated from use and generation, which have their columns"
+                )
+            else:
+                self._ask(column, "may be use, or use less generation")
+            return False
+        if name.directions or not self._plain:
+            return True
+        if not (_is_energy(name) or column.home):
+            if len(self._named) < 2 and not all(each.name.unit for each in self._plain):
+                self._ask(column, "holds numbers of unknown meaning")
+                return False
+            account.ignored(column.subject, "numbers without a unit of energy")
+            account.warn(f"column {column.label} holds numbers of unknown meaning, which do not count")
+            return False
+        has_energy = any(each.name.channel and not _is_derived(each.name) for each in self._energy)
+        if has_energy and _is_derived(name) and not name.unknown:
+            account.ignored(column.subject, "a counter or power beside the energy of each interval")
+            return False
+        return True
+
+    def _source(self, column: Values, kinds: tuple[str, ...], unit: str, line: int) -> Source | None:
+        if column.fixed is not None:
+            return Source(column.name, column)
+        account, kind = self._recording.account, ", ".join(filter(None, kinds))
+        rows, stated, whole = self._kind(kinds), read_name(unit), self._titles.whole
+        if other := rows.other or stated.other or (whole.other if not column.described else ""):
+            subject = f"rows {kind}" if rows.other else f"rows in {unit}" if stated.other else column.subject
+            account.ignored(subject, other)
+            return None
+        if unit and (
+            stated.unit is None or stated.unknown or stated.unit is not (column.name.unit or stated.unit)
+        ):
+            problem = f"rows are in {unit!r}" + (f", its name says {column.name.unit}" if stated.unit else "")
+            raise self._recording.fail(
+                line, column.label, problem, "give energy in Wh, kWh or MWh, or power in W or kW"
+            )
+        name = self._with_rows(column, rows, kinds, line)
+        if name is None or (name := self._directed(column, name, by_rows=bool(rows.directions))) is None:
+            return None
+        name = replace(
+            name, unit=name.unit or stated.unit or rows.unit or whole.unit or self._recording.answers.unit
+        )
+        kind = kind if len(self._named) < 2 or rows.register else ""
+        register = " ".join(
+            filter(None, (column.label if not kind or len(self._energy) > 1 else "", kind, unit))
+        )
+        if self._titles.described:  # parts that a person calls use are added up
+            register = f"{register} in {self._recording.part}"
+        return Source(name, column, kind, register)
+
+    def _kind(self, kinds: Sequence[str]) -> Name:
+        """Return what the cells of a row's kind say together."""
+        name, table = Name(), self._header.layout.rows
+        for cell in (", ".join(filter(None, kinds)), *reversed(kinds)):
+            if (meaning := said_of(self._recording, table, cell)) is not None:
+                is_gas = any(
+                    each.other == NOT_ELECTRICITY and not each.unknown for each in map(read_name, kinds)
+                )
+                return described_name(meaning, ", ".join(kinds)) | Name(other=NOT_ELECTRICITY * is_gas)
+        for at, cell in zip(self._roles.kinds, kinds, strict=True):
+            said = replace(read_name(cell), meter_id="")
+            if at in self._roles.tariffs and said.unknown:
+                said = Name(register=frozenset({("tariff", fold(cell))}))
+            name |= said
+        return name
+
+    def _with_rows(self, column: Values, rows: Name, kinds: Sequence[str], line: int) -> Name | None:
+        """Return what column and kind say together; the kind's direction goes before `consumption`."""
+        name, kind = column.name, ", ".join(filter(None, kinds))
+        if len(self._named) == 2 and name.channel:
+            return name | Name(register=rows.register)
+        is_described = any(family == "described" for family, _ in rows.register)
+        differs = rows.channel and name.channel and rows.channel is not name.channel
+        if (rows.unknown and not rows.channel) or len(rows.directions) > 1 or (rows.net and not is_described):
+            problem = f"rows of the kind {kind!r} may be use, generation or neither"
+        elif differs and (name.grid or name.channel is Channel.PV) and not is_described:
+            problem = f"rows of the kind {kind!r} have another direction than their column"
+        else:
+            return rows | replace(name, directions=rows.directions or name.directions)
+        place = self._header.names[self._roles.kinds[0]]
+        self._recording.question(
+            f"rows {kind}",
+            line,
+            place,
+            problem,
+            reads(kind, "use", "generation", "ignore"),
+            ("rows", kind),
+        )
+        return None
+
+    def _directed(self, column: Values, name: Name, *, by_rows: bool) -> Name | None:
+        """Return the name with its direction, from the titles, a person or the layout if it has none."""
+        titles, layout, said = self._titles, self._header.layout, self._recording.answers.direction
+        is_open = len(self._named) < 2 and not by_rows
+        if (
+            is_open
+            and titles.described
+            and (part := described_name(titles.described, self._recording.part)).channel
+        ):
+            return replace(name, directions=part.directions, register=name.register | part.register)
+        title = titles.whole.channel if len(self._named) < 2 and not by_rows and not column.home else None
+        title = title or (titles.whole.channel if not name.directions else None)
+        if len(name.directions) > 1:
+            self._ask(column, "is named as use and as generation")
+            return None
+        if name.channel and title not in (None, name.channel):
+            if not column.described:
+                self._ask(column, "has another direction than the title above it, or the name of its part")
+                return None
+            self._recording.account.warn(
+                f"column {column.label} is read as described, against the title above it"
+            )
+        if is_open and not column.described and (other := self._against(name)):
+            self._ask(column, f"has another direction than {other}")
+            return None
+        self._recording.used_direction |= bool(said and not name.channel and not title)
+        if titles.unclear and not (said or column.described or by_rows or len(self._named) == 2):
+            self._ask_direction(column, f"the title {titles.unclear!r} may mean use or generation")
+            return None
+        if name.channel:
+            return name
+        if self._named and not said:
+            self._ask(column, "does not say whether it is use, generation or neither")
+            return None
+        if title:
+            return replace(name, directions=titles.whole.directions)
+        if said:
+            if other := self._against(Name(directions=DIRECTIONS[said])):
+                self._recording.account.warn(f"column {column.label} is read as {said}, against {other}")
+            is_assumed = self._recording.given.direction is None and not layout.home_columns
+            return replace(name, directions=DIRECTIONS[said], assumed=is_assumed)
+        if layout.usual_direction and not titles.hint_generation:
+            return replace(name, directions=DIRECTIONS[layout.usual_direction], assumed=True)
+        self._ask_direction(column, "does not say whether the home used or generated it")
+        return None
+
+    def _against(self, name: Name) -> str:
+        """Return the title that speaks only of the other direction; a heading `consumption` may mean both."""
+        hints = self._titles.hints
+        if not name.channel or name.channel in hints or not hints:
+            return ""
+        [text] = hints.values()
+        return text if name.channel is Channel.LOAD or not name.grid or read_name(text).grid else ""
+
+    def _ask(self, column: Values, problem: str) -> None:
+        text = column.label
+        options = reads(text, Role.USE, Role.GENERATION, Role.IGNORE)
+        self._recording.question(column.subject, self._header.line, text, problem, options, ("columns", text))
+
+    def _ask_direction(self, column: Values, problem: str) -> None:
+        has_homes = len({each.name.unknown for each in self._energy}) > 1
+        options = [f"--direction {each}" + " --home-columns" * has_homes for each in FlowDirection]
+        if part := self._recording.part:
+            alone = reads(part, Role.USE, Role.GENERATION)
+            options += [f"for this part alone {alone[0]}", alone[1]]
+        self._recording.question(column.subject, self._header.line, column.label, problem, options)
+
+
+def _is_energy(name: Name) -> bool:
+    return bool(
+        name.directions
+        or name.unit
+        or name.energy
+        or name.counter
+        or name.register
+        or name.meter_id
+        or name.device
+    )
+
+
+def _is_derived(name: Name) -> bool:
+    return name.counter or bool(name.unit and name.unit.is_power)

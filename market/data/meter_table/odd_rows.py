@@ -1,0 +1,94 @@
+"""Lines among a table's rows that have no time or another width: harmless for a stated reason, or refused."""
+
+import re
+from collections.abc import Sequence
+
+import numpy as np
+
+from market.data.curves.clocks import Bools
+from market.data.curves.recording import Recording
+from market.data.meter_table.header import Header
+from market.data.meter_table.roles import NUMBER
+from market.data.meter_table.row_times import RowTimes
+from market.data.meter_table.statements import check_factors
+from market.data.meter_table.words import fold
+from market.data.tables.table import Block, DataError, Unclear, clean
+
+TOTAL = re.compile(r"\b(total\w*|sum|summe|gesamt\w*|totaal|average|mean|mittelwert|max(imum)?|min(imum)?)\b")
+"""What a row of sums says in place of a time."""
+
+
+class OddRows:
+    """Judges the odd lines of one table; `keys` are the columns of home, unit and kind."""
+
+    def __init__(
+        self,
+        recording: Recording,
+        header: Header,
+        times: RowTimes,
+        *,
+        keys: Sequence[int],
+        values: Sequence[int],
+        home: int | None,
+    ) -> None:
+        self._recording, self._times, self._keys, self._values = recording, times, keys, values
+        self._width, self._home, self._prefix = len(header.names), home, header.layout.home_prefix
+        heads = (header.names, *(cells for _, cells in header.titles))
+        self._heads = {tuple(filter(None, cells)) for cells in heads}
+        self._footer: DataError | None = None
+
+    def check(self, block: Block, is_time: Bools) -> None:
+        """Account for the odd lines of the next block; raise `DataError` unless they are harmless."""
+        last = int(np.flatnonzero(is_time)[-1]) if is_time.any() else -1
+        if self._footer is not None and last >= 0:
+            raise self._footer
+        for place in sorted({*block.misfits(self._width), *np.flatnonzero(~is_time).tolist()}):
+            line, row = block.lines[place], block.rows[place]
+            try:
+                if is_time[place]:
+                    self._require_width(line, row)
+                else:
+                    self._without_time(line, row, is_below=place > last)
+            except DataError as fault:
+                if isinstance(fault, Unclear) or not (home := self._home_of(row)):
+                    raise
+                self._recording.leave_out(home, fault)
+
+    def _home_of(self, row: Sequence[str]) -> str:
+        """Return the home of a faulty row that is no title and has a whole home's cell; else nothing."""
+        time = next(iter(self._times.start), 0)
+        if self._home is None or max(time, self._home + 1) >= len(row) or not clean(row[time])[:1].isdigit():
+            return ""
+        if len(row) != self._width and any(
+            at < self._home for at in self._values
+        ):  # its cells may have moved
+            return ""
+        return (home := clean(row[self._home])) and self._prefix + home
+
+    def _without_time(self, line: int, row: Sequence[str], *, is_below: bool) -> None:
+        cells, account = [*map(clean, row), *[""] * (self._width - len(row))], self._recording.account
+        filled = tuple(filter(None, cells))
+        if not filled or filled in self._heads:  # files that were put together
+            return
+        time = "".join(cells[at] for at in self._times.start)
+        has_values = any(NUMBER.fullmatch(cells[at]) for at in self._values)
+        if not time[:1].isdigit() and any(TOTAL.search(fold(cell)) for cell in filled):
+            account.ignored("rows of totals", "sums of the intervals")
+        elif time[:1].isdigit() or not is_below or (has_values and (time or self._footer)):
+            if len(row) > self._width:
+                self._require_width(line, row)
+            raise self._times.fault(line, cells)
+        else:
+            self._footer = self._footer or self._times.fault(line, cells)
+            account.ignored(f"line {line}: {'; '.join(filled)[:40]}", "a remark below the table")
+            if not check_factors(account, f"line {line}", filled) and has_values:
+                account.warn(f"line {line} has values but no time, and is taken for a sum")
+
+    def _require_width(self, line: int, row: Sequence[str]) -> None:
+        """Raise `DataError` unless a row lacks only cells that say nothing, or all of its values."""
+        has_values = any(row[at].strip() for at in self._values if at < len(row))
+        needed = max((*self._keys, *(self._values if has_values else ())), default=-1)
+        if len(row) <= needed or any(cell.strip() for cell in row[self._width :]):
+            problem = f"has {len(row)} cells where the header has {self._width}"
+            remedy = "give every row one cell per column, and write decimals with a point between commas"
+            raise self._recording.fail(line, None, problem, remedy)

@@ -1,0 +1,124 @@
+"""What the name of a sheet, or the path of a member of a zip file, says: medium, direction and home."""
+
+import re
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from market.data.columns import Channel
+from market.data.meter_table.layouts import Meaning
+from market.data.meter_table.words import OBIS, Name, fold, read_name
+
+OTHER_MEDIA = re.compile(
+    r"\b((erd|aard)?gas|gaz|(warm|kalt|trink|ab)?wasser|(hot |cold )?water|eau|agua|acqua|chaleur"
+    r"|(district )?heat(?! ?pump)|district heating|(fern|nah)?wae?rme|(stads)?warmte)"
+    r"(verbr[a-z]*|zae?hler[a-z]*|meter|bezug|menge|lastgang|daten)?(?![a-z])"
+)
+ELECTRICITY = re.compile(r"ele[ck]tri|\belec\b|strom|stroom")
+ALSO_OF_FILES = re.compile(r"\b(export|import)(ed|iert)?\b")
+"""In a free title or a name these words are mostly about the file."""
+OF_FILES = re.compile(
+    r"\w*(ex|im)port\w*|(?<!energy )(?<!electricity )\b(generated|produced|erzeugt)\b(?! e)"
+    r"|\bgeneration (date|time)"
+)
+"""Also `Datenexport` and `Generated on`."""
+ALSO_OF_PLACES = re.compile(r"solar|yield|return\w*|sold|gg|gc")
+"""`Solar Street 5` is no direction."""
+WORD = re.compile(rf"{OBIS.pattern}|(?i:feed[-_ ]in|heat[-_ ]pump)|[^\W_]+")
+ENDINGS = re.compile(r"(\.[A-Za-z]{2,4})+$")
+PERIOD = re.compile(r"((19|20)\d\d([-_ ]?\d\d){0,2}[-_ ]*)*")
+FULL_METER_ID = 16
+"""Characters from which an ID without a key is a meter's, and no customer's or contract's."""
+
+
+class PartName(NamedTuple):
+    """What a part's name says.
+
+    Attributes
+    ----------
+    home : the name without its words about energy; empty if nothing is left
+    directions : those that it states
+    hint : those that it may mean
+    device : whether it names an appliance
+    described : what a person said of the part
+    """
+
+    home: str = ""
+    directions: frozenset[Channel] = frozenset()
+    hint: frozenset[Channel] = frozenset()
+    device: bool = False
+    described: Meaning | None = None
+
+
+def other_medium(path: str) -> tuple[str, bool]:
+    """Return the word by which a name is of gas, water or heat, if any, and whether it says nothing else."""
+    for words in map(fold, _pieces(path)):
+        if ELECTRICITY.search(words):
+            break
+        if found := OTHER_MEDIA.search(words):
+            return found[0], not any(map(str.isalpha, read_name(OTHER_MEDIA.sub(" ", words)).unknown))
+    return "", False
+
+
+def paired(paths: Sequence[str]) -> set[str]:
+    """Return the parts beside which one differs only by a word for use, as `ann_import` from `ann_export`."""
+    names = {path: read_part_name(path, "", beside_use=True) for path in paths}
+    with_use = {
+        name.home
+        for path, name in names.items()
+        if Channel.LOAD in name.directions or (not name.directions and ELECTRICITY.search(fold(path)))
+        if Channel.PV not in name.directions and not other_medium(path)[0]
+    }
+    return {path for path, name in names.items() if name.home in with_use and len(paths) > 1}
+
+
+def read_part_name(member: str, sheet: str, *, beside_use: bool) -> PartName:
+    """Return what a member's path and a sheet's name say; the innermost name that says a thing counts."""
+    found = PartName()
+    if sheet:  # its other words may be a month or a home, so they leave the direction open
+        said, is_plain = _read(sheet, beside_use=beside_use), not read_name(sheet).unknown
+        found = said._replace(home="", directions=said.directions if is_plain else frozenset())
+    for said in (_read(piece, beside_use=beside_use) for piece in _pieces(member)):
+        found = PartName(
+            found.home or said.home,
+            found.directions or said.directions,
+            found.hint or said.hint,
+            found.device or said.device,
+        )
+    return found
+
+
+def suggested(text: str) -> frozenset[Channel]:
+    """Return the directions of which a free text speaks, whatever its other words are."""
+    words = [word for word in OF_FILES.sub(" ", fold(text)).split() if not ALSO_OF_PLACES.fullmatch(word)]
+    found = read_name(" ".join([*words, *(code[0] for code in OBIS.finditer(text))])).directions
+    has_use = any(
+        name.channel is Channel.LOAD and not name.unknown for name in map(read_name, _words(text))
+    )  # `Bezugszeitraum` is a period
+    return found if has_use else found - {Channel.LOAD}
+
+
+def _words(text: str) -> list[str]:
+    return [word[0] for word in WORD.finditer(text)]
+
+
+def _pieces(path: str) -> list[str]:
+    return [ENDINGS.sub("", piece) for piece in reversed(path.split("/")) if piece]
+
+
+def _read(text: str, *, beside_use: bool) -> PartName:
+    said, rest, words = Name(), text, list(WORD.finditer(text))
+    for word in reversed(words):
+        name, folded = read_name(word[0]), fold(word[0])
+        is_place = ALSO_OF_PLACES.fullmatch(folded) and word is not words[-1]
+        if not (name.unknown or is_place) and (name.directions or name.energy or name.device):
+            rest = rest[: word.start()] + rest[word.end() + 1 :]
+            is_direction = not re.search("(ex|im)port", folded) or (
+                beside_use and ALSO_OF_FILES.fullmatch(folded)
+            )
+            said |= name if is_direction else Name()
+    meter_id = read_name(" ".join(_words(text))).meter_id
+    home = meter_id if len(meter_id) >= FULL_METER_ID else rest.split(".")[0].strip("-_ ")
+    is_period = rest != text and PERIOD.fullmatch(home)
+    return PartName(
+        "" if is_period else home, said.directions, said.directions | suggested(text), said.device
+    )

@@ -1,0 +1,139 @@
+"""A table of times and values is recorded: its head is understood, then `table_rows` reads its rows."""
+
+import re
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import chain, islice
+
+from market.data.columns import Channel
+from market.data.curves.recording import Recording
+from market.data.meter_table.header import Header, find_header
+from market.data.meter_table.layouts import Meaning
+from market.data.meter_table.meanings import Meanings, said_of
+from market.data.meter_table.part_names import PartName, suggested
+from market.data.meter_table.roles import Columns
+from market.data.meter_table.row_times import RowTimes
+from market.data.meter_table.statements import follow_stated_zone
+from market.data.meter_table.table_rows import Rows
+from market.data.meter_table.time_columns import find_time_columns
+from market.data.meter_table.titles import Titles
+from market.data.meter_table.words import METER_ID
+from market.data.tables.numbers import Notation, shown_mark
+from market.data.tables.table import LOOK_AT_LINES, Block, NoReadings, clean, lines_of
+
+NO_NAME = PartName()
+LOOK_AT_BLOCKS = 2
+"""How much of a table shows what its columns hold, and how it writes numbers and dates."""
+WITH_OFFSET = re.compile(r"\d{4}.*\d:\d\d(:\d\d[.\d]*)? ?(Z|\+\d\d:?\d\d)$|T[\d:.]+-\d\d:?\d\d$")
+
+
+def record_table(
+    recording: Recording, blocks: Iterator[Block], *, sheet: str = "", named: PartName = NO_NAME
+) -> None:
+    """Record a table with homes in rows or columns, and times in rows or columns.
+
+    Raises
+    ------
+    NoReadings : no header with times and values
+    DataError : a cell is not what its column holds
+    """
+    first = list(islice(blocks, LOOK_AT_BLOCKS))
+    header = find_header(recording, list(islice(lines_of(first), LOOK_AT_LINES)))
+    names = header.names
+    starts = [at for at, name in enumerate(names) if name and name == names[0]]
+    if len(starts) > 1 and len({tuple(names[at : at + starts[1]]) for at in starts}) == 1:
+        _side_by_side(recording, [*first, *blocks], starts, sheet, named)
+        return
+    first = [_from_line(block, header.first_line) for block in first]
+    cells = [list(chain(*each)) for each in zip(*(block.columns(len(names)) for block in first), strict=True)]
+    samples = [
+        [cell for cell in map(clean, dict.fromkeys(column)) if cell and cell != name]
+        for name, column in zip(names, cells, strict=True)
+    ]
+    recording.follow(header.layout)
+    said = _described(recording, header)
+    _draft(recording, header)
+    places = find_time_columns(recording, header, samples, {at: each.role for at, each in said.items()})
+    has_offsets = any(WITH_OFFSET.search(cell) for at in places.start for cell in samples[at][:1])
+    zones = {} if has_offsets else follow_stated_zone(recording, header)
+    times = RowTimes(recording, header, places, samples, cells)
+    recording.label = times.label if times.is_certain else recording.label or times.label
+    if (label := recording.given.label) and times.label not in (None, label):
+        outcome = "has no effect, because" if times.is_certain else "is followed, although"
+        recording.account.warn(f"--label {label} {outcome} the file says that times name the {times.label}")
+    titles = Titles(header, recording.account, sheet=sheet, named=named, zones=zones)
+    titles.hint_generation |= Channel.PV in suggested(recording.file.name)
+    roles = Columns(recording, header, titles, samples, said).roles(times)
+    if not roles.values:
+        wanted, example = ("temperature", "temp_c") if recording.weather else ("electric energy", "load_kwh")
+        problem = f"holds no {wanted}; its header has {', '.join(names)[:200]}"
+        remedy = f"name a column such as {example}"
+        raise NoReadings(
+            file=recording.file, part=recording.part, line=header.line, problem=problem, remedy=remedy
+        )
+    numbers = (cell for each in roles.values for at in each.places for cell in samples[at])
+    mark = next((each.mark for each in said.values() if each.mark), None)
+    recording.notation = Notation(mark or shown_mark(numbers), is_stated=bool(mark))
+    meanings = Meanings(recording, header, titles, roles)
+    del cells
+    Rows(recording, header, times, roles, meanings, titles.home, samples).record(chain(_taken(first), blocks))
+
+
+def _described(recording: Recording, header: Header) -> dict[int, Meaning]:
+    """Return what a person or the layout says of each column, by its label or its name."""
+    found = {}
+    for at, (name, label) in enumerate(zip(header.names, header.labels, strict=True)):
+        if at not in header.timed and (meaning := said_of(recording, header.layout.columns, label, name)):
+            found[at] = meaning
+    return found
+
+
+def _taken(blocks: list[Block]) -> Iterator[Block]:
+    while blocks:
+        yield blocks.pop(0)
+
+
+def _from_line(block: Block, line: int) -> Block:
+    before = sum(number < line for number in block.lines[: 50 * LOOK_AT_LINES])
+    return Block(block.lines[before:], list(block.rows)[before:] if before else block.rows)
+
+
+def _side_by_side(
+    recording: Recording, blocks: Sequence[Block], starts: Sequence[int], sheet: str, named: PartName
+) -> None:
+    """Record tables that stand beside each other, such as one of days and one of quarter hours."""
+    reasons = []
+    for start in starts:
+        cut = (Block(lines, [row[start : start + starts[1]] for row in rows]) for lines, rows in blocks)
+        try:
+            record_table(recording, cut, sheet=sheet, named=named)
+        except NoReadings as reason:
+            recording.account.ignored(f"columns {start + 1} to {start + starts[1]}", reason.problem)
+            reasons.append(reason)
+    if len(reasons) == len(starts):
+        raise reasons[0]
+
+
+def _draft(recording: Recording, header: Header) -> None:
+    """Begin the layout that would describe this table: the one that was recognised, and all answers."""
+    layout, answers = header.layout, recording.answers
+    names: Iterable[str] = (name for at, name in enumerate(header.names) if name and at not in header.timed)
+    has_homes = answers.home_columns or layout.home_columns
+    columns = {name: said for name, said in recording.meanings.items() if name in header.labels}
+    recording.account.draft |= {
+        "name": layout.name or recording.default_home,
+        "header": list(dict.fromkeys(METER_ID.sub("*", name) for name in names))[: 3 if has_homes else None],
+        "titles": list(layout.titles),
+        "time_zone": recording.zone,
+        "label": recording.label,
+        "unit": answers.unit,
+        "dates": answers.dates,
+        "direction": answers.direction,
+        "usual_direction": layout.usual_direction,
+        "home_columns": has_homes,
+        "home_prefix": layout.home_prefix,
+        "sums_repeated_hour": layout.sums_repeated_hour,
+        "columns": (layout.columns or {}) | dict.fromkeys(answers.counter, "energy, counter") | columns,
+        "rows": (layout.rows or {})
+        | {name: said for name, said in recording.meanings.items() if name not in columns},
+        "quality": layout.quality,
+    }

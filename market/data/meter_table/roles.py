@@ -1,0 +1,317 @@
+"""What each column of a table is for: by a layout, else by its name and its first cells."""
+
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
+
+from market.data.columns import Channel
+from market.data.curves.recording import Recording
+from market.data.meter_table.header import Header
+from market.data.meter_table.layouts import Meaning, Role
+from market.data.meter_table.row_times import RowTimes
+from market.data.meter_table.statements import names_factor, warn_of_factors
+from market.data.meter_table.time_columns import Samples
+from market.data.meter_table.titles import Titles
+from market.data.meter_table.words import (
+    GENERATION,
+    KINDS,
+    NO_ENERGY,
+    PERSONAL,
+    QUALITY,
+    SUBSTITUTE,
+    TARIFFS,
+    UNITS,
+    USE,
+    Name,
+    fold,
+    home_rank,
+    read_name,
+)
+from market.data.tables.moments import is_clock, is_moment
+from market.data.tables.numbers import GAPS
+
+NUMBER = re.compile(r"[-+\N{MINUS SIGN}]?[.,]?[0-9][0-9.,' \u202f]*([eE][-+]?[0-9]+)?")
+IDENTIFIER = re.compile(r"\b(id|no|nr|row|serial|code)\b|number|nummer|konto|contador|^$")
+OWN_FORM = re.compile(r"(.+)_(?:load|pv)_(?:[km]?wh|k?w)", re.IGNORECASE)
+"""A column for each home, such as `ann_load_kwh`."""
+FIXED = {
+    Role.RATING: (
+        Channel.RATING,
+        re.compile(r"capacity|\brated|rating|nominal kw\b|kwp|leistung der anlage"),
+    ),
+    Role.CONNECTION: (Channel.CONNECTION, re.compile(r"^connection kw$")),
+    Role.TEMPERATURE: (Channel.TEMPERATURE, re.compile(r"\btemp(erature?)?( c)?$")),
+    Role.WIND: (Channel.WIND, re.compile(r"^wind pu")),
+}
+ENERGY = (Role.USE, Role.GENERATION, Role.NET, Role.ENERGY)
+SUMS = re.compile(r"total|totaal|totale|sum|summe|gesamt|gesamtsumme|grand total")
+"""What stands in place of a home's name above or beside the sum of all homes."""
+
+
+@dataclass(slots=True, eq=False)
+class Values:
+    """A column of values, or all columns of a table whose columns are intervals.
+
+    Attributes
+    ----------
+    fixed : what it measures, if that is not energy
+    described : whether a layout or a person gave its direction
+    quality : the column of its quality codes
+    """
+
+    places: tuple[int, ...]
+    label: str
+    name: Name
+    home: str = ""
+    fixed: Channel | None = None
+    described: bool = False
+    quality: int | None = None
+
+    @property
+    def subject(self) -> str:
+        """Its name in the account."""
+        return f"column {self.label}" if len(self.places) == 1 else f"columns from {self.label} on"
+
+
+@dataclass(slots=True)
+class Roles:
+    """The columns of a table besides its times; `tariffs` are kinds whose unknown words name a register."""
+
+    values: list[Values] = field(default_factory=list)
+    home: int | None = None
+    unit: int | None = None
+    substitute: int | None = None
+    kinds: list[int] = field(default_factory=list)
+    tariffs: list[int] = field(default_factory=list)
+    qualities: list[int] = field(default_factory=list)
+
+
+def described_name(meaning: Meaning, label: str) -> Name:
+    """Return what a layout says of a column or kind of row; described ones of one direction add up."""
+    directions = {Role.USE: USE, Role.GENERATION: GENERATION, Role.NET: USE}.get(meaning.role, frozenset())
+    return Name(
+        directions=directions,
+        register=frozenset({("described", label)} if directions else ()),
+        net=meaning.role is Role.NET,
+        unit=meaning.unit,
+        counter=meaning.counter,
+        energy=True,
+        other=(meaning.remark or "as described") if meaning.role is Role.IGNORE else "",
+    )
+
+
+class Columns:
+    """Gives each column of a table its role, and notes it in the account."""
+
+    def __init__(
+        self,
+        recording: Recording,
+        header: Header,
+        titles: Titles,
+        samples: Samples,
+        said: Mapping[int, Meaning],
+    ) -> None:
+        self._recording, self._header, self._titles = recording, header, titles
+        self._samples, self._said, self._roles = samples, said, Roles()
+        self._labels = header.labels
+
+    def roles(self, times: RowTimes) -> Roles:
+        """Return the roles of all columns."""
+        roles, account = self._roles, self._recording.account
+        free = [
+            at for at in range(len(self._labels)) if at not in (*times.start, *times.end, *self._header.timed)
+        ]
+        for at in (*times.start, *times.end):
+            what = "end" if at in times.end else times.label or self._recording.label or "time"
+            account.understood(f"column {self._labels[at]}", f"{what} of the interval")
+        roles.home = self._home(free)
+        for at in free:
+            if self._samples[at] or self._header.names[at]:
+                self._place(at)
+        if timed := self._header.timed:
+            roles.values.append(Values(timed, self._header.names[timed[0]], Name(energy=True)))
+        self._name_homes()
+        for column in roles.values:
+            column.quality = self._quality_of(column)
+        return roles
+
+    def _quality_of(self, column: Values) -> int | None:
+        """Return the table's only column of codes, else the one beside these values, else one after all."""
+        codes, last = self._roles.qualities, max(each.places[-1] for each in self._roles.values)
+        if len(codes) > 1:
+            codes = [at for at in codes if at == column.places[-1] + 1 or at > last + 1]
+        if column.fixed is None and column.name.channel is not Channel.PV:
+            codes = [at for at in codes if at not in self._said or not self._said[at].remark]
+        return next(iter(codes), None)
+
+    def _home(self, free: list[int]) -> int | None:
+        ranks = {
+            at: home_rank(self._header.names[at]) for at in free if at not in self._said and self._samples[at]
+        }
+        ranks |= {at: -1 for at, meaning in self._said.items() if meaning.role is Role.HOME}
+        return min(
+            (at for at, rank in ranks.items() if rank is not None),
+            key=lambda at: ranks[at] or 0,
+            default=None,
+        )
+
+    def _place(self, at: int) -> None:
+        roles, account, subject = self._roles, self._recording.account, f"column {self._labels[at]}"
+        meaning = self._said.get(at) or self._guess(at)
+        role = meaning.role
+        if role in ENERGY:
+            if not self._recording.weather:
+                account.ignored(subject, "has no values")  # until its values count
+                roles.values.append(self._values(at, meaning))
+        elif role in FIXED:
+            channel = FIXED[role][0]
+            if (role in (Role.RATING, Role.CONNECTION)) == self._recording.weather or any(
+                each.fixed is channel for each in roles.values
+            ):
+                account.ignored(subject, f"{role}, which is not needed")
+            else:
+                account.understood(subject, WORDS.get(role, role))
+                self._recording.states_connections |= role is Role.CONNECTION
+                roles.values.append(Values((at,), self._labels[at], Name(), fixed=channel))
+        elif role is Role.IGNORE or role in (Role.TIME, Role.START, Role.END):
+            account.ignored(subject, meaning.remark or "as described")
+        else:
+            account.understood(subject, WORDS[role])
+            roles.unit = at if role is Role.UNIT else roles.unit
+            roles.substitute = at if role is Role.SUBSTITUTE else roles.substitute
+            roles.kinds += [at] * (role is Role.KIND)
+            roles.tariffs += [at] * (meaning.remark == "tariff")
+            roles.qualities += [at] * (role is Role.QUALITY)
+
+    def _guess(self, at: int) -> Meaning:
+        """Return the role that a column's name and cells show."""
+        header, roles = self._header, self._roles
+        words, cells = (
+            fold(header.names[at]),
+            [cell for cell in self._samples[at][:500] if cell.lower() not in GAPS],
+        )
+        numbers = sum(bool(NUMBER.fullmatch(cell)) for cell in cells)
+        name = read_name(header.names[at])
+        if at == roles.home:
+            return Meaning(Role.HOME)
+        if names_factor(header.names[at]) and numbers and not (name.unit or name.directions):
+            warn_of_factors(self._recording.account, "a column", header.names[at], self._samples[at])
+            return Meaning(Role.IGNORE, remark="a factor, which is not applied")
+        if QUALITY.search(words) or any(cells[at : at + 1] == ["MM"] for _, cells in header.titles):
+            return Meaning(Role.QUALITY)
+        if SUBSTITUTE.fullmatch(words):
+            return Meaning(Role.SUBSTITUTE)
+        if UNITS.fullmatch(words) and roles.unit is None and not numbers:
+            return Meaning(Role.UNIT)
+        if TARIFFS.fullmatch(words) and numbers < 10:
+            return Meaning(Role.KIND, remark="tariff")
+        if KINDS.fullmatch(words):
+            return Meaning(Role.KIND)
+        if home_rank(header.names[at]) is not None and not name.unit:
+            return Meaning(Role.IGNORE, remark="another column names the home" if cells else "has no values")
+        if cells and (is_moment(cells[0]) or is_clock(cells[0])):
+            return Meaning(Role.IGNORE, remark="another time")
+        if fixed := next((role for role, (_, pattern) in FIXED.items() if pattern.search(words)), None):
+            return Meaning(fixed if numbers or not cells else Role.IGNORE, remark="text")
+        if not PERSONAL.search(words) and 2 * numbers < len(cells):
+            kinds = [kind for kind in map(read_name, cells[:50]) if not kind.unknown]
+            if any(kind.channel or kind.other for kind in kinds):
+                return Meaning(Role.KIND)
+            if kinds and len(kinds) == len(cells) and all(kind.register for kind in kinds):
+                return Meaning(Role.KIND, remark="tariff")
+            if roles.unit is None and len(kinds) == len(cells) and all(kind.unit for kind in kinds):
+                return Meaning(Role.UNIT)
+        if other := (name | self._titles.above[at]).other:
+            if (
+                (name.unit and not name.unit.is_power) or self._home_columns
+            ) and name.other == NO_ENERGY:  # as in max_load_kwh
+                self._recording.account.warn(f"column {self._labels[at]} does not count: {other}")
+            return Meaning(Role.IGNORE, remark=other)
+        is_energy = bool(name.unit or name.directions or name.energy or name.meter_id)
+        has_digits = is_energy and any(cell[:1].isdigit() for cell in cells)
+        if cells and not has_digits and 2 * numbers < len(cells):
+            return Meaning(Role.IGNORE, remark="text")
+        if (
+            not is_energy
+            and IDENTIFIER.search(words)
+            and all(cell.isdecimal() for cell in cells)
+            and (words or at == 0)
+        ):
+            return Meaning(Role.IGNORE, remark="an identifier")
+        is_blank = not cells and not is_energy and self._titles.above[at] == Name() and not self._home_columns
+        return Meaning(Role.IGNORE, remark="has no values") if is_blank else Meaning(Role.ENERGY)
+
+    @property
+    def _home_columns(self) -> bool:
+        return self._recording.answers.home_columns or self._header.layout.home_columns
+
+    def _values(self, at: int, meaning: Meaning) -> Values:
+        """Return a column of energy with all that its name and the cells above say."""
+        names, label, above = self._header.names, self._labels[at], self._titles.above[at]
+        text = names[at]
+        if not text and above != Name() and any(line > self._header.line for line, _ in self._header.titles):
+            text = next((name for name in reversed(names[:at]) if name), "")  # a cell that spans columns
+        name, said = read_name(text), described_name(meaning, label)
+        if said.directions:
+            name = said | Name(unit=name.unit or above.unit, counter=name.counter, meter_id=name.meter_id)
+        else:
+            name = (said if at in self._said else Name()) | name | above
+            name = replace(name, net=name.net and not name.grid)  # in Dutch `net` is the grid
+        if text in self._recording.answers.counter:
+            name = replace(name, counter=True)
+        home = meaning.home or self._titles.homes[at] or (name.meter_id if self._roles.home is None else "")
+        return Values((at,), label, name, home, described=bool(said.directions))
+
+    def _name_homes(self) -> None:
+        """Give columns the homes that their headers name; left-over words name none."""
+        roles = self._roles
+        energy = [each for each in roles.values if each.fixed is None and len(each.places) == 1]
+        texts = [self._header.names[each.places[0]] for each in energy]
+        own = [found[1] for text in texts if (found := OWN_FORM.fullmatch(text))]
+        is_own = len(own) == len(texts) and len(set(own)) > 1 and roles.home is None
+        is_own = is_own and all(SUMS.fullmatch(fold(each)) or _is_proper(each) for each in own)
+        has_numbers = any(text.isdecimal() or read_name(text).meter_id for text in texts)
+        for at, column in enumerate(energy):
+            home = own[at] if is_own else _without_known(texts[at]) if self._home_columns else ""
+            if column.home:
+                if column.name.meter_id and column.name.channel and not column.name.device:
+                    column.name = replace(column.name, unknown=frozenset())  # the name of the meter's place
+            elif SUMS.fullmatch(fold(home)):
+                self._recording.account.ignored(column.subject, "the sum of the homes")
+                self._recording.account.warn(f"{column.subject} is taken for the sum of the homes")
+                roles.values.remove(column)
+            elif is_own:
+                unit_and_direction = read_name(texts[at].removeprefix(home))
+                column.home, column.name = home, unit_and_direction | Name(counter=column.name.counter)
+            elif _is_proper(home) and not column.name.device and (re.search(r"\d", home) or not has_numbers):
+                column.home, column.name = home, replace(column.name, unknown=frozenset(), energy=True)
+
+
+WORDS = {
+    Role.RATING: "rated power of the roof, kW",
+    Role.CONNECTION: "grid connection limit, kW",
+    Role.HOME: "the home",
+    Role.KIND: "the kind of each row",
+    Role.UNIT: "the unit of each row",
+    Role.QUALITY: "quality codes",
+    Role.SUBSTITUTE: "substitute values",
+}
+
+
+def _is_proper(text: str) -> bool:
+    """Tell whether a text may be a home's name: it says nothing about energy."""
+    name = read_name(text)
+    return not (
+        name.register or name.device or name.directions or name.net or name.rest or name.grid
+    ) and bool(name.unknown or name.meter_id)
+
+
+def _without_known(text: str) -> str:
+    """Return a header without the words for quantity, direction and unit."""
+    words = re.split(r"[\s_,;()\[\]]+", text)
+    return (
+        " ".join(
+            word for word in words if fold(word) and (read_name(word).unknown or read_name(word).meter_id)
+        )
+        or text
+    )

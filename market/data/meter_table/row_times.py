@@ -1,0 +1,187 @@
+"""When the interval of each row is; each different text is read once."""
+
+import itertools
+import re
+from collections import Counter
+from collections.abc import Sequence
+from dataclasses import replace
+from datetime import date, timedelta
+from typing import NamedTuple
+
+import numpy as np
+
+from market.data.columns import Label
+from market.data.curves.clocks import ZONE_OPTION, Bools
+from market.data.curves.recording import NO_OFFSET, Recording
+from market.data.curves.series import STEPS_S
+from market.data.meter_table.header import Header
+from market.data.meter_table.time_columns import MIDNIGHT, Samples, TimeColumns, header_times, no_intervals
+from market.data.meter_table.words import fold
+from market.data.tables.moments import (
+    Moment,
+    NotAMoment,
+    is_clock,
+    is_moment,
+    read_moment,
+    shown_order,
+    split_range,
+)
+from market.data.tables.table import DataError, clean
+from market.local_time import Ints, day_start_s, local_time, time_zone
+from wattloom import DAY_S
+
+MOST_REMEMBERED = 200_000
+SHORTEST_DAY_S = DAY_S - 3600
+WHOLE_DAY = -1
+"""In place of a length: the row sums up a day or more."""
+
+
+class When(NamedTuple):
+    """Times of some rows, (R,) each; `length_s` is 0 where the file does not state it."""
+
+    is_time: Bools
+    clock_s: Ints
+    offset_s: Ints
+    length_s: Ints
+
+
+class RowTimes:
+    """Reads the times of rows; `first_rows` are given column by column, as all rows are.
+
+    Attributes
+    ----------
+    start, end, label : as in `TimeColumns`
+    shifts : `header_times` of a table whose columns are intervals
+    """
+
+    def __init__(
+        self,
+        recording: Recording,
+        header: Header,
+        columns: TimeColumns,
+        samples: Samples,
+        first_rows: Samples,
+    ) -> None:
+        self._recording, self._header = recording, header
+        self.start, self.end, self.label, self._numbered_s = columns
+        self._usual_s, self._closes_day = 0, False
+        self._is_utc = any(re.search(r"\b(utc|gmt)\b(?! ?\d)", fold(header.names[at])) for at in self.start)
+        self._forget()
+        if recording.answers.dates is None and self.start:
+            order = shown_order(filter(is_moment, samples[self.start[0]]))
+            recording.answers = replace(recording.answers, dates=order)
+        if self._numbered_s and recording.zone is None:
+            raise recording.ask(header.first_line, None, "the time has no offset from UTC", ZONE_OPTION)
+        self.shifts = header_times(recording, header) if header.timed else None
+        if not header.timed:
+            self._learn(self._stated(first_rows, len(first_rows[0])), len(samples[self.start[0]]))
+
+    @property
+    def is_certain(self) -> bool:
+        """Whether the table's shape fixes `label`, so that no option or layout may change it."""
+        return bool(self.end or self.shifts or self._usual_s)
+
+    def read(self, columns: Samples, count: int) -> When:
+        """Return the times of rows; one whose length is none, as where the clock changes, has the usual."""
+        if not self.start:
+            return When(np.ones(count, dtype=bool), *np.zeros((3, count), dtype=np.int64))
+        when = self._stated(columns, count)
+        is_usual = (when.length_s == 0) | (self._usual_s == 0)
+        return when._replace(length_s=np.where(is_usual, self._usual_s, when.length_s))
+
+    def fault(self, line: int, cells: Sequence[str]) -> DataError:
+        """Return what is wrong with the time of a row."""
+        name, parts = self._header.names[self.start[-1]], [clean(cells[at]) for at in self.start]
+        text = _text(parts)[0].strip()
+        try:
+            self._recording.moment(line, name, parts[0] if self._numbered_s else text)
+        except DataError as fault:
+            return fault
+        remedy = "number a day's intervals from 1"
+        return self._recording.fail(line, name, f"{text!r} is no interval of that day", remedy)
+
+    def _learn(self, when: When, different: int) -> None:
+        """See in the first rows how long intervals usually are, and to which day 00:00 belongs."""
+        clock_s, lengths = when.clock_s[when.is_time], Counter(when.length_s[when.is_time].tolist())
+        if not clock_s.size:
+            return
+        self._usual_s = max(lengths.most_common(1)[0][0], 0)
+        steps = np.diff(np.unique(clock_s))
+        has_days = steps.size + 1 >= 0.9 * different and (steps >= SHORTEST_DAY_S).all()
+        if has_days and (steps.size or self._recording.part):
+            raise no_intervals(self._recording, self._header, self.start[0])
+        if len(self.start) == 2 and Label.START not in (self.label, self._recording.label):
+            back_s = -np.diff(clock_s)[clock_s[1:] % DAY_S == 0]  # 23:45 and then 00:00 under one date
+            self._closes_day = bool(
+                clock_s[0] % DAY_S and ((back_s >= SHORTEST_DAY_S) & (back_s < DAY_S)).any()
+            )
+            self._forget()
+
+    def _forget(self) -> None:
+        self._places: dict[Sequence[str], int] = {}
+        self._table: Ints = np.zeros((0, 4), dtype=np.int64)
+
+    def _stated(self, columns: Samples, count: int) -> When:
+        cells = [columns[at] for at in (*self.start, *self.end)]
+        keys: Samples = cells[0] if len(cells) == 1 else list(zip(*cells, strict=True))
+        try:
+            found = self._table[np.fromiter(map(self._places.__getitem__, keys), np.int64, count)]
+        except KeyError:
+            if len(self._places) > MOST_REMEMBERED:
+                self._forget()
+            new = set(keys).difference(self._places)
+            self._places.update(zip(new, itertools.count(len(self._places))))
+            self._table = np.concatenate((self._table, np.array([self._parsed(key) for key in new])))
+            return self._stated(columns, count)
+        return When(found[:, 0] == 1, found[:, 1], found[:, 2], found[:, 3])
+
+    def _parsed(self, key: Sequence[str]) -> tuple[int, int, int, int]:
+        """Return a row of `When` for the cells of a time."""
+        cells = [clean(cell) for cell in ((key,) if isinstance(key, str) else key)]
+        text, until = _text(cells[: len(self.start)])
+        try:
+            start = (
+                self._numbered(*cells)
+                if self._numbered_s
+                else read_moment(text, self._recording.answers.dates)
+            )
+        except NotAMoment:
+            return 0, 0, 0, 0
+        is_next_day = self._closes_day and start.clock_s % DAY_S == 0 and not cells[1].startswith("2")
+        offset_s = start.offset_s if start.offset_s is not None else 0 if self._is_utc else NO_OFFSET
+        length_s = self._numbered_s or self._length_s(start, " ".join(cells[len(self.start) :]) or until)
+        return 1, start.clock_s + DAY_S * is_next_day, offset_s, length_s
+
+    def _length_s(self, start: Moment, until: str) -> int:
+        """Return a row's stated length, 0 if it is no interval's; 00:00 to 00:14 is a quarter hour."""
+        try:
+            end = read_moment("2000-01-01 " * is_clock(until) + until, self._recording.answers.dates)
+        except NotAMoment:
+            return 0
+        length_s = end.clock_s - start.clock_s
+        if is_clock(until):
+            length_s %= DAY_S
+        elif length_s >= SHORTEST_DAY_S - 60:
+            return WHOLE_DAY
+        elif end.offset_s is not None and start.offset_s is not None:
+            length_s -= end.offset_s - start.offset_s
+        return next((each for each in STEPS_S if length_s > 0 and each - length_s in (0, 60)), 0)
+
+    def _numbered(self, day: str, number: str) -> Moment:
+        """Return the start of a day's interval; they are counted as they pass, whatever the clock does."""
+        if not re.fullmatch(r"[0-9]{1,3}", number):
+            raise NotAMoment(number)
+        zone = time_zone(self._recording.zone or "UTC")
+        today = date(1970, 1, 1) + timedelta(seconds=read_moment(day, self._recording.answers.dates).clock_s)
+        at_s = day_start_s(today, zone) + (int(number) - 1) * self._numbered_s
+        shown = local_time(at_s, zone)
+        if shown.date() != today:
+            raise NotAMoment(number)
+        offset_s = int((shown.utcoffset() or timedelta()).total_seconds())
+        return Moment(at_s + offset_s, offset_s)
+
+
+def _text(cells: Sequence[str]) -> tuple[str, str]:
+    """Return the text of a row's time, and of its end if a cell holds a range."""
+    text, until = split_range(cells[-1])
+    return " ".join([*(MIDNIGHT.sub("", day) for day in cells[:-1]), text]), until

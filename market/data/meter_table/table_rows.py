@@ -1,0 +1,210 @@
+"""The rows of a table, read a block at a time and column by column, so that millions take seconds."""
+
+from collections.abc import Iterable, Sequence
+from itertools import compress, pairwise, repeat
+from typing import Any, NamedTuple
+
+import numpy as np
+import numpy.typing as npt
+
+from market.data.columns import Channel, Value
+from market.data.curves.clocks import Bools
+from market.data.curves.recording import NO_OFFSET, Recording
+from market.data.meter_table.cells import Cells, Memo
+from market.data.meter_table.header import Header
+from market.data.meter_table.meanings import Meanings, Source
+from market.data.meter_table.odd_rows import OddRows
+from market.data.meter_table.roles import SUMS, Roles
+from market.data.meter_table.row_times import WHOLE_DAY, RowTimes, When
+from market.data.meter_table.time_columns import Samples
+from market.data.tables.moments import Moment
+from market.data.tables.numbers import GAPS
+from market.data.tables.table import Block, clean
+
+ROWS_PER_SERIES = 120
+"""Rows are gathered until there are about so many of each home, which makes adding them cheap."""
+MAX_GROUPS = 200_000
+"""Most combinations of home, kind and unit in a table."""
+
+Column = npt.NDArray[Any]
+
+
+class _Batch(NamedTuple):
+    """Rows as numbers, (R,) each; values and their qualities have a column for each of the table's."""
+
+    groups: Column
+    lines: Column
+    clock_s: Column
+    offset_s: Column
+    length_s: Column
+    values: Column
+    qualities: Column
+
+
+class Rows:
+    """Records the rows below one header."""
+
+    def __init__(
+        self,
+        recording: Recording,
+        header: Header,
+        times: RowTimes,
+        roles: Roles,
+        meanings: Meanings,
+        home: str,
+        samples: Samples,
+    ) -> None:
+        self._recording, self._header, self._times, self._roles, self._meanings = (
+            recording,
+            header,
+            times,
+            roles,
+            meanings,
+        )
+        self._home, self._columns = home, meanings.columns
+        self._cells = Cells(recording, header, roles, self._columns)
+        self._keys = [at for at in (roles.home, roles.unit) if at is not None] + roles.kinds
+        self._one_home = (
+            samples[roles.home][0] if roles.home is not None and len(samples[roles.home]) == 1 else ""
+        )
+        self._groups: list[tuple[str, str, tuple[str, ...]]] = []
+        self._group_of = Memo(self._new_group)
+        self._odd_rows = OddRows(
+            recording, header, times, keys=self._keys, values=self._cells.places, home=roles.home
+        )
+
+    def record(self, blocks: Iterable[Block]) -> None:
+        """Record every row."""
+        batches, count = list[_Batch](), 0
+        kept_per_row = sum(len(each.places) for each in self._columns if each.fixed is None)
+        for block in blocks:
+            if (batch := self._batch(block)) is not None:
+                self._recording.count(len(batch.lines) * kept_per_row)
+                batches.append(batch)
+                count += len(batch.lines)
+            if batches and count >= ROWS_PER_SERIES * len(self._groups):
+                self._add(batches)
+                count = 0
+        if batches:
+            self._add(batches)
+
+    def _batch(self, block: Block) -> _Batch | None:
+        """Return the rows of a block that have a time and may be wanted."""
+        numbers = block.lines
+        lines = np.arange(numbers.start, numbers.stop) if isinstance(numbers, range) else np.array(numbers)
+        width = len(self._header.names)
+        if not lines.size:
+            return None
+        columns = block.columns(width)
+        when = self._times.read(columns, lines.size)
+        wanted = when.is_time.copy() if self._times.start else np.array([any(row) for row in block.rows])
+        self._odd_rows.check(block, wanted)
+        if (sums := wanted & (when.length_s == WHOLE_DAY)).any():
+            self._recording.account.ignored("rows of a day or more", "sums of the intervals")
+            wanted &= ~sums
+        self._note_extent(when, wanted)
+        wanted &= self._recording.wanted(when.clock_s) if self._times.start else True
+        count = int(wanted.sum())
+        if not count or not self._cells.places:
+            return None
+        if count < lines.size:
+            kept = wanted.tolist()
+            columns, lines = [list(compress(column, kept)) for column in columns], lines[wanted]
+        keys = [columns[at] for at in self._keys]
+        cells = keys[0] if len(keys) == 1 else zip(*keys, strict=True) if keys else repeat((), count)
+        groups = self._group_of.of(cells, count, np.int64)
+        times = when.clock_s[wanted], when.offset_s[wanted], when.length_s[wanted]
+        return _Batch(groups, lines, *times, *self._cells.read(columns, groups, lines))
+
+    def _note_extent(self, when: When, is_time: Bools) -> None:
+        clock_s, offset_s = when.clock_s[is_time], when.offset_s[is_time]
+        if clock_s.size and self._times.shifts is None:
+            ends = [
+                Moment(int(clock_s[at]), None if offset_s[at] == NO_OFFSET else int(offset_s[at]))
+                for at in (clock_s.argmin(), clock_s.argmax())
+            ]
+            ends = sorted([*ends, *self._recording.extent], key=lambda each: each.clock_s)
+            self._recording.extent = ends[0], ends[-1]
+
+    def _new_group(self, key: Sequence[str]) -> int:
+        """Return the number of a new combination of home, unit and kinds."""
+        cells = dict(zip(self._keys, map(clean, (key,) if isinstance(key, str) else key), strict=True))
+        if len(self._groups) >= MAX_GROUPS:
+            problem = f"has more than {MAX_GROUPS:,} homes and kinds of rows"
+            raise self._recording.fail(None, None, problem, "split it into files of fewer homes")
+        home, unit = ("" if at is None else cells[at] for at in (self._roles.home, self._roles.unit))
+        self._groups.append(
+            (home, "" if unit.lower() in GAPS else unit, tuple(cells[at] for at in self._roles.kinds))
+        )
+        return len(self._groups) - 1
+
+    def _add(self, batches: list[_Batch]) -> None:
+        """Add the rows of each home, kind and length of interval to their series; empty `batches`."""
+        batch = _Batch(*map(np.concatenate, zip(*batches, strict=True)))
+        batches.clear()
+        keys = batch.groups * 4_096 + batch.length_s
+        order = np.argsort(keys, kind="stable")
+        batch, edges = _Batch(*(each[order] for each in batch)), np.flatnonzero(np.diff(keys[order])) + 1
+        for begin, end in pairwise([0, *edges.tolist(), keys.size]):
+            rows = _Batch(*(each[begin:end] for each in batch))
+            (home, unit, kinds), line, first = self._groups[rows.groups[0]], int(rows.lines[0]), 0
+            if (home := self._home_of(home, line)) is None:
+                continue
+            for column in self._columns:
+                cut = slice(first, first := first + len(column.places))
+                if (source := self._meanings.source(column, kinds, unit, line)) is not None:
+                    named = column.home or home
+                    named = self._header.layout.home_prefix + named if named else ""
+                    self._add_series(
+                        source,
+                        named,
+                        rows._replace(values=rows.values[:, cut], qualities=rows.qualities[:, cut]),
+                    )
+
+    def _home_of(self, cell: str, line: int) -> str | None:
+        """Return the home that a row names; None for the sum of all. An only home may be named once."""
+        if self._roles.home is None:
+            return self._home
+        if not cell and not self._one_home:
+            raise self._recording.fail(
+                line, self._header.names[self._roles.home], "is blank", "name the home"
+            )
+        if cell and cell != self._one_home:
+            self._one_home = ""
+        if SUMS.fullmatch(cell.lower()):
+            self._recording.account.ignored(f"rows of {cell}", "the sum of the homes")
+            self._recording.account.warn(
+                f"rows of {cell!r} are taken for the sum of the homes, and do not count"
+            )
+            return None
+        return cell or self._one_home
+
+    def _add_series(self, source: Source, home: str, rows: _Batch) -> None:
+        name, column, recording = source.name, source.column, self._recording
+        clock_s, offset_s, lines, values = rows.clock_s, rows.offset_s, rows.lines, rows.values.ravel()
+        qualities, line, length_s = rows.qualities.ravel(), int(rows.lines[0]), int(rows.length_s[0])
+        if len(column.places) > 1 and self._times.shifts is not None:
+            clock_s, lines = (
+                (clock_s[:, None] + self._times.shifts[0]).ravel(),
+                lines.repeat(len(column.places)),
+            )
+            offset_s = np.tile(self._times.shifts[1], len(rows.lines))
+        channels = {column.fixed or name.channel or Channel.LOAD: values}
+        if name.net and not name.counter:
+            channels = {Channel.LOAD: np.maximum(values, 0.0), Channel.PV: np.maximum(-values, 0.0)}
+        for channel, numbers in channels.items():
+            cells = [clock_s, offset_s, numbers, lines, qualities]
+            if channel in (Channel.RATING, Channel.CONNECTION):  # one is enough
+                cells, length_s = [each[~np.isnan(numbers)][:1] for each in cells], 0
+            fault = self._cells.fault(column, int(rows.groups[0]))
+            if column.fixed is not None and fault is not None:
+                recording.leave_out(home or recording.default_home, fault)
+            if not cells[0].size:
+                continue
+            value = Value(column.places[0], column.label, channel, unit=name.unit, counter=name.counter)
+            written = recording.written(line, value, home=home, register=source.register, length_s=length_s)
+            written.extend(*cells)
+            if column.fixed is None:
+                written.name, written.kind, written.fault = name, source.kind, written.fault or fault
+                written.subject = f"rows {source.register}" if source.kind else column.subject
+                written.alternates = any(family != "phase" for family, _ in name.register)

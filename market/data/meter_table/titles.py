@@ -1,0 +1,148 @@
+"""What the lines around a header say: of the whole table, or of the column below each cell.
+
+A title counts only if every word of it is known, or if its key is: `Solar Street 5` is no direction.
+"""
+
+import re
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+
+from market.data.account import Account
+from market.data.columns import Channel
+from market.data.meter_table.header import Header
+from market.data.meter_table.part_names import ALSO_OF_FILES, FULL_METER_ID, PartName, suggested
+from market.data.meter_table.statements import check_factors
+from market.data.meter_table.words import (
+    KINDS,
+    NOT_ELECTRICITY,
+    PERSONAL,
+    UNITS,
+    Name,
+    fold,
+    home_rank,
+    read_name,
+)
+
+DIRECTIONS = re.compile(r"direction|richtung|richting|grandeur metier|obis|kennzahl")
+"""Keys whose value must be understood."""
+
+
+class Titles:
+    """What the title lines of a table say.
+
+    Attributes
+    ----------
+    whole, home : of all values
+    above, homes : of each column
+    unclear : a line that states a direction in unknown words; empty if there is none
+    hint_generation : whether a line that does not count speaks of generation
+    hints : for each direction the first title, or name of the part, that speaks of it
+    described : what a person said of the whole part
+    """
+
+    def __init__(
+        self, header: Header, account: Account, *, sheet: str, named: PartName, zones: Mapping[int, str]
+    ) -> None:
+        self.whole, self.home, self.unclear, self.hint_generation = Name(), "", "", False
+        self.above, self.homes = [Name()] * len(header.names), [""] * len(header.names)
+        self._rank = 99
+        self.described, self.whole = named.described, Name(directions=named.directions)
+        self.hints = dict.fromkeys(named.hint, "the name of its sheet or file")
+        check_factors(account, f"line {header.line}", [name for name in header.names if read_name(name).unit])
+        if sheet and (said := self._fact("", sheet)):
+            account.understood(f"sheet name {sheet}", said)
+        keys: Sequence[str] = ()
+        for place, (line, cells) in enumerate(header.titles):
+            filled = [cell for cell in cells if cell]
+            below = header.titles[place + 1][1] if place + 1 < len(header.titles) else ()
+            reason = self._hint(filled)
+            if check_factors(account, f"line {line}", cells, below):
+                reason = "a factor, which is not applied"
+            if keys:
+                meanings, keys = [self._fact(*pair) for pair in zip(keys, cells, strict=False)], ()
+            elif len({cell for cell in filled if _is_key(cell)}) > 1 and len(filled) > 2:
+                meanings, keys = ["names of the next line's values"], cells
+            elif (not cells[0] and len(header.names) > 2) or len(filled) > 2:
+                meanings = self._aligned(cells)
+            elif len(filled) == 2:
+                meanings = [self._fact(*filled)]
+            else:
+                pair = re.fullmatch(r"(\D+?): *(.+)", filled[0])
+                meanings = [self._fact(pair[1], pair[2]) if pair else self._fact("", filled[0])]
+            meanings = [zones.get(line, ""), *meanings]
+            subject = f"title line {line}: {' '.join('; '.join(filled).split())[:40]}"
+            if said := "; ".join(list(dict.fromkeys(filter(None, meanings)))[:4]):
+                account.understood(subject, said)
+            else:
+                account.ignored(subject, reason or "not used for home, direction or unit")
+        self.hint_generation |= Channel.PV in self.hints
+
+    def _hint(self, cells: Sequence[str]) -> str:
+        """Note the directions of which a line speaks, unless it names a person; return that in words."""
+        key, text = fold(cells[0].partition(":")[0]), "; ".join(cells)
+        is_pair = len(cells) > 1 or ":" in text
+        is_name = PERSONAL.search(key) or (home_rank(key) is not None and not key.startswith("anlage"))
+        found = frozenset() if is_pair and is_name and len(cells) < 3 else suggested(text)
+        for channel in found:
+            self.hints.setdefault(channel, f"the title {text[:60]!r}")
+        said = _in_words(Name(directions=found))
+        return said and f"speaks of {said}, but among unknown words"
+
+    def _fact(self, key: str, value: str) -> str:
+        """Take what a key and its value, or a free title, say; return it in words."""
+        name, rank = read_name(value), home_rank(key)
+        if rank is None and not key and value == name.meter_id and len(value) >= FULL_METER_ID:
+            rank = 50
+        if rank is not None and value:
+            if rank >= self._rank:
+                return ""
+            self.home, self._rank = value, rank
+            return "the home"
+        if PERSONAL.search(fold(key)) or not value:
+            return ""
+        if DIRECTIONS.search(fold(key)):
+            self.unclear = self.unclear or ("" if name.channel or name.other else f"{key}: {value}")
+        elif not _is_key(key):
+            name = read_name(f"{key} {value}")
+            self.hint_generation |= Channel.PV in name.directions and not ALSO_OF_FILES.search(fold(value))
+            if (
+                name.unknown
+                or ALSO_OF_FILES.search(fold(f"{key} {value}"))
+                or name.other not in ("", NOT_ELECTRICITY)
+            ):
+                return ""
+        elif name.unknown:
+            return ""
+        self.whole |= Name(directions=name.directions, grid=name.grid, unit=name.unit, other=name.other)
+        return _in_words(name)
+
+    def _aligned(self, cells: Sequence[str]) -> list[str]:
+        """Take what each cell says of its column; a cell also covers the blank ones to its right."""
+        key, meanings, cell = cells[0], [], ""
+        if PERSONAL.search(fold(key)):
+            return []
+        spreads = sum(map(bool, cells[1:])) > 1
+        for at in range(1, len(self.above)):
+            cell = (cells[at] if at < len(cells) else "") or (cell if spreads else "")
+            name = read_name(cell)
+            if cell and (
+                home_rank(key) is not None or (name.meter_id == cell and len(cell) >= FULL_METER_ID)
+            ):
+                self.homes[at] = self.homes[at] or cell
+                meanings.append("the home of each column")
+            elif DIRECTIONS.search(fold(key)) and cell and not name.channel and not name.other:
+                self.above[at] |= Name(directions=frozenset({Channel.LOAD, Channel.PV}))
+            elif not name.unknown:
+                self.above[at] |= replace(name, meter_id="")
+                meanings.append(_in_words(name))
+        return meanings
+
+
+def _is_key(text: str) -> bool:
+    words = fold(text)
+    return bool(home_rank(text) is not None or UNITS.fullmatch(words) or KINDS.fullmatch(words))
+
+
+def _in_words(name: Name) -> str:
+    direction = {Channel.LOAD: "use", Channel.PV: "generation"}.get(name.channel or Channel.RATING)
+    return ", ".join(filter(None, (direction, name.unit, name.other, "a register" * bool(name.register))))

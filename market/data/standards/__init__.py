@@ -1,0 +1,1 @@
+"""Readers of standard formats of meter data."""

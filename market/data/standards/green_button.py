@@ -1,0 +1,330 @@
+"""Green Button XML, as utilities of North America give it: which readings are a home's use and generation.
+
+Each usage point of electricity is a home. Each of its series has the reading type to which it links.
+Source: NAESB ESPI, espi.xsd, whose codes stand in the tables below.
+"""
+
+from collections.abc import Mapping, Sequence
+from functools import reduce
+from typing import NamedTuple
+
+import numpy as np
+
+from market.data.columns import Channel, Unit
+from market.data.curves.quality import Quality
+from market.data.curves.recording import Recording
+from market.data.standards.flows import MEANINGS, Flow, record_flows
+from market.data.standards.green_button_feed import (
+    AGAIN,
+    BLOCK,
+    CLOCK,
+    METER,
+    POINT,
+    SUMMARIES,
+    TYPE,
+    Links,
+    Resource,
+    read_feed,
+)
+from market.data.standards.green_button_series import WH, Grid, Readings, W, grown, readings_of
+from market.data.tables.moments import Moment
+from market.data.tables.table import DataError
+from wattloom import DAY_S
+
+NAME = "Green Button"
+FLOWS = {"1": Channel.LOAD, "8": Channel.LOAD, "19": Channel.PV, "10": Channel.PV, "4": None}
+"""Forward or quadrants 1 and 4, reverse or quadrants 2 and 3, and net."""
+BOTH_ADDED = ("20", "21")
+ELECTRICITY = ("0", "1", "2", "26")
+OTHER_UNITS = {
+    **dict.fromkeys(("63", "73"), "reactive power or energy"),
+    **dict.fromkeys(("61", "71"), "apparent power or energy"),
+    **dict.fromkeys(("5", "29", "33", "65"), "current, voltage, frequency or power factor"),
+    **dict.fromkeys(("42", "119", "128", "132", "134", "169"), "gas, water or heat"),
+    "80": "money",
+}
+RUNNING_TOTALS = ("1", "2", "3", "9", "13", "14")
+PLAIN_QUALIFIERS = ("0", "2", "12", "26")
+"""None, average, normal and sum; the others are maxima, minima and thresholds."""
+SINGLE_PHASES = ("32", "33", "64", "65", "128", "129", "256", "272", "512", "528")
+INTERVALS, TOTALS, POWER = range(3)
+"""Forms in which a feed may have the same energy, the best first."""
+ROUNDING_KWH = 0.0015
+ZONES = {
+    "-12600": "America/St_Johns",
+    "-14400": "America/Halifax",
+    "-18000": "America/New_York",
+    "-21600": "America/Chicago",
+    "-25200": "America/Denver",
+    "-28800": "America/Los_Angeles",
+    "-32400": "America/Anchorage",
+}
+"""By `tzOffset`, where there is summer time."""
+
+Blocks = dict[tuple[Resource | None, Resource], list[Resource]]
+"""A usage point's blocks, by their meter reading and reading type."""
+
+
+class _Series(NamedTuple):
+    """Readings of one type; the lowest `rank` counts, and different `shares` of the energy are added."""
+
+    subject: str
+    channel: Channel | None
+    rank: int
+    share: tuple[str, ...]
+    readings: Readings
+
+
+def record_green_button(recording: Recording, text: str) -> None:
+    """Record use and generation of each usage point; one whose readings are faulty is left out.
+
+    Raises
+    ------
+    DataError : broken XML, readings without a type, or no intervals of electric energy
+    """
+    resources, account = read_feed(recording, text), recording.account
+    if not any(each.kind == BLOCK and each.cells for each in resources):
+        problem = "has no interval readings" if resources else "is XML, but not Green Button"
+        raise recording.fail(None, None, problem, "download the interval data as Green Button XML or as CSV")
+    account.layout = account.layout or NAME
+    recording.zone = recording.zone or _zone(resources)
+    for kind in {each.kind for each in resources}.intersection(SUMMARIES):
+        account.ignored(kind, "totals of a billing period")
+    points = _by_point(recording, resources)
+    for point in [each for each in points if each is not None and each.fields.get("kind", "0") != "0"]:
+        account.ignored(f"usage point in line {point.line}", "not electricity")
+        del points[point]
+    if not points:
+        raise recording.fail(None, None, "has gas, water or heat only", "download the data of electricity")
+    for home, blocks in _homes(recording, points).items():
+        try:
+            _record_home(recording, home, blocks)
+        except DataError as fault:
+            recording.leave_out(home, fault)
+
+
+def _zone(resources: Sequence[Resource]) -> str:
+    """Return the zone in which the feed's days begin; its times are UTC all the same."""
+    clocks = [each.fields for each in resources if each.kind == CLOCK]
+    offsets = {each.get("tzOffset", "") for each in clocks}
+    offset = offsets.pop() if len(offsets) == 1 else ""
+    if offset not in ZONES:
+        return {"-36000": "Pacific/Honolulu"}.get(offset, "UTC")
+    if clocks[0].get("dstOffset", "0") != "0" and clocks[0].get("dstStartRule", "").upper() != "FFFFFFFF":
+        return ZONES[offset]
+    return f"-{-int(offset) // 3600:02d}:{-int(offset) // 60 % 60:02d}"
+
+
+def _by_point(recording: Recording, resources: Sequence[Resource]) -> dict[Resource | None, Blocks]:
+    """Return all blocks by what they belong to; raise `DataError` for one of which that is not clear."""
+    points, meters, types = (Links(resources, kind) for kind in (POINT, METER, TYPE))
+    found: dict[Resource | None, Blocks] = {}
+    last: dict[str, Resource] = {}
+    for block in resources:
+        last[block.kind] = block
+        if block.kind != BLOCK or not block.cells:
+            continue
+        meter = _one(recording, block, meters, meters.above(block), last)
+        named = (types.named_by(meter) if meter else []) or types.named_by(block)
+        kind = _one(recording, block, types, named, last, linked=meter)
+        if kind is None:
+            raise recording.fail(block.line, BLOCK, f"has no {TYPE} that says unit and direction", AGAIN)
+        point = _one(recording, block, points, points.above(meter or block) or points.above(block), last)
+        found.setdefault(point, {}).setdefault((meter, kind), []).append(block)
+    return found
+
+
+def _one(
+    recording: Recording,
+    block: Resource,
+    links: Links,
+    named: Sequence[Resource],
+    last: Mapping[str, Resource],
+    *,
+    linked: Resource | None = None,
+) -> Resource | None:
+    """Return the resource that a block belongs to: the linked one, the only one, or the one before it."""
+    if len(named) == 1 or not links.all:
+        return next(iter(named), None)
+    kind = links.all[0].kind
+    before = last.get(kind)
+    has_links = any(each.address for each in links.all) and bool((linked or block).links)
+    if len(links.all) == 1:
+        if has_links:
+            recording.account.warn(
+                f"some blocks link to no {kind} of the file; the only one is taken for them"
+            )
+        return links.all[0]
+    if kind == TYPE and named and all(each.fields == named[0].fields for each in named):
+        return named[0]
+    if before is not None and (before in named or not has_links) and links.take_turns:
+        recording.account.warn(
+            f"links do not say to which {kind} some blocks belong; the one before is taken"
+        )
+        return before
+    problem = f"its links lead to {len(named) or 'none'} of the file's {len(links.all)} {kind}s"
+    raise recording.fail(block.line, BLOCK, problem, f"{AGAIN}, or ask the utility for a file with links")
+
+
+def _homes(recording: Recording, points: Mapping[Resource | None, Blocks]) -> dict[str, Blocks]:
+    """Return blocks by home: one usage point is called as its file, several by the IDs in their links."""
+    paths: dict[str, Blocks] = {}
+    for number, (point, blocks) in enumerate(points.items(), start=1):
+        for key, each in blocks.items():
+            inside, found, rest = "".join((key[0] or each[0]).ways_up[:1]).partition(f"{POINT}/")
+            path = inside + found + rest.partition("/")[0] if found else ""
+            paths.setdefault(path if point is None else point.address or str(number), {})[key] = each
+    if len(paths) == 1:
+        return {recording.default_home: next(iter(paths.values()))}
+    names = [path.replace(":", "/").rpartition("/")[2] for path in paths]
+    if len(set(names)) < len(names):  # each customer's usage points are counted from 1
+        names = ["-".join(path.split("/")[1::2]) for path in paths]
+    if len(set(names)) < len(names) or not all(names):
+        raise recording.fail(None, POINT, "has usage points whose links do not tell them apart", AGAIN)
+    return dict(zip(names, paths.values(), strict=True))
+
+
+def _record_home(recording: Recording, home: str, blocks: Blocks) -> None:
+    found = [_series(recording, home, kind, each) for (_, kind), each in blocks.items()]
+    usable = [each for each in found if isinstance(each, _Series)]
+    if not usable:
+        reasons = " and ".join(dict.fromkeys(each for each in found if isinstance(each, str)))
+        line = next(iter(blocks))[1].line
+        problem = f"{home} has no intervals of electric energy, but only {reasons}"
+        raise recording.fail(line, TYPE, problem, "ask for electricity in Wh (72), by hours or quarter hours")
+    series = _counting(recording, home, usable)
+    if not series:
+        return
+    grid = Grid(recording, home, Readings.together([each.readings for each in series]))
+    flows: dict[Channel | None, Flow] = {}
+    for channel in dict.fromkeys(each.channel for each in usable):
+        shares: dict[tuple[str, ...], list[Readings]] = {}
+        for each in series:
+            if each.channel is channel:
+                shares.setdefault(each.share, []).append(each.readings)
+        parts = {share: grid.flow(Readings.together(each)) for share, each in shares.items()}
+        flows[channel] = _added(parts) if parts else Flow.blank(grid.size)
+    count = grid.step_s // grid.fine_s
+    directed = _directed(recording, home, {channel: flow.joined(count) for channel, flow in flows.items()})
+    starts_s = grid.start_s + np.arange(grid.size // count) * grid.step_s
+    since_s = min((each.readings.start_s.min() for each in usable if each.channel is Channel.PV), default=0)
+    if Channel.LOAD in directed and Channel.PV in directed:
+        before = (starts_s < since_s) & directed[Channel.LOAD].known & ~directed[Channel.PV].known
+        if before.any():
+            text = f"{home}: generation begins later than use, and is estimated as 0 until then"
+            recording.account.warn(text, home=home)
+            directed[Channel.PV] = directed[Channel.PV].zeroed(before, Quality.ESTIMATED)
+    known = np.flatnonzero(np.any([each.known for each in directed.values()], axis=0))
+    if not known.size:
+        raise recording.fail(int(series[0].readings.lines[0]), "value", f"{home} has no values", AGAIN)
+    cut = slice(known[0], known[-1] + 1)
+    directed = {channel: Flow._make(each[cut] for each in flow) for channel, flow in directed.items()}
+    if lacking := max(int((~each.known).sum()) for each in directed.values()):
+        recording.account.warn(f"{home}: lacks the readings of {lacking} of its intervals", home=home)
+    record_flows(
+        recording, home, directed, starts_s=starts_s[cut], step_s=grid.step_s, column="value", unit=Unit.WH
+    )
+
+
+def _series(recording: Recording, home: str, kind: Resource, blocks: Sequence[Resource]) -> _Series | str:
+    """Return blocks as a series of energy, or in words what else they are; raise `DataError`."""
+    said, subject = kind.fields, f"readings of {home} from line {blocks[0].line} on"
+    unit, flow = said.get("uom", ""), said.get("flowDirection", "0")
+    if reason := _other_than_energy(said):
+        recording.account.ignored(subject, reason)
+        return reason
+    if unit not in (WH, W):
+        problem = f"readings have the unit {unit[:20] or 'of none'}"
+        raise recording.fail(kind.line, "uom", problem, "ask for electricity in Wh (72)")
+    if flow not in (*FLOWS, "0"):
+        problem = f"{flow[:20]} is not forward (1), reverse (19) or net (4)"
+        raise recording.fail(kind.line, "flowDirection", problem, "ask the utility what these readings are")
+    readings, channel = readings_of(recording, home, kind, blocks), FLOWS.get(flow, Channel.LOAD)
+    is_total = unit == WH and said.get("accumulationBehaviour") in RUNNING_TOTALS
+    if not readings.is_regular.any() and not (is_total and (readings.length_s == 0).all()):
+        reason = _too_long(int(np.median(readings.length_s)))
+        recording.account.ignored(subject, reason)
+        return reason
+    if flow == "0":
+        recording.account.warn(f"{home}: readings have no flowDirection, and are read as use", home=home)
+    if channel is Channel.PV and (readings.kwh < 0).any() and not (readings.kwh > 0).any():
+        recording.account.warn(f"{home}: reverse energy is negative, and read as generation", home=home)
+        readings = readings._replace(kwh=-readings.kwh)
+    phase = said.get("phase", "") if said.get("phase") in SINGLE_PHASES else "0"
+    share = (phase, *(said.get(name, "0") for name in ("tou", "cpp", "consumptionTier")))
+    rank = 2 * (TOTALS if is_total else POWER if unit == W else INTERVALS) + (set(share) != {"0"})
+    return _Series(subject, channel, rank, share, readings)
+
+
+def _other_than_energy(said: Mapping[str, str]) -> str:
+    if said.get("commodity", "0") not in ELECTRICITY:
+        return "gas, water or heat"
+    if said.get("uom") in OTHER_UNITS:
+        return OTHER_UNITS[said["uom"]]
+    if said.get("dataQualifier", "0") not in PLAIN_QUALIFIERS:
+        return "maxima or minima"
+    return "use and generation added up" if said.get("flowDirection") in BOTH_ADDED else ""
+
+
+def _too_long(length_s: int) -> str:
+    days = round(length_s / DAY_S)
+    every = f"{length_s / 60:g} minutes" if not days else "day" if days == 1 else f"{days} days"
+    return f"a value every {every}"
+
+
+def _counting(recording: Recording, home: str, series: Sequence[_Series]) -> list[_Series]:
+    """Return the series without those that count the same energy again; raise `DataError`."""
+    kept = []
+    for each in series:
+        first_s, last_s = each.readings.start_s.min(), each.readings.start_s.max()
+        better = [
+            other.readings for other in series if other.channel is each.channel and other.rank < each.rank
+        ]
+        if any(other.start_s.min() <= last_s and first_s <= other.start_s.max() for other in better):
+            recording.account.ignored(each.subject, "other readings count the same energy")
+            continue
+        form = ("", ", from a running total", ", from mean power")[each.rank // 2]
+        if each.channel is None and any(other.channel for other in series):
+            form += "; it counts only where a forward or reverse reading is lacking"
+        recording.account.understood(each.subject, MEANINGS[each.channel] + form)
+        readings = grown(recording, home, each.readings) if each.rank // 2 == TOTALS else each.readings
+        if not readings.is_regular.any():
+            problem = f"the running total of {home} is not read every hour or more often"
+            raise recording.fail(int(each.readings.lines[0]), "value", problem, "ask for interval data")
+        days, places = np.unique(readings.start_s // DAY_S, return_inverse=True)
+        wanted = np.array([recording.wants(Moment(day * DAY_S, 0)) for day in days.tolist()])[places]
+        if (wanted & readings.is_regular).any():
+            kept.append(each._replace(readings=readings.chosen(wanted)))
+    return kept
+
+
+def _added(shares: Mapping[tuple[str, ...], Flow]) -> Flow:
+    """Return the sum of phases, which all count at once, or of tariff periods and tiers, which take turns."""
+    if any(share[0] != "0" for share in shares):
+        return reduce(Flow.plus, shares.values())
+    known = np.any([each.known for each in shares.values()], axis=0)
+    return reduce(Flow.plus, (each.zeroed(known & ~each.known) for each in shares.values()))
+
+
+def _directed(recording: Recording, home: str, flows: Mapping[Channel | None, Flow]) -> dict[Channel, Flow]:
+    """Return use and generation; net energy gives them where the feed does not have both."""
+    net = flows.get(None)
+    if net is None:
+        return {channel: flow for channel, flow in flows.items() if channel is not None}
+    load, pv = (flows.get(channel, Flow.blank(net.kwh.size)) for channel in (Channel.LOAD, Channel.PV))
+    if (np.abs(load.kwh - pv.kwh - net.kwh) > ROUNDING_KWH).any():
+        text = f"{home}: net readings differ from forward less reverse ones, which count"
+        recording.account.warn(text, home=home)
+    parts = net.split()
+    found = {
+        Channel.LOAD: load.replaced(~load.known, parts[Channel.LOAD].replaced(pv.known, pv.plus(net))),
+        Channel.PV: pv.replaced(~pv.known, parts[Channel.PV].replaced(load.known, load.plus(net, sign=-1))),
+    }
+    for flow in found.values():
+        if (wrong := flow.kwh < -ROUNDING_KWH).any():
+            problem = f"the net energy of {home} does not fit its forward or reverse energy"
+            remedy = "ask for forward (1) and reverse (19) readings"
+            raise recording.fail(int(flow.lines[wrong.argmax()]), "value", problem, remedy)
+    if Channel.PV not in flows and not (found[Channel.PV].kwh > ROUNDING_KWH).any():
+        del found[Channel.PV]
+    return {channel: flow._replace(kwh=np.maximum(flow.kwh, 0.0)) for channel, flow in found.items()}

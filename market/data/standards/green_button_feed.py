@@ -1,0 +1,177 @@
+"""The resources of a Green Button feed, and the Atom links that say which belong together.
+
+UsagePoint ── MeterReading ─┬─ IntervalBlock ── IntervalReading
+                            └─ ReadingType
+Source: NAESB ESPI, espi.xsd.
+"""
+
+import math
+import re
+from array import array
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from itertools import pairwise
+from xml.parsers import expat
+
+from market.data.curves.quality import GREEN_BUTTON, Quality
+from market.data.curves.recording import Recording
+
+POINT, METER, TYPE, BLOCK, CLOCK = (
+    "UsagePoint", "MeterReading", "ReadingType", "IntervalBlock", "LocalTimeParameters",
+)  # fmt: skip
+SUMMARIES = ("UsageSummary", "ElectricPowerUsageSummary", "ElectricPowerQualitySummary")
+KINDS = frozenset((POINT, METER, TYPE, BLOCK, CLOCK, *SUMMARIES))
+NUMBER = re.compile(r"[+-]?[0-9]{1,18}(\.[0-9]*)?([eE][+-]?[0-9]{1,2})?")
+MAX_DEPTH = 50
+AGAIN = "download it again"
+
+
+@dataclass(slots=True, eq=False)
+class Resource:
+    """One resource of a feed.
+
+    Attributes
+    ----------
+    links : of its entry, by relation, without the server's address
+    fields : the text of its elements, by their names
+    within : the resources that it stands in, where a file nests them
+    cells : of a block, five for each reading: start, duration, value, quality, line; not a number if absent
+    flaw : line, element and text of a block's first reading that has no number where one belongs
+    """
+
+    kind: str
+    line: int
+    links: dict[str, list[str]]
+    within: tuple["Resource", ...] = ()
+    fields: dict[str, str] = field(default_factory=dict)
+    cells: "array[float]" = field(default_factory=lambda: array("d"))
+    flaw: tuple[int, str, str] | None = None
+
+    @property
+    def address(self) -> str:
+        """Its own link; empty if it has none."""
+        return "".join(self.links.get("self", ())[:1])
+
+    @property
+    def ways_up(self) -> list[str]:
+        """Its own links and those of its collection, then each shorter path that they begin with."""
+        own = [*self.links.get("self", ()), *self.links.get("up", ())]
+        shorter = {link.rsplit("/", cut)[0] for link in own for cut in range(1, min(link.count("/"), 8) + 1)}
+        return [*own, *sorted(shorter, key=len, reverse=True)]
+
+
+def read_feed(recording: Recording, text: str) -> list[Resource]:
+    """Return the resources of a feed in their order; raise `DataError` for broken XML."""
+    parser = _Parser(recording)
+    parser.read(text)
+    return parser.resources
+
+
+class Links:
+    """Finds among the resources of one kind the one that another resource belongs to.
+
+    Attributes
+    ----------
+    take_turns : whether blocks follow each of them, so that the order of the file means something
+    """
+
+    def __init__(self, resources: Sequence[Resource], kind: str) -> None:
+        self.all = [each for each in resources if each.kind == kind]
+        self._own: dict[str, list[Resource]] = {}
+        self._related: dict[str, list[Resource]] = {}
+        for each in self.all:
+            for index, relation in ((self._own, "self"), (self._related, "related")):
+                for link in dict.fromkeys(each.links.get(relation, ())):
+                    index.setdefault(link, []).append(each)
+        self._kind = kind
+        order = [each.kind for each in resources if each.kind in (kind, BLOCK)]
+        self.take_turns = order[-1:] == [BLOCK] and (kind, kind) not in pairwise(order)
+
+    def above(self, child: Resource) -> list[Resource]:
+        """Return those that a resource stands in, that link to it or its collection, or begin its path."""
+        if around := [each for each in child.within if each.kind == self._kind]:
+            return around[-1:]
+        found = (self._related.get(link) or self._own.get(link) for link in child.ways_up)
+        return next(filter(None, found), None) or self.named_by(child)
+
+    def named_by(self, other: Resource) -> list[Resource]:
+        """Return those to which a resource links, else those that link to it."""
+        named = [each for link in other.links.get("related", ()) for each in self._own.get(link, ())]
+        return list(dict.fromkeys(named)) or self._related.get(other.address, [])
+
+
+class _Parser:
+    """Follows the elements of a feed, whatever their namespace's prefix."""
+
+    def __init__(self, recording: Recording) -> None:
+        self.resources: list[Resource] = []
+        self._recording, self._text, self._depth = recording, list[str](), 0
+        self._links: dict[str, list[str]] = {}
+        self._open: list[Resource] = []
+        self._reading: dict[str, str] | None = None
+        self._qualities, self._line = list[str](), 0
+        self._parser = expat.ParserCreate()
+        self._parser.buffer_text = True
+        self._parser.StartElementHandler = self._begin
+        self._parser.EndElementHandler = self._end
+        self._parser.CharacterDataHandler = self._text.append
+        self._parser.StartDoctypeDeclHandler = self._refuse  # entities could unpack to any size
+
+    def read(self, text: str) -> None:
+        try:
+            self._parser.Parse(text.lstrip(), True)
+        except expat.ExpatError as failure:
+            problem = f"is broken XML: {expat.errors.messages[failure.code]}"
+            raise self._recording.fail(failure.lineno, None, problem, AGAIN) from failure
+
+    def _refuse(self, *_declaration: object) -> None:
+        line = self._parser.CurrentLineNumber
+        raise self._recording.fail(line, None, "declares a document type", "remove it")
+
+    def _begin(self, name: str, attributes: dict[str, str]) -> None:
+        self._text.clear()
+        element, line = name.rpartition(":")[2], self._parser.CurrentLineNumber
+        self._depth += 1
+        if self._depth > MAX_DEPTH:
+            raise self._recording.fail(line, None, f"nests more than {MAX_DEPTH} elements", AGAIN)
+        if element == "IntervalReading":
+            if not self._open or self._open[-1].kind != BLOCK:
+                raise self._recording.fail(line, element, f"stands in no {BLOCK}", AGAIN)
+            self._reading, self._qualities, self._line = {}, [], line
+        elif element == "entry":
+            self._links = {}
+        elif element == "link" and (link := attributes.get("href", "").strip().rstrip("/")):
+            path = link.rpartition("/resource/")[2].lstrip("/")
+            self._links.setdefault(attributes.get("rel", ""), []).append(path)
+        elif element in KINDS:
+            self._open.append(Resource(element, line, self._links, tuple(self._open)))
+            self.resources.append(self._open[-1])
+
+    def _end(self, name: str) -> None:
+        element, text = name.rpartition(":")[2], "".join(self._text).strip()
+        self._text.clear()
+        self._depth -= 1
+        if element in KINDS:
+            self._open.pop()
+        elif element == "entry":
+            self._links = {}
+        elif self._reading is None:
+            if self._open and text:
+                self._open[-1].fields.setdefault(element, text)
+        elif element == "IntervalReading":
+            self._keep(self._open[-1], self._reading)
+            self._reading = None
+        elif element == "quality":
+            self._qualities.append(text)
+        else:
+            self._reading[element] = text
+
+    def _keep(self, block: Resource, reading: dict[str, str]) -> None:
+        for name in ("start", "duration", "value"):
+            text = reading.get(name, "")
+            is_number = NUMBER.fullmatch(text)
+            if text and not is_number:
+                block.flaw = block.flaw or (self._line, name, text)
+            block.cells.append(float(text) if is_number else math.nan)
+        told = (GREEN_BUTTON.get(each, Quality.PROVISIONAL) for each in self._qualities)
+        block.cells.extend((min(told, default=math.nan), self._line))

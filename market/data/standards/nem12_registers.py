@@ -1,0 +1,291 @@
+"""The data streams of one NMI become its use and generation: suffixes, revised days, changes of meter.
+
+A suffix's letter says what a stream measures, as the market sees it: E is exported to the home, B imported
+from it. Its second character tells the meter's elements apart, which are added.
+Source: AEMO, "National Metering Identifier Procedure".
+"""
+
+import math
+import re
+from collections.abc import Iterable, Mapping, Sequence
+from datetime import date, timedelta
+from functools import reduce
+from typing import NamedTuple
+
+import numpy as np
+
+from market.data.columns import Channel
+from market.data.curves.clocks import Bools
+from market.data.curves.quality import Quality
+from market.data.curves.recording import Recording
+from market.data.standards.flows import MEANINGS, Flow, record_flows
+from wattloom import DAY_S
+
+LETTERS = {Channel.LOAD: "EDF", Channel.PV: "BAC", None: "N"}
+"""Of the master meter, of the average of master and check meter, and of the check meter: the first counts."""
+CHANNELS = {letter: channel for channel, letters in LETTERS.items() for letter in letters}
+OTHERS = {
+    **dict.fromkeys("JKLPQRX", "reactive energy"),
+    **dict.fromkeys("STU", "apparent energy"),
+    **dict.fromkeys("HMWY", "Q or par metering"),
+    **dict.fromkeys("VZ", "voltage or current"),
+    "G": "power factor",
+}
+KILOS = {"wh": 1e-3, "kwh": 1.0, "mwh": 1e3, "w": 1e-3, "kw": 1.0, "mw": 1e3}
+OTHER_UNITS = re.compile(r"[km]?(va|var)h?|k?[va]|pf")
+
+
+class Stream(NamedTuple):
+    """What a record 200 says; `channel` is None for net energy, `listed` has all suffixes of the NMI."""
+
+    line: int
+    suffix: str
+    channel: Channel | None
+    unit: str
+    serial: str
+    listed: frozenset[str]
+    step_s: int = 0
+
+    @property
+    def kwh_per_value(self) -> float:
+        """How many kWh a value of 1 is."""
+        return KILOS[self.unit] * (1.0 if self.unit.endswith("h") else self.step_s / 3600)
+
+
+class Day(NamedTuple):
+    """A record 300: `number` counts days from 1970 on, `updated` sorts by time and is empty if unknown."""
+
+    stream: Stream
+    number: int
+    updated: str
+    flow: Flow
+
+
+def stream_of(recording: Recording, line: int, cells: Sequence[str]) -> Stream | str:
+    """Return a record 200's stream of active energy, or in words what else it measures.
+
+    Raises
+    ------
+    DataError : suffix and unit contradict each other, or the suffix names no direction
+    """
+    suffix, unit = (cells[4] or cells[3]).upper(), cells[7].lower()
+    letter = suffix[:1] if re.fullmatch("[A-Z][0-9A-Z]", suffix) else ""
+    if letter in CHANNELS and unit in KILOS:
+        listed = frozenset(re.findall("[A-Z][0-9A-Z]", cells[2].upper()))
+        return Stream(line, suffix, CHANNELS[letter], unit, cells[6], listed)
+    if letter in OTHERS and unit not in KILOS:
+        return OTHERS[letter]
+    if letter not in CHANNELS and OTHER_UNITS.fullmatch(unit):
+        return f"values in {cells[7]}"
+    if letter in CHANNELS:
+        problem = f"register {suffix} is active energy, but its unit is {cells[7][:20]!r}"
+        raise recording.fail(line, "UOM", problem, "ask the sender whether it is Wh, kWh or MWh")
+    problem = f"suffix {suffix[:20]!r} does not say whether the home used or generated these {cells[7][:20]}"
+    raise recording.fail(line, "NMISuffix", problem, "ask the sender: E1 is use, B1 is generation")
+
+
+def record_meter(
+    recording: Recording, nmi: str, days: Sequence[Day], spans: Mapping[str, range], *, offset_s: int
+) -> None:
+    """Record one NMI, in the longest of its intervals; raise `DataError`.
+
+    `spans` has the days from each register's first to its last in the whole file, of which `days` is a part.
+    """
+    meter = _Meter(recording, nmi, _counting(recording, nmi, days, spans), spans)
+    starts_s = np.add.outer(np.array(meter.numbers) * DAY_S - offset_s, np.arange(0, DAY_S, meter.step_s))
+    flows = meter.flows()
+    record_flows(
+        recording, nmi, flows, starts_s=starts_s.ravel(), step_s=meter.step_s, column="IntervalValue"
+    )
+
+
+def _counting(recording: Recording, nmi: str, days: Sequence[Day], spans: Mapping[str, range]) -> list[Day]:
+    """Return the days without those that count the same energy again, and account for each register."""
+    present = {(day.stream.suffix, day.number) for day in days}
+    directed = {day.number for day in days if day.stream.channel is not None}
+
+    def counts(day: Day) -> bool:
+        suffix, letters = day.stream.suffix, LETTERS[day.stream.channel]
+        if day.stream.channel is None:
+            return day.number not in directed
+        return not any(
+            (each + suffix[1], day.number) in present for each in letters[: letters.index(suffix[0])]
+        )
+
+    kept = list(filter(counts, days))
+    used = {day.stream.suffix for day in kept}
+    for suffix in dict.fromkeys(day.stream.suffix for day in days):
+        subject, meaning = f"register {suffix} of {nmi}", MEANINGS[CHANNELS[suffix[0]]]
+        if suffix not in used:
+            recording.account.ignored(
+                subject, "check meter, average or net of energy that is counted already"
+            )
+            continue
+        recording.account.understood(subject, meaning)
+        if suffix[0] in "CF":
+            recording.account.warn(
+                f"{nmi}: the check meter {suffix} stands in for its master meter", home=nmi
+            )
+    listed = frozenset().union(*(day.stream.listed for day in days))
+    if absent := sorted(each for each in listed - set(spans) if each[0] in "EB"):
+        text = f"{nmi}: its configuration lists {', '.join(absent)}, of which the file has no values"
+        recording.account.warn(text, home=nmi)
+    return kept
+
+
+class _Meter:
+    """The registers of an NMI side by side, on the days that any of them has."""
+
+    def __init__(
+        self, recording: Recording, nmi: str, days: Sequence[Day], spans: Mapping[str, range]
+    ) -> None:
+        self._recording, self._nmi, self._spans = recording, nmi, spans
+        self.numbers = sorted({day.number for day in days})
+        lengths_s = {day.stream.step_s for day in days}
+        self.step_s = math.lcm(*lengths_s)
+        if len(lengths_s) > 1:
+            minutes = " and ".join(str(each // 60) for each in sorted(lengths_s))
+            text = f"intervals of {minutes} minutes, added up to {self.step_s // 60}"
+            recording.account.understood(f"interval length of {nmi}", text)
+        self._per_day = DAY_S // self.step_s
+        versions: dict[str, dict[int, list[Day]]] = {each: {} for each in spans if each[0] in "EB"}
+        for day in days:
+            joined = day._replace(flow=day.flow.joined(self.step_s // day.stream.step_s))
+            versions.setdefault(day.stream.suffix, {}).setdefault(day.number, []).append(joined)
+        room = len(versions) * len(self.numbers) * self._per_day
+        recording.count(room)  # refuses before the memory is taken
+        recording.count(-room)
+        self._versions = versions
+        self._registers = {suffix: self._register(suffix, each) for suffix, each in versions.items()}
+
+    def flows(self) -> dict[Channel, Flow]:
+        """Return use and generation; an interval is missing if a register that counts then has no value."""
+        if not any(each.known.any() for each in self._registers.values()):
+            line = max(int(each.lines.max()) for each in self._registers.values())
+            problem = f"all intervals of {self._nmi} are null or blank"
+            raise self._recording.fail(line, None, problem, "ask the sender for its readings")
+        if absent := self.numbers[-1] + 1 - self.numbers[0] - len(self.numbers):
+            after = self.numbers[int((np.diff(self.numbers) > 1).argmax())]
+            self._warn(f"lacks {absent} of its days, the first after {_named([after])}")
+        parts: dict[Channel, list[Flow]] = {}
+        for suffix in self._registers:
+            flow, channel = self._whole(suffix), CHANNELS[suffix[0]]
+            for direction, part in (flow.split() if channel is None else {channel: flow}).items():
+                parts.setdefault(direction, []).append(part)
+        return {channel: reduce(Flow.plus, each) for channel, each in parts.items()}
+
+    def _register(self, suffix: str, versions: Mapping[int, Sequence[Day]]) -> Flow:
+        blank, revised = Flow.blank(self._per_day), list[int]()
+        flows = []
+        for number in self.numbers:
+            told = versions.get(number, ())
+            flows.append(reduce(self._newer, told).flow if told else blank)
+            if len(told) > 1 and len({each.flow.kwh.tobytes() for each in told}) > 1:
+                revised.append(number)
+        if revised:
+            self._warn(
+                f"register {suffix} has several versions of {_named(revised)}; the newest values count"
+            )
+        return Flow(*map(np.concatenate, zip(*flows, strict=True)))
+
+    def _newer(self, one: Day, other: Day) -> Day:
+        """Return two versions of a day as one; an estimate or null replaces nothing that is better."""
+        is_dated = bool(one.updated and other.updated) and one.updated != other.updated
+        old, new = (other, one) if is_dated and other.updated < one.updated else (one, other)
+        ours, theirs = old.flow, new.flow
+        differ = ours.known & theirs.known & ~np.isclose(ours.kwh, theirs.kwh, rtol=0.0, atol=1e-9)
+        serials = {old.stream.serial, new.stream.serial} - {""}
+        if len(serials) == 2 and not ((ours.kwh > 0) & (theirs.kwh > 0)).any():  # the meter was changed
+            both = ours.plus(theirs)
+            return new._replace(flow=both.replaced(~ours.known, theirs).replaced(~theirs.known, ours))
+        if not is_dated and (differ & (ours.qualities == theirs.qualities)).any():
+            problem = (
+                f"repeats {_named([new.number])} of register {new.stream.suffix} with other values than "
+                f"line {ours.lines.max()}, and neither is newer or better"
+            )
+            raise self._recording.fail(int(theirs.lines.max()), None, problem, "remove the wrong line")
+        wins = (theirs.qualities >= ours.qualities) | (is_dated & (theirs.qualities > Quality.ESTIMATED))
+        return new._replace(flow=ours.replaced(wins, theirs))
+
+    def _whole(self, suffix: str) -> Flow:
+        """Return a register with no energy where it does not exist: before it begins, or after it ends."""
+        flow, channel = self._registers[suffix], CHANNELS[suffix[0]]
+        if flow.known.all():
+            return flow
+        others = {name: each for name, each in self._registers.items() if name != suffix}
+        lacks = ~flow.known & _any((each.known for each in others.values()), flow.kwh.size)
+        has_record = self._daily(number in self._versions[suffix] for number in self.numbers)
+        span = self._spans[suffix]
+        before = ~np.logical_or.accumulate(flow.known) & (span.start >= self.numbers[0])
+        after = ~_until_last(flow.known) & (span.stop <= self.numbers[-1] + 1)
+        gone = self._unlisted(suffix, others) | self._stood_in(suffix, others)
+        for other in others.values():
+            if self._hands_over(flow, other):
+                gone |= after
+            if self._hands_over(other, flow):
+                gone |= before
+        alike = _any(
+            (each.known for name, each in others.items() if CHANNELS[name[0]] is channel), lacks.size
+        )
+        doubted = ~gone & ~has_record & ((before | after) & alike | before & (channel is Channel.PV))
+        for where, sentence in (
+            (
+                lacks & gone & flow.known.any(),
+                "begins, ends or pauses, and counts as 0 where it is out of use on {}",
+            ),
+            (lacks & doubted, "has no record of {}, and is estimated as 0 there"),
+            (~flow.known & ~(lacks & (gone | doubted)), "lacks values on {}: null, blank or not there"),
+        ):
+            if where.any():
+                days = np.array(self.numbers)[where.reshape(-1, self._per_day).any(axis=1)]
+                self._warn(f"register {suffix} {sentence.format(_named(days.tolist()))}")
+        return flow.zeroed(lacks & gone).zeroed(lacks & doubted, Quality.ESTIMATED)
+
+    def _unlisted(self, suffix: str, others: Mapping[str, Flow]) -> Bools:
+        """Return where another register counts whose configuration does not have this one."""
+        found = np.zeros(len(self.numbers) * self._per_day, dtype=bool)
+        for name, other in others.items():
+            streams = (self._versions[name].get(number, ()) for number in self.numbers)
+            listed = (frozenset().union(*(day.stream.listed for day in each)) for each in streams)
+            found |= other.known & self._daily(name in each and suffix not in each for each in listed)
+        return found
+
+    def _stood_in(self, suffix: str, others: Mapping[str, Flow]) -> Bools:
+        """Return where the same energy is counted by a check meter, by its master, or as net energy."""
+        channel = CHANNELS[suffix[0]]
+        return _any(
+            (
+                other.known
+                for name, other in others.items()
+                if (name[1] == suffix[1] and CHANNELS[name[0]] is channel)
+                or (CHANNELS[name[0]] is None) != (channel is None)
+            ),
+            len(self.numbers) * self._per_day,
+        )
+
+    def _hands_over(self, old: Flow, new: Flow) -> bool:
+        """Tell whether one register ends within a day of when another begins, as at a change of meter."""
+        ended, begun = np.flatnonzero(old.known), np.flatnonzero(new.known)
+        if not ended.size or not begun.size or begun[0] <= ended[0] or begun[-1] <= ended[-1]:
+            return False
+        return bool(0 <= ended[-1] + 1 - begun[0] <= self._per_day)
+
+    def _daily(self, marks: Iterable[bool]) -> Bools:
+        return np.repeat(np.fromiter(marks, dtype=bool), self._per_day)
+
+    def _warn(self, text: str) -> None:
+        self._recording.account.warn(f"{self._nmi}: {text}", home=self._nmi)
+
+
+def _any(marks: Iterable[Bools], size: int) -> Bools:
+    return reduce(np.logical_or, marks, np.zeros(size, dtype=bool))
+
+
+def _until_last(known: Bools) -> Bools:
+    return np.logical_or.accumulate(known[::-1])[::-1]
+
+
+def _named(numbers: Sequence[int]) -> str:
+    """Return some days in words."""
+    first, last = (date(1970, 1, 1) + timedelta(days=number) for number in (numbers[0], numbers[-1]))
+    return str(first) if len(numbers) == 1 else f"{len(numbers)} days from {first} to {last}"

@@ -1,0 +1,219 @@
+"""The clerk's work with the bank: statements, movements in doubt, arrears, second debits and refunds.
+
+Each change holds the lock of the invoices, first asks the ledger what it has counted, then writes the
+journal, and last counts that on the ledger. The next one, or the service, does what a crash has left.
+"""
+
+import asyncio
+from collections.abc import AsyncIterator, Sequence
+from contextlib import asynccontextmanager
+from dataclasses import dataclass
+from datetime import date
+from pathlib import Path
+from typing import Final
+
+import msgspec
+import stdnum.iban
+from msgspec.structs import replace
+
+from market.billing.bank import again, booking, counting
+from market.billing.bank.arrears import Arrears, Line, find_arrears, line_of
+from market.billing.bank.camt import read_statements
+from market.billing.bank.items import Books, OpenItem
+from market.billing.bank.journal import Step, Summary, append
+from market.billing.bills.key import BillingError
+from market.billing.invoicing.numbering import BANK, read_gap, require_resumed, state_format, writing
+from market.endpoint import LedgerClient
+from market.office.customers import customers_in_file, customers_of
+from market.town.folder import Town
+from market.town.records import Records
+from network.client import ClientError
+from wattloom.errors import WattloomError
+from wattloom.logs import log
+
+PATIENCE_S: Final = 5.0
+"""So long a change waits for another writer of the invoices."""
+
+
+class Outcome(msgspec.Struct, frozen=True, kw_only=True):
+    """What a step books, or would book.
+
+    Fields
+    ------
+    lines : the new movements, or the one that the clerk has decided about
+    items : the invoices that they touch, as these stand afterwards
+    known, pending : movements that were booked before, and entries that the bank has not booked yet
+    other_accounts : their statements are left out
+    after_gap : statements before which one may be missing
+    waiting : what the ledger has not taken yet, and why
+    """
+
+    is_booked: bool
+    lines: list[Line]
+    items: list[OpenItem]
+    statements: list[Summary] = []
+    known: int = 0
+    pending: int = 0
+    other_accounts: list[str] = []
+    after_gap: list[Summary] = []
+    waiting: list[str] = []
+
+
+class Ordered(msgspec.Struct, frozen=True, kw_only=True):
+    """A debit, or with negative cents a refund; for a debit this is what the customer must be told."""
+
+    number: int
+    home: str
+    name: str
+    email: str
+    iban: str
+    mandate: str
+    cents: int
+    day: date
+
+
+class LaterOrders(msgspec.Struct, frozen=True, kw_only=True):
+    """A file in `invoices/bank` for second debits or for refunds."""
+
+    is_written: bool
+    file: str
+    creditor_id: str
+    orders: list[Ordered]
+
+
+@dataclass(frozen=True, slots=True)
+class BankDesk:
+    """A town's bank work on one day; `client` is its settlement agent, and `by` the clerk's account.
+
+    Its methods raise `BillingError` for what they refuse, and `ClientError` without the ledger. Then nothing
+    is booked. A preview needs no ledger.
+    """
+
+    town: Town
+    records: Records
+    client: LedgerClient
+    today: date
+    by: str = ""
+
+    @property
+    def folder(self) -> Path:
+        """The folder of invoices."""
+        return self.town.invoices
+
+    async def statement(self, files: list[tuple[str, bytes]], *, book: bool) -> Outcome:
+        """Show or book the bank's files, given by name and content."""
+        async with self._books(will_write=book) as books:
+            if not books.heads:
+                raise BillingError("there is no invoice yet that a statement could pay; write invoices first")
+            written, newest = customers_in_file(self.town), books.heads[max(books.heads)]
+            ibans = {each.utility.iban for each in books.heads.values()}
+            ibans |= {written.utility.iban} if written else set()
+            delivery = read_statements(
+                files, ibans=set(map(stdnum.iban.compact, ibans)), currency=newest.invoice.currency
+            )
+            plan = booking.plan_statements(books, delivery.statements, self.today)
+            return replace(
+                await self._finish(books, plan.step, book=book),
+                statements=[each.summary for each in delivery.statements],
+                known=plan.known,
+                pending=sum(each.pending for each in delivery.statements),
+                other_accounts=sorted(delivery.other_accounts),
+                after_gap=plan.after_gap,
+            )
+
+    async def assign(self, movement_id: str, numbers: Sequence[int], *, book: bool) -> Outcome:
+        """Let a movement pay invoices, in place of what was decided before."""
+        async with self._books(will_write=book) as books:
+            step = booking.plan_assignment(books, movement_id, numbers, self.today)
+            return await self._finish(books, step, book=book)
+
+    async def set_aside(self, movement_ids: Sequence[str], *, book: bool) -> Outcome:
+        """Let movements belong to no invoice."""
+        async with self._books(will_write=book) as books:
+            step = booking.plan_setting_aside(books, movement_ids, self.today)
+            return await self._finish(books, step, book=book)
+
+    async def settle(self, numbers: Sequence[int], note: str, *, book: bool) -> Outcome:
+        """Close invoices without the bank, as for cash or a write-off."""
+        async with self._books(will_write=book) as books:
+            step = booking.plan_settlement(books, numbers, note, self.today)
+            return await self._finish(books, step, book=book)
+
+    async def order(
+        self, numbers: Sequence[int], *, is_debit: bool, anyway: bool, write: bool
+    ) -> LaterOrders:
+        """Show or write a bank file that collects invoices again, or refunds them."""
+        customers = customers_of(self.town, self.records)
+        async with self._books(will_write=write) as books:
+            file = again.plan_file(books, numbers, customers, self.today, is_debit=is_debit, anyway=anyway)
+            if write:
+                await again.write_file(books, file, self.client)
+        orders = [
+            Ordered(
+                number=each.invoice.number,
+                home=each.invoice.home,
+                name=each.customer.name,
+                email=each.customer.email,
+                iban=stdnum.iban.format(each.customer.iban),
+                mandate=each.customer.mandate.reference if each.customer.mandate and is_debit else "",
+                cents=each.cents,
+                day=each.day,
+            )
+            for each in file.instructions
+        ]
+        creditor_id = customers.utility.creditor_id
+        return LaterOrders(is_written=write, file=file.name, creditor_id=creditor_id, orders=orders)
+
+    async def arrears(self) -> tuple[Arrears, str]:
+        """Return what is overdue; and why, if so, payments that only the ledger knows may be missing."""
+        try:
+            books, problem = await catch_up(self.folder, self.client, self.today, count=False), ""
+        except (ClientError, WattloomError) as error:
+            books, problem = None, str(error)
+        return find_arrears(books or Books(self.folder), self.today), problem
+
+    @asynccontextmanager
+    async def _books(self, *, will_write: bool) -> AsyncIterator[Books]:
+        require_resumed(self.folder)
+        if not will_write:
+            yield Books(self.folder)
+            return
+        with writing(self.folder, patience_s=PATIENCE_S):
+            books = Books(self.folder)
+            await counting.learn(books, self.client, self.today)
+            yield books
+
+    async def _finish(self, books: Books, step: Step, *, book: bool) -> Outcome:
+        waiting = []
+        if book:
+            state_format(self.folder)
+            append(self.folder, replace(step, by=self.by))
+            try:
+                waiting = await counting.count(books, self.client)
+            except ClientError as error:
+                waiting = [f"the ledger has stopped answering ({error}); the service counts the rest"]
+        lines = [line_of(books.journal.movements[each.movement_id], each) for each in step.decisions]
+        decided = {each.movement_id for each in lines}
+        ever = (
+            each for done in books.journal.steps for each in done.decisions if each.movement_id in decided
+        )
+        numbers = sorted({number for each in ever for number in each.shares})
+        items = [books.claims[each].item() for each in numbers]
+        return Outcome(is_booked=book, lines=lines, items=items, waiting=waiting)
+
+
+async def catch_up(folder: Path, client: LedgerClient, today: date, *, count: bool = True) -> Books | None:
+    """Bring journal and ledger in step; None without bank files, and while a restore holds the invoices.
+
+    Raises
+    ------
+    BillingError, ClientError : another writer is at work, a file is damaged, or the ledger is away
+    """
+    if not (folder / BANK).is_dir() or read_gap(folder).held_since_s is not None:
+        return None
+    with writing(folder):
+        books = await asyncio.to_thread(Books, folder)  # it reads all invoices, while agents must tick
+        await counting.learn(books, client, today)
+        for sentence in await counting.count(books, client) if count else ():
+            log.warning("the ledger lacks a payment", reason=sentence)
+    return books

@@ -1,0 +1,158 @@
+"""The clerk's work with the files for the bank: see them, add payments that have waited, and renew one."""
+
+import asyncio
+from collections.abc import Awaitable, Callable, Iterable
+from contextlib import closing
+from datetime import date
+from typing import Final, TypeVar
+
+import msgspec
+
+from market.billing.bank import counting, ended, renewing, waiting
+from market.billing.bank.files import write_bank_files
+from market.billing.bank.items import Books
+from market.billing.bank.pain import Instruction
+from market.billing.bank.planning import Plan, Waiting, preview, unbanked
+from market.billing.bank.renewing import BankFile
+from market.billing.invoicing.numbering import require_resumed, writing
+from market.endpoint import Endpoint, LedgerClient
+from market.office.customers import customers_of
+from market.office.today import market_today
+from market.town.folder import Town
+from market.town.records import Records
+from network.client import AsyncClient
+
+T = TypeVar("T")
+
+PATIENCE_S: Final = 5.0
+"""So long a step waits for the ledger, and for another writer of the invoices."""
+
+
+class Payment(msgspec.Struct, frozen=True, kw_only=True):
+    """The debit of an invoice, or with negative cents its payout."""
+
+    number: int
+    home: str
+    cents: int
+    day: date
+
+
+class WaitingPayment(msgspec.Struct, frozen=True, kw_only=True):
+    """A payment that is in no file; `faults` has for each field what is wrong with it, and the remedy."""
+
+    number: int
+    home: str
+    cents: int
+    faults: list[tuple[str, str]]
+
+
+class BankFilesState(msgspec.Struct, frozen=True, kw_only=True):
+    """The files for the bank, the latest first, and the payments that are in none.
+
+    Fields
+    ------
+    ready : those that the next files get, as far as the homes' accounts cover the payouts
+    """
+
+    today: date
+    files: list[BankFile]
+    ready: list[Payment]
+    waiting: list[WaitingPayment]
+
+
+class Renewed(msgspec.Struct, frozen=True, kw_only=True):
+    """A file with new dates; invoices that are paid, or in a later file, are `left_out`."""
+
+    name: str
+    is_written: bool
+    payments: list[Payment]
+    waiting: list[WaitingPayment]
+    left_out: list[int]
+
+
+def state_of(town: Town, records: Records, today: date) -> BankFilesState:
+    """Return the files and the waiting payments; this needs no ledger. Raises `BillingError`."""
+    folder = town.invoices
+    plan = preview(folder, today=today, customers=customers_of(town, records)) if unbanked(folder) else Plan()
+    return BankFilesState(
+        today=today,
+        files=renewing.list_files(folder, today=today),
+        ready=_payments(plan.ready),
+        waiting=_waiting(plan.waiting),
+    )
+
+
+async def write_ready(town: Town, records: Records, client: LedgerClient, today: date) -> list[str]:
+    """Put the payments that wait no longer into new files, and return their names; as the settlement agent.
+
+    Raises
+    ------
+    BillingError, ClientError : a restore holds the invoices, another writer is at work, or the ledger is away
+    """
+    folder, customers = town.invoices, customers_of(town, records)
+    with writing(folder, patience_s=PATIENCE_S):
+        require_resumed(folder)
+        written, _ = await write_bank_files(folder, client, today=today, customers=customers)
+    return [each.name for each in written if each.suffix == ".xml"]
+
+
+def release(town: Town, numbers: Iterable[int]) -> None:
+    """Let payments go into a file that are held since a restore or a return; raise `BillingError`."""
+    folder = town.invoices
+    with writing(folder, patience_s=PATIENCE_S):
+        require_resumed(folder)
+        with closing(town.records()) as records:
+            held = state_of(town, records, market_today(town, records)).waiting
+        returned = {each.number for each in held if any(field in ended.FIELDS for field, _ in each.faults)}
+        waiting.release(folder, set(numbers), returned=returned)
+
+
+async def renew(
+    town: Town, records: Records, client: LedgerClient, name: str, today: date, *, write: bool
+) -> Renewed:
+    """Show or write a file that the bank never got, with new dates; it raises as `write_ready` does."""
+    folder, customers = town.invoices, customers_of(town, records)
+    with writing(folder, patience_s=PATIENCE_S):
+        require_resumed(folder)
+        if write:  # `wattloom bill received` tells the ledger alone that the bank has collected
+            await counting.learn(Books(folder), client, today)
+        renewal = renewing.plan_renewal(folder, name, today=today, customers=customers)
+        if write:
+            renewing.renew(folder, renewal)
+    return Renewed(
+        name=name,
+        is_written=write,
+        payments=_payments(renewal.ready),
+        waiting=_waiting(renewal.waiting),
+        left_out=renewal.left_out,
+    )
+
+
+def as_bank(town: Town, endpoint: Endpoint, act: Callable[[LedgerClient], Awaitable[T]]) -> T:
+    """Act on the ledger as the town's settlement agent, for a command or a page; raise `ClientError`."""
+
+    async def run() -> T:
+        async with AsyncClient(
+            endpoint.addresses,
+            ca_certificate=endpoint.ca_certificate,
+            identity=town.member("bank"),
+            patience_s=PATIENCE_S,
+            clock=endpoint.clock,
+        ) as client:
+            return await act(client)
+
+    return asyncio.run(run())
+
+
+def _payments(ready: Iterable[Instruction]) -> list[Payment]:
+    return [
+        Payment(number=each.invoice.number, home=each.invoice.home, cents=each.cents, day=each.day)
+        for each in ready
+    ]
+
+
+def _waiting(found: Iterable[Waiting]) -> list[WaitingPayment]:
+    return [
+        WaitingPayment(number=each.number, home=each.home, cents=each.payment.due_cents, faults=[*faults])
+        for each, faults in found
+    ]

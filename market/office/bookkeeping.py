@@ -1,0 +1,105 @@
+"""A town's month for bookkeeping, checked against its ledger, as tables for a spreadsheet."""
+
+from collections.abc import Sequence
+from datetime import date
+from decimal import Decimal
+
+import msgspec
+from msgspec.structs import replace
+
+from chaincode.accounts.records import PaymentRef
+from market.billing.bank import counting
+from market.billing.bank.bookkeeping import BankRow, Export, InvoiceRow, OnLedger, Sum, make_export
+from market.billing.bank.collection import find_payments
+from market.billing.bank.items import Books
+from market.billing.bank.waiting import waiting_numbers
+from market.billing.invoicing.documents import read_issued
+from market.billing.invoicing.issued import IssuedInvoice
+from market.billing.invoicing.numbering import issued_numbers, last_banked, writing
+from market.endpoint import Endpoint, LedgerClient
+from market.office.bank_files import PATIENCE_S, as_bank
+from market.office.home_table import write_table
+from market.town.folder import Town
+from network.client import ClientError
+
+
+def export_month(town: Town, endpoint: Endpoint, first: date) -> Export:
+    """Return the month that begins on a day; a ledger that is away is one of its problems.
+
+    Raises
+    ------
+    BillingError : a file is damaged, or a writer of the invoices is at work
+    """
+    folder = town.invoices
+    if not issued_numbers(folder):
+        return make_export(first, [], Books(folder), None)
+    with writing(folder, patience_s=PATIENCE_S):  # so that all figures are of one moment
+        issued, books = read_issued(folder), Books(folder)
+        try:
+            ledger, problems = as_bank(town, endpoint, lambda client: ask_ledger(issued, books, client))
+        except ClientError as error:
+            ledger, problems = None, [f"ledger: is not checked, because it fails: {error}"]
+    export = make_export(first, issued, books, ledger)
+    return replace(export, problems=[*export.problems, *problems])
+
+
+async def ask_ledger(
+    issued: Sequence[IssuedInvoice], books: Books, client: LedgerClient
+) -> tuple[OnLedger, list[str]]:
+    """Return what the ledger has counted of all invoices, and in words where the books say otherwise."""
+    debts, banked = await counting.debts_on_ledger(books, client), last_banked(books.folder)
+    payouts = {
+        PaymentRef(party_id=each.party_id, reference=each.reference): each
+        for each in issued
+        if each.payment.ledger_nano < 0
+    }
+    taken_nano = {each.reference: each.amount_nano for each in await find_payments(client, list(payouts))}
+    waiting = waiting_numbers(books.folder)
+    due = [
+        each
+        for each in payouts.values()
+        if each.reference in taken_nano or (each.number <= banked and each.number not in waiting)
+    ]
+    problems = [
+        f"ledger: has counted another amount for invoice {each.claims[0].head.number} than is paid; the "
+        "service brings them in step each morning"
+        for each in debts
+        if each.wanted_nano != each.tally.counted_nano
+    ]
+    problems += [
+        f"ledger: lacks the payout of invoice {each.number}"
+        for each in due
+        if taken_nano.get(each.reference) != -each.payment.ledger_nano
+    ]
+    found = OnLedger(
+        received_nano=sum(each.wanted_nano for each in debts),
+        paid_out_nano=-sum(each.payment.ledger_nano for each in due),
+        counted_nano=sum(each.tally.counted_nano for each in debts) - sum(taken_nano.values()),
+    )
+    return found, problems
+
+
+def tables_of(export: Export, *, semicolons: bool = False) -> dict[str, bytes]:
+    """Return the CSV files by name; amounts are in the currency, with decimal commas beside semicolons."""
+    separator = ";" if semicolons else ","
+    return {
+        "invoices": _table(InvoiceRow, export.invoices, separator),
+        "bank": _table(BankRow, export.bank, separator),
+        "sums": _table(Sum, export.sums, separator),
+    }
+
+
+def _table(kind: type[msgspec.Struct], rows: Sequence[msgspec.Struct], separator: str) -> bytes:
+    columns = {
+        "amount" if name == "cents" else name.removesuffix("_cents"): name
+        for name in kind.__struct_fields__
+        if name != "is_total"
+    }
+    cells = ({column: _cell(name, getattr(row, name)) for column, name in columns.items()} for row in rows)
+    return write_table(list(columns), cells, separator=separator)
+
+
+def _cell(name: str, value: object) -> str | Decimal:
+    if isinstance(value, int | Decimal):
+        return Decimal(value).scaleb(-2 if name.endswith("cents") else 0)
+    return "" if value is None else "".join(each if each.isprintable() else " " for each in str(value))

@@ -1,0 +1,145 @@
+"""Cells as a clerk types them and a spreadsheet changes them: text, IDs, days, and what is wrong with them.
+
+Slip      one cell cannot be used, or deserves a second look
+BadCells  all slips of a row or a form
+"""
+
+import re
+import unicodedata
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
+from datetime import date, timedelta
+from typing import Final
+
+from market.data.meter_table.words import fold
+from market.data.tables.moments import NotAMoment, UnknownOrder, is_day_number, read_moment
+from market.data.tables.numbers import GAPS
+from wattloom import DAY_S
+from wattloom.errors import WattloomError
+
+Cells = Mapping[str, str]
+"""Text by column. A column that is not there leaves its field as it is."""
+
+Say = Callable[..., str]
+"""Fills in a sentence's values, as `gettext` does."""
+
+SCIENTIFIC: Final = re.compile(r"\d(?:[.,]\d+[eE][+-]?|[eE][+-])\d+")
+FORMATTED: Final = re.compile(r"[1-9]\d?([.,' ]\d{3})+|\d{3}([.,]\d{3})+|\d+[.,]0+")
+"""A whole number with groups of thousands, or with decimals."""
+YES: Final = frozenset({"yes", "y", "true", "1", "x", "ja", "j", "wahr"})
+NO: Final = frozenset({"no", "n", "false", "0", "", "nein", "falsch"})
+JOINERS: Final = "\N{ZERO WIDTH NON-JOINER}\N{ZERO WIDTH JOINER}"
+"""Invisible, but part of Persian and Indian names."""
+
+
+def in_english(sentence: str, **values: object) -> str:
+    """Fill in a sentence's values."""
+    return sentence % values if values else sentence
+
+
+class Slip(WattloomError):
+    """A cell's fault and its remedy; pages translate `sentence` before they fill in its values."""
+
+    def __init__(self, sentence: str, column: str = "", **values: object) -> None:
+        self.sentence, self.column = sentence, column
+        self.values = {name: _short(str(value)) for name, value in values.items()}
+        super().__init__(": ".join(filter(None, (column, self.said(in_english)))))
+
+    def said(self, say: Say) -> str:
+        """Return the sentence in somebody's language."""
+        return say(self.sentence, **self.values)
+
+
+class BadCells(WattloomError):
+    """A row or a form cannot be used."""
+
+    def __init__(self, slips: list[Slip]) -> None:
+        super().__init__("; ".join(map(str, slips)))
+        self.slips = slips
+
+
+@contextmanager
+def noting(slips: list[Slip]) -> Iterator[None]:
+    """Note what is wrong and go on, so that one round names every bad cell."""
+    try:
+        yield
+    except Slip as slip:
+        slips.append(slip)
+    except BadCells as bad:
+        slips.extend(bad.slips)
+
+
+def read_text(cell: str, column: str, *, longest: int) -> str:
+    """Return one line of text with single spaces; raise `Slip`."""
+    text = unicodedata.normalize("NFC", " ".join(cell.split()))
+    if not all(each.isprintable() or each in JOINERS for each in text):
+        raise Slip("%(text)s holds an invisible character; type it again", column, text=text)
+    if text.startswith("#") and text.endswith(("!", "?", "N/A", "NV", "##")):
+        raise Slip("%(text)s is a spreadsheet's error; correct the cell's formula", column, text=text)
+    if len(text) > longest:
+        raise Slip("%(text)s is longer than %(most)s characters; shorten it", column, text=text, most=longest)
+    return text
+
+
+def read_id(cell: str, column: str, *, longest: int = 64) -> str:
+    """Return an ID, empty for a dash or the like; raise `Slip` if a spreadsheet took it for a number."""
+    text = read_text(cell, column, longest=longest)
+    if SCIENTIFIC.fullmatch(text):
+        raise rounded(text, column)
+    if FORMATTED.fullmatch(text):
+        raise Slip("%(text)s is formatted as a number; format the column as text", column, text=text)
+    return "" if text.lower() in GAPS else text
+
+
+def rounded(text: str, column: str) -> Slip:
+    """Return the slip of a long ID that has lost its last digits."""
+    return Slip(
+        "%(text)s was rounded by a spreadsheet; format the column as text, and paste the IDs again",
+        column,
+        text=text,
+    )
+
+
+def lost_zeros(text: str, known: str, column: str) -> Slip:
+    """Return the slip of an ID that is a known one without its leading zeros."""
+    return Slip(
+        "%(text)s is %(known)s without its leading zeros; format the column as text, and write them again",
+        column,
+        text=text,
+        known=known,
+    )
+
+
+def read_day(cell: str, column: str) -> date | None:
+    """Return a day, None for a blank cell or for 31.12.9999, which means "no end"; raise `Slip`."""
+    text = re.sub(r"(?<=\d\.) +", "", cell.strip())
+    if read_text(text, column, longest=64).lower() in GAPS or re.fullmatch(
+        r"31.12.[29]999|[29]999-12-31( .*)?", text
+    ):
+        return None
+    try:
+        if not text.isdecimal() or is_day_number(text):
+            return date(1970, 1, 1) + timedelta(days=read_moment(text, None).clock_s // DAY_S)
+    except UnknownOrder:
+        raise Slip(
+            "%(text)s may begin with the day or with the month; write it as 2026-05-04", column, text=text
+        ) from None
+    except NotAMoment:
+        pass
+    raise Slip("%(text)s is no day from 1990 to 2100; write it as 2026-05-04 or 4.5.2026", column, text=text)
+
+
+def read_yes(cell: str, column: str) -> bool:
+    """Return whether a cell says yes; raise `Slip`."""
+    if (word := fold(cell.casefold())) not in YES | NO:
+        raise Slip("%(text)s is unclear; write yes or no", column, text=cell)
+    return word in YES
+
+
+def printable(text: str) -> str:
+    """Return a stranger's text so that it can neither steer a terminal nor hide what stands beside it."""
+    return "".join(each if each.isprintable() else "\N{REPLACEMENT CHARACTER}" for each in text)
+
+
+def _short(text: str) -> str:
+    return printable(text if len(text) <= 80 else f"{text[:77]}...")

@@ -1,0 +1,192 @@
+"""A customer from the cells of a row or the fields of a form, and back."""
+
+import re
+from collections.abc import Callable
+from typing import Any, Final
+
+import stdnum.bic
+import stdnum.iban
+from msgspec.structs import asdict
+
+from market.billing.customers import Customer, Language, Mandate
+from market.data.meter_table.words import fold
+from market.office.cells import (
+    BadCells,
+    Cells,
+    Slip,
+    lost_zeros,
+    noting,
+    read_day,
+    read_id,
+    read_text,
+    read_yes,
+)
+from market.town.settings import MAIL_ADDRESS
+
+LONGEST_LINE, MOST_LINES = 70, 5
+
+LANGUAGES: Final = {
+    **dict.fromkeys(("en", "english", "englisch"), Language.ENGLISH),
+    **dict.fromkeys(("de", "german", "deutsch"), Language.GERMAN),
+}
+COUNTRIES: Final = {
+    **dict.fromkeys(("a", "austria", "osterreich"), "AT"),
+    **dict.fromkeys(("d", "germany", "deutschland"), "DE"),
+    **dict.fromkeys(("switzerland", "schweiz"), "CH"),
+}
+FIVE_DIGITS: Final = frozenset({"DE", "ES", "FI", "FR", "IT"})
+"""Countries whose postcodes have five digits, and may begin with a zero."""
+
+
+def customer_from(cells: Cells, before: Customer | None = None) -> Customer:
+    """Return the customer that cells describe; a blank cell empties its field, a missing one leaves it.
+
+    Raises
+    ------
+    BadCells : with a slip for each cell that cannot be used
+    """
+    fields: dict[str, Any] = asdict(before or Customer(name=""))
+    known, slips = cells_of(before), list[Slip]()
+    for column, (field, read) in _FIELDS.items():
+        if column in cells and cells[column] != known[column]:
+            with noting(slips):
+                fields[field] = read(cells[column], column)
+    with noting(slips):
+        fields["name"] = _name(cells, known["name"])
+    with noting(slips):
+        fields["address"] = _address(cells, fields["address"], fields["country"])
+    with noting(slips):
+        fields["language"] = _language(cells.get("language", "")) or fields["language"]
+    with noting(slips):
+        fields["mandate"] = _mandate({**known, **cells}, fields["mandate"])
+    if fields["mandate"] and not fields["iban"] and all(each.column != "iban" for each in slips):
+        slips.append(Slip("a mandate needs its IBAN; add it, or empty the mandate's cells", "iban"))
+    if slips:
+        raise BadCells(slips)
+    if before is not None and fields["iban"] == stdnum.iban.compact(before.iban):
+        fields["iban"] = before.iban  # customers.yaml may have it in groups
+    return Customer(**fields)
+
+
+def cells_of(customer: Customer | None) -> dict[str, str]:
+    """Return the cells from which `customer_from` makes the same customer; blank ones for nobody."""
+    if customer is None:
+        return dict.fromkeys(cells_of(Customer(name="")), "")
+    mandate, has_comma = customer.mandate, any("," in line for line in customer.address)
+    return {
+        "name": customer.name,
+        "address": ("\n" if has_comma else ", ").join(customer.address),
+        "country": customer.country,
+        "language": customer.language.value,
+        "email": customer.email,
+        "iban": stdnum.iban.compact(customer.iban),
+        "bic": customer.bic,
+        "account_holder": customer.account_holder,
+        "town_for_bank": customer.town,
+        "mandate_reference": mandate.reference if mandate else "",
+        "mandate_signed_on": str(mandate.signed_on) if mandate else "",
+        "mandate_last_used_on": str(mandate.last_used_on or "") if mandate else "",
+        "vat_id": customer.vat_id,
+        "owes_vat": "yes" if customer.owes_vat else "no",
+        "vat_since": str(customer.vat_since or ""),
+    }
+
+
+def _name(cells: Cells, before: str) -> str:
+    parts = [cells[column] for column in ("first_name", "name", "last_name") if column in cells]
+    if before and parts in ([], [before]):
+        return before
+    if not (name := read_text(" ".join(parts), "name", longest=LONGEST_LINE)):
+        raise Slip("is blank; write the name that stands on invoices", "name")
+    return name
+
+
+def _address(cells: Cells, before: tuple[str, ...], country: str) -> tuple[str, ...]:
+    """Return the lines of one cell, split at line breaks or else at commas, and those of its parts."""
+    if "address" not in cells and "street" not in cells:
+        return before
+    whole, postcode = cells.get("address", ""), read_id(cells.get("postcode", ""), "postcode")
+    if country in FIVE_DIGITS and re.fullmatch(r"\d{4}", postcode):
+        raise Slip("%(text)s has lost its leading zero; format the column as text", "postcode", text=postcode)
+    lines = whole.splitlines() if "\n" in whole else whole.split(", ")
+    lines.append(f"{cells.get('street', '')} {cells.get('house_number', '')}")
+    lines.append(f"{postcode} {cells.get('town', '')}")
+    found = tuple(filter(None, (read_text(line, "address", longest=LONGEST_LINE) for line in lines)))
+    if "\n" not in whole and ", ".join(found) == " ".join(", ".join(before).split()):
+        return before  # its only line may have a comma
+    if len(found) > MOST_LINES:
+        raise Slip("has more than %(most)s lines; join some", "address", most=MOST_LINES)
+    return found
+
+
+def _language(cell: str) -> Language | None:
+    word = fold(cell.casefold()).partition(" ")[0]  # de-AT
+    if word and word not in LANGUAGES:
+        raise Slip("%(text)s is no language of invoices; write en or de", "language", text=cell)
+    return LANGUAGES.get(word)
+
+
+def _mandate(cells: Cells, before: Mandate | None) -> Mandate | None:
+    reference = read_id(cells["mandate_reference"], "mandate_reference", longest=35)
+    signed_on = read_day(cells["mandate_signed_on"], "mandate_signed_on")
+    used_on = read_day(cells["mandate_last_used_on"], "mandate_last_used_on")
+    if not reference and signed_on is None:
+        return None
+    if not re.fullmatch(r"[A-Za-z0-9+?/:().,'-]+", reference):
+        raise Slip(
+            "write the mandate's reference as it was signed, without spaces or umlauts, such as M-0001",
+            "mandate_reference",
+        )
+    if signed_on is None:
+        raise Slip("is blank; write the day on which the mandate was signed", "mandate_signed_on")
+    if before is not None and _lost_zeros(reference, before.reference):
+        raise lost_zeros(reference, before.reference, "mandate_reference")
+    if before is not None and before.reference != reference and used_on == before.last_used_on:
+        used_on = None  # it was the old mandate's
+    return Mandate(reference=reference, signed_on=signed_on, last_used_on=used_on)
+
+
+def _lost_zeros(text: str, known: str) -> bool:
+    return text != known and known.isdecimal() and text == known.lstrip("0")
+
+
+def _iban(cell: str, column: str) -> str:
+    iban = str(stdnum.iban.compact(read_id(cell, column)))
+    if iban and not stdnum.iban.is_valid(iban):
+        raise Slip("%(text)s is no valid IBAN; compare it with the bank's card", column, text=cell)
+    return iban
+
+
+def _bic(cell: str, column: str) -> str:
+    bic = str(stdnum.bic.compact(read_id(cell, column)))
+    if bic and not re.fullmatch(r"[A-Z]{6}[A-Z0-9]{2}([A-Z0-9]{3})?", bic):
+        raise Slip("%(text)s is no BIC; write 8 or 11 letters and digits, or nothing", column, text=cell)
+    return bic
+
+
+def _email(cell: str, column: str) -> str:
+    address = read_id(cell, column, longest=254).removeprefix("mailto:")
+    if address and not re.match(MAIL_ADDRESS, address):
+        raise Slip("%(text)s is no e-mail address; write one, such as name@example.org", column, text=cell)
+    return address
+
+
+def _country(cell: str, column: str) -> str:
+    word = fold(read_id(cell, column).casefold())
+    if not re.fullmatch(r"([A-Z]{2})?", code := COUNTRIES.get(word, word.upper())):
+        raise Slip("%(text)s is unknown; write the country's two letters, such as AT", column, text=cell)
+    return code
+
+
+_FIELDS: Final[dict[str, tuple[str, Callable[[str, str], object]]]] = {
+    "country": ("country", _country),
+    "email": ("email", _email),
+    "iban": ("iban", _iban),
+    "bic": ("bic", _bic),
+    "account_holder": ("account_holder", lambda cell, column: read_text(cell, column, longest=LONGEST_LINE)),
+    "town_for_bank": ("town", lambda cell, column: read_text(cell, column, longest=35)),
+    "vat_id": ("vat_id", lambda cell, column: read_id(cell, column, longest=35)),
+    "owes_vat": ("owes_vat", read_yes),
+    "vat_since": ("vat_since", read_day),
+}
+"""Columns that are one field each: the field, and what reads the cell."""

@@ -1,0 +1,74 @@
+"""A town's customers, in one place: the records, and `customers.yaml` for the homes that the records lack.
+
+The file also names the utility. Imports and edits go to the records alone, so the file keeps its comments.
+"""
+
+import hashlib
+from functools import lru_cache
+from pathlib import Path
+from typing import Final
+
+from msgspec.structs import replace
+
+from market.billing.bills.key import BillingError
+from market.billing.customers import Customer, Customers, read_customers
+from market.town.folder import Town
+from market.town.records import Records
+
+CUSTOMERS: Final = "customers.yaml"
+"""The utility as it stands on invoices, and customers kept by hand; without it nobody gets an invoice."""
+
+
+def customers_of(town: Town, records: Records) -> Customers:
+    """Return the utility and its customers, each with the days that both its home and the file have.
+
+    Raises
+    ------
+    BillingError : there is no `customers.yaml`, or it has a mistake
+    """
+    written = customers_in_file(town)
+    if written is None:
+        raise BillingError(
+            f"{town.path / CUSTOMERS}: does not exist; write the utility's name, address and IBAN into it"
+        )
+    homes = written.homes | records.customers()
+    for each in records.households():
+        if told := homes.get(each.home):
+            by_hand = written.homes.get(each.home, told)  # the records keep days in households alone
+            since = max(filter(None, (by_hand.since, each.since)), default=None)
+            until = min(filter(None, (by_hand.until, each.until)), default=None)
+            homes[each.home] = replace(told, since=since, until=until)
+    return replace(written, homes=homes)
+
+
+def homes_customers(town: Town, records: Records) -> dict[str, Customer]:
+    """Return the customers as they are stored, by home; raise `BillingError` for a mistake in the file."""
+    written = customers_in_file(town)
+    return (written.homes if written else {}) | records.customers()
+
+
+def customer_of(town: Town, records: Records, home: str) -> Customer | None:
+    """Return one home's customer as it is stored; raise `BillingError` for a mistake in the file."""
+    if kept := records.customers(home):
+        return kept[home]
+    written = customers_in_file(town)
+    return written.homes.get(home) if written else None
+
+
+def customers_in_file(town: Town) -> Customers | None:
+    """Return what `customers.yaml` says, None without one; raise `BillingError` for a mistake."""
+    file = town.path / CUSTOMERS
+    if not file.is_file():
+        return None
+    try:
+        with file.open("rb") as content:
+            digest = hashlib.file_digest(content, "sha256").digest()
+    except OSError as error:
+        raise BillingError(f"{file}: cannot be read: {error.strerror}") from error
+    return _read(file, digest)
+
+
+@lru_cache(maxsize=1)
+def _read(file: Path, _digest: bytes) -> Customers:
+    """Read the file once for each version of it: YAML of 2,000 homes takes seconds."""
+    return read_customers(file)

@@ -1,0 +1,87 @@
+"""A home from the cells of a row, and back. A blank cell leaves its field as it is."""
+
+import re
+from collections.abc import Callable
+from contextlib import suppress
+from datetime import date, timedelta
+from typing import Any
+
+from msgspec.structs import replace
+
+from market.agents.household import Household
+from market.data.curves.plausibility import LARGEST_CONNECTION_KW
+from market.data.tables.numbers import GAPS, NotANumber, Notation
+from market.office.cells import BadCells, Cells, Slip, noting, read_day, read_id, read_text
+
+
+def household_from(cells: Cells, name: str, before: Household | None, *, today: date) -> Household:
+    """Return the home that cells describe; a new one takes part from tomorrow unless they say more.
+
+    Raises
+    ------
+    BadCells : with a slip for each cell that cannot be used
+    """
+    fields: dict[str, Any] = {}
+    known, slips = home_cells(before) if before else {}, list[Slip]()
+    readers: dict[str, Callable[[str, str], object]] = {
+        "meter": read_id,
+        "feed_in_meter": read_id,
+        "connection_kw": _connection_kw,
+        "since": read_day,
+        "until": read_day,
+    }
+    for column, read in readers.items():
+        with noting(slips):
+            if (cell := cells.get(column, "")) != known.get(column) and (value := read(cell, column)):
+                fields[column] = value
+    if before is None and "meter" not in fields and all(each.column != "meter" for each in slips):
+        slips.append(Slip("is blank; write the meter ID as the meter files have it", "meter"))
+    if slips:
+        raise BadCells(slips)
+    for former in before.former_meters if before else ():  # the list may be older than a change of meters
+        if fields.get(column := "feed_in_meter" if former.feed_in else "meter") == former.meter:
+            del fields[column]
+    home = replace(before or Household(home=name, meter="", since=today + timedelta(days=1)), **fields)
+    if home != before:
+        _require_sound(home, is_new=before is None, today=today)
+    return home
+
+
+def home_cells(home: Household) -> dict[str, str]:
+    """Return the cells from which `household_from` makes the same home."""
+    return {
+        "home": home.home,
+        "meter": home.meter,
+        "feed_in_meter": home.feed_in_meter,
+        "connection_kw": f"{home.connection_kw:.15g}",
+        "since": str(home.since or ""),
+        "until": str(home.until or ""),
+    }
+
+
+def _require_sound(home: Household, *, is_new: bool, today: date) -> None:
+    if home.feed_in_meter == home.meter:
+        raise Slip("is the home's meter; leave it blank if one meter counts both directions", "feed_in_meter")
+    if is_new and home.until and home.until < today:
+        raise Slip("%(day)s is over, so the home has left; delete its row", "until", day=home.until)
+    if home.since and home.until and home.until < home.since:
+        raise Slip(
+            "%(day)s is before the first day, %(first)s; correct one of them",
+            "until",
+            day=home.until,
+            first=home.since,
+        )
+
+
+def _connection_kw(cell: str, column: str) -> float | None:
+    if (text := read_text(cell, column, longest=64)).lower() in GAPS:
+        return None
+    with suppress(NotANumber):
+        if 0.1 <= (found := Notation(None).read(re.sub(r"(?i) ?kW$", "", text))) <= LARGEST_CONNECTION_KW:
+            return found
+    raise Slip(
+        "%(text)s is no connection limit; write 0.1 to %(most)s kW, such as 14",
+        column,
+        text=text,
+        most=int(LARGEST_CONNECTION_KW),
+    )

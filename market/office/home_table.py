@@ -1,0 +1,189 @@
+"""The table of homes as a file: its columns in English and German, reading it, and writing it."""
+
+import csv
+import io
+import re
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from datetime import date, timedelta
+from decimal import Decimal
+from itertools import islice
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from market.data.meter_table.words import fold
+from market.data.tables.moments import DateOrder, NotAMoment, read_moment
+from market.data.tables.sources import parts_of
+from market.data.tables.table import HEADER_WITHIN_LINES, Line, NoReadings, lines_of, reading
+from market.office.cells import Slip, printable
+from wattloom import DAY_S
+
+MOST_ROWS: Final = 20_000
+
+HEADINGS: Final = {
+    "home": "home id, pseudonym, haushalt",
+    "meter": "meter id, meter number, metering point, zähler, zählernummer, zähler nr, zählpunkt, "
+    "zählpunktnummer, zählpunktbezeichnung, zählpunkt bezug",
+    "feed_in_meter": "feed-in meter id, export meter, einspeisezähler, einspeisezählpunkt, "
+    "zählpunkt einspeisung",
+    "connection_kw": "connection, anschluss, anschluss kw, anschlussleistung, anschlussleistung kw",
+    "since": "first day, start, start date, move-in, beginn, lieferbeginn, einzug, erster tag, seit",
+    "until": "last day, end, end date, move-out, ende, lieferende, auszug, letzter tag, bis",
+    "name": "customer, customer name, full name, kunde, kundenname",
+    "first_name": "given name, vorname",
+    "last_name": "surname, family name, nachname, familienname",
+    "address": "adresse, anschrift",
+    "street": "straße, straße und hausnummer, str",
+    "house_number": "hausnummer, hausnr, hnr",
+    "postcode": "postal code, zip, zip code, plz, postleitzahl",
+    "town": "city, ort, stadt, wohnort",
+    "country": "land",
+    "language": "sprache",
+    "email": "mail, email address, e-mail-adresse",
+    "iban": "",
+    "bic": "swift",
+    "account_holder": "kontoinhaber",
+    "town_for_bank": "",
+    "mandate_reference": "mandate, mandate id, mandat, mandatsreferenz, mandatsnummer",
+    "mandate_signed_on": "mandate date, mandate signed, signed on, mandatsdatum, mandat vom",
+    "mandate_last_used_on": "last collection, letzter einzug, letzte lastschrift",
+    "vat_id": "vat number, uid, uid-nummer, ust-id, ust-idnr",
+    "owes_vat": "umsatzsteuerpflichtig, ust-pflichtig",
+    "vat_since": "ust seit",
+}
+"""Each column, and its other headings; case, accents, spaces and signs do not count."""
+
+DAYS: Final = ("since", "until", "mandate_signed_on", "mandate_last_used_on", "vat_since")
+IDS: Final = ("home", "meter", "feed_in_meter", "mandate_reference", "vat_id")
+
+_FORMULA: Final = r"""(?=[ "']*[=+\-@])"""
+_CELL_START: Final = r"(^|[;,\n])"
+"""Where a spreadsheet may begin a cell, whichever separator it expects. Source: OWASP, CSV Injection."""
+
+
+def _key(heading: str) -> str:
+    return re.sub(r"(?<=[aou])e| ", "", fold(heading.casefold()))  # Zaehler is Zähler
+
+
+_COLUMNS: Final = {
+    _key(heading): column
+    for column, others in HEADINGS.items()
+    for heading in (column, *filter(None, others.split(", ")))
+}
+
+
+class Row(NamedTuple):
+    """A row's line in its file, its cells by column, and why they cannot be told apart."""
+
+    line: int
+    cells: dict[str, str]
+    slip: Slip | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class HomeTable:
+    """A file's rows, its own heading of each column, and the headings that mean nothing here."""
+
+    rows: list[Row]
+    headings: dict[str, str]
+    ignored: list[str]
+
+
+def read_home_table(file: Path) -> HomeTable:
+    """Read a CSV file, or the one sheet of a workbook that has homes.
+
+    Raises
+    ------
+    DataError : the file cannot be read
+    Slip : it has no table of homes, or more than one
+    """
+    found = {}
+    with reading(file):
+        for part in parts_of(file):
+            if not isinstance(part.content, str | NoReadings) and (table := _table(lines_of(part.content))):
+                found[part.name] = table
+    if not found:
+        raise Slip("is no table of homes; give a CSV file or a workbook with the columns meter and name")
+    if len(found) > 1:
+        raise Slip("has homes in several sheets (%(names)s); import one at a time", names=", ".join(found))
+    [table] = found.values()
+    if not table.rows:
+        raise Slip("has no rows below its heading; add a row for each home")
+    return table
+
+
+def _table(lines: Iterator[Line]) -> HomeTable | None:
+    for _, header in islice(lines, HEADER_WITHIN_LINES):
+        columns = [_COLUMNS.get(_key(cell[:100]), "") for cell in header]
+        if {"home", "meter"} & set(columns) and sum(map(bool, columns)) > 1:
+            break
+    else:
+        return None
+    headings: dict[str, str] = {}
+    for column, heading in zip(columns, map(printable, header), strict=True):
+        if column in headings:
+            raise Slip("%(one)s and %(other)s mean the same; rename one", one=headings[column], other=heading)
+        if column:
+            headings[column] = heading
+    if {"house_number", "postcode", "town"} & set(columns) and not {"address", "street"} & set(columns):
+        raise Slip("has parts of addresses without their streets; call that column street")
+    rows = [_row(line, cells, columns) for line, cells in islice(lines, MOST_ROWS + 1) if cells != header]
+    if len(rows) > MOST_ROWS or next(lines, None):
+        raise Slip("has more than %(most)s rows; split it", most=MOST_ROWS)
+    _settle_day_order(rows)
+    ignored = [printable(cell[:100]) for column, cell in zip(columns, header, strict=True) if not column]
+    return HomeTable(rows, headings, list(filter(None, ignored)))
+
+
+def _row(line: int, cells: list[str], columns: Sequence[str]) -> Row:
+    if any("\n" in cell and max(map(cell.count, ",;\t")) >= len(columns) for cell in cells):
+        return Row(line, {}, Slip("a quotation mark is not closed, and hides other rows; remove it"))
+    if any(cells[len(columns) :]):
+        return Row(
+            line, {}, Slip("has more cells than the heading; put text with a comma in quotation marks")
+        )
+    if any(columns[len(cells) :]):
+        return Row(line, {}, Slip("has fewer cells than the heading; check that the file is whole"))
+    texts = (re.sub(f"{_CELL_START}'{_FORMULA}", r"\1", cell) for cell in cells)
+    return Row(line, {column: text for column, text in zip(columns, texts, strict=False) if column})
+
+
+def _settle_day_order(rows: Sequence[Row]) -> None:
+    """Write days such as 03/04/2026 year first, if others such as 25/04/2026 prove their order."""
+    open_days = [(row.cells, column) for row in rows for column in DAYS if "/" in row.cells.get(column, "")]
+    readings = [_readings(cells[column]) for cells, column in open_days]
+    if len(proven := {order for each in readings if len(each) == 1 for order in each}) == 1:
+        [order] = proven
+        for (cells, column), each in zip(open_days, readings, strict=True):
+            cells[column] = str(each.get(order, cells[column]))
+
+
+def _readings(text: str) -> dict[DateOrder, date]:
+    found = {}
+    for order in DateOrder:
+        with suppress(NotAMoment):
+            found[order] = date(1970, 1, 1) + timedelta(days=read_moment(text, order).clock_s // DAY_S)
+    return found
+
+
+def write_table(
+    columns: Sequence[str], rows: Iterable[Mapping[str, str | Decimal]], *, separator: str = ","
+) -> bytes:
+    """Return a CSV file that a spreadsheet opens without computing or rounding a text.
+
+    Beside semicolons, numbers have decimal commas.
+    """
+    text = io.StringIO()
+    writer = csv.writer(text, delimiter=separator)
+    writer.writerow(columns)
+    writer.writerows([_as_text(row.get(column, ""), column, separator) for column in columns] for row in rows)
+    return text.getvalue().encode("utf-8-sig")  # without the mark Excel reads Windows-1252
+
+
+def _as_text(cell: str | Decimal, column: str, separator: str) -> str:
+    if isinstance(cell, Decimal):
+        return f"{cell:f}".replace(".", "," if separator == ";" else ".")
+    if column in IDS and re.fullmatch(r"\d[\d./eE-]*", cell):
+        return f'="{cell}"'
+    return re.sub(_CELL_START + _FORMULA, r"\1'", cell)

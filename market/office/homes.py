@@ -1,0 +1,131 @@
+"""The table of homes that staff search: customers, meters, state, last reading and open amount."""
+
+import os
+import re
+import unicodedata
+from datetime import date
+from enum import StrEnum
+from functools import lru_cache
+from pathlib import Path
+
+import msgspec
+
+from market.agents.household import Household
+from market.billing.bank.items import open_cents
+from market.billing.bills.key import BillingError
+from market.billing.customers import Customer
+from market.billing.invoicing.numbering import BANK, ISSUED
+from market.local_time import local_time
+from market.office.customers import homes_customers
+from market.town.folder import Town
+from market.town.records import Records
+
+
+class HomeState(StrEnum):
+    """Where a home stands today."""
+
+    COMING = "coming"
+    ACTIVE = "active"
+    LEAVING = "leaving"
+    LEFT = "left"
+
+
+class FoundHome(msgspec.Struct, frozen=True, kw_only=True):
+    """A row of the table.
+
+    Fields
+    ------
+    name, address : of its customer; empty if it has none, or for who may not see them
+    last_reading : the last day of which its meter's files have told
+    open_cents : what its invoices still ask for, negative if it is owed; None if they cannot be read
+    """
+
+    household: Household
+    name: str
+    address: tuple[str, ...]
+    state: HomeState
+    last_reading: date | None
+    open_cents: int | None
+
+
+class FoundHomes(msgspec.Struct, frozen=True):
+    """The rows by the homes' names, and why some of their columns are empty."""
+
+    homes: list[FoundHome]
+    problems: list[str]
+
+
+def find_homes(
+    town: Town,
+    records: Records,
+    *,
+    today: date,
+    search: str = "",
+    state: HomeState | None = None,
+    with_people: bool = True,
+) -> FoundHomes:
+    """Return the homes in whose names, address or meter IDs each word of a search stands.
+
+    Case and accents do not count. Without `with_people`, customers are neither searched nor returned.
+    """
+    problems: list[str] = []
+    customers: dict[str, Customer] = {}
+    try:
+        customers = homes_customers(town, records) if with_people else {}
+    except BillingError as error:
+        problems.append(str(error))
+        customers = records.customers()
+    try:
+        owed: dict[str, int] | None = _open_cents(town.invoices)
+    except BillingError as error:
+        problems.append(str(error))
+        owed = None
+    words, read_s, found = _plain(search).split(), records.last_read_days(), []
+    for each in records.households():
+        customer = customers.get(each.home) or Customer(name="")
+        if state in (None, state_of(each, today)) and (not search.strip() or _has(words, each, customer)):
+            day_s = read_s.get(each.home)
+            found.append(
+                FoundHome(
+                    household=each,
+                    name=customer.name,
+                    address=customer.address,
+                    state=state_of(each, today),
+                    last_reading=None if day_s is None else local_time(day_s, town.settings.zone).date(),
+                    open_cents=None if owed is None else owed.get(each.home, 0),
+                )
+            )
+    return FoundHomes(found, problems)
+
+
+def state_of(home: Household, today: date) -> HomeState:
+    """Return where a home stands on a day."""
+    if home.until is not None and home.until < max(today, home.since or today):
+        return HomeState.LEFT
+    if home.since is not None and home.since > today:
+        return HomeState.COMING
+    return HomeState.ACTIVE if home.until is None else HomeState.LEAVING
+
+
+def _open_cents(folder: Path) -> dict[str, int]:
+    """Return the open amounts; a year of invoices takes seconds to read, so only after a file has come."""
+    folders = filter(Path.is_dir, (folder / ISSUED, folder / BANK))
+    versions = ((each.stat().st_mtime_ns, len(os.listdir(each))) for each in folders)  # noqa: PTH208 - faster
+    return _read_open_cents(folder, *versions)
+
+
+@lru_cache(maxsize=1)
+def _read_open_cents(folder: Path, *_versions: tuple[int, int]) -> dict[str, int]:
+    return open_cents(folder)
+
+
+def _has(words: list[str], home: Household, customer: Customer) -> bool:
+    former = (each.meter for each in home.former_meters)
+    text = _plain(" ".join((home.home, *home.meters, *former, customer.name, *customer.address)))
+    return bool(words) and all(word in text for word in words)
+
+
+def _plain(text: str) -> str:
+    """Return a text in small letters without accents and signs; `fold` takes too long for all homes."""
+    bare = re.sub(r"[\u0300-\u036f]", "", unicodedata.normalize("NFKD", text.casefold()))
+    return re.sub(r"[\W_]+", " ", bare)

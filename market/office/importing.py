@@ -1,0 +1,272 @@
+"""Importing homes and customers: plan what rows would change, and carry a plan out.
+
+Planning changes nothing. An edit of one customer is an import of one row, so both have the same checks.
+"""
+
+import hashlib
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import date
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+
+from identity import files
+from market.agents.household import Household
+from market.billing.customers import Customer
+from market.office.cells import BadCells, Cells, Say, Slip, in_english, noting, rounded
+from market.office.customer_cells import cells_of, customer_from
+from market.office.customers import CUSTOMERS, homes_customers
+from market.office.doubts import doubts_of_customer, is_long_number, rounded_columns, short_numbers
+from market.office.home_cells import home_cells, household_from
+from market.office.home_table import HomeTable, Row, write_table
+from market.office.roster import Roster
+from market.town.folder import Town
+from market.town.periods import NameTaken, named
+from market.town.records import Records
+
+HOME_COLUMNS: Final = tuple(home_cells(Household(home="", meter="")))
+COLUMNS: Final = (*HOME_COLUMNS, *cells_of(None))
+"""The columns of an export."""
+
+TEMPLATE_COLUMNS: Final = (
+    *("meter", "feed_in_meter", "connection_kw", "since", "until"),
+    *("name", "street", "postcode", "town", "language", "email"),
+    *("iban", "mandate_reference", "mandate_signed_on"),
+)
+
+
+class Remark(msgspec.Struct, frozen=True):
+    """What is to be said of a cell; `column` is the file's own heading, and `line` 0 for the whole file."""
+
+    line: int
+    column: str
+    sentence: str
+
+
+class FieldChange(msgspec.Struct, frozen=True):
+    """A column's text before and after; empty for none."""
+
+    column: str
+    before: str
+    after: str
+
+
+class HomeChange(msgspec.Struct, frozen=True, kw_only=True):
+    """What a row changes; `name` is the customer's."""
+
+    line: int
+    home: str
+    name: str
+    fields: list[FieldChange]
+
+
+class ImportResult(msgspec.Struct, kw_only=True):
+    """What an import would do, or has done.
+
+    Fields
+    ------
+    unchanged : homes that are as their rows say
+    faults : why rows cannot be taken
+    warnings : what is taken although a person should look at it
+    digest : of the changes; an import that is given it makes these changes or none
+    """
+
+    new: list[HomeChange] = []
+    changed: list[HomeChange] = []
+    unchanged: list[str] = []
+    faults: list[Remark] = []
+    warnings: list[Remark] = []
+    digest: str = ""
+    is_applied: bool = False
+
+    @property
+    def bad_rows(self) -> int:
+        """How many rows have faults."""
+        return len({each.line for each in self.faults})
+
+
+def import_homes(
+    town: Town,
+    records: Records,
+    table: HomeTable,
+    *,
+    today: date,
+    now_s: int,
+    apply: bool = False,
+    skip_bad_rows: bool = False,
+    digest: str | None = None,
+    say: Say = in_english,
+) -> ImportResult:
+    """Return what a table changes, and with `apply` change it. Homes and customers are stored all at once.
+
+    Parameters
+    ----------
+    now_s : from when new homes' certificates hold
+    skip_bad_rows : take the good rows of a table with faults; else such a table changes nothing
+    digest : of a preview; nothing is changed if the changes are other ones by now
+    say : puts remarks into a language
+
+    Raises
+    ------
+    BillingError : `customers.yaml` has a mistake
+    """
+    if not apply:
+        return _Plan(town, records, table, today, say).result
+    with files.lock(town.path / "import.lock", wait=True):
+        plan = _Plan(town, records, table, today, say)
+        if (skip_bad_rows or not plan.result.faults) and digest in (None, plan.result.digest):
+            town.change_periods(records, plan.homes, today=today, now_s=now_s, customers=plan.customers)
+            plan.result.is_applied = True
+    return plan.result
+
+
+def one_row(home: str, cells: Cells) -> HomeTable:
+    """Return the table that changes some cells of one home."""
+    return HomeTable([Row(1, {**cells, "home": home})], {}, [])
+
+
+def export_homes(town: Town, records: Records, *, separator: str = ",") -> bytes:
+    """Return all homes and customers as a CSV file, which imports again without a change."""
+    customers = homes_customers(town, records)
+    rows = (home_cells(each) | cells_of(customers.get(each.home)) for each in records.households())
+    return write_table(COLUMNS, rows, separator=separator)
+
+
+def template(*, separator: str = ",") -> bytes:
+    """Return a CSV file with the usual columns. It has no example, which somebody would import."""
+    return write_table(TEMPLATE_COLUMNS, (), separator=separator)
+
+
+@dataclass(frozen=True, slots=True)
+class _Taken:
+    """A good row: the home and its customer, before and after."""
+
+    home: Household
+    customer: Customer | None
+    before: Household | None
+    customer_before: Customer | None
+
+    def fields(self) -> list[FieldChange]:
+        """Return the columns that differ."""
+        before = (home_cells(self.before) if self.before else {}) | cells_of(self.customer_before)
+        after = home_cells(self.home) | cells_of(self.customer)
+        changed = (FieldChange(column, before.get(column, ""), after[column]) for column in COLUMNS[1:])
+        return [each for each in changed if each.before != each.after]
+
+
+class _Plan:
+    """What a table changes, for people in `result`, and for the records."""
+
+    def __init__(self, town: Town, records: Records, table: HomeTable, today: date, say: Say) -> None:
+        self.result = ImportResult()
+        self.customers: dict[str, Customer] = {}
+        self._added: list[Household] = []
+        self._changes: dict[str, dict[str, object]] = {}
+        self._table, self._today, self._say = table, today, say
+        self._roster = Roster(town, records, today, named={row.cells.get("home", "") for row in table.rows})
+        self._rounded, self._lines = rounded_columns(table.rows), dict[str, int]()
+        short = short_numbers(table.rows)
+        for row in sorted(table.rows, key=lambda row: not row.cells.get("until")):  # who leaves frees a meter
+            slips = [row.slip] if row.slip else []
+            if not slips:
+                with noting(slips):
+                    self._keep(row.line, self._take(row), short.get(row.line, []))
+            self.result.faults += self._remarks(row.line, slips)
+        self.result.warnings += self._remarks(0, list(self._doubts_of_file(town)))
+        for each in (self.result.new, self.result.changed, self.result.faults, self.result.warnings):
+            each.sort(key=lambda each: each.line)
+        changes = msgspec.json.encode([self.result.new, self.result.changed])
+        self.result.digest = hashlib.sha256(changes).hexdigest()
+
+    def homes(self, known: Mapping[str, Household]) -> list[Household]:
+        """Return the new and the changed homes; what a home has set since the plan was made stays."""
+        if taken := [each.home for each in self._added if each.home in known]:
+            raise NameTaken(home=taken[0])
+        changed = [replace(named(known, name), **fields) for name, fields in self._changes.items()]
+        return [*changed, *self._added]
+
+    def _take(self, row: Row) -> _Taken:
+        """Return what a row says; raise `Slip` or `BadCells`."""
+        roster, slips = self._roster, list[Slip]()
+        name = roster.home_of(row.cells)
+        if name in self._lines:
+            raise Slip(
+                "line %(line)s has the same home; leave one row, or give two tenants of a meter their days",
+                "home" if row.cells.get("home") else "meter",
+                line=self._lines[name],
+            )
+        before, customer_before = roster.homes.get(name), roster.customers.get(name)
+        known = (home_cells(before) if before else {}) | cells_of(customer_before)
+        for column in sorted(self._rounded):
+            if is_long_number(cell := row.cells[column]) and cell != known.get(column):
+                slips.append(rounded(cell, column))
+        home, customer = before, customer_before
+        with noting(slips):
+            home = household_from(row.cells, name, before, today=self._today)
+            slips += roster.slips_of_home(home, before) if home != before else ()
+        with noting(slips):
+            if customer_before or _names_a_customer(row.cells):
+                customer = customer_from(row.cells, customer_before)
+                slips += roster.slips_of_mandate(name, customer) if customer != customer_before else ()
+        if slips or home is None:
+            raise BadCells(slips)
+        home = replace(home, home=name or roster.new_name())
+        return _Taken(home, customer, before, customer_before)
+
+    def _keep(self, line: int, taken: _Taken, short: Sequence[Slip]) -> None:
+        home, customer, name = taken.home, taken.customer, taken.home.home
+        self._lines[name] = line
+        if not (fields := taken.fields()):
+            self.result.unchanged.append(name)
+            return
+        self.result.warnings += self._remarks(line, [*short, *self._doubts(taken)])
+        self._roster.put(home, customer)
+        change = HomeChange(line=line, home=name, name=customer.name if customer else "", fields=fields)
+        (self.result.changed if taken.before else self.result.new).append(change)
+        if taken.before is None:
+            self._added.append(home)
+        elif changed := {
+            each.column: getattr(home, each.column) for each in fields if each.column in HOME_COLUMNS
+        }:
+            self._changes[name] = changed
+        if customer is not None and customer != taken.customer_before:
+            self.customers[name] = replace(customer, since=None, until=None)
+
+    def _doubts(self, taken: _Taken) -> Iterator[Slip]:
+        if taken.before is None and self._roster.is_billed_afterwards(taken.home):
+            yield Slip(
+                "%(day)s is past; the days since then on which the market ran are billed afterwards",
+                "since",
+                day=taken.home.since,
+            )
+        if taken.customer is None:
+            yield Slip("is blank, so the home gets no invoice", "name")
+        elif taken.customer != taken.customer_before:
+            yield from doubts_of_customer(taken.customer, taken.customer_before, today=self._today)
+            if taken.before is None and (other := self._roster.namesake(taken.customer)):
+                yield Slip(
+                    "%(home)s has the same name and address; if it has got this meter, enter a meter change",
+                    "meter",
+                    home=other,
+                )
+
+    def _doubts_of_file(self, town: Town) -> Iterator[Slip]:
+        for heading in self._table.ignored:
+            yield Slip("the column %(heading)s is not imported", heading=heading)
+        if self._added and self.customers and "language" not in self._table.headings:
+            yield Slip("there is no column language, so new customers get English invoices")
+        if self._added and self.customers and not (town.path / CUSTOMERS).is_file():
+            yield Slip("invoices need the utility's name, address and IBAN in customers.yaml")
+
+    def _remarks(self, line: int, slips: Sequence[Slip]) -> list[Remark]:
+        headings: Mapping[str, str] = self._table.headings
+        return [Remark(line, headings.get(each.column, each.column), each.said(self._say)) for each in slips]
+
+
+def _names_a_customer(cells: Cells) -> bool:
+    """Tell whether a row says more of a person than what a form's lists always send."""
+    return any(
+        cell for column, cell in cells.items() if column not in (*HOME_COLUMNS, "language", "owes_vat")
+    )

@@ -1,0 +1,74 @@
+"""Find invoices that were sent by number, month, home or customer, without reading all of them."""
+
+import re
+import zipfile
+from collections.abc import Iterable
+from pathlib import Path
+from typing import IO, Final, NamedTuple
+
+from market.billing.bank.planning import read_invoices
+from market.billing.invoicing.numbering import INVOICES_FOLDER, issued_numbers
+from market.office.customers import homes_customers
+from market.office.invoice_runs.report import Document
+from market.town.folder import Town
+from market.town.records import Records
+
+PDF: Final = re.compile(r"(?P<home>.+)-(?P<number>[0-9]+)\.pdf")
+
+
+class Sent(NamedTuple):
+    """Where an invoice's PDF is; its table of slots lies beside it."""
+
+    number: int
+    home: str
+    pdf: Path
+
+
+class Listed(Document, frozen=True, kw_only=True):
+    """An invoice that was sent, with its customer's name, and its PDF below the folder of invoices."""
+
+    name: str
+    file: str
+
+
+def sent_invoices(town: Town) -> list[Sent]:
+    """Return all invoices, the newest first."""
+    folder = town.invoices
+    INVOICES_FOLDER.require(folder)
+    numbers, named = (
+        issued_numbers(folder),
+        ((PDF.fullmatch(each.name), each) for each in folder.glob("????-??/*")),
+    )
+    found = (Sent(int(name["number"]), name["home"], file) for name, file in named if name)
+    return sorted((each for each in found if each.number in numbers), reverse=True)
+
+
+def find_invoices(town: Town, records: Records, query: str) -> list[Sent]:
+    """Return the invoices of which each word is the number, or a part of month, home or customer's name."""
+    words = query.casefold().split()
+    names = {home: each.name for home, each in homes_customers(town, records).items()} if words else {}
+
+    def fits(sent: Sent, word: str) -> bool:
+        if word.isdecimal():  # as a part of a name it would find every home0017 and every 2026
+            return word == str(sent.number)
+        return word in f"{sent.pdf.parent.name} {sent.home} {names.get(sent.home, '')}".casefold()
+
+    return [each for each in sent_invoices(town) if all(fits(each, word) for word in words)]
+
+
+def read_listed(town: Town, found: Iterable[Sent]) -> list[Listed]:
+    """Return what some invoices say; raise `BillingError` for a damaged one."""
+    listed = []
+    for each in found:
+        [issued] = read_invoices(town.invoices, [each.number])
+        short = Document.of(issued)
+        fields = {name: getattr(short, name) for name in short.__struct_fields__}
+        listed.append(Listed(**fields, name=issued.customer.name, file=f"{issued.month}/{each.pdf.name}"))
+    return listed
+
+
+def pack(found: Iterable[Sent], to: IO[bytes]) -> None:
+    """Write the PDFs of some invoices as a ZIP file; they are compressed already."""
+    with zipfile.ZipFile(to, "w", strict_timestamps=False) as archive:
+        for each in found:
+            archive.write(each.pdf, f"{each.pdf.parent.name}/{each.pdf.name}")

@@ -1,0 +1,198 @@
+"""What a town knows of a month: the ledger's bills, and the readings of the days that it cannot bill."""
+
+import asyncio
+from collections import defaultdict
+from collections.abc import Container, Iterable, Sequence
+from dataclasses import dataclass, field
+from datetime import date
+from typing import Final, NamedTuple
+
+import numpy as np
+from msgspec.structs import replace
+
+from chaincode.accounts.records import Account
+from chaincode.metering.records import Period, PeriodRef
+from market.billing.bank.collection import read_accounts
+from market.billing.bills.archive import WithArchive
+from market.billing.bills.billed import read_billed, read_trades_of
+from market.billing.bills.services import read_served
+from market.billing.invoicing.months import DAY, Month, days_of, months_later
+from market.billing.invoicing.other_days import TariffDay
+from market.endpoint import LedgerClient
+from market.local_time import Ints
+from market.tariffs.errors import NoPrice
+from market.tariffs.kept import DayPrices, KeptPrices, Origin
+from market.tariffs.sources import PriceSource
+from market.tariffs.spot import QUARTER_S, block_means
+from market.tariffs.tariff import Tariff
+from market.town.folder import Town
+from market.town.readings.day_readings import readings_of
+from market.town.records import Records
+from network.client import Refused
+
+NO_READINGS: Final = "readings are missing; import them"
+
+
+@dataclass(frozen=True, slots=True)
+class Office:
+    """What a run of invoices works with.
+
+    Attributes
+    ----------
+    utility, bank : the ledger, as these officers
+    now_s : the market's time
+    """
+
+    town: Town
+    records: Records
+    utility: LedgerClient
+    bank: LedgerClient
+    now_s: int
+
+    @property
+    def archive(self) -> LedgerClient:
+        """The ledger as the utility, with the days that it has dropped."""
+        return WithArchive(self.utility, self.records)
+
+    @property
+    def today(self) -> date:
+        """The market's day."""
+        return self.town.settings.calendar.day(self.now_s)
+
+
+@dataclass(frozen=True, slots=True)
+class MorePrices:
+    """The `SpotPrices` that a town keeps, and those that were `fetched` for days which it never opened."""
+
+    kept: KeptPrices
+    fetched: dict[date, DayPrices] = field(default_factory=dict)
+
+    def of_day(self, day: date, /) -> Ints | None:
+        """Return the prices that a day is billed by."""
+        return self.fetched[day].nano_per_wh if day in self.fetched else self.kept.of_day(day)
+
+    expected = of_day
+
+
+class TownMonth(NamedTuple):
+    """A month, and the days of it that the ledger never opened."""
+
+    month: Month
+    never_opened: list[date]
+
+
+def first_closed_day(town: Town) -> date:
+    """Return from when days that were never opened are invoiced; another system has billed earlier ones."""
+    return town.settings.day.bill_closed_days_from or min(town.tariffs.first_days(), default=date.max)
+
+
+async def read_known_accounts(office: Office, homes: Iterable[str]) -> dict[str, Account]:
+    """Return homes' accounts by party id; a home that the ledger has never billed may have none."""
+    found: dict[str, Account] = {}
+    for party_id in map(office.town.party, homes):
+        try:
+            found |= await read_accounts(office.bank, [party_id])
+        except Refused as refusal:
+            if refusal.code != "NOT_FOUND":
+                raise
+    return found
+
+
+async def read_month(
+    office: Office, first: date, prices: MorePrices, *, is_by_hand: bool, invoiced: Container[date]
+) -> TownMonth:
+    """Return a month that is over.
+
+    Parameters
+    ----------
+    is_by_hand : whether its days that were never opened are left out
+    invoiced : days that invoices have billed by the tariff; no later setting takes them back
+    """
+    town, records, calendar = office.town, office.records, office.town.settings.calendar
+    statements = []
+    for slots in map(town.settings.slots_of, days_of(first)):  # the rows of a whole month take much memory
+        statements += await asyncio.to_thread(records.statements, slots.start, slots.stop)
+    billed = await read_billed(office.archive, statements)
+    periods = {day: await _period(office, day) for day in days_of(first)}
+    stated = {calendar.day(start_s) for start_s in {each.slot_start_s for each in statements}}
+    never_opened = [day for day, period in periods.items() if period is None and day not in stated]
+    closed = [day for day, period in periods.items() if period and period.closes_s < office.now_s]
+    has_bill = {(each.statement.home, each.period.slot_start_s) for each in billed}
+    tariff, homes = _tariff_of(town, first).with_spot(prices), records.households()
+    from_day = first_closed_day(town)
+    left_out = {day for day in never_opened if is_by_hand or day < from_day}
+    by_tariff: dict[str, dict[date, TariffDay]] = defaultdict(dict)
+    reasons = {}
+    for day in sorted([*never_opened, *closed]):
+        start_s, reasons[day] = town.settings.slots_of(day).start, NO_READINGS
+        unbilled = [
+            each.home for each in homes if each.takes_part(day) and (each.home, start_s) not in has_bill
+        ]
+        if not unbilled or (day in left_out and day not in invoiced):
+            continue
+        try:
+            await asyncio.to_thread(_require_prices, town, tariff, day, prices)
+        except NoPrice as error:
+            reasons[day] = str(error)
+            continue
+        for home, found in (await _tariff_days(office, day, unbilled, periods[day])).items():
+            by_tariff[home][day] = found
+    due = {calendar.day(start_s) for start_s in records.due_days()}
+    month = Month(first, tariff, billed, by_tariff, reasons, left_out, due, town.settings.organisation)
+    return TownMonth(month, never_opened)
+
+
+def _tariff_of(town: Town, first: date) -> Tariff:
+    """Return a month's tariff; where one ended and the next came late, its last prices fill the gap."""
+    end = months_later(first, 1)
+    own = town.tariff(before=end)
+    if own.end >= end.toordinal():
+        return own
+    return replace(town.tariff(), name=own.name, vat_percent=own.vat_percent)
+
+
+async def _period(office: Office, day: date) -> Period | None:
+    try:
+        return await office.archive.evaluate("metering:read_period", _ref(office.town, day), Period)
+    except Refused as refusal:
+        if refusal.code != "NOT_FOUND":
+            raise
+        return None
+
+
+def _ref(town: Town, day: date) -> PeriodRef:
+    return PeriodRef(organisation=town.settings.organisation, slot_start_s=town.settings.slots_of(day).start)
+
+
+def _require_prices(town: Town, tariff: Tariff, day: date, prices: MorePrices) -> None:
+    """Fetch a day's spot prices if it needs any; raise `NoPrice` without them, or without a tariff."""
+    tariff.calendar(town.settings.slots_of(day))
+    if tariff.spot is None or not tariff.follows_spot(day) or prices.of_day(day) is not None:
+        return
+    spot = town.tariff(before=day + DAY).spot or tariff.spot
+    if stated := town.stated_tariff().spot:  # the source may have moved since
+        spot = replace(spot, prices=stated.prices, token_file=stated.token_file, sequence=stated.sequence)
+    folder = (town.path / town.settings.tariff).parent
+    found = PriceSource(spot, folder, zone=town.settings.zone, currency=tariff.currency).of_day(day)
+    prices.fetched[day] = DayPrices(block_means(found, town.settings.slot_s // QUARTER_S), Origin.EXCHANGE)
+
+
+async def _tariff_days(
+    office: Office, day: date, homes: Sequence[str], period: Period | None
+) -> dict[str, TariffDay]:
+    """Return a day of those of the homes whose readings are complete; one never opened has no period."""
+    town, slots = office.town, office.town.settings.slots_of(day)
+    known = (await asyncio.to_thread(readings_of, town, office.records, day)).known
+    ledger, read = office.archive, [home for home in homes if home in known]
+    served = await read_served(ledger, _ref(town, day)) if period else {}
+    trades = await read_trades_of(ledger, period, [town.party(home) for home in read]) if period else {}
+    found = {}
+    for home in read:
+        party_id, paid_nano = town.party(home), np.zeros(len(slots), dtype=np.int64)
+        if period:
+            paid_nano += trades[party_id].paid_nano.values
+        metered_wh = np.array(known[home].net_wh, dtype=np.int64)
+        found[home] = TariffDay(
+            day, slots, metered_wh, paid_nano, known[home].is_estimated, served.get(party_id, ())
+        )
+    return found

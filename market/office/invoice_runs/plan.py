@@ -1,0 +1,175 @@
+"""The invoices that a run would write, over all months that it looks at; nothing here stores anything."""
+
+import asyncio
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
+from datetime import date
+from typing import Final
+
+from market.billing.customers import Customers
+from market.billing.invoicing.corrections import standing_of
+from market.billing.invoicing.issued import IssuedInvoice
+from market.billing.invoicing.issuer import Issuer, NewInvoice
+from market.billing.invoicing.months import days_of, months_later, name_days
+from market.billing.invoicing.numbering import LOST, require_resumed
+from market.billing.pdf.particulars import missing_particulars
+from market.office.invoice_runs.months import (
+    MorePrices,
+    Office,
+    TownMonth,
+    first_closed_day,
+    read_known_accounts,
+    read_month,
+)
+from market.office.invoice_runs.report import (
+    Document,
+    Held,
+    Pending,
+    Run,
+    last_run,
+)
+from market.tariffs.tariff import Tariff
+from market.town.agenda import INCOMPLETE, Duty
+from market.town.folder import SETTINGS
+
+MONTHS: Final = 3
+"""So many months that are over may still have corrections: the ledger takes them for 60 days."""
+
+BY_HAND: Final = "bill by hand the days on which the market was closed"
+"""What the journal of earlier releases has told the clerk."""
+
+Progress = Callable[[bool, int, int], None]
+"""Is told whether invoices are being written, else months checked; how many are done, and of how many."""
+
+
+@dataclass(frozen=True, slots=True)
+class Plan:
+    """A run with its invoices, each month's tariff, and the spot prices that it has fetched."""
+
+    run: Run
+    new: list[NewInvoice]
+    tariffs: dict[date, Tariff]
+    prices: MorePrices
+
+
+async def make_plan(office: Office, customers: Customers, through: date, progress: Progress) -> Plan:
+    """Make what is new up to the month that begins on `through`; raise `InvoicesHeld` after a restore."""
+    from market.billing.invoicing.documents import read_issued  # draws: loads slowly
+
+    town, folder, last = office.town, office.town.invoices, last_run(office.town)
+    through = through if last is None else max(through, last.through)
+    months, oldest = _months(through, last, customers), months_later(through, 1 - MONTHS)
+    gap, issued = require_resumed(folder), await asyncio.to_thread(read_issued, folder, since=months[0])
+    homes = {each.home: each for each in office.records.households()}
+    issuer = Issuer(
+        customers,
+        issued=issued,
+        accounts=await read_known_accounts(office, homes),
+        today=office.today,
+        after_number=gap.last_number,
+        carry_below_cents=customers.utility.carry_below_cents,
+        meters_of=lambda home, start_s, end_s: (
+            homes[home].meters_between(start_s, end_s) if home in homes else ()
+        ),
+    )
+    by_hand = _months_by_hand(office, months, issued, last)
+    plan = Plan(
+        Run(today=office.today, through=through, by_hand=by_hand), [], {}, MorePrices(town.spot_prices)
+    )
+    run, invoiced = plan.run, {day for each in issued for day in each.tariff_days}
+    for done, first in enumerate(months):
+        progress(False, done, len(months))
+        found = await read_month(office, first, plan.prices, is_by_hand=first in by_hand, invoiced=invoiced)
+        if f"{first:%Y-%m}" in gap.lost_months:
+            run.notes.extend(
+                [f"{first:%Y-%m}: {LOST}"] if found.month.billed or found.month.by_tariff else []
+            )
+            continue
+        lost = _lost_on_ledger(issuer, found)
+        made = await asyncio.to_thread(issuer.add, found.month, without=lost)
+        plan.tariffs[first] = found.month.tariff
+        run.held.extend(Held(home=home, month=first, reasons=told) for home, told in made.wrong.items())
+        if first >= oldest:  # older statements may be erased
+            run.notes.extend(f"{day}: {told[0]}" for day, told in made.imbalances.items())
+        if lost:
+            run.notes.append(
+                f"{first:%Y-%m}: the ledger lacks days of {len(lost)} invoices, which stay as they are"
+            )
+        run.notes.extend(_left_out(office, issuer, found, is_by_hand=first in by_hand))
+        if due := [day for day in days_of(first) if day in found.month.due]:
+            run.warnings.append(
+                f"{', '.join(name_days(due))}: the next morning's bills may change these days"
+            )
+        del found  # two months of all homes' readings would double the run's memory
+    for home, waiting in issuer.finish(last_chance=oldest).items():
+        run.small.extend(Pending(home=home, month=each.month, cents=each.total_cents) for each in waiting)
+    plan.new.extend(issuer.new)
+    run.invoices.extend(Document.of(each.issued) for each in plan.new)
+    run.unpaid.extend(_unpaid(issuer, customers, through))
+    run.warnings.extend(await asyncio.to_thread(missing_particulars, [each.issued for each in plan.new]))
+    uninvoiced = (each for each in run.held if standing_of(issuer.sent[each.home], each.month) is None)
+    run.open_months.extend(sorted({each.month for each in uninvoiced} | {each.month for each in run.small}))
+    return plan
+
+
+def _months(through: date, last: Run | None, customers: Customers) -> list[date]:
+    """Return the months that may be corrected, and older ones that no run has finished."""
+    months = {months_later(through, -back) for back in range(MONTHS)}
+    if last is not None:
+        missed = last.through
+        while (missed := months_later(missed, 1)) < through:
+            months.add(missed)
+        months.update(last.open_months)
+        banked = {home for home, customer in customers.homes.items() if customer.iban}
+        months.update(each.month for each in last.unpaid if each.home in banked)
+    return sorted(months)
+
+
+def _months_by_hand(
+    office: Office, months: Sequence[date], issued: Sequence[IssuedInvoice], last: Run | None
+) -> list[date]:
+    """Return the months that an earlier release has invoiced, or has told the clerk to finish by hand."""
+    found = {each.first.replace(day=1) for each in issued if each.format <= 2}
+    from_s = office.town.settings.slots_of(months[0]).start
+    entries = (
+        each for outcome in ("done", INCOMPLETE) for each in office.records.entries(outcome, from_s=from_s)
+    )
+    told = "; ".join(each.note for each in entries if each.duty is Duty.INVOICES)
+    found.update(first for first in months if f"{first:%Y-%m}: {BY_HAND}" in told)
+    return sorted(found.union(last.by_hand if last else ()).intersection(months))
+
+
+def _lost_on_ledger(issuer: Issuer, found: TownMonth) -> set[str]:
+    """Return the homes whose invoice has days that a restored ledger lacks: they would lose their rebate."""
+    standings = ((home, standing_of(sent, found.month.first)) for home, sent in issuer.sent.items())
+    return {
+        home
+        for home, before in standings
+        if before
+        and any(each.by_tariff_nano is None and each.day in found.never_opened for each in before.days)
+    }
+
+
+def _left_out(office: Office, issuer: Issuer, found: TownMonth, *, is_by_hand: bool) -> Iterator[str]:
+    """Yield which days of homes no invoice has, and why."""
+    month, homes = found.month, office.records.households()
+    standings = [before for sent in issuer.sent.values() if (before := standing_of(sent, month.first))]
+    invoiced = {each.day for before in standings for each in before.days}
+    days = [day for day in found.never_opened if day in month.left_out and day not in invoiced]
+    days = [day for day in days if any(each.takes_part(day) for each in homes)]
+    from_day = first_closed_day(office.town)
+    if is_by_hand and (closed := [day for day in days if day >= from_day]):
+        yield f"{', '.join(name_days(closed))}: left out: an earlier release had them billed by hand"
+    if standings and (early := [day for day in days if day < from_day]):
+        yield (
+            f"{', '.join(name_days(early))}: not invoiced, because invoices begin on {from_day}; "
+            f"see bill_closed_days_from in {SETTINGS}"
+        )
+
+
+def _unpaid(issuer: Issuer, customers: Customers, through: date) -> Iterator[Pending]:
+    """Yield the earnings that homes which have left still have in their accounts."""
+    for home, sent in sorted(issuer.sent.items()):
+        until = customers.homes[home].until if home in customers.homes else None
+        if sent and until and until < months_later(through, 1) and sent[-1].payment.credit_cents > 0:
+            yield Pending(home=home, month=until.replace(day=1), cents=-sent[-1].payment.credit_cents)

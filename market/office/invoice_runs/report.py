@@ -1,0 +1,168 @@
+"""What a run of invoices has done or would do, and what the next one must know of the last."""
+
+import secrets
+from collections import Counter
+from contextlib import suppress
+from datetime import date
+from typing import Final
+
+import msgspec
+
+from identity import files
+from market.billing.bills.key import BillingError
+from market.billing.invoicing.issued import IssuedInvoice
+from market.billing.invoicing.months import months_later
+from market.billing.invoicing.numbering import state_format
+from market.town.agenda import Duty, Incomplete
+from market.town.folder import Town
+from market.town.records import Records
+
+LAST_RUN: Final = "last-run.json"
+
+CHANGED: Final = "changed"
+"""A file that is there from when a day of an invoiced month is billed again, until a run has seen that."""
+
+
+class Document(msgspec.Struct, frozen=True, kw_only=True):
+    """An invoice or a correction in short; amounts are positive where the home pays.
+
+    Fields
+    ------
+    month : its first day
+    asked_cents, due_cents : what it adds to earlier invoices, and what the bank moves for it
+    differences_cents : the part of `asked_cents` that corrects earlier months
+    tariff_days : how many of its days are billed by the tariff, without sharing
+    """
+
+    number: int
+    home: str
+    month: date
+    corrects: int | None
+    asked_cents: int
+    due_cents: int
+    due_on: date
+    differences_cents: int
+    tariff_days: int
+
+    @classmethod
+    def of(cls, issued: IssuedInvoice) -> "Document":
+        """Return an invoice in short."""
+        return cls(
+            number=issued.number,
+            home=issued.home,
+            month=issued.first.replace(day=1),
+            corrects=issued.corrects,
+            asked_cents=issued.asked_cents,
+            due_cents=issued.payment.due_cents,
+            due_on=issued.due_on,
+            differences_cents=sum(each.total_cents for each in issued.differences),
+            tariff_days=len(issued.tariff_days),
+        )
+
+
+class Held(msgspec.Struct, frozen=True, kw_only=True):
+    """A home that gets no invoice or correction for a month yet, and why."""
+
+    home: str
+    month: date
+    reasons: list[str]
+
+
+class Pending(msgspec.Struct, frozen=True, kw_only=True):
+    """Money of a home and month that is not yet asked for, or paid out; positive: the home pays."""
+
+    home: str
+    month: date
+    cents: int
+
+
+class Run(msgspec.Struct, frozen=True, kw_only=True):
+    """A run of invoices, or its preview; months are given by their first day.
+
+    Fields
+    ------
+    through : the last month that it invoices
+    is_finished : False while it writes, and if it was interrupted
+    small : differences that wait for the home's next invoice
+    unpaid : earnings that are still in the account of a home that has left
+    notes : what is not invoiced, and what does not add up
+    warnings : what invoices lack, and what is about to change
+    payments_waiting : why payments are in no bank file
+    bank_files : those that it has written
+    open_months : later runs look at these, however old they are
+    by_hand : months whose closed days an earlier release has left to the clerk
+    """
+
+    today: date
+    through: date
+    is_preview: bool = False
+    is_finished: bool = True
+    invoices: list[Document] = []
+    held: list[Held] = []
+    small: list[Pending] = []
+    unpaid: list[Pending] = []
+    notes: list[str] = []
+    warnings: list[str] = []
+    payments_waiting: list[str] = []
+    bank_files: list[str] = []
+    open_months: list[date] = []
+    by_hand: list[date] = []
+
+    def in_words(self) -> str:
+        """Return its entry in the journal; `Incomplete` if a home is held."""
+        written = Counter(each.month for each in self.invoices)
+        corrections = Counter(each.month for each in self.invoices if each.corrects is not None)
+        told = [
+            f"{month:%Y-%m}: {count} invoices, {corrections[month]} of them corrections"
+            for month, count in sorted(written.items())
+        ]
+        told += [f"{each.month:%Y-%m}, {each.home}: {each.reasons[0]}" for each in self.held]
+        if self.small:
+            told.append(f"{len(self.small)} small differences wait for the next invoice")
+        if self.unpaid:
+            told.append(
+                f"have left, and have earnings to get: {', '.join(each.home for each in self.unpaid)}"
+            )
+        words = "; ".join([*told, *self.notes]) or "no invoices: nothing is new"
+        return Incomplete(words) if self.held else words
+
+
+def last_run(town: Town) -> Run | None:
+    """Return the last run that has written, or begun to; raise `BillingError` if its file is damaged."""
+    file = town.invoices / LAST_RUN
+    try:
+        return msgspec.json.decode(file.read_bytes(), type=Run)
+    except FileNotFoundError:
+        return None
+    except msgspec.DecodeError as error:
+        raise BillingError(f"{file}: is damaged: {error}; restore it from a backup") from error
+
+
+def keep_run(town: Town, run: Run) -> None:
+    """Keep a run in the place of the last; the caller holds `writing`."""
+    state_format(town.invoices)
+    files.replace(town.invoices / LAST_RUN, msgspec.json.encode(run), mode=files.PRIVATE)
+
+
+def invoiced_through(town: Town, records: Records) -> date | None:
+    """Return the newest month for which the service or a clerk has begun a run."""
+    entry, last = records.last_of(Duty.INVOICES), last_run(town)
+    months = [] if entry is None else [town.settings.calendar.day(entry.subject_s)]
+    return max([*months, *([last.through] if last else [])], default=None)
+
+
+def note_change(town: Town, records: Records, day: date) -> None:
+    """Tell the next run that a day's bills or readings have changed, if its month has had a run."""
+    through = None
+    with suppress(BillingError):  # the next run says so; bills go on
+        through = invoiced_through(town, records)
+    if through is not None and day < months_later(through, 1) and town.invoices.is_dir():
+        files.replace(town.invoices / CHANGED, secrets.token_hex(8).encode(), mode=files.PRIVATE)
+
+
+def last_change(town: Town) -> bytes | None:
+    """Return a mark of the newest change that no run has seen; None if there is none."""
+    try:
+        return (town.invoices / CHANGED).read_bytes()
+    except FileNotFoundError:
+        return None

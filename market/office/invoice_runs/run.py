@@ -1,0 +1,126 @@
+"""A run of invoices: months that are over, their corrections, and the bank's files.
+
+The service, the page and the command share it. A preview makes the same invoices and stores nothing. A run
+that is interrupted has lost nothing: the next one writes what is missing, under the next numbers.
+"""
+
+import asyncio
+from collections.abc import Sequence
+from datetime import date
+
+from msgspec.structs import replace
+
+from market.billing.bank import planning, renewing
+from market.billing.customers import Customers
+from market.billing.invoicing.issued import IssuedInvoice
+from market.billing.invoicing.months import months_later
+from market.billing.invoicing.numbering import require_resumed, writing
+from market.endpoint import Endpoint
+from market.office.customers import customers_of
+from market.office.invoice_runs.months import (
+    Office,
+)
+from market.office.invoice_runs.plan import Progress, make_plan
+from market.office.invoice_runs.report import (
+    CHANGED,
+    Run,
+    keep_run,
+    last_change,
+)
+from market.tariffs.kept import Stage
+from market.town.agenda import INCOMPLETE, Duty, Event, outcome_of
+from market.town.folder import Town
+from market.town.records import Records
+
+
+async def clerks_run(
+    town: Town, records: Records, ledger: Endpoint, *, is_preview: bool, progress: Progress = lambda *_: None
+) -> Run:
+    """Preview or write a run beside the service, whose journal hears of it; raises as `write_run` does."""
+    last = records.last_entry()
+    now_s = max(int(ledger.clock()), 0 if last is None else last.at_s)  # a test ledger's time runs ahead
+    async with ledger.client(town.member("utility")) as utility:
+        office = Office(town, records, utility, utility.acting_as(town.member("bank")), now_s)
+        run = await (preview_run if is_preview else write_run)(office, progress=progress)
+    if not is_preview:
+        note_run(records, run.in_words())
+    return run
+
+
+async def preview_run(office: Office, *, progress: Progress = lambda *_: None) -> Run:
+    """Return what `write_run` would do now, and change nothing; raises as that does, but takes no lock."""
+    customers = await asyncio.to_thread(customers_of, office.town, office.records)
+    plan = await make_plan(office, customers, _last_month(office), progress)
+    waiting = await _payments_waiting(office, customers, [each.issued for each in plan.new])
+    return replace(plan.run, is_preview=True, payments_waiting=waiting)
+
+
+async def write_run(
+    office: Office, *, through: date | None = None, progress: Progress = lambda *_: None
+) -> Run:
+    """Write all that is new up to the month that begins on `through`; by default, the last that is over.
+
+    Raises
+    ------
+    InvoicesBusy, InvoicesHeld : another writer is at work, or a restore is not finished; nothing has changed
+    BillingError, TariffError : a file has a mistake
+    ClientError : the ledger does not answer
+    """
+    # Drawing takes a second to load, which nothing else should wait for.
+    from market.billing.bank.files import book_payouts, write_bank_files
+    from market.billing.invoicing.documents import remove_unsent, write_invoice
+
+    town, folder = office.town, office.town.invoices
+    customers = await asyncio.to_thread(customers_of, town, office.records)
+    with writing(folder):
+        require_resumed(folder)
+        change = last_change(town)
+        # (1) Finish what a restore or a crash has left, so that accounts have no money that is paid out.
+        remove_unsent(folder)
+        unbooked = await book_payouts(folder, office.bank)
+        earlier = await write_bank_files(folder, office.bank, today=office.today, customers=customers)
+        # (2) Make all invoices, and say that the run has begun.
+        plan = await make_plan(office, customers, through or _last_month(office), progress)
+        for day, prices in plan.prices.fetched.items():
+            town.spot_prices.write(day, Stage.FINAL, prices)
+        months = sorted({*plan.run.open_months, *(each.month for each in plan.run.invoices)})
+        keep_run(town, replace(plan.run, is_finished=False, open_months=months))
+        # (3) Write them in the order of their numbers, then the bank's files.
+        for done, new in enumerate(plan.new):
+            progress(True, done, len(plan.new))
+            await asyncio.to_thread(write_invoice, folder, new, plan.tariffs[new.issued.first.replace(day=1)])
+        later = await write_bank_files(folder, office.bank, today=office.today, customers=customers)
+        lacking = f"accounts lack what these invoices have paid out: {', '.join(map(str, unbooked))}"
+        names = [file.name for file in (*earlier.written, *later.written) if file.suffix == ".xml"]
+        listed = await asyncio.to_thread(renewing.list_files, folder, today=office.today) if names else []
+        run = replace(
+            plan.run,
+            notes=[*plan.run.notes, *([lacking] if unbooked else [])],
+            payments_waiting=await _payments_waiting(office, customers, ()),
+            bank_files=names,
+            warnings=[
+                *plan.run.warnings,
+                *(str(one) for each in listed if each.name in names for one in each.notices),
+            ],
+        )
+        keep_run(town, run)
+        if last_change(town) == change:
+            (folder / CHANGED).unlink(missing_ok=True)
+    return run
+
+
+def note_run(records: Records, note: str) -> None:
+    """Put what came of a run between two monthly duties into the last one's entry in the journal."""
+    entry = records.last_of(Duty.INVOICES)
+    if entry is not None and entry.outcome in ("done", INCOMPLETE):  # one that waits is tried again
+        records.note(Event(entry.at_s, entry.duty, entry.subject_s, entry.at_s), outcome_of(note), note)
+
+
+def _last_month(office: Office) -> date:
+    return months_later(office.today, -1)
+
+
+async def _payments_waiting(office: Office, customers: Customers, new: Sequence[IssuedInvoice]) -> list[str]:
+    folder, today = office.town.invoices, office.today
+    plan = await asyncio.to_thread(planning.preview, folder, today=today, customers=customers, new=new)
+    return [str(each) for each in plan.waiting]

@@ -1,0 +1,299 @@
+"""Moves and changes of meters, entered ahead or afterwards; entering one again corrects it."""
+
+from collections.abc import Mapping, Sequence
+from datetime import date, datetime, timedelta
+from itertools import pairwise
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+
+from chaincode.api.records import PartyId
+from market.agents.household import FormerMeter, Household
+from market.local_time import SlotCalendar, local_time
+from market.office.customers import customers_in_file
+from market.office.today import market_now_s
+from market.town.folder import Town
+from market.town.periods import Plan, earliest_day, named, own_meters, with_days
+from market.town.readings.inbox import take_again
+from market.town.records import Records
+from market.town.refusals import ChangeRefused, NameTaken, Reason, TooLate
+
+DAY: Final = timedelta(days=1)
+
+FIRST_YEAR, MOST_YEARS_AHEAD = 2000, 10
+"""Beyond these a date is a slip of the keyboard."""
+
+LONGEST_METER: Final = 130
+
+
+class Move(msgspec.Struct, frozen=True, kw_only=True):
+    """What is reported of a home's tenant; what is None stays as it is.
+
+    Fields
+    ------
+    stays : takes back the move-out, and the next tenant's move-in
+    next_home : the next tenant's name on the ledger: a new one, or that of the move to be corrected
+    next_first_day : None: the day after the last day
+    """
+
+    home: str
+    first_day: date | None = None
+    last_day: date | None = None
+    stays: bool = False
+    next_home: str = ""
+    next_first_day: date | None = None
+
+
+class MeterChange(msgspec.Struct, frozen=True, kw_only=True):
+    """A meter that counts from `at` on; a time without an offset is by the market's clock.
+
+    A feed-in meter without an ID is none: the main meter then counts both directions.
+    """
+
+    home: str
+    meter: str
+    at: datetime
+    feed_in: bool = False
+
+
+class MeterTime(msgspec.Struct, frozen=True, kw_only=True):
+    """A home's meter; None where it was there before the home, or stays after it."""
+
+    meter: str
+    feed_in: bool
+    from_s: int | None
+    until_s: int | None
+
+
+class Tenancy(msgspec.Struct, frozen=True, kw_only=True):
+    """A home's days and meters; one whose move-in `is_taken_back` has no day."""
+
+    home: str
+    since: date | None
+    until: date | None
+    is_taken_back: bool
+    meters: list[MeterTime]
+
+
+class Outcome(msgspec.Struct, frozen=True, kw_only=True):
+    """What a change does.
+
+    Fields
+    ------
+    homes : those that it changes, as they are afterwards
+    new_homes : the names among them that had no home before
+    days : days that are over, whose readings and bills follow
+    files : names of the meter files that were taken again
+    """
+
+    is_saved: bool
+    homes: list[Tenancy]
+    new_homes: list[str]
+    days: list[date]
+    files: list[str]
+
+
+def move(town: Town, records: Records, told: Move, *, today: date, save: bool = True) -> Outcome:
+    """Enter a move-out, a move-in or both; raise `ChangeRefused`, and change nothing then."""
+    for day in filter(None, (told.first_day, told.last_day, told.next_first_day)):
+        _require_plausible(day, today)
+    if told.stays and (told.last_day or told.next_home):
+        raise ChangeRefused(Reason.STAYS_AND_LEAVES, home=told.home)
+    if told.next_first_day and not told.next_home:
+        raise ChangeRefused(Reason.NEXT_UNNAMED)
+    if told.next_home:
+        _require_name(town, told.next_home)
+
+    def plan(known: Mapping[str, Household]) -> list[Household]:
+        homes = _moved(told, town.settings.calendar, known)
+        earliest, opened = earliest_day(today), min(town.tariffs.first_days(), default=today)
+        for each in homes:
+            if each.home not in known and max(each.since or date.min, opened) < earliest:
+                raise TooLate(home=each.home, earliest=earliest)
+            require_invoiced(town, known.get(each.home), each)
+        return homes
+
+    return _change(town, records, plan, today=today, save=save)
+
+
+def require_invoiced(town: Town, before: Household | None, after: Household) -> None:
+    """Raise `ChangeRefused` if a home gains days that its entry in `customers.yaml` keeps off invoices."""
+    written = customers_in_file(town)  # its days count even where the records have the customer
+    customer = written.homes.get(after.home) if written else None
+    if customer is None or _is_taken_back(after):
+        return
+    first, last = after.since or date.min, after.until or date.max
+    if first < (customer.since or first) and (before is None or first < (before.since or date.min)):
+        raise ChangeRefused(Reason.DAYS_IN_FILE, home=after.home, field="since", day=customer.since)
+    if last > (customer.until or last) and (before is None or last > (before.until or date.max)):
+        raise ChangeRefused(Reason.DAYS_IN_FILE, home=after.home, field="until", day=customer.until)
+
+
+def change_meter(
+    town: Town, records: Records, told: MeterChange, *, today: date, save: bool = True
+) -> Outcome:
+    """Enter a new meter, also for later tenants; raise `ChangeRefused`, and change nothing then.
+
+    The same meter at another time corrects the time, and another meter at the same time corrects the ID. The
+    old meter at that time takes the change back.
+    """
+    meter, calendar = told.meter.strip(), town.settings.calendar
+    if len(meter) > LONGEST_METER or not meter.isprintable() or not (meter or told.feed_in):
+        raise ChangeRefused(Reason.NO_METER, most=LONGEST_METER)
+    _require_plausible(told.at.date(), today)
+    at_s = _slot_start_s(told.at, calendar)
+
+    def plan(known: Mapping[str, Household]) -> list[Household]:
+        home = named(known, told.home)
+        homes = [home]
+        while (after := next_tenant(known, homes[-1], calendar)) is not None and after not in homes:
+            homes.append(after)
+        while (before := _former_tenant(known, homes[0], calendar)) is not None and before not in homes:
+            homes.insert(0, before)
+        there = [each for each in homes if (each.until or date.max) >= calendar.day(at_s)]
+        if not there:
+            raise ChangeRefused(Reason.HAS_LEFT, home=home.home, until=homes[-1].until)
+        return [_with_meter(each, meter, at_s, feed_in=told.feed_in) for each in there]
+
+    outcome = _change(town, records, plan, today=today, save=save)
+    return replace(outcome, files=take_again(town, records, has_new_meters=True)) if save else outcome
+
+
+def tenancy_of(home: Household, calendar: SlotCalendar) -> Tenancy:
+    """Return a home's days, and the meters that it has on them."""
+    changes = {(each.feed_in, each.until_s) for each in home.former_meters}
+    meters = [
+        MeterTime(
+            meter=each.meter,
+            feed_in=each.feed_in,
+            from_s=each.start_s if (each.feed_in, each.start_s) in changes else None,
+            until_s=each.end_s if (each.feed_in, each.end_s) in changes else None,
+        )
+        for each in own_meters(home, calendar)
+    ]
+    return Tenancy(
+        home=home.home, since=home.since, until=home.until, is_taken_back=not meters, meters=meters
+    )
+
+
+def next_tenant(known: Mapping[str, Household], home: Household, calendar: SlotCalendar) -> Household | None:
+    """Return the home that has a home's meter after it."""
+    later = [each for each in known.values() if _follows(home, each, calendar) and not _is_taken_back(each)]
+    return min(later, key=lambda each: each.since or date.min, default=None)
+
+
+def _former_tenant(
+    known: Mapping[str, Household], home: Household, calendar: SlotCalendar
+) -> Household | None:
+    earlier = [each for each in known.values() if _follows(each, home, calendar) and not _is_taken_back(each)]
+    return max(earlier, key=lambda each: each.until or date.max, default=None)
+
+
+def _follows(old: Household, new: Household, calendar: SlotCalendar) -> bool:
+    """Tell whether a home begins after another has ended, and had that one's last meter."""
+    if old.until is None or new.since is None or new.since <= old.until or new.home == old.home:
+        return False
+    last_s = calendar.slots_of(old.until)[-1]
+    return old.meters_between(last_s, last_s + 1)[0] == new.meters_between(last_s, last_s + 1)[0]
+
+
+def _is_taken_back(home: Household) -> bool:
+    return home.since is not None and home.until is not None and home.until < home.since
+
+
+def _moved(told: Move, calendar: SlotCalendar, known: Mapping[str, Household]) -> list[Household]:
+    """Return the tenants that a move changes."""
+    was = named(known, told.home)
+    after = next_tenant(known, was, calendar)
+    old = with_days(was, since=told.first_day, until=None if told.stays else told.last_day or was.until)
+    if after is not None and was.until is not None and (old.until or date.max) > was.until:
+        old = _with_later_meters(old, after, calendar.slots_of(was.until).stop)
+    if told.stays and after is not None and after.since is not None:
+        return [old, replace(after, until=after.since - DAY)]
+    if not told.next_home:
+        return [old]
+    if old.until is None:
+        raise ChangeRefused(Reason.NO_LAST_DAY, home=old.home, other=told.next_home)
+    since = told.next_first_day or old.until + DAY
+    if since <= old.until:
+        raise ChangeRefused(
+            Reason.BEGINS_BEFORE, home=told.next_home, since=since, until=old.until, other=old.home
+        )
+    new = known.get(told.next_home)
+    if new is not None and new == after:
+        return [old, with_days(new, since=since, until=new.until)]
+    if new is not None and (new.home == old.home or not _is_taken_back(new)):
+        raise NameTaken(home=new.home)
+    new = new or Household(home=told.next_home, meter=old.meter, connection_kw=old.connection_kw)
+    new = replace(new, meter=old.meter, feed_in_meter=old.feed_in_meter, former_meters=old.former_meters)
+    return [old, with_days(new, since=since, until=None)]
+
+
+def _with_later_meters(old: Household, new: Household, from_s: int) -> Household:
+    """Return a tenant who stays longer, with the changes that were entered for the next one alone."""
+    if not (later := [each for each in new.former_meters if each.until_s >= from_s]):
+        return old
+    former = (*(each for each in old.former_meters if each.until_s < from_s), *later)
+    return replace(old, meter=new.meter, feed_in_meter=new.feed_in_meter, former_meters=former)
+
+
+def _with_meter(home: Household, meter: str, at_s: int, *, feed_in: bool) -> Household:
+    """Return a home with a meter from a time on."""
+    former = [each for each in home.former_meters if each.feed_in == feed_in]
+    meters = [*(each.meter for each in former), home.feed_in_meter if feed_in else home.meter]
+    since = dict(zip([0, *(each.until_s for each in former)], meters, strict=True))
+    if at_s not in since:
+        since = {start_s: each for start_s, each in since.items() if each != meter or not start_s}
+    kept: list[tuple[int, str]] = []
+    for start_s, each in sorted((since | {at_s: meter}).items()):
+        if not kept or kept[-1][1] != each:
+            kept.append((start_s, each))
+    changed = [
+        FormerMeter(meter=each, until_s=end_s, feed_in=feed_in) for (_, each), (end_s, _) in pairwise(kept)
+    ]
+    others = [each for each in home.former_meters if each.feed_in != feed_in]
+    home = replace(home, former_meters=tuple(sorted([*others, *changed], key=lambda each: each.until_s)))
+    return replace(home, feed_in_meter=kept[-1][1]) if feed_in else replace(home, meter=kept[-1][1])
+
+
+def _change(town: Town, records: Records, plan: Plan, *, today: date, save: bool) -> Outcome:
+    now_s = min(market_now_s(town, records), town.settings.slots_of(today).start)
+    change = town.change_periods(records, plan, today=today, now_s=now_s, save=save)
+    changed: Sequence[Household] = [each for each in change.homes if each != change.before.get(each.home)]
+    return Outcome(
+        is_saved=save,
+        homes=[tenancy_of(each, town.settings.calendar) for each in changed],
+        new_homes=[each.home for each in changed if each.home not in change.before],
+        days=[day for day in change.days if min(town.tariffs.first_days(), default=today) <= day < today],
+        files=[],
+    )
+
+
+def _slot_start_s(at: datetime, calendar: SlotCalendar) -> int:
+    """Return a time in seconds; raise `ChangeRefused` unless it is one instant, at which a slot begins."""
+    first, second = (at if at.tzinfo else at.replace(tzinfo=calendar.zone, fold=fold) for fold in (0, 1))
+    shown = f"{at:%Y-%m-%d %H:%M}"
+    if first.utcoffset() != second.utcoffset():
+        raise ChangeRefused(Reason.CLOCKS_CHANGE, time=shown, example=f"{first:%Y-%m-%dT%H:%M%z}")
+    at_s = int(first.timestamp())
+    if (start_s := calendar.start_of(at_s)) != at_s:
+        raise ChangeRefused(
+            Reason.WITHIN_SLOT,
+            time=shown,
+            minutes=calendar.slot_s // 60,
+            example=f"{local_time(start_s, calendar.zone):%Y-%m-%d %H:%M}",
+        )
+    return at_s
+
+
+def _require_plausible(day: date, today: date) -> None:
+    if not FIRST_YEAR <= day.year <= today.year + MOST_YEARS_AHEAD:
+        raise ChangeRefused(Reason.WRONG_YEAR, day=day, first=FIRST_YEAR, last=today.year + MOST_YEARS_AHEAD)
+
+
+def _require_name(town: Town, name: str) -> None:
+    try:
+        msgspec.convert(town.party(name), PartyId)
+    except msgspec.ValidationError:
+        raise ChangeRefused(Reason.NO_NAME, home=repr(name[:70])) from None

@@ -1,0 +1,165 @@
+"""A town's homes and customers while an import is planned: each good row changes them for the next."""
+
+import re
+from collections import defaultdict
+from collections.abc import Iterator
+from datetime import date, timedelta
+from itertools import count
+from typing import Final
+
+from market.agents.household import Household
+from market.billing.bank.checks import shared_mandates
+from market.billing.customers import Customer
+from market.office.cells import Cells, Slip, lost_zeros, read_day, read_id
+from market.office.customers import homes_customers
+from market.town.folder import Town
+from market.town.periods import LATE_DAYS, MeterTaken, require_own_meters
+from market.town.records import Records
+
+METERS: Final = ("meter", "feed_in_meter")
+
+
+class Roster:
+    """Homes and customers as the records have them, with the rows that were taken so far."""
+
+    def __init__(self, town: Town, records: Records, today: date, *, named: set[str]) -> None:
+        self._town, self._today = town, today
+        self.homes: Final = {each.home: each for each in records.households()}
+        self.customers: Final = homes_customers(town, records)
+        self._has_run, self._read = records.last_entry() is not None, records.last_read_days()
+        self._opened = min(town.tariffs.first_days(), default=date.max)
+        self._by_meter: dict[str, set[str]] = defaultdict(set)
+        self._by_mandate: dict[str, set[str]] = defaultdict(set)
+        self._by_person: dict[tuple[str, ...], str] = {}
+        for home in list(self.homes.values()):
+            self.put(home, self.customers.get(home.home))
+        self._padded = {each.lstrip("0"): each for each in self._by_meter if re.fullmatch(r"0\d+", each)}
+        used = named | self.homes.keys() | self.customers.keys()
+        names = (f"home{number:04d}" for number in count(1))
+        self._free: Iterator[str] = (each for each in names if each not in used and town.is_free_name(each))
+
+    def put(self, home: Household, customer: Customer | None) -> None:
+        """Take a home as it is from here on."""
+        self.homes[home.home] = home
+        for meter in (*home.meters, *(each.meter for each in home.former_meters)):
+            self._by_meter[meter].add(home.home)
+        if customer is not None:
+            self.customers[home.home] = customer
+            self._by_person.setdefault((customer.name, *customer.address), home.home)
+            if customer.mandate:
+                self._by_mandate[customer.mandate.reference.upper()].add(home.home)
+
+    def home_of(self, cells: Cells) -> str:
+        """Return the home that a row names, or else the one with its meter on its days; empty for none.
+
+        Raises
+        ------
+        Slip : the name cannot be used, or the row fits several homes
+        """
+        if name := cells.get("home", ""):
+            if not re.fullmatch(r"[a-z0-9-]{1,64}", name):
+                raise Slip(
+                    "%(text)s cannot be a name on the ledger; write a pseudonym such as home0007, or nothing",
+                    "home",
+                    text=name,
+                )
+            if name not in self.homes and not self._town.is_free_name(name):
+                raise Slip("%(text)s is taken, or was erased; choose another name", "home", text=name)
+            return name
+        meter = read_id(cells.get("meter", ""), "meter")
+        first, last = (read_day(cells.get(column, ""), column) for column in ("since", "until"))
+        found = [self.homes[name] for name in sorted(self._by_meter.get(meter, ()))]
+        found = [
+            each
+            for each in found
+            if (each.since or date.min) <= (last or date.max)
+            and (first or date.min) <= (each.until or date.max)
+        ]
+        if len(found) > 1:
+            found = [each for each in found if first and each.since == first] or found
+        if len(found) > 1:
+            raise Slip(
+                "%(homes)s have had this meter; add the column home, and name one",
+                "meter",
+                homes=", ".join(each.home for each in found),
+            )
+        return found[0].home if found else ""
+
+    def new_name(self) -> str:
+        """Return a pseudonym that nobody has."""
+        return next(self._free)
+
+    def namesake(self, customer: Customer) -> str | None:
+        """Return a home whose customer has the same name and address."""
+        return self._by_person.get((customer.name, *customer.address)) if customer.address else None
+
+    def slips_of_home(self, home: Household, before: Household | None) -> Iterator[Slip]:
+        """Yield why a new or changed home would rewrite the past, or take another's meter."""
+        for column in METERS:
+            meter = getattr(home, column)
+            if meter in self._padded and meter not in self._by_meter:
+                yield lost_zeros(meter, self._padded[meter], column)
+            elif before and meter != getattr(before, column) and self._has_past(before):
+                yield Slip(
+                    "the home has %(meter)s, and bills rest on it; enter a meter change with its time, on "
+                    "the customer's page or by wattloom market change-meter",
+                    column,
+                    meter=getattr(before, column) or "-",
+                )
+            else:
+                yield from self._others_with(meter, home, column)
+        earliest = self._today - timedelta(days=LATE_DAYS)
+        if before is None and max(home.since or date.min, self._opened) < earliest:
+            yield Slip(
+                "days before %(day)s cannot be billed any more; write a later one", "since", day=earliest
+            )
+        if before and before.wants_erasure and (home.until or date.max) > (before.until or date.max):
+            yield Slip(
+                "the home has asked for erasure; leave its last day, %(day)s", "until", day=before.until
+            )
+        for column in ("since", "until") if before else ():
+            old, new = getattr(before, column), getattr(home, column)
+            if old != new and self._is_past(column, old, new):
+                yield Slip(
+                    "the home has %(day)s, and bills rest on it; enter a move, on the customer's page or by "
+                    "wattloom market move",
+                    column,
+                    day=old or "-",
+                )
+
+    def is_billed_afterwards(self, home: Household) -> bool:
+        """Tell whether a new home takes part on days of the market that are over."""
+        return max(home.since or date.min, self._opened) < self._today
+
+    def slips_of_mandate(self, name: str, customer: Customer) -> Iterator[Slip]:
+        """Yield a slip if another home's mandate has the same reference, and another account or day."""
+        reference = customer.mandate.reference.upper() if customer.mandate else ""
+        for other in sorted(self._by_mandate.get(reference, set()) - {name}):
+            if shared_mandates({name: customer, other: self.customers[other]}):
+                yield Slip(
+                    "%(home)s has another mandate with this reference; each needs its own",
+                    "mandate_reference",
+                    home=other,
+                )
+                return
+
+    def _others_with(self, meter: str, home: Household, column: str) -> Iterator[Slip]:
+        for other in sorted(self._by_meter.get(meter, set()) - {home.home}):
+            try:
+                require_own_meters([self.homes[other], home], self._town.settings.calendar)
+            except MeterTaken:
+                yield Slip(
+                    "%(home)s has this meter on these days; correct the ID, or give that home its last day",
+                    column,
+                    home=other,
+                )
+                return
+
+    def _has_past(self, home: Household) -> bool:
+        return home.home in self._read or bool(home.former_meters) or self._is_past("since", home.since)
+
+    def _is_past(self, column: str, *days: date | None) -> bool:
+        """Tell whether moving a first or last day touches a day that is traded: tomorrow is, today."""
+        if column == "until":
+            return self._has_run and any(day and day <= self._today for day in days)
+        return self._has_run and any((day or date.min) <= self._today + timedelta(days=1) for day in days)

@@ -1,0 +1,27 @@
+"""The market's day, for work beside the service: its clock may be simulated."""
+
+import time
+from collections.abc import Callable
+from datetime import date
+
+from market.local_time import local_time
+from market.town.folder import Town
+from market.town.records import Records
+
+
+def market_today(town: Town, records: Records) -> date:
+    """Return the day that the service works on; before its first one, today's date."""
+    last = records.last_entry()
+    return local_time(int(time.time()) if last is None else last.at_s, town.settings.zone).date()
+
+
+def bank_today(town: Town, records: Records, clock: Callable[[], float]) -> date:
+    """Return the day from which bank files are dated: a bank's days go on while the service is stopped."""
+    day = market_today(town, records)
+    return day if town.is_simulated else max(day, town.settings.calendar.day(int(clock())))
+
+
+def market_now_s(town: Town, records: Records) -> int:
+    """Return a time that the ledger has reached, from which new certificates hold; Unix seconds."""
+    last, now_s = records.last_entry(), int(time.time())
+    return now_s if last is None or not town.is_simulated else min(last.at_s, now_s)

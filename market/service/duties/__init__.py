@@ -1,0 +1,1 @@
+"""The service's duties, one subject a file; `market.service.run` has their table."""

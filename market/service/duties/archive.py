@@ -1,0 +1,84 @@
+"""Closed days: the service copies their rows into its records, and then lets the ledger drop them."""
+
+import asyncio
+from collections.abc import Container
+from datetime import date
+
+from chaincode.api.errors import UnknownFunction
+from chaincode.api.state import MAX_PAGE
+from chaincode.metering.archive import final_s
+from chaincode.metering.archive_records import Archive, ArchivePeriod
+from chaincode.metering.errors import Archived, NotYetFinal
+from chaincode.metering.records import PageOfPeriods, Period, PeriodRef
+from market.billing.bills.archive import COMMUNITY, copy_period
+from market.endpoint import LedgerClient
+from market.service.market import Market, submit_once
+from market.town.agenda import Incomplete
+from market.town.folder import Town
+from market.town.records import Records
+from network.client import Refused, list_all_async
+
+PERIODS_PAGE = 50
+
+
+async def list_archives(client: LedgerClient, organisation: str) -> list[Archive] | None:
+    """Return what the ledger keeps of an organisation's archived periods; None under rules 1."""
+    asked = PageOfPeriods(organisation=organisation, limit=MAX_PAGE)
+    try:
+        return [each async for each in list_all_async(client, "metering:list_archives", asked, Archive)]
+    except Refused as refusal:
+        if refusal.code != UnknownFunction.code:
+            raise
+        return None
+
+
+async def archive_days(market: Market) -> list[str]:
+    """Archive the days that nothing can change any more; return a note for each that fails."""
+    organisation, notes = market.settings.organisation, list[str]()
+    if (archives := await list_archives(market.utility, organisation)) is None:
+        return notes
+    await copy_again(market.town, market.records, market.utility)  # records may be restored by hand
+    stated, now_s = {each.slot_start_s for each in archives}, market.clock.seconds()
+    asked = PageOfPeriods(organisation=organisation, limit=PERIODS_PAGE)
+    async for period in list_all_async(market.utility, "metering:list_periods", asked, Period):
+        start_s, is_own = period.slot_start_s, period.utility == market.town.party("utility")
+        if is_own and period.by_meter and start_s not in stated and final_s(period) < now_s:
+            try:  # the copy comes first, so that a stop between the two loses nothing
+                root = await _keep_copy(market.town, market.records, market.utility, start_s)
+                request = ArchivePeriod(slot_start_s=start_s, root=root)
+                await submit_once(market.utility, "metering:archive_period", request)
+            except Refused as refusal:
+                if refusal.code != NotYetFinal.code:  # else the ledger's time lags; tomorrow will do
+                    notes.append(Incomplete(f"{market.day(start_s)} is not archived: {refusal}"))
+    return notes
+
+
+async def copy_again(town: Town, records: Records, utility: LedgerClient) -> list[date]:
+    """Copy the archived days that restored records lack; return those that the ledger has dropped already."""
+    copied, lost = records.archived_roots(), []
+    for each in await list_archives(utility, town.settings.organisation) or ():
+        if copied.get(each.slot_start_s) != each.root:
+            try:
+                await _keep_copy(town, records, utility, each.slot_start_s)
+            except Refused as refusal:
+                if refusal.code != Archived.code:
+                    raise
+                lost.append(town.settings.calendar.day(each.slot_start_s))
+    return lost
+
+
+async def _keep_copy(town: Town, records: Records, utility: LedgerClient, start_s: int) -> str:
+    """Put a day's rows into the records, but for those of erased homes; return the root of all."""
+    copy = await copy_period(
+        utility, PeriodRef(organisation=town.settings.organisation, slot_start_s=start_s)
+    )
+    known = {each.home for each in records.households()}
+    kept = {home: own for home, own in copy.leaves.items() if not _is_erased(town, home, known)}
+    await asyncio.to_thread(records.put_archived, start_s, copy._replace(leaves=kept))
+    return copy.root
+
+
+def _is_erased(town: Town, home: str, known: Container[str]) -> bool:
+    """Tell whether all that is left of a home is the empty folder that keeps its name taken."""
+    folder = town.keys / home
+    return home != COMMUNITY and home not in known and folder.is_dir() and not any(folder.iterdir())

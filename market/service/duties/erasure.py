@@ -1,0 +1,113 @@
+"""Erasure: once a home that has left is billed for good, the utility forgets who it was.
+
+The ledger keeps trades and amounts under the pseudonym. Invoices and the bank's files stay for tax law, and
+so do the meter files, which hold many homes. Source: GDPR, articles 17(1) and 17(3)(b).
+"""
+
+import re
+import shutil
+from collections.abc import Iterator
+from datetime import date, timedelta
+from pathlib import Path
+
+import yaml
+
+from identity import files
+from market.agents.household import Household
+from market.billing.bank.items import open_items
+from market.billing.bank.waiting import waiting_numbers
+from market.billing.customers import MAX_CUSTOMERS_BYTES, read_customers
+from market.office.customers import CUSTOMERS
+from market.office.invoice_runs.plan import MONTHS
+from market.office.invoice_runs.report import last_run
+from market.service.duties.private_trades import declared_trades
+from market.town.folder import Town
+from market.town.readings.inbox import HOMES
+from market.town.records import Records
+from wattloom.errors import WattloomError
+from wattloom.form import FieldError, read_text
+from wattloom.yaml_form import parse_texts
+
+
+def last_day(household: Household, today: date) -> date:
+    """Return a home's last day if it leaves now: tomorrow is traded today."""
+    return min(household.until or date.max, today + timedelta(days=1))
+
+
+def erasure_day(last: date) -> date:
+    """Return the first day on which no invoice up to a home's last day can be corrected any more."""
+    years, month = divmod(last.month + MONTHS, 12)
+    return date(last.year + years, month + 1, 1)
+
+
+def ask_for_erasure(records: Records, household: Household, today: date) -> None:
+    """Let a home leave, and have the service erase it when that is due."""
+    records.change_household(household.home, until=last_day(household, today), wants_erasure=True)
+
+
+def erase_due(town: Town, records: Records, today: date) -> list[str]:
+    """Erase the homes whose day has come; say what came of it. What waits or fails is tried each day."""
+    notes = []
+    for each in records.households():
+        if each.wants_erasure and each.until is not None and erasure_day(each.until) <= today:
+            try:
+                if unsettled := "; ".join(_unsettled(town, each.home, each.until)):
+                    notes.append(f"{each.home} is not erased yet: {unsettled}")
+                    continue
+                _erase(town, records, each.home)
+            except (OSError, WattloomError) as error:
+                notes.append(f"{each.home} is not erased yet: {error}")
+            else:
+                notes.append(f"{each.home} is erased")
+    return notes
+
+
+def _unsettled(town: Town, home: str, until: date) -> Iterator[str]:
+    """Yield what still needs a home's readings, address or bank account, with the remedy."""
+    if (run := last_run(town)) is not None:
+        if not run.is_finished or run.through < until.replace(day=1):
+            yield "its last invoices are not written; run `wattloom market invoices`"
+        for held in (each for each in run.held if each.home == home):
+            yield f"its invoice for {held.month:%Y-%m} is held back: {held.reasons[0]}"
+        if any(each.home == home for each in run.unpaid):
+            yield "its earnings are not paid out; enter its IBAN, and run `wattloom market invoices`"
+    waiting = waiting_numbers(town.invoices)
+    for item in open_items(town.invoices, home):
+        if item.open_cents and item.number in waiting:
+            yield f"the payment of invoice {item.number} waits; see `wattloom market bank-files`"
+        elif item.open_cents < 0:
+            yield f"it is owed money of invoice {item.number}; pay it with `wattloom market refund`"
+
+
+def _erase(town: Town, records: Records, home: str) -> None:
+    """Erase a home; its record goes last, so that the service does the rest again after a stop."""
+    _remove_customer(town.path / CUSTOMERS, home)
+    for folder in (town.inbox / HOMES / home, town.keys / home):
+        if folder.exists():
+            shutil.rmtree(folder)
+    files.make_folder(town.keys / home)  # the pseudonym stays taken
+    with declared_trades(town) as declared:
+        if declared:
+            declared.forget_home(town.party(home))
+    records.erase(home)
+
+
+def _remove_customer(file: Path, home: str) -> None:
+    """Take a home out of the file of customers; where its layout allows, all other lines stay as they are."""
+    if not file.exists() or home not in read_customers(file).homes:
+        return
+    text = read_text(file, max_bytes=MAX_CUSTOMERS_BYTES)
+    wanted, shorter = parse_texts(text), _without_entry(text, home)
+    del wanted["homes"][home]
+    try:
+        fits = parse_texts(shorter) == wanted
+    except FieldError:
+        fits = False
+    written = shorter if fits else yaml.safe_dump(wanted, sort_keys=False, allow_unicode=True)
+    files.replace(file, written.encode(), mode=files.PRIVATE)
+
+
+def _without_entry(text: str, key: str) -> str:
+    """Return YAML without a key's line and the indented lines below it."""
+    entry = rf"^( +){re.escape(key)}:.*\n?(?:\1 .*\n?|\n)*"
+    return re.sub(entry, "", text, flags=re.MULTILINE)

@@ -1,0 +1,172 @@
+"""The utility's duties for services to the grid: it fixes baselines, and proves what homes have delivered.
+
+Both can be repeated after a stop. Baselines are stored before the ledger hears of their hash, and the ledger
+takes one proof of an event.
+"""
+
+import asyncio
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
+from datetime import date, timedelta
+from typing import Final
+
+from chaincode.metering.records import Quality as Vouching
+from chaincode.services.delivery import calls_of
+from chaincode.services.errors import ReadingsAwaited
+from chaincode.services.messages import FixBaselines, Prove
+from chaincode.services.records import BASELINE_AGE_S, GridEvent
+from market.billing.bills.archive import WithArchive
+from market.billing.bills.billed import read_billed
+from market.data.curves.quality import Quality
+from market.endpoint import LedgerClient
+from market.grid.baselines import OLDEST_DAYS, Baseline, digest_of, make_baseline
+from market.grid.operator import GridError, list_events, list_promises, read_board
+from market.grid.proofs import make_proof
+from market.local_time import local_time
+from market.service.market import Market
+from market.town.agenda import Incomplete
+from market.town.readings.day_readings import readings_of
+from market.town.records import Records
+from market.town.settings import MarketSettings
+from market.units import NANO, WH_PER_KWH
+from network.client import ClientError, Refused
+from wattloom import DAY_S
+from wattloom.logs import log
+
+STALE_S: Final = 2 * DAY_S
+"""Baselines are fixed with each day's bills; older ones are fixed anew at the end of a slot."""
+
+KEPT_S: Final = 400 * DAY_S
+"""So long the baselines of an event are kept for auditors."""
+
+
+async def keep_baselines(market: Market) -> None:
+    """Fix baselines if a programme lacks recent ones; a ledger that is away holds up no slot."""
+    try:
+        board = await read_board(market.reader, market.settings.organisation)
+        is_stale = board.baselines is None or board.baselines.fixed_s < market.clock.seconds() - STALE_S
+        if board.programmes and is_stale:
+            await fix_baselines(market)
+    except ClientError as error:
+        log.warning("baselines are not up to date", reason=str(error))
+
+
+async def serve_grid(market: Market) -> list[str]:
+    """After the bills, prove the events that are over and fix new baselines; say what came of it."""
+    board = await read_board(market.utility, market.settings.organisation)
+    now_s = market.clock.seconds()
+    over = [each for each in board.events if market.slots_of(market.day(each.start_s)).stop <= now_s]
+    notes = [await _prove(market, each) for each in over]
+    if board.programmes:
+        await fix_baselines(market)
+    return notes
+
+
+async def fix_baselines(market: Market) -> None:
+    """Make each home's baseline from the days that are over, keep them, and put their hash on the ledger.
+
+    Habits go on from the last baselines. They are taken anew only after five weeks without a programme, so
+    no home can pad for the next one while it earns in this one.
+    """
+    now_s = int(market.clock.seconds())
+    listed = list_events(market.utility, market.settings.organisation, from_s=now_s - KEPT_S)
+    events = [each async for each in listed]
+    last = (await read_board(market.utility, market.settings.organisation)).baselines
+    is_recent = last is not None and last.fixed_s >= now_s - OLDEST_DAYS * DAY_S
+    before = market.records.baselines(last.digest) if last and is_recent else {}
+    made = await asyncio.to_thread(_make_baselines, market, market.day(now_s), events, before)
+    digest = digest_of(made)
+    market.records.put_baselines(digest, made, made_s=now_s)
+    await market.utility.submit("services:fix_baselines", FixBaselines(digest=digest))
+    used = {each.baselines.digest for each in events}
+    market.records.forget_baselines(before_s=now_s - BASELINE_AGE_S - DAY_S, but=used)
+
+
+def _make_baselines(
+    market: Market, today: date, events: Sequence[GridEvent], before: Mapping[str, Baseline]
+) -> dict[str, Baseline]:
+    town, settings = market.town, market.settings
+    measured: dict[str, dict[date, list[int]]] = defaultdict(dict)
+    for day in (today - timedelta(days=back) for back in range(1, OLDEST_DAYS + 1)):
+        for home, reading in readings_of(town, market.records, day).known.items():
+            if min(reading.quality) == Quality.MEASURED:  # a home's own files and devices are estimates
+                measured[home][day] = reading.net_wh
+    calls = [call for event in events for call in calls_of(event)]
+    called = {at_s for call in calls for at_s in range(call.start_s, call.end_s, settings.slot_s)}
+    made = {}
+    for home, days in measured.items():
+        salt = town.secret_of(f"baseline/{home}/{today}")
+        if found := make_baseline(
+            days,
+            called=called,
+            zone=settings.zone,
+            slot_s=settings.slot_s,
+            salt=salt,
+            before=before.get(home),
+        ):
+            made[home] = found
+    return made
+
+
+def baselines_of(
+    records: Records, settings: MarketSettings, event: GridEvent, *, home: str | None = None
+) -> dict[str, list[int]]:
+    """Return the baseline of each home that has one, or of one home, in the slots of an event's day, Wh."""
+    slots = len(settings.slots_of(local_time(event.start_s, settings.zone).date()))
+    found = records.baselines(event.baselines.digest, home=home)
+    return {name: each.baseline_wh(event, settings.zone, slots) for name, each in found.items()}
+
+
+async def proof_of(
+    client: LedgerClient, records: Records, settings: MarketSettings, event: GridEvent
+) -> Prove:
+    """Return an event's proof by the baselines that it names and the readings that the ledger has billed.
+
+    The client is the utility's, or an auditor's.
+
+    Raises
+    ------
+    GridError : the records lack these baselines
+    """
+    baselines = records.baselines(event.baselines.digest)
+    if not baselines and digest_of(baselines) != event.baselines.digest:
+        raise GridError("its baselines are not in the records; restore a backup from after its announcement")
+    statements = records.statements(event.period_start_s, event.period_start_s + 1)
+    metered_wh = {
+        each.statement.home: each.statement.metered_wh.values
+        for each in await read_billed(client, statements)
+        if each.bill.quality is not Vouching.STATED and each.bill.digest == each.statement.digest
+    }
+    return make_proof(event, await list_promises(client, event.ref), baselines, metered_wh, settings.zone)
+
+
+async def audit_event(
+    client: LedgerClient, records: Records, settings: MarketSettings, event: GridEvent
+) -> list[str]:
+    """Return in sentences where a settled event differs from what the records make of it now."""
+    if digest_of(records.baselines(event.baselines.digest)) != event.baselines.digest:
+        return ["the baselines in the records do not have the ledger's hash: one is changed, or erased"]
+    client = WithArchive(client, records)
+    proof = await proof_of(client, records, settings, event)
+    made = {each.party_id: each.delivered_wh for each in proof.deliveries}
+    wrong = [
+        f"{each.party_id} was paid for {sum(each.delivered_wh)} Wh, its reading makes {sum(delivered_wh)}"
+        for each in await list_promises(client, event.ref)
+        if (delivered_wh := made.get(each.party_id, [0] * len(each.delivered_wh))) != each.delivered_wh
+    ]
+    if proof.relief_wh != event.relief_wh:
+        wrong.append(f"the relief was stated as {event.relief_wh} Wh, the readings make {proof.relief_wh}")
+    return wrong
+
+
+async def _prove(market: Market, event: GridEvent) -> str:
+    named = f"{event.programme_id} of {local_time(event.start_s, market.settings.zone):%Y-%m-%d %H:%M}"
+    try:
+        proof = await proof_of(market.utility, market.records, market.settings, event)
+        done = (await market.utility.submit("services:prove", proof, GridEvent)).result
+    except (GridError, Refused) as error:
+        if isinstance(error, Refused) and error.code == ReadingsAwaited.code:
+            return f"{named} waits for measured readings"
+        return Incomplete(f"{named} is not proven: {error}")
+    delivered_kwh, asked_kwh = done.delivered_wh / WH_PER_KWH, done.asked_wh / WH_PER_KWH
+    return f"{named}: {delivered_kwh:.1f} of {asked_kwh:.1f} kWh delivered, {done.paid_nano / NANO:.2f} paid"

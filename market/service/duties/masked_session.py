@@ -1,0 +1,151 @@
+"""The day's masked session: the service opens it for all homes, and takes part for those that it hosts."""
+
+import asyncio
+from collections.abc import Sequence
+from dataclasses import dataclass
+from datetime import date, timedelta
+from typing import Final
+
+import numpy as np
+from msgspec.structs import replace
+
+from chaincode.metering.billing import prices_of
+from chaincode.metering.records import Period
+from chaincode.transactive.masked_records import (
+    MAX_AGENTS,
+    MAX_MASKED_HOMES,
+    MIN_AGENTS,
+    MaskedView,
+    OpenMasked,
+)
+from chaincode.transactive.records import Phase
+from market.grid.limits import read_limits
+from market.homes.checks import FloatArray
+from market.homes.home import Home
+from market.homes.many_homes import ManyHomes
+from market.service.market import Market
+from market.town.records import Records
+from market.transactive.hosted_plan import Beginning, begin
+from market.transactive.participant import Participant
+from market.transactive.sessions import open_masked
+from market.transactive.terms import masked_terms
+from market.transactive.waiting import until_ended
+from market.units import NANO, WH_PER_KWH
+
+WITHIN_S: Final = 600
+"""The service's other duties wait for the session, so slow agents get no more iterations after this."""
+
+LONGEST_STEP_S, LONGEST_SESSION_S = 3_600, 6 * 3_600
+"""Where contracts live faster than life, all steps must still fit between noon and midnight."""
+
+PATIENCE_S: Final = 20.0
+"""So long, in life, agents in other processes may take for a step before a replay's clock jumps past it."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Memory:
+    records: Records
+
+    def load(self) -> bytes | None:
+        return self.records.session_memory()
+
+    def save(self, state: bytes) -> None:
+        self.records.put_session_memory(state)
+
+
+async def plan_day(market: Market, period: Period, hosted: Sequence[Home], at_home: Sequence[str]) -> str:
+    """Let hosted homes plan a day with the homes that have their own agent; return what came of it."""
+    day, party = market.day(period.slot_start_s), market.town.party
+    session_id, coordinator = market.town.session_of(day), market.member("coordinator")
+    agents = sorted(map(party, at_home))
+    left_out, agents = agents[MAX_AGENTS:], agents[:MAX_AGENTS]
+    hosted, beyond = hosted[: MAX_MASKED_HOMES - len(agents)], hosted[MAX_MASKED_HOMES - len(agents) :]
+    homes = sorted([*agents, *(party(home.home_id) for home in hosted)])
+
+    async def pass_deadline(deadline_s: int) -> None:
+        await asyncio.sleep(PATIENCE_S)
+        await market.clock.wait_until(deadline_s + 1)
+
+    if not market.records.day_plans(period.slot_start_s):  # else a stop came between them and the journal
+        start_price = await _yesterdays_prices(market, day, period)
+        slots = market.slots_of(day)
+        terms = masked_terms(
+            market.tariffs(slots)[0], slots, homes=len(homes), start_price_per_kwh=start_price
+        )
+        start, many, trading = (
+            Beginning(terms),
+            ManyHomes(hosted) if hosted else None,
+            market.settings.trading,
+        )
+        keeps_peak = not trading.may_raise_peak
+        if many is not None and trading.coordination != "admm":
+            day_limits = await read_limits(coordinator, market.settings.organisation, slots)
+            parties, stated = (
+                [party(each.home_id) for each in hosted],
+                [each.limits for each in day_limits.groups],
+            )
+            start = await begin(many, parties, stated, terms, agents=len(agents), keeps_peak=keeps_peak)
+        pace = market.clock.pace
+        opening = OpenMasked(
+            session_id=session_id,
+            homes=homes,
+            agents=agents,
+            terms=replace(
+                start.terms,
+                join_s=min(terms.join_s * pace, LONGEST_STEP_S),
+                round_s=min(terms.round_s * pace, LONGEST_STEP_S),
+            ),
+            within_s=min((terms.join_s + WITHIN_S) * pace, LONGEST_SESSION_S),
+            keeps_peak=keeps_peak,
+            start_congestion_pico_per_kwh=start.congestion_pico_per_kwh,
+        )
+        await open_masked(coordinator, opening)
+        if many is not None:
+            host = Participant(
+                coordinator, party("coordinator"), _Memory(market.records), pass_deadline=pass_deadline
+            )
+            planned = await host.run(session_id, many, **start.plans_kwh)
+            market.records.put_day_plans(
+                period.slot_start_s, *planned.by_home(each.home_id for each in hosted)
+            )
+    view = await until_ended(coordinator, session_id, pass_deadline=pass_deadline)
+    notes = _describe(view, left_out=len(left_out))
+    if beyond:
+        notes += [f"a session takes {MAX_MASKED_HOMES} homes: {len(beyond)} more only follow the price"]
+    return "; ".join(notes)
+
+
+async def _yesterdays_prices(market: Market, day: date, period: Period) -> FloatArray:
+    """Return the dual price of the day before within this day's tariff, or the middle price; (T,), $/kWh."""
+    prices, before = prices_of(period), await market.period(day - timedelta(days=1))
+    start = np.array([price.inside for price in prices])
+    if before is not None and before.plan_nano_per_wh:
+        known = np.array(before.plan_nano_per_wh.values)
+        by_time = known[np.arange(period.slots) * known.size // period.slots]  # a day may have 23 or 25 hours
+        start = np.clip(by_time, [price.surplus for price in prices], [price.highest for price in prices])
+    return np.asarray(start * WH_PER_KWH / NANO)
+
+
+def _describe(view: MaskedView, *, left_out: int) -> list[str]:
+    progress, masking = view.progress, view.masking
+    if progress.phase is Phase.VOID:
+        missing = sorted(masking.public_keys.keys() - set(view.answered)) if view.round else []
+        reason = f"{progress.reason}: {', '.join(missing[:5])}" if missing else progress.reason
+        notes = [f"no joint plan ({reason}): neighbours share at the middle price"]
+    else:
+        agents = len(masking.public_keys.keys() - {view.session.coordinator})
+        notes = [f"{progress.participants} homes plan to share {view.bought_wh / WH_PER_KWH:.1f} kWh"]
+        if agents:
+            notes += [
+                f"{agents} of them by masked decisions of their own, in {progress.iteration} iterations"
+            ]
+    if masking.too_few_alike and not masking.too_few_agents:
+        alike = len(masking.too_few_alike)
+        notes += [
+            f"{alike} agents at home are too few in their groups of the grid: they only follow the price"
+        ]
+    if masking.too_few_agents:
+        notes += [f"fewer than {MIN_AGENTS} agents at home have joined: they only follow the price"]
+    if left_out:
+        notes += [f"a session takes {MAX_AGENTS} agents at home: {left_out} more only follow the price"]
+    return notes

@@ -1,0 +1,88 @@
+"""When the service writes invoices: each month, and on mornings that complete or correct a month."""
+
+from datetime import date
+from functools import partial
+
+from market.billing.invoicing.numbering import InvoicesBusy
+from market.office.customers import CUSTOMERS
+from market.office.invoice_runs.months import Office
+from market.office.invoice_runs.report import invoiced_through, last_change, last_run
+from market.office.invoice_runs.run import note_run, write_run
+from market.service.market import Market
+from market.town.agenda import INCOMPLETE, UNDER_WAY, WAITS, Duty, Event, Incomplete, Waiting, outcome_of
+from wattloom.errors import WattloomError
+from wattloom.logs import log
+
+
+async def write_invoices(market: Market, event: Event) -> str:
+    """Write the invoices of the month that begins at `subject_s`, and of earlier ones what has changed.
+
+    Returns in words what came of it; raises as `write_run` does. A live service only begins them, and its
+    journal says that they wait until the run has ended.
+    """
+    if market.invoicing is None or not _has_customers(market):
+        return await _write(market, market.day(event.subject_s))
+    waiting = market.records.entries(WAITS, from_s=event.at_s)
+    before = (each.note for each in waiting if (each.at_s, each.duty) == (event.at_s, event.duty))
+    market.invoicing.begin(partial(_write_and_note, market, event))
+    return Waiting(next(before, UNDER_WAY))  # a failure shows until a run has got over it
+
+
+async def _write_and_note(market: Market, event: Event) -> None:
+    try:
+        note = await _write(market, market.day(event.subject_s))
+    except (WattloomError, OSError) as error:
+        log.warning("duty fails", duty="invoices", reason=str(error))
+        note = Waiting(error)
+    market.records.note(event, outcome_of(note), note)
+
+
+async def write_held_back(market: Market, bills: Event) -> None:
+    """After a morning's bills, write what was held back or interrupted, and corrections."""
+    today = market.day(int(market.clock.seconds()))
+    if market.day(bills.at_s) < today or today.day == market.settings.day.invoices_on:
+        return  # a later duty writes them, with all days that are made up for
+    if market.invoicing is None:
+        await _write_unfinished(market)
+    else:
+        market.invoicing.begin(partial(_write_unfinished, market))
+
+
+async def _write_unfinished(market: Market) -> None:
+    try:
+        through = invoiced_through(market.town, market.records)
+        if through is None or not _is_unfinished(market):
+            return
+        note = await _write(market, through)
+    except InvoicesBusy:
+        return  # a clerk is at it
+    except WattloomError as error:  # the bills are done all the same
+        note = Incomplete(error)
+    note_run(market.records, note)
+
+
+def _is_unfinished(market: Market) -> bool:
+    entry, last = market.records.last_of(Duty.INVOICES), last_run(market.town)
+    return (
+        (entry is not None and entry.outcome == INCOMPLETE)
+        or (last is not None and (bool(last.held) or not last.is_finished))
+        or last_change(market.town) is not None
+    )
+
+
+def _has_customers(market: Market) -> bool:
+    return (market.town.path / CUSTOMERS).is_file()
+
+
+async def _write(market: Market, through: date) -> str:
+    if not _has_customers(market):
+        return f"no invoices: there is no {CUSTOMERS}"
+    now_s = int(market.clock.seconds())  # after a stop, not the duty's: invoices are due from their date on
+    if market.invoicing is None:
+        office = Office(market.town, market.records, market.utility, market.member("bank"), now_s)
+        run = await write_run(office, through=through)
+    else:
+        run = await market.invoicing.write_run(through, now_s)
+    for warning in run.warnings:
+        log.warning(warning)
+    return run.in_words()

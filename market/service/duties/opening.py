@@ -1,0 +1,279 @@
+"""What a day needs before it begins: homes on the ledger, prices, the sharing key, and a book for orders."""
+
+from collections.abc import Awaitable, Iterator, Sequence
+from datetime import date, timedelta
+from typing import Final
+
+import numpy as np
+from msgspec.structs import replace
+
+from chaincode.accounts.records import CreditLimit, Party
+from chaincode.api import Int64Array
+from chaincode.api.context import Mandate
+from chaincode.api.records import decode
+from chaincode.auction.matching import Pricing
+from chaincode.auction.messages import OpenMarket, SetTariff
+from chaincode.registry import keys as registry_keys
+from chaincode.registry.errors import PartyBound
+from chaincode.registry.records import AgentKey, FormerHome, Home, HomeId, PageOfHomes
+from market.agents.household import Household
+from market.billing.bills.key import BillingError, make_period
+from market.service.duties.settlement_mode import change_over, with_community_price
+from market.service.market import Market, in_turns, submit_once
+from market.tariffs.kept import DayPrices, Origin, Stage
+from market.tariffs.marketable import require_marketable, require_rules
+from market.tariffs.sealed import digest_of
+from market.tariffs.spot import quarters_of
+from market.tariffs.tariff import Tariff, TariffError
+from market.town.folder import KEY_DAYS
+from market.town.proofs import read_lineage, sealed_tariff
+from market.units import NANO, WH_PER_KWH
+from network.client import Refused, list_all_async
+from wattloom import DAY_S
+from wattloom.logs import log
+
+AHEAD: Final = 7
+"""Days whose prices stand on the ledger: so many may a service be away without a day that nobody can bill."""
+
+SPOT_NANO_PER_WH: Final = 500_000
+"""50 cents per kWh: ten times this is about the most that European day-ahead markets allow."""
+
+HOMES_OWED: Final = 1_000
+"""A utility's own credit covers that of all its homes, and at least of so many."""
+
+
+async def prepare(market: Market) -> None:
+    """Bring new homes to the ledger, and open the days to come; all of it may have been done before."""
+    await submit_once(market.utility, "accounts:open", Party(party_id=market.town.party("utility")))
+    await _match_homes(market)
+    if market.settings.market_id == market.settings.organisation:
+        await submit_once(market.utility, "auction:open_market", _book(market))
+    await open_days(market)
+
+
+async def gather(market: Market, day: date) -> None:
+    """Let those homes take part that do on a day; tell the ledger of homes that come and leave."""
+    households = market.records.households()
+    if market.connections_kw != _present(market, households):
+        await _match_homes(market)
+    shut_out = market.connections_kw.keys() - market.on_ledger
+    market.homes = [each for each in households if each.takes_part(day) and each.home not in shut_out]
+
+
+async def admit_late(market: Market, homes: Sequence[Household], day: date) -> list[str]:
+    """Let the ledger take bills of homes that it has closed before a day, or has never known.
+
+    Such a home is registered, and closed again if it has left. Returns those that the ledger refuses.
+    """
+    registrar, start_s = market.member("registrar"), market.slots_of(day).start
+    refused, is_changed = [], False
+    for each in (each for each in homes if each.home not in market.on_ledger):
+        key = registry_keys.former_home(market.town.party(each.home))
+        proof = await registrar.prove_state([("registry", key)], read_lineage(market.town))
+        if not any(decode(found.value.encode(), FormerHome).until_s > start_s for found in proof.values):
+            is_changed, market.connections_kw = True, {}  # after a failure, too, homes are matched again
+            if not await _add_home(market, each):
+                refused.append(each.home)
+    if is_changed:
+        await _match_homes(market)
+    return refused
+
+
+async def open_days(market: Market) -> list[str]:
+    """Put the prices and the sharing key of the days to come on the ledger, as far as the tariff goes.
+
+    Returns what the utility should know of that, in words.
+    """
+    notes: list[str] = []
+    try:
+        stated = await _stated_tariff(market)
+    except TariffError as error:
+        stated = None
+        notes.append(f"the old tariff stays: {error}")
+    market.lacks_days, today = True, market.day(int(market.clock.seconds()))
+    for day in (today + timedelta(days=ahead) for ahead in range(1, AHEAD + 1)):
+        try:
+            if await market.period(day) is None:
+                if await _open_day(market, day, stated):
+                    notes.append(f"the changed tariff holds from {day} on")
+                notes += await change_over(market, day)
+        except (TariffError, BillingError, Refused) as error:
+            notes.append(f"the market is closed from {day} on: {error}")
+            break  # the ledger takes days in their order, so to go on would lose this one for good
+    else:
+        market.lacks_days = False
+    for note in notes:
+        log.warning(note)
+    return notes
+
+
+async def _stated_tariff(market: Market) -> Tariff:
+    """Read the tariff for days to come; raise `TariffError` for a change that would close the market."""
+    stated, kept = market.town.stated_tariff(), market.town.tariffs.newest()
+    if kept not in (None, stated):
+        require_marketable(stated)
+        require_rules(stated, (await market.utility.describe()).rules_version)
+    return stated
+
+
+async def _open_day(market: Market, day: date, stated: Tariff | None) -> bool:
+    """Open a day by the stated tariff once that has begun, else by the last; tell whether it is new."""
+    town, settings = market.town, market.settings
+    kept = town.tariffs.newest()
+    tariff = stated if stated and stated.valid_from <= day else kept or town.stated_tariff()
+    period = make_period(
+        tariff.with_spot(None),
+        town.sharing_key(),
+        first=day,
+        days=1,
+        slot_s=settings.slot_s,
+        organisation=settings.organisation,
+    )
+    town.spot_prices.forget(day, Stage.PROVISIONAL)  # of an attempt that did not come through
+    if tariff.spot is not None and tariff.follows_spot(day):
+        require_rules(tariff, (await market.utility.describe()).rules_version)
+        period = replace(period, provisional=True)
+        fallback = np.full(len(quarters_of(day, settings.zone)), tariff.spot.fallback_nano_per_wh)
+        town.spot_prices.write(day, Stage.PROVISIONAL, DayPrices(fallback, Origin.FALLBACK))
+    if tariff != kept:
+        town.tariffs.add(tariff, day)  # first, so that no stop leaves a day without its tariff
+    market.tariff = town.tariff()
+    if (await market.utility.describe()).rules_version >= 2:
+        period = replace(period, tariff_digest=digest_of(sealed_tariff(town, day, None)))
+    try:
+        if not period.provisional:
+            await set_book_prices(market, day, market.tariff)
+        await market.utility.submit("metering:open_period", await with_community_price(market, period))
+    except Refused:
+        if await market.period(day) is None:  # else an earlier attempt has come through
+            town.tariffs.take_back(day)
+            town.spot_prices.forget(day, Stage.PROVISIONAL)
+            market.tariff = town.tariff()
+            raise
+    return kept not in (None, tariff)
+
+
+async def set_book_prices(market: Market, day: date, tariff: Tariff) -> None:
+    """Open a day's order books, if the utility has its own; under rules 1 not at a negative price."""
+    slots = market.slots_of(day)
+    prices = tariff.prices(slots)
+    if market.settings.market_id != market.settings.organisation:
+        return
+    if prices.feed_in.min() < 0 and (await market.utility.describe()).rules_version < 2:
+        log.warning("no order books: negative prices need rules 2", day=str(day))
+        return
+    terms = SetTariff(
+        market_id=market.settings.organisation,
+        day_start_s=slots.start,
+        day_s=slots.stop - slots.start,
+        grid_nano_per_wh=Int64Array(prices.utility.tolist()),
+        feed_in_nano_per_wh=Int64Array(prices.feed_in.tolist()),
+        fee_nano_per_wh=Int64Array(prices.neighbours.tolist()),
+    )
+    await submit_once(market.utility, "auction:set_tariff", terms)
+
+
+def _book(market: Market) -> OpenMarket:
+    first = market.slots_of(market.day(int(market.clock.seconds()))).start
+    return OpenMarket(
+        market_id=market.settings.organisation,
+        slot_s=market.settings.slot_s,  # type: ignore[arg-type]  # the settings allow no other
+        gate_closure_s=60 * market.settings.trading.gate_closure_minutes,
+        pricing=Pricing.UNIFORM,
+        offset_s=first % market.settings.slot_s,  # type: ignore[arg-type]  # clocks are off by quarter hours
+    )
+
+
+def _present(market: Market, households: Sequence[Household]) -> dict[str, float]:
+    """Return the homes that belong on the ledger, with their kW; one stays until its last day is billed."""
+    yesterday = market.day(int(market.clock.seconds())) - timedelta(days=1)
+    return {
+        each.home: each.connection_kw for each in households if each.until is None or each.until >= yesterday
+    }
+
+
+async def _match_homes(market: Market) -> None:
+    """Register homes that are new, tell of changed connections, and close those that have left."""
+    registrar = market.member("registrar")
+    asked = PageOfHomes(organisation=market.settings.organisation, limit=1_000)
+    listed = list_all_async(registrar, "registry:list_homes", asked, Home)
+    known = {each.party_id: each.limit_wh async for each in listed}
+    households = market.records.households()
+    present = _present(market, households)
+    shut_out: set[str] = set()
+
+    async def add(household: Household) -> None:
+        if not await _add_home(market, household):
+            shut_out.add(household.home)
+
+    def changes() -> Iterator[Awaitable[object]]:
+        for household in households:
+            party_id = market.town.party(household.home)
+            if household.home in present and party_id not in known:
+                yield add(household)
+            elif household.home not in present and party_id in known:
+                yield registrar.submit("registry:move_out", HomeId(party_id=party_id))
+            elif party_id in known and known[party_id] != _limit_wh(household):
+                changed = Home(party_id=party_id, limit_wh=_limit_wh(household))
+                yield registrar.submit("registry:change_home", changed)
+
+    await in_turns(changes())
+    await _allow_credit(market, "utility", max(HOMES_OWED, len(present)) * market.settings.credit * NANO)
+    market.on_ledger, market.connections_kw = present.keys() - shut_out, present
+
+
+def _limit_wh(household: Household) -> int:
+    return int(household.connection_kw * WH_PER_KWH)
+
+
+def usual_mandate(household: Household, tariff: Tariff, *, now_s: int) -> Mandate:
+    """Return a new agent's limits: the grid connection limit, at up to ten times the utility's price.
+
+    Where feeding in can cost money, the agent may pay as much to sell. Spot prices are not known ahead, so
+    they count as at least `SPOT_NANO_PER_WH`.
+    """
+    week = tariff.prices_at(tariff.with_spot(None).nearest(range(now_s, now_s + AHEAD * DAY_S, 3_600)))
+    price = int(week.utility[0] if week.utility.min() > 0 else np.abs(week.utility).max())
+    highest = 10 * (price if tariff.spot is None else max(price, SPOT_NANO_PER_WH))
+    may_cost = tariff.spot is not None or any(rate.cents_per_kwh < 0 for rate in tariff.feed_in)
+    return Mandate(
+        limit_wh=_limit_wh(household),
+        highest_nano_per_wh=highest,
+        lowest_nano_per_wh=-highest if may_cost else 0,
+    )
+
+
+async def _add_home(market: Market, household: Household) -> bool:
+    """Give a home an account, credit and an agent with limits; its registration comes last.
+
+    Returns False for a home that has moved out, and that the ledger cannot take back.
+    """
+    party_id, limit_wh = market.town.party(household.home), _limit_wh(household)
+    registrar = market.member("registrar")
+    await submit_once(registrar, "accounts:open", Party(party_id=party_id))
+    await _allow_credit(market, household.home, market.settings.credit * NANO)
+    now_s = int(market.clock.seconds())
+    agent = AgentKey(
+        public_key=market.town.agent(household.home).key.public_key.spki,
+        mandate=usual_mandate(household, market.tariff, now_s=now_s),
+        until_s=now_s + KEY_DAYS * DAY_S,
+    )
+    try:
+        await market.member(household.home).submit("registry:authorise_agent", agent)
+    except Refused as refusal:
+        if refusal.code != PartyBound.code:  # else it has taken its key over, and authorises agents itself
+            raise
+    home = Home(party_id=party_id, limit_wh=limit_wh)
+    if await submit_once(registrar, "registry:register_home", home):
+        return True
+    try:
+        await submit_once(registrar, "registry:move_back", home)
+    except Refused as refusal:
+        log.warning("a home has moved out for good", home=household.home, reason=str(refusal))
+        return False
+    return True
+
+
+async def _allow_credit(market: Market, name: str, limit_nano: int) -> None:
+    limit = CreditLimit(party_id=market.town.party(name), limit_nano=limit_nano)
+    await market.utility.submit("accounts:set_credit_limit", limit)

@@ -1,0 +1,115 @@
+"""The orders of hosted homes for one slot, and what the journal says of those that are not in its book."""
+
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from hashlib import sha256
+from itertools import takewhile
+from typing import Final
+
+from chaincode.api.records import encode
+from chaincode.auction.errors import BookClosed, BookFull
+from chaincode.auction.messages import OrderRef, PlaceOrder
+from chaincode.auction.records import MAX_ORDERS, Order, OrderTerms, Side
+from chaincode.metering.billing import prices_of
+from market.service.market import Market, in_turns
+from market.town.agenda import Incomplete
+from network.client import Receipt, Refused
+from network.transactions import NONCE_BYTES, TransactionExpired, sign
+from wattloom.logs import log
+
+SMALLEST_ORDER_WH: Final = 50
+
+ORDER_WITHIN_S: Final = 300
+"""Orders of a slot that could not be placed for so long, by the machines' time, are not placed any more."""
+
+TOO_LATE: Final = frozenset({BookClosed.code, TransactionExpired.code})
+"""Refusals that every later order of the slot would get too."""
+
+
+async def place_orders(market: Market, slot_start_s: int, wanted_wh: Mapping[str, int], *, due_s: int) -> str:
+    """Order what homes lack (positive) or have left in a slot; return a note unless all are in the book."""
+    orders = await _orders_of(market, slot_start_s, wanted_wh)
+    until_s = market.clock.machine_s(due_s) + ORDER_WITHIN_S
+    placed: list[Receipt[Order]] = []
+    refused = Counter[str]()
+
+    async def place(home: str) -> None:
+        try:
+            placed.append(await _send(market, home, orders[home], until_s))
+        except Refused as refusal:
+            log.info("order refused", home=home, code=refusal.code)
+            refused[refusal.code] += 1
+
+    await in_turns(map(place, takewhile(lambda _: TOO_LATE.isdisjoint(refused), orders)))
+    displaced = await _count_displaced(market, slot_start_s, placed)
+    return _note(len(orders), len(placed) - displaced, refused, displaced)
+
+
+async def _orders_of(
+    market: Market, slot_start_s: int, wanted_wh: Mapping[str, int]
+) -> dict[str, PlaceOrder]:
+    """Return the order of each home that trades, at the price at which neighbours share."""
+    day = market.day(slot_start_s)
+    period = await market.period(day)
+    if period is None:
+        return {}
+    price = prices_of(period)[market.place(slot_start_s)[1]]
+    orders: dict[str, PlaceOrder] = {}
+    for each in market.homes:
+        energy_wh = wanted_wh.get(each.home, 0)
+        if abs(energy_wh) >= SMALLEST_ORDER_WH and each.trades_on(day):
+            terms = OrderTerms(
+                side=Side.BUY if energy_wh > 0 else Side.SELL,
+                energy_wh=abs(energy_wh),
+                price_nano_per_wh=price.inside + (price.fee if energy_wh > 0 else 0),
+            )
+            orders[each.home] = PlaceOrder(
+                market_id=market.settings.market_id, slot_start_s=slot_start_s, terms=terms
+            )
+    return orders
+
+
+async def _send(market: Market, home: str, order: PlaceOrder, until_s: int) -> Receipt[Order]:
+    """Place an order once: after a stop, and from another service, it is the same transaction."""
+    tx = sign(
+        market.town.agent(home),
+        chain_id=market.settings.chain_id,
+        function="auction:place_order",
+        arguments=encode(order),
+        valid_until_s=until_s,
+        introduce=False,
+        nonce=sha256(f"{home}/{order.slot_start_s}".encode()).digest()[:NONCE_BYTES],
+    )
+    return await market.agent(home).send(tx.raw, Order)
+
+
+async def _count_displaced(market: Market, slot_start_s: int, placed: Sequence[Receipt[Order]]) -> int:
+    """Return how many of the orders have lost their place in a full book, up to the block of the last."""
+    if not placed:
+        return 0
+    heights, market_id = [each.height for each in placed], market.settings.market_id
+    own = {
+        OrderRef(market_id=market_id, slot_start_s=slot_start_s, order_id=each.result.order_id)
+        for each in placed
+    }
+    events = market.utility.events(
+        min(heights), to_height=max(heights), contract="auction", name="order_displaced"
+    )
+    return sum([event.read(OrderRef) in own async for event in events])
+
+
+def _note(wanted: int, in_book: int, refused: Counter[str], displaced: int) -> str:
+    """Say what became of orders; `Incomplete` unless each refusal is of a home's own making."""
+    if in_book == wanted:
+        return ""
+    no_room = displaced + refused[BookFull.code]
+    late = (
+        wanted - in_book - displaced - sum(count for code, count in refused.items() if code not in TOO_LATE)
+    )
+    reasons = [f"{no_room} found no place among the {MAX_ORDERS:,} of a full book"] if no_room else []
+    reasons += [f"{late} came too late"] if late else []
+    reasons += [
+        f"{refused[code]} refused with {code}" for code in sorted(refused.keys() - TOO_LATE - {BookFull.code})
+    ]
+    note = f"{in_book} of {wanted} orders are in the book: {', '.join(reasons)}"
+    return Incomplete(note) if no_room or late else note

@@ -1,0 +1,152 @@
+"""The day before: homes plan the next day together, or agree on firm trades for it."""
+
+import dataclasses
+from collections.abc import Sequence
+from functools import partial
+from typing import Final
+
+import numpy as np
+from msgspec.structs import replace
+
+from chaincode.api import Mandate, Page
+from chaincode.api.errors import UnknownFunction
+from chaincode.metering.billing import prices_of
+from chaincode.metering.records import Period
+from chaincode.registry.records import AgentIds, Client, Mandates, PageOfAgents
+from chaincode.transactive.terms import MAX_HOMES, MAX_NUMBERS, Form, Terms
+from market.agents.forecast.outlook import day_problems
+from market.agents.plan.day_ahead import open_by_admm, plan_together
+from market.agents.plan.session import HostedHome, HostedSession
+from market.homes.home import Community, Home
+from market.service.duties.masked_session import plan_day
+from market.service.duties.settlement_mode import plans_only
+from market.service.market import Market, in_turns
+from market.town.agenda import Event
+from market.transactive.sessions import SessionCoordinator
+from market.units import NANO, WH_PER_KWH
+from network.client import Refused
+
+LONGEST_STEP_S: Final = 3 * 3_600
+"""A session has from noon to midnight."""
+
+ASKED_AT_ONCE: Final = 1_000
+
+NOTHING_KNOWN: Final = "no session: nothing is known of the homes yet"
+
+
+async def agree_on_day(market: Market, event: Event) -> str:
+    """Let homes plan or trade the next day; return in words what came of it."""
+    if market.settings.trading.coordination == "none":
+        return "no session: neighbours share after delivery"
+    day = market.day(event.subject_s)
+    slots, period = market.slots_of(day), await market.period(day)
+    if period is None:
+        return NOTHING_KNOWN
+    metered = plans_only(market.settings.trading, period)
+    willing = [each for each in market.homes if each.is_hosted and each.trades_on(day)]
+    if not metered and len(willing) > (most := min(MAX_HOMES, MAX_NUMBERS[Form.EXCHANGE] // len(slots))):
+        return (
+            f"no session: firm trades are for at most {most} homes, and {len(willing)} would trade; "
+            "neighbours share after delivery. Metered settlement under rules 2 takes more"
+        )
+    limits_wh = await _limits_wh(market, [each.home for each in willing])
+    trading = [each for each in willing if limits_wh[each.home]]
+    at_home = [
+        each.home
+        for each in market.homes
+        if metered and not each.is_hosted and each.trades_on(day) and each.home in market.on_ledger
+    ]
+    agents = market.hosting.agents_of(trading)
+    unlimited = day_problems(agents, slots, at_s=event.at_s)
+    if trading and not unlimited:
+        if len(at_home) < 2:
+            return NOTHING_KNOWN
+        return await plan_day(market, period, [], at_home)
+    if len(trading) + len(at_home) < 2:
+        return "no session: fewer than two homes trade"
+    homes = [_within(home, limits_wh[home.home_id] / WH_PER_KWH) for home in unlimited]
+    if metered:
+        return await plan_day(market, period, homes, at_home)
+    return await _trade_firmly(market, period, homes)
+
+
+async def _trade_firmly(market: Market, period: Period, homes: list[Home]) -> str:
+    day = market.day(period.slot_start_s)
+    slots = market.slots_of(day)
+    community = _community(market, homes, slots)
+    if market.settings.trading.coordination == "admm":
+        opening = open_by_admm(community, slot_start_s=slots.start)
+    else:
+        inside = np.array([price.inside for price in prices_of(period)]) * WH_PER_KWH / NANO
+        found = plan_together(homes, community, slot_start_s=slots.start, inside_per_kwh=inside)
+        if found is None:
+            return "no session: nobody would gain"
+        opening = found
+    terms = _at_pace(opening.terms, market.clock.pace)
+    session_id, coordinator = market.town.session_of(day), market.member("coordinator")
+    names = [homes[at].home_id for at in opening.homes]
+    hosted = [
+        HostedHome(
+            market.town.party(name),
+            homes[at],
+            market.agent(name),
+            None if opening.anchors_kwh is None else opening.anchors_kwh[row],
+        )
+        for row, (at, name) in enumerate(zip(opening.homes, names, strict=True))
+    ]
+    parties = [each.party_id for each in hosted]
+    await SessionCoordinator(coordinator).open(session_id, homes=parties, terms=terms)
+    bills = await HostedSession(session_id, hosted, coordinator, market.clock).run()
+    traded_wh = sum(max(wh, 0) for bill in bills for wh in bill.trades_wh)
+    return f"{len(bills)} homes trade {traded_wh / WH_PER_KWH:.1f} kWh"
+
+
+def _within(home: Home, limit_kwh: float) -> Home:
+    return home if home.trade_limit_kwh <= limit_kwh else dataclasses.replace(home, trade_limit_kwh=limit_kwh)
+
+
+async def _limits_wh(market: Market, homes: Sequence[str]) -> dict[str, int]:
+    """Return what each home lets the utility's agent trade in a slot; nothing if the ledger refuses that."""
+    mandates: list[Mandate | None] = []
+    for first in range(0, len(homes), ASKED_AT_ONCE):
+        some = homes[first : first + ASKED_AT_ONCE]
+        asked = AgentIds(client_ids=[market.town.agent(home).client_id for home in some])
+        try:
+            mandates += (await market.utility.evaluate("registry:read_mandates", asked, Mandates)).mandates
+        except Refused as refusal:
+            if refusal.code != UnknownFunction.code:
+                raise
+            mandates += await in_turns(map(partial(_own_mandate, market), some, asked.client_ids))
+    return {
+        home: 0 if mandate is None else mandate.limit_wh * market.settings.slot_s // 3_600
+        for home, mandate in zip(homes, mandates, strict=True)
+    }
+
+
+async def _own_mandate(market: Market, home: str, client_id: str) -> Mandate | None:
+    """Return a mandate as its agent reads it; rules 1 show it to nobody else."""
+    try:
+        agents = await market.agent(home).evaluate("registry:list_agents", PageOfAgents(), Page[Client])
+    except Refused:
+        return None
+    return next((each.mandate for each in agents.items if each.client_id == client_id), None)
+
+
+def _at_pace(terms: Terms, pace: int) -> Terms:
+    """Let the steps of a session last as long as in life where contracts live faster."""
+    wait_s = min(terms.round_s * pace, max(terms.round_s, LONGEST_STEP_S))
+    return replace(terms, join_s=wait_s, round_s=wait_s, confirm_s=wait_s)
+
+
+def _community(market: Market, homes: list[Home], slots: range) -> Community:
+    ordered = tuple(sorted(homes, key=lambda home: home.home_id))
+    return Community(
+        name=market.settings.organisation,
+        slots=len(slots),
+        slot_s=slots.step,
+        slot_start_s=slots.start,
+        homes=ordered,
+        synthetic=False,
+        description="",
+        zone=market.settings.zone,
+    )

@@ -1,0 +1,57 @@
+"""How a town's days are settled: by metered energy at the community price, or by firm trades."""
+
+from collections.abc import Mapping
+from datetime import date, timedelta
+from itertools import pairwise
+
+from msgspec.structs import replace
+
+from chaincode.metering.records import OpenPeriod, Period
+from market.service.market import Market
+from market.town.settings import TradingSettings
+
+
+def plans_only(trading: TradingSettings, period: Period) -> bool:
+    """Tell whether a day's session only plans; one that was opened under rules 1 trades firmly."""
+    return trading.settlement == "metered" and bool(period.by_meter)
+
+
+async def with_community_price(market: Market, period: OpenPeriod) -> OpenPeriod:
+    """Return a new day with the community price, where the town's settings and the ledger's rules give one.
+
+    A town that only shares keeps its even split, and a key with a fixed price keeps that.
+    """
+    trading, key = market.settings.trading, market.town.sharing_key()
+    is_wanted = trading.settlement == "metered" and trading.coordination != "none"
+    if period.sharing is None or not is_wanted or key.inside_cents_per_kwh is not None:
+        return period
+    if (await market.utility.describe()).rules_version < 2:
+        return period
+    return replace(period, sharing=replace(period.sharing, community_price=True))
+
+
+async def change_over(market: Market, day: date) -> list[str]:
+    """Say in words what changes for homes on a day that has just been opened; nothing if nothing does."""
+    periods = {each: await market.period(each) for each in (day - timedelta(days=1), day)}
+    return describe_days(market.settings.trading, periods)[1:]
+
+
+def describe_days(trading: TradingSettings, periods: Mapping[date, Period | None]) -> list[str]:
+    """Say how the first open day is settled, and from which days on that changes."""
+    days = [(day, _describe(trading, period)) for day, period in periods.items() if period is not None]
+    changes = [f"from {day} on {after}" for (_, before), (day, after) in pairwise(days) if after != before]
+    return [days[0][1], *changes] if days else []
+
+
+def _describe(trading: TradingSettings, period: Period) -> str:
+    sharing = f"neighbours share at {_price(period)}"
+    if not period.by_meter:
+        return "bills follow rules 1: a trade counts as energy even if it does not flow"
+    if trading.coordination == "none":
+        return f"bills follow the meter, and {sharing}"
+    sessions = "only plan" if plans_only(trading, period) else "make firm trades"
+    return f"bills follow the meter: sessions {sessions}, and {sharing}"
+
+
+def _price(period: Period) -> str:
+    return "the community price" if period.has_community_price else "the price of their sharing key"

@@ -1,0 +1,22 @@
+"""Each slot: hosted agents plan again, and, where their homes have chosen that, order for a later one."""
+
+from market.service.duties.grid_services import keep_baselines
+from market.service.duties.orders import place_orders
+from market.service.market import Market
+from market.town.agenda import Event
+
+
+async def live_slot(market: Market, event: Event) -> str:
+    """Close the slot that is over, let hosted agents plan on, and order for the slot after the next."""
+    if market.before_planning is not None:
+        await market.before_planning(event.at_s)
+    await keep_baselines(market)
+    agents = await market.hosting.end_slot(market.homes, event.subject_s)
+    wanted_wh = {
+        each.household.home: each.plan.order_wh
+        for each in agents
+        if each.plan is not None and each.plan.from_s == event.at_s
+    }
+    if not (market.settings.trading.market and any(wanted_wh.values())):
+        return ""
+    return await place_orders(market, event.at_s + market.settings.slot_s, wanted_wh, due_s=event.at_s)

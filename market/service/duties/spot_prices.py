@@ -1,0 +1,157 @@
+"""Spot prices: a day opens with the fallback price, and gets its own once, when the exchange has them.
+
+The market asks for them after each slot from the session's time on. What is not complete at the tariff's
+`wait_until` is replaced by the tariff's rule, so each day is traded and billed.
+"""
+
+import asyncio
+from contextlib import suppress
+from datetime import date, timedelta
+from typing import Final
+
+from msgspec.structs import replace
+
+from chaincode.metering.records import Period, SetPrices
+from market.billing.bills.key import BillingError, SharingKey, make_period
+from market.service.duties.opening import set_book_prices
+from market.service.market import Market
+from market.tariffs.errors import NoPrice, TariffError
+from market.tariffs.kept import DayPrices, Origin, Stage
+from market.tariffs.sealed import digest_of
+from market.tariffs.sources import PriceSource
+from market.tariffs.spot import QUARTER_S, IfMissing, Spot, block_means
+from market.tariffs.tariff import Tariff
+from market.town.agenda import moment_s
+from market.town.proofs import sealed_tariff
+from network.client import Refused
+from wattloom.errors import WattloomError
+from wattloom.logs import log
+
+DAY: Final = timedelta(days=1)
+
+ASK_AGAIN_S: Final = 60
+"""A source that lacks a day is left alone so long: after a stop many duties come at once."""
+
+CLOCKS_DIFFER: Final = {"TRANSACTION_EXPIRED", "VALIDITY_TOO_FAR"}
+"""Refusals that say nothing about the prices, so the duty tries again."""
+
+BILLED_BY: Final = {
+    Origin.EXCHANGE: "the exchange's spot prices",
+    Origin.PREVIOUS_DAY: "the spot prices of the previous day",
+    Origin.FALLBACK: "the fallback price",
+}
+
+
+class PricesAwaited(WattloomError):
+    """A day's spot prices have not come, and there is still time."""
+
+
+async def set_prices(market: Market) -> list[str]:
+    """Set the prices of the days that are due, as far as they are known; return what went wrong, in words."""
+    notes = []
+    for day in market.town.spot_prices.waiting_days():
+        try:
+            notes += await _set_day(market, day)
+        except PricesAwaited:
+            break
+        except (TariffError, BillingError) as error:
+            notes.append(f"the spot prices of {day} cannot be set: {error}")
+    for note in notes:
+        log.warning(note)
+    return notes
+
+
+async def await_prices(market: Market, day: date) -> list[str]:
+    """Say which spot prices a day has, if any; raise `PricesAwaited` while its session must wait for them."""
+    kept = market.town.spot_prices
+    notes = await _set_day(market, day) if day in kept.waiting_days() else []
+    found = kept.read(day)
+    return notes or ([] if found is None else [f"{day} goes by {BILLED_BY[found.origin]}"])
+
+
+async def _set_day(market: Market, day: date) -> list[str]:
+    """Give a day its final prices; each step may have been done before a stop."""
+    kept, notes = market.town.spot_prices, list[str]()
+    eve_s = moment_s(day - DAY, "00:00", market.settings)
+    if market.clock.seconds() < eve_s:
+        raise PricesAwaited(f"the spot prices of {day} come the day before")
+    tariff, period = market.town.tariff(before=day + DAY), await market.period(day)
+    opening = kept.read(day, Stage.PROVISIONAL)
+    if tariff.spot is None or period is None or opening is None:  # its opening did not come through
+        return notes
+    prices = kept.read(day) or kept.read(day, Stage.PENDING)
+    if prices is None:
+        prices, notes = await _find(market, tariff, tariff.spot, day, opening)
+        kept.write(day, Stage.PENDING, prices)
+    if period.provisional:
+        try:
+            await market.utility.submit("metering:set_prices", _terms(market, tariff, prices, period))
+        except Refused as refusal:
+            if refusal.code in CLOCKS_DIFFER:
+                raise
+            now = await market.period(day)
+            if now is None or now.provisional:  # else an earlier attempt has come through
+                prices = opening
+                notes = [f"{day} goes by {BILLED_BY[Origin.FALLBACK]}: the ledger refuses others: {refusal}"]
+    if market.clock.seconds() < period.end_s:
+        try:
+            await set_book_prices(market, day, tariff.with_spot(prices))
+        except Refused as refusal:
+            notes.append(f"{day} has no order books: {refusal}")
+    kept.finish(day, prices)
+    return notes
+
+
+async def _find(
+    market: Market, tariff: Tariff, spot: Spot, day: date, opening: DayPrices
+) -> tuple[DayPrices, list[str]]:
+    """Return a day's prices from the source, or the tariff's rule's and why; raise `PricesAwaited`."""
+    town, now_s = market.town, market.clock.seconds()
+    with suppress(TariffError):  # a source that has moved or was mistyped is mended at once, not in a week
+        if stated := town.stated_tariff().spot:
+            spot = replace(spot, prices=stated.prices, token_file=stated.token_file, sequence=stated.sequence)
+    until_s = moment_s(day - DAY, spot.wait_until, market.settings)
+    if now_s < min(until_s, moment_s(day - DAY, market.settings.day.session, market.settings)):
+        raise PricesAwaited(f"the spot prices of {day} are asked for at the session's time")
+    asked_s, reason = market.spot_asked
+    if now_s >= min(until_s, asked_s + ASK_AGAIN_S):
+        folder = (town.path / market.settings.tariff).parent
+        source = PriceSource(spot, folder, zone=market.settings.zone, currency=tariff.currency)
+        try:
+            found = await asyncio.to_thread(source.of_day, day)
+            return _by_slot(market, DayPrices(found, Origin.EXCHANGE)), []
+        except NoPrice as error:
+            reason = str(error)
+            market.spot_asked = now_s, reason
+    if now_s < until_s:
+        raise PricesAwaited(f"{reason}; the session waits until {spot.wait_until}")
+    previous = town.spot_prices.previous(day) if spot.if_missing is IfMissing.PREVIOUS_DAY else None
+    prices = _by_slot(market, previous or opening)
+    return prices, [f"{day} goes by {BILLED_BY[prices.origin]}: {reason}"]
+
+
+def _by_slot(market: Market, prices: DayPrices) -> DayPrices:
+    """Return prices as they are billed: a slot has the mean of its quarter hours."""
+    means = block_means(prices.nano_per_wh, market.settings.slot_s // QUARTER_S)
+    return DayPrices(means, prices.origin)
+
+
+def _terms(market: Market, tariff: Tariff, prices: DayPrices, period: Period) -> SetPrices:
+    key = SharingKey() if period.has_community_price else market.town.sharing_key()
+    terms = make_period(
+        tariff.with_spot(prices),
+        key,
+        first=market.day(period.slot_start_s),
+        days=1,
+        slot_s=period.slot_s,
+        organisation=period.organisation,
+    )
+    assert terms.sharing is not None, "see `make_period`"  # noqa: S101 - for the type checker
+    return SetPrices(
+        slot_start_s=period.slot_start_s,
+        shortfall_nano_per_wh=terms.shortfall_nano_per_wh,
+        surplus_nano_per_wh=terms.surplus_nano_per_wh,
+        inside_nano_per_wh=terms.sharing.inside_nano_per_wh,
+        fee_nano_per_wh=terms.sharing.fee_nano_per_wh,
+        tariff_digest=digest_of(sealed_tariff(market.town, market.day(period.slot_start_s), prices)),
+    )

@@ -1,0 +1,212 @@
+"""A market day: make a ledger, run a session on it, and check the result.
+
+Homes find their trades by ADMM on the ledger, or before the session by second-order coordination.
+"""
+
+import asyncio
+import time
+from collections.abc import Callable
+from dataclasses import replace
+from datetime import UTC, tzinfo
+from enum import StrEnum
+from itertools import count
+from pathlib import Path
+
+from chaincode.transactive.terms import Terms
+from identity.certificates import BACKDATE_S
+from market.coordination.coordinator import coordinate
+from market.coordination.homes import HomeSide
+from market.coordination.messages import Conclusion, CoordinatorMethod, Steps
+from market.coordination.questions import DEFAULT_SETTINGS, answer_shape
+from market.homes.community_solver import CentralOptimum, compile_solvers, solve_central
+from market.homes.home import Community, Schedule
+from market.homes.solver import HomeSolver
+from market.local_time import day_after
+from market.studies.day.ledgers import DayLedger, EngineName, create_day_ledger
+from market.studies.day.result import Array, DayResult, HomeDay, LedgerDay, PlanningDay, Residual, check_day
+from market.studies.day.trading import Members, OffLedger, Progress, Traded, enrol, trade
+from market.transactive.agent import Outcome
+from market.transactive.terms import offered_terms, rounding_bound
+from market.units import NANO, from_pico
+from wattloom.errors import WattloomError
+
+ANOTHER_START = 0.25
+"""By which share of the first start price each further start is higher."""
+
+MARGIN = 2
+"""Homes meet the session's tolerances with this margin: the ledger rounds their trades to 1e-9 kWh."""
+
+
+class CoordinationName(StrEnum):
+    """How homes find their trades."""
+
+    ADMM = "admm"
+    SECOND_ORDER = "second-order"
+
+
+def off_ledger(name: CoordinationName, *, slots: int) -> OffLedger | None:
+    """Return the method that homes use before the session, or None if there is none."""
+    if name is CoordinationName.ADMM:
+        return None
+    return OffLedger(second_order(slots), side=lambda solver: HomeSide(solver.home))
+
+
+def second_order(slots: int) -> CoordinatorMethod:
+    """Return second-order coordination over T slots.
+
+    After a drop-out it starts from another price: sums of the same answers with and without a home would
+    reveal that home's answers.
+    """
+    attempts = count()
+
+    def begin(homes: int) -> Steps:
+        start_price = DEFAULT_SETTINGS.start_price_per_kwh * (1 + ANOTHER_START * next(attempts))
+        settings = replace(
+            DEFAULT_SETTINGS, start_price_per_kwh=start_price, tolerance=DEFAULT_SETTINGS.tolerance / MARGIN
+        )
+        outcome = yield from coordinate(slots, homes, settings)
+        return Conclusion(prices_per_kwh=outcome.price_per_kwh, rho=outcome.rho, rounds=len(outcome.rounds))
+
+    return CoordinatorMethod(begin=begin, shape=lambda kind: answer_shape(kind, slots))
+
+
+Tell = Callable[[str], None]
+
+
+class SessionVoid(WattloomError):
+    """The session ended without trades; the message gives the reason."""
+
+    exit_code = 1
+
+
+def run_day(
+    community: Community,
+    folder: Path,
+    *,
+    engine: EngineName = EngineName.SOLO,
+    coordination: CoordinationName = CoordinationName.ADMM,
+    tell: Tell,
+    progress: Progress,
+) -> DayResult:
+    """Trade one day of a community on a new ledger in `folder`, and check the result.
+
+    By the ledger's clock the day is tomorrow, whenever its data were measured. `tell` is called with each
+    step in words, `progress` with the session after each of its events.
+
+    Raises
+    ------
+    SessionVoid : the session ended without trades
+    LedgerFolderError, ConsortiumError : the folder is not empty, or the network does not start
+    EngineMissing : the stock engine is not installed
+    LedgerRejected : the ledger does not verify
+    """
+    started = time.perf_counter()
+    tell("the home solver is loaded; the first time it is compiled")
+    compile_solvers()
+    tell("every home plans alone")
+    solvers = [HomeSolver(home) for home in community.homes]
+    alone = [solver.stand_alone() for solver in solvers]
+    central = solve_central(community.homes)
+    tell("the ledger and its members are made")
+    ledger = create_day_ledger(engine, folder)
+    terms = offered_terms(community, slot_start_s=tomorrow_s(community.zone))
+    before = off_ledger(coordination, slots=community.slots)
+    traded = trade_on(ledger, community, solvers, terms, off_ledger=before, tell=tell, progress=progress)
+    if any(outcome.bill is None for outcome in traded.outcomes):
+        raise SessionVoid(f"the session ended without trades: {traded.view.progress.reason}")
+    tell("the whole ledger is executed again and compared")
+    ledger_day = LedgerDay.of(ledger.verify(), engine=engine.value)
+    day = _result(community, solvers, alone, central, traded, ledger_day, time.perf_counter() - started)
+    return replace(day, checks=check_day(day))
+
+
+def trade_on(
+    ledger: DayLedger,
+    community: Community,
+    solvers: list[HomeSolver],
+    terms: Terms,
+    *,
+    off_ledger: OffLedger | None = None,
+    tell: Tell,
+    progress: Progress,
+) -> Traded:
+    """Certify the community's members, register them on a new ledger and run one session there."""
+    members = Members.certify(community, ledger.authority, not_before_s=int(time.time()) - BACKDATE_S)
+    with ledger.running() as endpoint:
+
+        async def steps() -> Traded:
+            tell("homes are registered and pay in their collateral")
+            await enrol(community, members, endpoint, terms)
+            tell("homes trade")
+            return await trade(solvers, members, endpoint, terms, progress, off_ledger=off_ledger)
+
+        return asyncio.run(steps())
+
+
+def tomorrow_s(zone: tzinfo = UTC) -> int:
+    """Return when tomorrow begins in a time zone, Unix seconds."""
+    return day_after(int(time.time()), zone)
+
+
+def _result(
+    community: Community,
+    solvers: list[HomeSolver],
+    alone: list[Schedule],
+    central: CentralOptimum,
+    traded: Traded,
+    ledger: LedgerDay,
+    seconds: float,
+) -> DayResult:
+    price = from_pico(traded.view.mu_pico_per_kwh)
+    tariff = community.homes[0].tariff
+    by_home = list(zip(solvers, alone, traded.outcomes, strict=True))
+    return DayResult(
+        community=community.name,
+        description=community.description,
+        synthetic=community.synthetic,
+        slot_start_s=community.slot_start_s,
+        slot_s=community.slot_s,
+        homes=tuple(_home_day(*each, price) for each in by_home),
+        price=price,
+        grid_price=tariff.energy_prices(community.slots),
+        feed_in_price=tariff.feed_in_prices(community.slots),
+        neighbour_charge=tariff.neighbour_charges(community.slots),
+        residuals=tuple(
+            Residual(each.iteration, each.primal_nano_kwh / NANO, each.dual_nano_per_kwh / NANO)
+            for each in traded.residuals
+        ),
+        optimum=central.objective,
+        paid_at_optimum=sum(plan.payment for plan in central.schedules),
+        before_rounding=sum(outcome.objective_before_rounding for outcome in traded.outcomes),
+        ledger=ledger,
+        seconds=seconds,
+        planning=_planning_day(traded),
+    )
+
+
+def _planning_day(traded: Traded) -> PlanningDay | None:
+    agreed = traded.agreed
+    if agreed is None:
+        return None
+    return PlanningDay(
+        homes=agreed.homes,
+        rounds=agreed.rounds,
+        exchanges=agreed.exchanges,
+        drop_outs=agreed.drop_outs,
+        bytes_received=agreed.bytes_received,
+        bytes_sent=agreed.bytes_sent,
+        seconds=traded.planning_s,
+    )
+
+
+def _home_day(solver: HomeSolver, alone: Schedule, outcome: Outcome, price: Array) -> HomeDay:
+    bill = outcome.bill
+    assert bill is not None  # noqa: S101 - for the type checker: a void session was raised before
+    return HomeDay(
+        home=solver.home.home_id,
+        alone=alone,
+        trading=outcome.plan,
+        bill_nano=bill.amount_nano,
+        rounding_bound=rounding_bound(solver.home, price),
+        trade_wh=bill.trades_wh.values,
+    )

@@ -1,0 +1,1 @@
+"""What a utility stores: a market's folder, with its settings, keys, ledger, records and readings."""

@@ -1,0 +1,116 @@
+"""The agenda: what a utility has to do, and when; a function of its settings and the local calendar."""
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from datetime import date, datetime, timedelta
+from enum import IntEnum
+from typing import Final
+
+from market.local_time import day_start_s, local_time
+from market.town.settings import MarketSettings, since_midnight
+from wattloom import DAY_S
+
+
+class Duty(IntEnum):
+    """What is to be done; at the same second, in this order."""
+
+    SLOT = 1
+    """Live through a slot that is over, plan again, and order for a later one."""
+    SESSION = 2
+    """Let homes agree on the next day's trades."""
+    BILL = 3
+    """Share a day that is over, and bill it."""
+    INVOICES = 4
+    """Write the invoices of a month that is over."""
+
+
+@dataclass(frozen=True, slots=True, order=True)
+class Event:
+    """One duty.
+
+    Attributes
+    ----------
+    at_s : when it is due, Unix seconds
+    subject_s : when the slot, or the local day, that it is about begins
+    latest_s : after this it is too late
+    """
+
+    at_s: int
+    duty: Duty
+    subject_s: int
+    latest_s: int
+
+
+WAITS: Final = "waits"
+"""What the journal says of a duty that fails or lacks prices: it is tried again after each other one."""
+
+UNDER_WAY: Final = "are being written"
+"""The note of invoices that a live service has begun. They wait until done, so no stop loses them."""
+
+INCOMPLETE: Final = "incomplete"
+"""What it says of one that has run, but has left homes without their bill or invoice."""
+
+TOO_LATE: Final = "it was too late"
+"""Why a duty is skipped that has not failed."""
+
+
+class Incomplete(str):
+    """The note of a duty whose outcome is `INCOMPLETE`."""
+
+    __slots__ = ()
+
+
+class Waiting(str):
+    """The note of a duty whose outcome is `WAITS`."""
+
+    __slots__ = ()
+
+
+def outcome_of(note: str) -> str:
+    """Return what the journal says of a duty that has run."""
+    if isinstance(note, Waiting):
+        return WAITS
+    return INCOMPLETE if isinstance(note, Incomplete) else "done"
+
+
+SLOT_WITHIN_S = DAY_S
+"""So long slots are made up for after a stop, so that no home's energy is missing from its day."""
+
+BILL_WITHIN = timedelta(days=30)
+"""So long bills and invoices are made up for after a stop."""
+
+
+def events_of(settings: MarketSettings, day: date) -> list[Event]:
+    """Return all that is due on a local day, in order."""
+    midnight, tomorrow, yesterday = (
+        day_start_s(day + timedelta(days=number), settings.zone) for number in (0, 1, -1)
+    )
+    slot_s = settings.slot_s
+    slots = [
+        Event(start_s + slot_s, Duty.SLOT, start_s, start_s + slot_s + SLOT_WITHIN_S)
+        for start_s in range(midnight - slot_s, tomorrow - slot_s, slot_s)
+    ]
+    session_s, bills_s = (moment_s(day, at, settings) for at in (settings.day.session, settings.day.bills))
+    late_s = bills_s + int(BILL_WITHIN.total_seconds())
+    others = [
+        Event(session_s, Duty.SESSION, tomorrow, tomorrow - slot_s),
+        Event(bills_s, Duty.BILL, yesterday, late_s),
+    ]
+    if day.day == settings.day.invoices_on:
+        month = (day.replace(day=1) - timedelta(days=1)).replace(day=1)
+        others.append(Event(bills_s, Duty.INVOICES, day_start_s(month, settings.zone), late_s))
+    return sorted([*slots, *others])
+
+
+def agenda(settings: MarketSettings, *, after: tuple[int, Duty]) -> Iterator[Event]:
+    """Yield all events after one, given by its time and duty, without end."""
+    day = local_time(after[0], settings.zone).date()
+    while True:
+        yield from (event for event in events_of(settings, day) if (event.at_s, event.duty) > after)
+        day += timedelta(days=1)
+
+
+def moment_s(day: date, at: str, settings: MarketSettings) -> int:
+    """Return when the clock shows a time of day; a time that the clock skips is the next one."""
+    shown = datetime.combine(day, datetime.min.time()) + since_midnight(at)
+    return int(shown.replace(tzinfo=settings.zone).timestamp())

@@ -1,0 +1,370 @@
+"""A town: the folder of a utility's market, with its settings, keys, ledger and records."""
+
+import fcntl
+import hashlib
+import hmac
+import secrets
+import shutil
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import closing
+from datetime import date
+from functools import cached_property
+from pathlib import Path
+from typing import IO, Final
+
+from cryptography.x509 import load_der_x509_certificate
+from msgspec.structs import replace
+
+from identity import files
+from identity.certificates import AUTHORITY_DAYS, BACKDATE_S, Authority
+from identity.credentials import AgentIdentity, ClientIdentity, SigningKey
+from market.agents.household import Household
+from market.billing.bills.key import SharingKey, read_key
+from market.billing.customers import Customer
+from market.tariffs.files import published_names, read_tariff
+from market.tariffs.history import TariffHistory, require_clock
+from market.tariffs.kept import KeptPrices
+from market.tariffs.tariff import Tariff, TariffError
+from market.town import periods
+from market.town.membership import GATEWAY_CA, Membership
+from market.town.periods import NameTaken, PeriodChange, Plan
+from market.town.records import Records
+from market.town.settings import SettingsError, parse_settings, read_settings
+from network.solo.folder import LedgerFolder
+from network.solo.start import create_ledger
+from wattloom.form import WrongField, as_text
+from wattloom.formats import FolderFormat
+from wattloom.toml_form import locate
+
+SETTINGS: Final = "market.toml"
+
+TOWN_FOLDER: Final = FolderFormat("market")
+
+SIMULATED: Final = "town-replay"
+"""The chain id of replays and of the demo."""
+
+SALT_KEY: Final = "salt.key"
+
+KEY_DAYS: Final = AUTHORITY_DAYS
+"""Keys lie beside the authority's own, so to end them earlier would stop the market and protect nothing."""
+
+OFFICERS: Final = {
+    "utility": "utility",
+    "bank": "settlement-agent",
+    "registrar": "registrar",
+    "coordinator": "coordinator",
+    "meters": "meter-agent",
+    "auditor": "auditor",
+}
+"""Name and role of each of a utility's officers; each has its key in `keys/NAME`."""
+
+GRID_OPERATOR: Final = "grid-operator"
+"""Name and role of a grid operator whose key the town keeps."""
+
+
+class Town:
+    """One utility's market on disk."""
+
+    def __init__(self, path: Path) -> None:
+        self.path: Final = path
+        TOWN_FOLDER.require(path)
+        self.settings: Final = read_settings(path / SETTINGS)
+        self._require_same_clock()
+
+    def _require_same_clock(self) -> None:
+        """Refuse a changed time zone: a day keeps its tariff, which had to go by the market's clock."""
+        try:
+            kept = self.tariffs.newest()
+        except TariffError:  # whoever needs the tariff says so
+            return
+        if kept is None or kept.time_zone == self.settings.time_zone:
+            return
+        try:
+            require_clock(kept, self.settings.zone)
+        except TariffError as error:
+            wrong = WrongField(
+                "time_zone",
+                f"cannot be changed, because days on the ledger begin by the clock of {kept.time_zone}; "
+                f'write "{kept.time_zone}" again, or make a new market for another time zone',
+            )
+            file = self.path / SETTINGS
+            raise SettingsError(locate(wrong, as_text(file.read_bytes())).in_file(file)) from error
+
+    @classmethod
+    def create(cls, path: Path, settings: str, *, now_s: int, membership: Membership | None = None) -> "Town":
+        """Make a new folder with the text of its settings, keys and an empty ledger.
+
+        A `membership` puts it on a network instead, under the organisation's own authority.
+
+        Raises
+        ------
+        SettingsError : the folder is not empty, or the settings are wrong
+        """
+        if path.exists() and any(path.iterdir()):
+            raise SettingsError(f"{path}: is not empty; name a new folder")
+        if membership is not None:
+            settings = membership.settings(settings)
+        parse_settings(settings.encode(), path / SETTINGS)  # a refusal leaves no folder
+        files.make_folder(path)
+        path.chmod(0o700)  # it will hold readings and accounts, and may have been there before
+        TOWN_FOLDER.write(path)
+        files.write_new(path / SETTINGS, settings.encode(), mode=files.PUBLIC)
+        town = cls(path)
+        name, since_s = town.settings.organisation, now_s - BACKDATE_S
+        if membership is None:
+            authority = Authority.create(f"{name} CA", organisation=name, not_before_s=since_s)
+        else:
+            authority = membership.authority
+            files.write_new(path / GATEWAY_CA, membership.gateway_ca, mode=files.PUBLIC)
+        authority.save(town.keys / "ca")
+        files.write_new(town.keys / SALT_KEY, secrets.token_bytes(32), mode=files.PRIVATE)
+        for officer, role in OFFICERS.items():
+            own = authority.issue_client(officer, role=role, not_before_s=since_s, days=KEY_DAYS)
+            own.save(town.keys / officer)
+        town.inbox.mkdir()
+        if not town.settings.ledger.gateways:
+            create_ledger(
+                town.path / "ledger",
+                chain_id=town.settings.chain_id,
+                organisations=[authority],
+                now_ns=now_s * 10**9,
+            )
+        return town
+
+    @property
+    def keys(self) -> Path:
+        """Where each member's key is."""
+        return self.path / "keys"
+
+    @property
+    def inbox(self) -> Path:
+        """The inbox folder for meter files."""
+        return self.path / "readings"
+
+    @property
+    def invoices(self) -> Path:
+        """The folder of invoices, with the bank's files and its journal."""
+        return self.path / "invoices"
+
+    def ledger(self) -> LedgerFolder:
+        """Return the town's own ledger."""
+        return LedgerFolder(self.path / "ledger")
+
+    def take_duties(self, tell: Callable[[str], None]) -> IO[str]:
+        """Return a lock on the market's duties, once no other service has it."""
+        path = self.path / "service.lock"
+        try:
+            return files.lock(path)
+        except BlockingIOError:
+            tell("another service runs this market; this one takes over when that ends")
+            return files.lock(path, wait=True)
+
+    def is_served(self) -> bool:
+        """Tell whether a service has the market's duties now."""
+        try:
+            with (self.path / "service.lock").open("rb") as lock:
+                fcntl.flock(
+                    lock, fcntl.LOCK_SH | fcntl.LOCK_NB
+                )  # shared: two who ask must not see each other
+        except BlockingIOError:
+            return True
+        except FileNotFoundError:
+            pass
+        return False
+
+    @property
+    def is_simulated(self) -> bool:
+        """Whether a replay or the demo has made it: then nobody waits for its service."""
+        return self.settings.chain_id == SIMULATED
+
+    def records(self) -> Records:
+        """Open the utility's records."""
+        return Records(self.records_url)
+
+    @property
+    def records_url(self) -> str:
+        """Where the utility's records are."""
+        return self.settings.databases.records or f"sqlite:///{self.path.resolve() / 'records.db'}"
+
+    @property
+    def views_url(self) -> str:
+        """Where the read model is."""
+        return self.settings.databases.views or f"sqlite:///{self.path.resolve() / 'views.db'}"
+
+    @property
+    def accounts_url(self) -> str:
+        """Where the portal's accounts are; keep and back them up like the records."""
+        return self.settings.databases.accounts or f"sqlite:///{self.path.resolve() / 'accounts.db'}"
+
+    @property
+    def tariffs(self) -> TariffHistory:
+        """The tariffs under which days were opened."""
+        return TariffHistory(self.path / "tariffs")
+
+    @cached_property
+    def spot_prices(self) -> KeptPrices:
+        """The spot prices that days are billed by."""
+        return KeptPrices(self.tariffs.path / "spot", self.settings.zone)
+
+    def tariff(self, *, before: date = date.max) -> Tariff:
+        """Return the tariff in force, without changes from `before` on; raise `TariffError`."""
+        return (self.tariffs.joined(before=before) or self.stated_tariff()).with_spot(self.spot_prices)
+
+    def stated_tariff(self) -> Tariff:
+        """Read the tariff for days to come: a file of the town, or a published one; raise `TariffError`."""
+        beside = self.path / self.settings.tariff
+        found = read_tariff(self.settings.tariff if self.settings.tariff in published_names() else beside)
+        require_clock(found, self.settings.zone)
+        self.tariffs.require_fit(found)
+        return found
+
+    def sharing_key(self) -> SharingKey:
+        """Read how the community shares on days to come; raise `BillingError`."""
+        return read_key(self.path / self.settings.sharing) if self.settings.sharing else SharingKey()
+
+    def party(self, name: str) -> str:
+        """Return the party id of one of the organisation's members."""
+        return f"{self.settings.organisation}.{name}"
+
+    def secret_of(self, subject: str) -> str:
+        """Return 16 bytes, hexadecimal: the same each time, and known to the utility alone."""
+        secret = files.read_private(self.keys / SALT_KEY)
+        return hmac.new(secret, subject.encode(), hashlib.sha256).hexdigest()[:32]
+
+    def session_of(self, day: date) -> str:
+        """Return the id of a day's session: no other organisation can know it, and take it first."""
+        name = f"{self.settings.organisation}-{day}"
+        return f"{name}-{self.secret_of(name)[:8]}"
+
+    def member(self, name: str) -> ClientIdentity:
+        """Return an officer's or a home's own key."""
+        return ClientIdentity.load(self.keys / name)
+
+    def grid_operator(self) -> ClientIdentity:
+        """Return the grid operator's key in `keys`; it is made at first use, for replays and enrolment."""
+        if not (self.keys / GRID_OPERATOR).exists():
+            self.certify_grid_operator(GRID_OPERATOR).save(self.keys / GRID_OPERATOR)
+        return self.member(GRID_OPERATOR)
+
+    def certify_grid_operator(self, name: str) -> ClientIdentity:
+        """Return a new key in the role of a grid operator, valid as long as the utility's own."""
+        authority, utility = Authority.load(self.keys / "ca"), self.member("utility")
+        since_s = int(load_der_x509_certificate(utility.certificate).not_valid_before_utc.timestamp())
+        return authority.issue_client(name, role=GRID_OPERATOR, not_before_s=since_s, days=KEY_DAYS)
+
+    def agent(self, home: str) -> AgentIdentity:
+        """Return the key that trades for a home."""
+        return AgentIdentity(SigningKey.load(self.keys / home / "agent.key"), self.party(home))
+
+    def add_homes(
+        self, homes: Sequence[Household], *, now_s: int, customers: Mapping[str, Customer] | None = None
+    ) -> None:
+        """Add homes: a key for the household and one for its agent, then all records at once.
+
+        Raises
+        ------
+        SettingsError : a home's name is taken, or its meter belongs to another home
+        """
+
+        def plan(known: Mapping[str, Household]) -> Sequence[Household]:
+            taken = set(known)
+            for each in homes:
+                if each.home in taken:
+                    raise NameTaken(home=each.home)
+                taken.add(each.home)
+            return homes
+
+        with closing(self.records()) as records:
+            today = self.settings.calendar.day(now_s)
+            self.change_periods(records, plan, today=today, now_s=now_s, customers=customers)
+
+    def change_periods(
+        self,
+        records: Records,
+        plan: Plan,
+        *,
+        today: date,
+        now_s: int = 0,
+        customers: Mapping[str, Customer] | None = None,
+        save: bool = True,
+    ) -> PeriodChange:
+        """Add homes, or change their days and meters; readings follow at once, and bills the next morning.
+
+        Parameters
+        ----------
+        plan : is given all homes by name, and returns those that are new or changed
+        now_s : from when the certificates of new homes hold
+        save : False only checks, and tells what would change
+
+        Raises
+        ------
+        SettingsError : a name or a meter is taken, or the change touches days that are billed for good
+        """
+        change = self._checked({each.home: each for each in records.households()}, plan, today)
+        if not save:
+            return change
+        # Keys take seconds for many homes, so they are made before others have to wait for the records.
+        if new := [each.home for each in change.homes if not (self.keys / each.home).exists()]:
+            self._make_keys([name for name in new if name not in change.before], now_s=now_s)
+        with records.transaction() as transaction:
+            change = self._checked(transaction.households(), plan, today)
+            transaction.put_households(change.homes, customers)
+            for day, homes in change.days.items():
+                periods.reassign(transaction, change.before, homes, day, self.settings.slots_of(day))
+        return change
+
+    def _checked(self, known: Mapping[str, Household], plan: Plan, today: date) -> PeriodChange:
+        homes, calendar = plan(known), self.settings.calendar
+        opened = min(self.tariffs.first_days(), default=today)
+        periods.require_own_meters({**known, **{each.home: each for each in homes}}.values(), calendar)
+        for each in homes:
+            if each.home in known:
+                periods.require_correctable(known[each.home], each, calendar, opened=opened, today=today)
+            elif not self.is_free_name(each.home):
+                raise NameTaken(home=each.home)
+        return PeriodChange(known, homes, periods.changed_days(known, homes, calendar, today=today))
+
+    def is_free_name(self, name: str) -> bool:
+        """Tell whether a name that no home's record has is neither an officer's nor an erased home's.
+
+        A stop between keys and record leaves a home's keys, which the next attempt uses.
+        """
+        if name == GRID_OPERATOR:  # its key is made at first use
+            return False
+        return not (self.keys / name).exists() or (self.keys / name / "agent.key").exists()
+
+    def _make_keys(self, names: Sequence[str], *, now_s: int) -> None:
+        """Give homes their keys. A folder gets its name once it is whole, so no stop leaves half of one."""
+        authority, draft = Authority.load(self.keys / "ca"), self.keys / "home.new"
+        with files.lock(self.path / "keys.lock", wait=True):
+            shutil.rmtree(draft, ignore_errors=True)
+            for name in (each for each in names if not (self.keys / each).exists()):
+                own = authority.issue_client(
+                    name, role="home", not_before_s=now_s - BACKDATE_S, days=KEY_DAYS
+                )
+                own.save(draft)
+                SigningKey.generate().save(draft / "agent.key")
+                files.sync_folder(draft)
+                draft.rename(self.keys / name)
+            files.sync_folder(self.keys)
+
+    def change_home(
+        self, records: Records, name: str, *, until: date | None, meter: str | None, today: date
+    ) -> Household:
+        """Change a home's last day, or correct the ID of its newest meter; None leaves either as it is.
+
+        The readings that the home has stay its own under the new ID.
+
+        Raises
+        ------
+        SettingsError : no such home, the day is too early, or the meter belongs to another home
+        """
+
+        def plan(known: Mapping[str, Household]) -> list[Household]:
+            home = periods.with_days(periods.named(known, name), until=until or known[name].until)
+            renamed = replace(home, meter=meter or home.meter)
+            periods.require_own_meters({**known, name: renamed}.values(), self.settings.calendar)
+            return [home]
+
+        [home] = self.change_periods(records, plan, today=today).homes
+        return records.change_household(name, meter=meter) if meter else home

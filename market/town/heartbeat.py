@@ -1,0 +1,122 @@
+"""Heartbeats: the service and the portal leave their tasks' checks in the town's `run/`, for other processes.
+
+The files lie outside every database, so that they tell of one that is away. They may be deleted at any time.
+"""
+
+import os
+import threading
+import time
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from typing import Final, Literal, TypeVar
+
+import msgspec
+
+from chaincode.api.context import MarketClock
+from market.town.folder import Town
+from wattloom.health import Check
+from wattloom.supervision import Supervisor
+
+T = TypeVar("T")
+Process = Literal["service", "portal"]
+
+BEAT_S, STALE_S = 10, 60
+LOOK_S: Final = 0.5
+"""A change is written so soon."""
+
+
+class Heartbeat(msgspec.Struct, kw_only=True):
+    """What a process said last.
+
+    Attributes
+    ----------
+    at_s : when, Unix seconds by the machine's clock
+    has_ended : whether it has stopped in good order
+    gateways : where the service reaches its ledger; a simulation's takes any free port
+    clock : of a test ledger
+    simulated_s : the time of a simulation's own ledger, Unix seconds
+    """
+
+    format: Literal[1] = 1
+    at_s: int = 0
+    has_ended: bool = False
+    checks: list[Check] = []
+    gateways: Sequence[str] = ()
+    clock: MarketClock | None = None
+    simulated_s: int | None = None
+
+    def is_fresh(self, now_s: float) -> bool:
+        """Tell whether its process can be taken to run."""
+        return not self.has_ended and now_s - self.at_s < STALE_S
+
+
+def file_of(town: Town, name: str) -> Path:
+    """Return where a heartbeat, or the last list of checks, is kept."""
+    return town.path / "run" / f"{name}.json"
+
+
+def read_heartbeat(town: Town, process: Process) -> Heartbeat | None:
+    """Return a process's last heartbeat; None if it has never run here."""
+    return read_note(file_of(town, process), Heartbeat)
+
+
+def read_note(file: Path, kind: type[T]) -> T | None:
+    """Return what a file of health holds; None if it is missing, damaged or of another format."""
+    try:
+        return msgspec.json.decode(file.read_bytes(), type=kind)
+    except (OSError, msgspec.DecodeError):
+        return None
+
+
+def write_note(file: Path, note: msgspec.Struct) -> None:
+    """Replace a file of health at once, if that can be done: checks must work on a full disk too."""
+    beside = file.with_name(f".{file.name}.{os.urandom(4).hex()}")  # several processes write the same file
+    try:
+        _make_folder(file.parent)
+        beside.write_bytes(msgspec.json.encode(note))
+        beside.chmod(0o644)  # root may run `status`; the town's folder keeps others out
+        beside.replace(file)
+    except OSError:
+        with suppress(OSError):
+            beside.unlink()
+
+
+def _make_folder(folder: Path) -> None:
+    with suppress(FileExistsError):
+        folder.mkdir()
+        if os.geteuid() == 0:  # else root's `status` would lock the service's user out
+            owner = folder.parent.stat()
+            os.chown(folder, owner.st_uid, owner.st_gid)
+
+
+@contextmanager
+def beating(town: Town, process: Process, tasks: Supervisor) -> Iterator[Heartbeat]:
+    """Write a process's heartbeat while the context lasts; the caller fills in what it learns of the ledger.
+
+    A thread writes it, because planning many homes keeps the event loop for minutes.
+    """
+    file, ended = file_of(town, process), threading.Event()
+    last = read_heartbeat(town, process)
+    beat = Heartbeat(clock=None if last is None else last.clock)
+
+    def write() -> Heartbeat:
+        beat.at_s, beat.checks = int(time.time()), tasks.checks()
+        write_note(file, beat)
+        return msgspec.structs.replace(beat)
+
+    def keep_writing(written: Heartbeat) -> None:
+        while not ended.wait(LOOK_S):
+            beat.checks = tasks.checks()
+            if beat != written or abs(time.time() - written.at_s) >= BEAT_S:
+                written = write()
+
+    thread = threading.Thread(target=keep_writing, args=(write(),), name="heartbeat", daemon=True)
+    thread.start()
+    try:
+        yield beat
+    finally:
+        ended.set()
+        thread.join()
+        beat.has_ended = True
+        write()

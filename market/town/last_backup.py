@@ -1,0 +1,70 @@
+"""What a town knows of its last backup, and of a restore that is not finished."""
+
+from collections.abc import Iterator
+from typing import Final, Literal
+
+import msgspec
+
+from identity import files
+from market.billing.invoicing.numbering import last_number, read_gap
+from market.town.folder import SALT_KEY, Town
+from wattloom import DAY_S
+from wattloom.health import Check, Concern, Part
+
+LAST_BACKUP: Final = "last-backup.json"
+
+LATE_S, TOO_LATE_S = 36 * 3_600, 7 * DAY_S
+"""A daily backup was missed; and the days that a backup has opened on its ledger have run out."""
+
+BACKUP: Final = Concern(
+    Part.MARKET,
+    "backup",
+    "All homes: what came after the last backup is lost with this machine.",
+    "Run `wattloom market backup` daily and after invoices, and keep the files on another machine.",
+)
+RESTORE: Final = Concern(
+    Part.MARKET,
+    "restore",
+    "All homes: no invoice is written, so that no number or bank file is issued twice.",
+    "Find out which invoice was the last, and name it to `wattloom market resume-invoices`.",
+)
+
+
+class LastBackup(msgspec.Struct, frozen=True, kw_only=True):
+    """When the newest backup was taken, Unix seconds, and the highest invoice number in it."""
+
+    format: Literal[1] = 1
+    made_at_s: int
+    last_invoice: int
+
+
+def note_backup(town: Town, *, made_at_s: int, last_invoice: int) -> None:
+    """Write down that a whole backup exists."""
+    note = LastBackup(made_at_s=made_at_s, last_invoice=last_invoice)
+    files.replace(town.path / LAST_BACKUP, msgspec.json.encode(note), mode=files.PRIVATE)
+
+
+def check_backup(town: Town, *, now_s: int) -> Iterator[Check]:
+    """Yield the age of the last backup, and whether invoices are held since a restore."""
+    yield BACKUP.judge(lambda: _age(town, now_s))
+    if (since_s := read_gap(town.invoices).held_since_s) is not None:
+        yield RESTORE.warning("invoices are held since the restore", since_s=min(since_s, now_s))
+
+
+def _age(town: Town, now_s: int) -> Check:
+    try:
+        last = msgspec.json.decode((town.path / LAST_BACKUP).read_bytes(), type=LastBackup)
+    except (FileNotFoundError, msgspec.DecodeError):
+        founded_s = int((town.keys / SALT_KEY).stat().st_mtime)
+        if now_s - founded_s < LATE_S:
+            return BACKUP.ok("none yet; the market is new")
+        return BACKUP.warning("no backup is known", since_s=founded_s + LATE_S)
+    age_s, newest = now_s - last.made_at_s, last_number(town.invoices)
+    sentence = f"the last one is {max(age_s, 0) // 3_600} hours old"
+    if age_s >= TOO_LATE_S:
+        return BACKUP.failing(sentence, since_s=last.made_at_s + TOO_LATE_S)
+    if newest > last.last_invoice:
+        return BACKUP.warning(f"{sentence}, and lacks the invoices {last.last_invoice + 1} to {newest}")
+    if age_s >= LATE_S:
+        return BACKUP.warning(sentence, since_s=last.made_at_s + LATE_S)
+    return BACKUP.ok(sentence)

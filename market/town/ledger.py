@@ -1,0 +1,76 @@
+"""The ledger that a market runs on: its own, inside this process, or that of a network."""
+
+import time
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from typing import Final
+
+from chaincode.governance.errors import UpgradePlanned
+from identity.credentials import load_roots
+from identity.errors import IdentityError
+from identity.tls import TlsFolder, extend_tls
+from market.endpoint import Endpoint
+from market.town.clock import Clock, LedgerClock, LiveClock, ReplayClock
+from market.town.folder import Town
+from market.town.heartbeat import read_heartbeat
+from network.gateway.server import GatewayThread
+from network.solo.sequencer import SoloEngine, present_ns
+from wattloom.logs import log
+from wattloom.rpc.server import ANY_PORT
+
+HEARTBEAT_S: Final = 3_600
+"""Of a market's own ledger; a block every five minutes would take as much disk as 100 homes do."""
+
+
+@asynccontextmanager
+async def running_ledger(town: Town, clock: Clock) -> AsyncIterator[Endpoint]:
+    """Run the town's own ledger, or reach its network's; yield how to reach it."""
+    settings = town.settings.ledger
+    if settings.gateways:
+        yield Endpoint(settings.gateways, load_roots(town.path / settings.gateway_ca))
+        return
+    extend_certificate(town)
+    folder = town.ledger()
+    replayed = clock if isinstance(clock, ReplayClock) else None
+    engine = SoloEngine(
+        folder, heartbeat_s=HEARTBEAT_S, clock=present_ns if replayed is None else replayed.ns
+    )
+    try:
+        if told := engine.take_up_rules():
+            log.warning(told)
+    except UpgradePlanned as plan:
+        log.warning("the ledger keeps its rules for now", reason=str(plan))
+    with engine:
+        if replayed is not None:
+            await replayed.drive(engine)
+        tls = TlsFolder(folder.tls_path)
+        address = settings.address if replayed is None else ANY_PORT
+        with GatewayThread(engine, tls=tls, address=address) as gateway:
+            yield Endpoint([gateway.address], load_roots(folder.tls_path / "tls-ca.pem"), clock=clock.seconds)
+
+
+def extend_certificate(town: Town) -> None:
+    """Keep the TLS certificate of the town's own ledger from ending; a running gateway takes the new one."""
+    if town.settings.ledger.gateways:
+        return
+    try:
+        extend_tls(town.ledger().tls_path, now_s=int(time.time()))
+    except IdentityError as error:
+        log.error("renew the ledger's certificate with `wattloom identity renew-tls`", reason=str(error))
+
+
+def endpoint_of(town: Town) -> Endpoint:
+    """Return how to reach the ledger of a market that runs in another process, also of a simulation."""
+    settings, own = town.settings.ledger, town.ledger().tls_path / "tls-ca.pem"
+    roots = load_roots(town.path / settings.gateway_ca if settings.gateways else own)
+    beat = read_heartbeat(town, "service") if town.is_simulated else None
+    if beat is not None and (now_s := beat.simulated_s) is not None and beat.is_fresh(time.time()):
+        return Endpoint(beat.gateways, roots, clock=lambda: now_s)
+    return Endpoint(settings.gateways or [settings.address], roots)
+
+
+async def clock_of(town: Town, endpoint: Endpoint) -> Clock:
+    """Return the clock that the ledger's contracts go by: life's, unless it is a test ledger."""
+    async with endpoint.client(town.member("utility")) as client:
+        found = (await client.describe()).market_clock
+    return LiveClock() if found is None else LedgerClock(found)

@@ -1,0 +1,91 @@
+"""An organisation's place in a network: its gateways, and the authority that certifies its members."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+import msgspec
+
+from identity.certificates import Authority
+from identity.credentials import load_roots
+from market.town.settings import SettingsError
+from network.client import Client
+from network.consortium.gateways import gateway_addresses, gateway_roots
+from network.consortium.layout import NetworkFolder
+
+GATEWAY_CA = "tls-ca.pem"
+
+CLEARING_TAKES_S = 4
+"""Time for a block between the gate of an order book and its slot; a book that is cleared later is void."""
+
+
+@dataclass(frozen=True, slots=True)
+class Membership:
+    """What an organisation's market needs of its network.
+
+    Attributes
+    ----------
+    gateways : host:port of each, the organisation's own first
+    gateway_ca : PEM of the root of their TLS certificates
+    pace : speed of a test ledger's clock, as a multiple of real time; else 1
+    """
+
+    authority: Authority
+    chain_id: str
+    gateways: Sequence[str]
+    gateway_ca: bytes
+    pace: int = 1
+
+    def settings(self, text: str) -> str:
+        """Return the text of `market.toml` with the network in the place of a ledger of its own."""
+        before, _, rest = text.partition("[ledger]\n")
+        _, _, after = rest.partition("\n[day]")
+        closure = f"gate_closure_minutes = {min(60, max(5, CLEARING_TAKES_S * self.pace // 60))} "
+        after = after.replace("gate_closure_minutes = 5 ", closure)
+        gateways = msgspec.json.encode(list(self.gateways)).decode().replace(",", ", ")
+        return (
+            f"{before}[ledger]                      # of a network: the next gateway serves when one fails\n"
+            f'gateways = {gateways}\ngateway_ca = "{GATEWAY_CA}"\n\n[day]{after}'
+        )
+
+
+def membership(network: Path, organisation: str) -> Membership:
+    """Return an organisation's place in the network of a folder.
+
+    Raises
+    ------
+    FolderError : there is no network
+    SettingsError : the folder has no authority of this organisation
+    """
+    folder = NetworkFolder.open(network)
+    if not folder.organisation_path(organisation).is_dir():
+        known = ", ".join(sorted(path.name for path in folder.organisations_path.iterdir()))
+        raise SettingsError(f"--organisation {organisation}: {network} has the authorities of {known}")
+    clock = folder.market_clock()
+    return Membership(
+        authority=Authority.load(folder.organisation_path(organisation)),
+        chain_id=folder.genesis().chain_id,
+        gateways=gateway_addresses(folder, organisation),
+        gateway_ca=gateway_roots(folder),
+        pace=1 if clock is None else clock.speed,
+    )
+
+
+def remote_membership(authority: Path, gateways: Sequence[str], gateway_ca: Path) -> Membership:
+    """Return an organisation's place in a network that runs on other machines.
+
+    Parameters
+    ----------
+    authority : folder with the organisation's `ca.key` and `ca.pem`
+    gateway_ca : PEM of the root of the gateways' TLS certificates
+
+    Raises
+    ------
+    KeyFileError : a file cannot be used
+    NotAnswered : no gateway answers
+    """
+    own, roots = Authority.load(authority), load_roots(gateway_ca)
+    with Client(gateways, ca_certificate=roots) as client:
+        found = client.describe()
+    pace = 1 if found.market_clock is None else found.market_clock.speed
+    return Membership(own, found.chain_id, gateways, roots, pace)

@@ -1,0 +1,237 @@
+"""Periods of homes and meters: whose readings a meter counts at which time, and what a change does to them.
+
+A change may be entered afterwards. Readings then go to the home that had the meter. Those that count for no
+home are set aside, so that the next change, or the correction of a wrong one, finds them.
+"""
+
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from datetime import date, timedelta
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from market.agents.household import Household, MeterPeriod
+from market.agents.store import Reading, Source
+from market.data.curves.quality import Quality
+from market.local_time import SlotCalendar, local_time
+from market.town.records.changes import DayRows, Owner, Transaction
+from market.town.refusals import ChangeRefused, Reason
+from market.town.refusals import MeterTaken as MeterTaken
+from market.town.refusals import NameTaken as NameTaken
+from market.town.refusals import TooLate as TooLate
+
+LATE_DAYS: Final = 58
+"""So far back a change corrects bills: the ledger takes them for 60 days, and they are made next morning."""
+
+FOR_EVER_S: Final = 2**40
+
+METERS: Final = (Source.METER, Source.FEED_IN_METER)
+"""By `MeterPeriod.feed_in`."""
+
+DEVICES: Final = (Source.LIVE, Source.ALONE)
+
+
+Plan = Callable[[Mapping[str, Household]], Sequence[Household]]
+
+
+class PeriodChange(NamedTuple):
+    """A change of homes' days or meters.
+
+    Attributes
+    ----------
+    before : all homes as they were, by name
+    homes : those that are new or changed
+    days : the days up to today that it touches, each with its homes
+    """
+
+    before: Mapping[str, Household]
+    homes: Sequence[Household]
+    days: dict[date, list[Household]]
+
+
+def earliest_day(today: date) -> date:
+    """Return the first day whose bills a change can still correct."""
+    return today - timedelta(days=LATE_DAYS)
+
+
+def named(known: Mapping[str, Household], name: str) -> Household:
+    """Return a home; raise `ChangeRefused` if there is none of this name."""
+    if name not in known:
+        raise ChangeRefused(Reason.NO_HOME, home=name)
+    return known[name]
+
+
+def with_days(home: Household, *, until: date | None, since: date | None = None) -> Household:
+    """Return a home with another last day, and first day if one is given; raise `ChangeRefused`."""
+    since = since or home.since
+    if since and until and (since - until).days > 1:
+        raise ChangeRefused(Reason.ENDS_BEFORE, home=home.home, until=until, since=since)
+    if home.wants_erasure and (until or date.max) > (home.until or date.max):
+        raise ChangeRefused(Reason.ERASED, home=home.home, until=home.until)
+    return replace(home, since=since, until=until)
+
+
+def own_meters(
+    home: Household, calendar: SlotCalendar, start_s: int = 0, end_s: int = FOR_EVER_S
+) -> list[MeterPeriod]:
+    """Return a home's meters within a time, as far as it takes part then."""
+    if home.since is not None:
+        start_s = max(start_s, calendar.slots_of(home.since).start)
+    if home.until is not None and home.until < date.max:
+        end_s = min(end_s, calendar.slots_of(home.until).stop)
+    return home.meters_between(start_s, end_s)
+
+
+def require_own_meters(homes: Iterable[Household], calendar: SlotCalendar) -> None:
+    """Raise `MeterTaken` if a meter counts twice at any time."""
+    having = [(period, each.home) for each in homes for period in own_meters(each, calendar)]
+    last: dict[str, tuple[int, str]] = {}
+    for period, home in sorted(having, key=lambda both: both[0].start_s):
+        end_s, other = last.get(period.meter, (0, ""))
+        if end_s > period.start_s:
+            until = "" if end_s == FOR_EVER_S else _shown_end(end_s, calendar)
+            raise MeterTaken(home=home, other=other, meter=period.meter, until=until)
+        last[period.meter] = period.end_s, home
+
+
+def _shown_end(end_s: int, calendar: SlotCalendar) -> str:
+    if calendar.place(end_s)[1] == 0:
+        return str(calendar.day(end_s - 1))
+    return f"{local_time(end_s, calendar.zone):%Y-%m-%d %H:%M}"
+
+
+def require_correctable(
+    before: Household, after: Household, calendar: SlotCalendar, *, opened: date, today: date
+) -> None:
+    """Raise `TooLate` if a change touches a day from `opened` on that can no longer be billed again."""
+    earliest = earliest_day(today)
+    closed = calendar.slots_of(opened).start, calendar.slots_of(earliest).start
+    if own_meters(before, calendar, *closed) != own_meters(after, calendar, *closed):
+        raise TooLate(home=after.home, earliest=earliest)
+
+
+def changed_days(
+    before: Mapping[str, Household], after: Sequence[Household], calendar: SlotCalendar, *, today: date
+) -> dict[date, list[Household]]:
+    """Return the correctable days up to today on which homes have other meters, or none, and these homes."""
+    found = {}
+    for day in (today - timedelta(days=back) for back in range(LATE_DAYS, -1, -1)):
+        slots = calendar.slots_of(day)
+        if homes := [each for each in after if _differs(before.get(each.home), each, day, slots)]:
+            found[day] = homes
+    return found
+
+
+def _differs(before: Household | None, after: Household, day: date, slots: range) -> bool:
+    return (
+        after.takes_part(day) if before is None else _on_day(before, day, slots) != _on_day(after, day, slots)
+    )
+
+
+def _on_day(home: Household | None, day: date, slots: range) -> list[MeterPeriod]:
+    return home.meters_between(slots.start, slots.stop) if home and home.takes_part(day) else []
+
+
+def reassign(
+    records: Transaction, before: Mapping[str, Household], homes: Sequence[Household], day: date, slots: range
+) -> None:
+    """Let a day's readings follow homes whose periods have changed, and have the day billed again."""
+    with records.day(slots.start, [each.home for each in homes], tuple(Source)) as rows:
+        told = homes if rows else ()  # most days of new homes have no readings at all
+        for each in told:
+            _release(rows, each.home, _on_day(before.get(each.home), day, slots), slots)
+        for each in told:
+            _claim(rows, each.home, _on_day(each, day, slots), slots)
+    if records.is_billed(slots.start):
+        records.make_due(slots.start)
+
+
+def _release(rows: DayRows, home: str, periods: Sequence[MeterPeriod], slots: range) -> None:
+    """Set all of a home's readings aside; estimates are made anew."""
+    for source in (Source.ESTIMATE, Source.FEED_IN_ESTIMATE):
+        rows.pop(Owner(source, home), None)
+    for source in DEVICES:  # they are never another home's
+        if (told := rows.pop(Owner(source, home), None)) is not None:
+            rows[Owner(source, home, is_aside=True)] = told
+    counted = {source: rows.pop(Owner(source, home), None) for source in METERS}
+    for period in periods:
+        source = METERS[period.feed_in]
+        if (told := counted[source]) is not None:
+            _improve(rows, Owner(source, meter=period.meter, is_aside=True), _split(told, period, slots)[0])
+
+
+def _claim(rows: DayRows, home: str, periods: Sequence[MeterPeriod], slots: range) -> None:
+    """Give a home what was set aside of its devices and its meters."""
+    for source in DEVICES if periods else ():
+        if (told := rows.pop(Owner(source, home, is_aside=True), None)) is not None:
+            rows[Owner(source, home)] = told
+    for period in periods:
+        for source in METERS[: 1 + period.feed_in]:  # what was taken for feed-in has lost its sign
+            aside = Owner(source, meter=period.meter, is_aside=True)
+            if (told := rows.pop(aside, None)) is not None:
+                _improve(rows, aside, _give(rows, home, period, told, slots))
+
+
+def keep_readings(
+    rows: DayRows,
+    told: Mapping[str, Reading],
+    homes: Iterable[Household],
+    day: date,
+    slots: range,
+    *,
+    sets_aside: bool,
+    replaces: bool = True,
+) -> set[str]:
+    """Keep what meters say of a day, each slot for the home that had the meter; return these homes.
+
+    Parameters
+    ----------
+    told : by meter ID
+    sets_aside : whether slots that are no home's are kept
+    replaces : whether they go before known ones of the same quality
+    """
+    having = defaultdict(list)
+    for each in homes:
+        for period in _on_day(each, day, slots):
+            having[period.meter].append((each.home, period))
+    found = set()
+    for meter, reading in told.items():
+        rest = reading
+        for home, period in having[meter]:
+            before, rest = rest, _give(rows, home, period, rest, slots, replaces=replaces)
+            if rest != before:
+                found.add(home)
+        if sets_aside:
+            _improve(rows, Owner(Source.METER, meter=meter, is_aside=True), rest, replaces=replaces)
+    return found
+
+
+def _give(
+    rows: DayRows, home: str, period: MeterPeriod, told: Reading, slots: range, *, replaces: bool = True
+) -> Reading:
+    """Give a home the slots of a meter's period, and return the others."""
+    own, rest = _split(told, period, slots)
+    if period.feed_in:  # files may call it use
+        own = Reading(net_wh=[-abs(wh) for wh in own.net_wh], quality=own.quality)
+    _improve(rows, Owner(METERS[period.feed_in], home), own, replaces=replaces)
+    return rest
+
+
+def _split(told: Reading, period: MeterPeriod, slots: range) -> tuple[Reading, Reading]:
+    """Return a reading's slots within a period, and those outside; each lacks the other's."""
+    first, end = ((at_s - slots.start) // slots.step for at_s in (period.start_s, period.end_s))
+    rows = told.net_wh, told.quality or [Quality.ESTIMATED] * len(told.net_wh)
+    inside, outside = [], []
+    for row in rows:  # 0 is also `Quality.MISSING`
+        inside.append([0] * len(row[:first]) + row[first:end] + [0] * len(row[end:]))
+        outside.append(row[:first] + [0] * len(row[first:end]) + row[end:])
+    return Reading(net_wh=inside[0], quality=inside[1]), Reading(net_wh=outside[0], quality=outside[1])
+
+
+def _improve(rows: DayRows, owner: Owner, told: Reading, *, replaces: bool = True) -> None:
+    if any(told.quality):
+        known = rows.get(owner)
+        rows[owner] = (
+            told if known is None else known.improved_by(told) if replaces else told.improved_by(known)
+        )

@@ -1,0 +1,128 @@
+"""Proofs of a town's bills, and the changes of validators that they need after nodes have pruned them."""
+
+import asyncio
+from collections.abc import Sequence
+from contextlib import closing
+from datetime import date
+from typing import Final
+
+from chaincode.api.records import MalformedRecord, decode, encode
+from chaincode.metering.records import Period
+from identity import files
+from market.billing.bills.proof import BillProof, Invoiced, make_proof
+from market.billing.bills.statement import Statement
+from market.billing.invoicing.corrections import standing_of
+from market.billing.invoicing.other_days import OUTSIDE
+from market.endpoint import Endpoint
+from market.local_time import local_time
+from market.tariffs.sealed import seal
+from market.tariffs.spot import SpotPrices
+from market.town.folder import Town
+from network.client import AsyncClient, Client, ClientError
+from network.proofs import Lineage
+from wattloom.health import Part, State
+from wattloom.logs import log
+from wattloom.supervision import Supervisor, Task
+
+LINEAGE: Final = "validators.json"
+
+LOOK_EVERY_S: Final = 600
+"""Pruned nodes keep at least 100,000 blocks, which take many hours."""
+
+FIRST_PROVABLE: Final = 3
+"""A state is proven by the next block's header, and that by the commit in the block after it."""
+
+LINEAGE_KEPT: Final = Task(
+    Part.MARKET,
+    "proofs",
+    "Homes that check a bill: if validators change meanwhile, proofs of bills may need an archive node.",
+    "Remove the cause that the check names.",
+    does="keeps the changes of validators for proofs of bills",
+    fails_as=State.WARNING,
+)
+
+
+def sealed_tariff(town: Town, day: date, spot: SpotPrices | None) -> str:
+    """Return the tariff under which a day was opened, sealed; with its final spot prices, if it has any."""
+    return seal((town.tariffs.of_day(day) or town.stated_tariff()).with_spot(spot), day)
+
+
+def prove_bills(
+    town: Town, endpoint: Endpoint, statements: Sequence[Statement], *, patience_s: float = 10.0
+) -> BillProof:
+    """Return the proof of a home's billed days; each gateway is asked, because only some may be archives.
+
+    Raises
+    ------
+    ClientError : no gateway gives it
+    """
+
+    def tariff_of(period: Period) -> str:
+        day = local_time(period.slot_start_s, town.settings.zone).date()
+        return sealed_tariff(town, day, None if period.provisional else town.spot_prices)
+
+    failures = []
+    for address in endpoint.addresses:
+        try:
+            client = Client(
+                [address],
+                ca_certificate=endpoint.ca_certificate,
+                identity=town.member("auditor"),
+                patience_s=patience_s,
+                clock=endpoint.clock,
+            )
+            with client, closing(town.records()) as records:
+                return make_proof(client, statements, tariff_of, known=read_lineage(town), copies=records)
+        except ClientError as error:
+            failures.append(error)
+    raise failures[0]
+
+
+def latest_invoice(town: Town, home: str, month: date) -> Invoiced | None:
+    """Return what a home's invoices of a month have asked for; None if it has none."""
+    from market.billing.invoicing.documents import invoices_of  # draws: loads slowly
+
+    standing = standing_of(invoices_of(town.invoices, home), month.replace(day=1))
+    if standing is None or not standing.days:
+        return None
+    last = standing.latest
+    return Invoiced(
+        number=last.number,
+        first=last.first,
+        last=last.last,
+        total_cents=standing.total_cents,
+        self_billed=last.invoice.self_billed,
+        off_ledger=bool(last.tariff_days or last.reconciliation.returned_nano)
+        or any(line.name == OUTSIDE for line in last.invoice.income),
+    )
+
+
+def read_lineage(town: Town) -> Lineage | None:
+    """Return what is kept of a network's validators; with None, proofs may need an archive node."""
+    try:
+        return decode((town.path / LINEAGE).read_bytes(), Lineage)
+    except FileNotFoundError:
+        return None
+    except MalformedRecord as error:
+        log.warning(f"{town.path / LINEAGE}: is damaged, and is made anew", reason=str(error))
+        return None
+
+
+async def update_lineage(town: Town, client: AsyncClient) -> None:
+    """Keep the changes of validators up to now; raise `ClientError`."""
+    known = read_lineage(town)
+    lineage = (await client.prove_state((), known)).lineage
+    if known is None or known.genesis != lineage.genesis or len(lineage.handovers) > len(known.handovers):
+        files.replace(town.path / LINEAGE, encode(lineage), mode=files.PUBLIC)
+
+
+async def keep_lineage(town: Town, client: AsyncClient, tasks: Supervisor) -> None:
+    """Follow a network's validators without end; those of a solo ledger never change."""
+
+    async def look() -> None:
+        while (await client.describe()).height < FIRST_PROVABLE:  # a new network has nothing to prove yet
+            await asyncio.sleep(1)
+        await update_lineage(town, client)
+
+    if town.settings.ledger.gateways:
+        await tasks.repeat(LINEAGE_KEPT, look, every_s=LOOK_EVERY_S)

@@ -1,0 +1,109 @@
+"""Estimates for silent meters, so that no invoice waits for them. A real reading replaces one.
+
+A slot gets the mean of the same time of day on the home's last four measured days of the same kind (Monday
+to Friday, or weekend) within eight weeks; without such a day, of any kind. A home without measured days gets
+the median that the other homes drew in the slot, else a flat load, and no feed-in.
+"""
+
+from collections.abc import Container, Mapping, Sequence
+from datetime import date, time, timedelta
+from functools import lru_cache
+from typing import Final
+
+import numpy as np
+
+from market.agents.household import Household
+from market.agents.store import Reading, Source
+from market.data.curves.quality import Quality
+from market.local_time import SlotCalendar, local_time
+from market.town.folder import Town
+from market.town.readings.day_readings import readings_of
+from market.town.records import Records
+from market.town.settings import MarketSettings
+from market.units import WH_PER_KWH
+
+LOOKS_BACK: Final = timedelta(weeks=8)
+MOST_DAYS: Final = 4
+SATURDAY: Final = 5
+
+FLAT_W: Final = 300
+"""About 2,600 kWh in a year."""
+
+LEAST_NEIGHBOURS: Final = 3
+"""The median of fewer homes would show one of them to the home that is estimated."""
+
+
+def estimated_on(settings: MarketSettings, day: date) -> date:
+    """Return the morning on which a day's silent meters are estimated: after the wait, or before invoices."""
+    invoiced = (day.replace(day=1) + timedelta(days=31)).replace(day=settings.day.invoices_on)
+    return min(day + timedelta(days=1 + settings.readings.estimate_after_days), invoiced)
+
+
+def estimate_day(town: Town, records: Records, day: date, *, but: Container[str] = ()) -> list[str]:
+    """Estimate the homes that lack readings on a day, and make it due; return their names."""
+    calendar, (known, missing) = town.settings.calendar, readings_of(town, records, day)
+    silent, slots = [each for each in missing if each.home not in but], calendar.slots_of(day)
+    if not silent:
+        return []
+    measured = [each.net_wh for each in known.values() if min(each.quality) == Quality.MEASURED]
+    usual_wh = usual_use(measured, slots)
+    drawn = {
+        each.home: _within(each, slots, _like_before(records, calendar, each, day, Source.METER) or usual_wh)
+        for each in silent
+    }
+    fed_in = {
+        each.home: _within(
+            each, slots, _like_before(records, calendar, each, day, Source.FEED_IN_METER) or [0] * len(slots)
+        )
+        for each in silent
+        if any(period.feed_in for period in each.meters_between(slots.start, slots.stop))
+    }
+    records.make_due(slots.start)  # first: after a stop the day is still silent, or is billed
+    records.put_readings(slots.start, fed_in, source=Source.FEED_IN_ESTIMATE)
+    records.put_readings(slots.start, drawn, source=Source.ESTIMATE)
+    return list(drawn)
+
+
+def usual_use(measured_wh: Sequence[Sequence[int]], slots: range) -> list[int]:
+    """Return what a home without history is taken to draw, from its neighbours' day, (N, T) Wh."""
+    if len(measured_wh) < LEAST_NEIGHBOURS:
+        return [FLAT_W * slots.step // 3_600] * len(slots)
+    return [int(wh) for wh in np.median(np.maximum(measured_wh, 0), axis=0)]
+
+
+def mean_of_like_days(calendar: SlotCalendar, day: date, history: Mapping[date, Reading]) -> list[int] | None:
+    """Return a day's slots by earlier days of the same meter, Wh; None if none of them was measured."""
+    times = _times(calendar, day)
+    measured = [
+        each
+        for each, told in sorted(history.items(), reverse=True)
+        if told.quality == [Quality.MEASURED] * len(_times(calendar, each))
+        and set(times) <= set(_times(calendar, each))  # the day on which clocks skip lacks an hour
+    ]
+    alike = [each for each in measured if (each.weekday() < SATURDAY) == (day.weekday() < SATURDAY)]
+    chosen = [
+        dict(zip(_times(calendar, each), history[each].net_wh, strict=True))
+        for each in (alike or measured)[:MOST_DAYS]
+    ]
+    return [round(sum(each[at] for each in chosen) / len(chosen)) for at in times] if chosen else None
+
+
+def _like_before(
+    records: Records, calendar: SlotCalendar, home: Household, day: date, source: Source
+) -> list[int] | None:
+    span = (calendar.slots_of(each).start for each in (day - LOOKS_BACK, day))
+    found = records.readings(*span, source=source, home=home.home)
+    history = {calendar.day(start_s): told[home.home] for start_s, told in found.items()}
+    return mean_of_like_days(calendar, day, history)
+
+
+@lru_cache(128)
+def _times(calendar: SlotCalendar, day: date) -> tuple[time, ...]:
+    return tuple(local_time(at_s, calendar.zone).time() for at_s in calendar.slots_of(day))
+
+
+def _within(home: Household, slots: range, net_wh: Sequence[int]) -> Reading:
+    """Return an estimate that the home's grid connection could have carried."""
+    most_wh = int(home.connection_kw * WH_PER_KWH) * slots.step // 3_600
+    cut_wh = [max(min(wh, most_wh), -most_wh) for wh in net_wh]
+    return Reading(net_wh=cut_wh, quality=[Quality.ESTIMATED] * len(slots))

@@ -1,0 +1,88 @@
+"""The utility's own records: households, customers, readings, plans, and the journal of what was done.
+
+They exist nowhere else: back them up.
+"""
+
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+from sqlalchemy import bindparam, delete, select
+
+from market.agents.household import Household
+from market.billing.customers import Customer
+from market.town.records.bills import BillRecords
+from market.town.records.changes import Transaction, put_homes, read_households
+from market.town.records.journal import JournalRecords
+from market.town.records.plans import PlanRecords
+from market.town.records.tables import customers, households, metadata, put_rows
+from wattloom import databases
+
+MIGRATIONS: Final = Path(__file__).parent / "migrations"
+
+_HOUSEHOLD: Final = select(households.c.household).where(households.c.home == bindparam("home"))
+_CUSTOMER: Final = select(customers).where(customers.c.home == bindparam("home"))
+_HOUSEHOLDS: Final = select(households).where(households.c.home.in_(bindparam("homes", expanding=True)))
+
+
+class Records(BillRecords, PlanRecords, JournalRecords):
+    """The database, with its homes and customers; `url` is as in `wattloom.databases`."""
+
+    def __init__(self, url: str) -> None:
+        super().__init__(databases.Database(url, migrations=MIGRATIONS))
+        self._database.migrate()
+
+    def close(self) -> None:
+        """Let the database go."""
+        self._database.close()
+
+    def households(self) -> list[Household]:
+        """Return all homes, by name."""
+        with self._database.reading() as connection:
+            return read_households(connection)
+
+    @contextmanager
+    def transaction(self) -> Iterator[Transaction]:
+        """Change homes and readings together; an exception undoes all of it."""
+        with self._database.writing() as connection:
+            yield Transaction(connection)
+
+    def household(self, home: str) -> Household | None:
+        """Return a home; None if there is none of this name."""
+        rows = self._database.rows(_HOUSEHOLD, home=home)
+        return msgspec.json.decode(rows[0].household, type=Household) if rows else None
+
+    def households_of(self, homes: Collection[str]) -> dict[str, Household]:
+        """Return the homes that have some names."""
+        rows = self._rows_of(homes, _HOUSEHOLDS, {})
+        return {home: msgspec.json.decode(household, type=Household) for home, household in rows}
+
+    def put_households(
+        self, homes: Iterable[Household], *, customers: Mapping[str, Customer] | None = None
+    ) -> None:
+        """Add homes, or change them; and customers in the same transaction."""
+        with self._database.writing() as connection:
+            put_homes(connection, homes, customers or {})
+
+    def customers(self, home: str | None = None) -> dict[str, Customer]:
+        """Return the customers that were imported or edited, or that of one home; see `office.customers`."""
+        rows = self._database.rows(select(customers) if home is None else _CUSTOMER, home=home)
+        return {row.home: msgspec.json.decode(row.customer, type=Customer) for row in rows}
+
+    def change_household(self, home: str, **fields: object) -> Household:
+        """Change some fields of a home, and none that somebody else changes at the same time."""
+        with self._database.writing() as connection:
+            known = connection.execute(select(households.c.household).where(households.c.home == home))
+            changed = replace(msgspec.json.decode(known.scalar_one(), type=Household), **fields)
+            put_rows(connection, households, [{"home": home, "household": msgspec.json.encode(changed)}])
+        return changed
+
+    def erase(self, home: str) -> None:
+        """Erase a home from every table."""
+        with self._database.erasing() as connection:
+            for table in metadata.tables.values():
+                if "home" in table.c:
+                    connection.execute(delete(table).where(table.c.home == home))

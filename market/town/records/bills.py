@@ -1,0 +1,193 @@
+"""What homes are billed by: readings, the days that are due, statements, baselines and archived periods."""
+
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from typing import Final
+
+import msgspec
+from sqlalchemy import Column, ColumnElement, bindparam, delete, select
+
+from chaincode.api.records import decode, encode
+from market.agents.store import Reading, Source
+from market.billing.bills.archive import Leaf, PeriodCopy
+from market.billing.bills.statement import Statement
+from market.grid.baselines import Baseline
+from market.town.records.changes import count_change
+from market.town.records.part import RecordsPart
+from market.town.records.tables import (
+    archived_leaves,
+    archives,
+    baselines,
+    due_days,
+    households,
+    put_rows,
+    readings,
+    set_aside,
+    statements,
+)
+from network.chain.encoding import HASH_BYTES
+
+_encode = msgspec.json.encode
+_READING: Final = msgspec.json.Decoder(Reading)
+
+
+def _within(start: Column[int]) -> ColumnElement[bool]:
+    return (start >= bindparam("first_s")) & (start < bindparam("end_s"))
+
+
+_READINGS: Final = select(readings.c.day_start_s, readings.c.home, readings.c.reading).where(
+    _within(readings.c.day_start_s), readings.c.source == bindparam("source")
+)
+_HOME_READINGS: Final = _READINGS.where(readings.c.home == bindparam("home"))
+_SOME_READINGS: Final = _READINGS.where(readings.c.home.in_(bindparam("homes", expanding=True)))
+_LAST_READ: Final = select(  # one look into the index for each home; `max` by group would read all of it
+    households.c.home,
+    select(readings.c.day_start_s)
+    .where(readings.c.home == households.c.home, readings.c.source == Source.METER.value)
+    .order_by(readings.c.day_start_s.desc())
+    .limit(1)
+    .scalar_subquery()
+    .label("day_start_s"),
+)
+_STATEMENTS: Final = (
+    select(statements).where(_within(statements.c.slot_start_s)).order_by(*statements.primary_key)
+)
+_HOME_STATEMENTS: Final = _STATEMENTS.where(statements.c.home == bindparam("home"))
+
+
+class BillRecords(RecordsPart):
+    """The part of `Records` from which bills are made and proven."""
+
+    def readings(
+        self,
+        first_s: int,
+        end_s: int,
+        *,
+        source: Source,
+        home: str | None = None,
+        homes: Collection[str] | None = None,
+    ) -> dict[int, dict[str, Reading]]:
+        """Return the days that begin within a time, of all homes, one or some; by day and home."""
+        found: dict[int, dict[str, Reading]] = {}
+        span = {"first_s": first_s, "end_s": end_s, "source": source.value}
+        if home is None and homes is not None:
+            rows = self._rows_of(homes, _SOME_READINGS, span)
+        else:
+            rows = self._database.rows(_READINGS if home is None else _HOME_READINGS, home=home, **span)
+        for day_start_s, name, reading in rows:
+            found.setdefault(day_start_s, {})[name] = _READING.decode(reading)
+        return found
+
+    def last_read_days(self) -> dict[str, int]:
+        """Return, by home, when the last day begins of which its meter's files have told."""
+        rows = self._database.rows(_LAST_READ)
+        return {row.home: row.day_start_s for row in rows if row.day_start_s is not None}
+
+    def put_readings(self, day_start_s: int, found: Mapping[str, Reading], *, source: Source) -> None:
+        """Keep what homes have used on a day, in the place of what was known before."""
+        day = {"day_start_s": day_start_s, "source": source.value}
+        self._put(readings, [{"home": home, "reading": _encode(each), **day} for home, each in found.items()])
+
+    def forget_set_aside(self, *, before_s: int) -> None:
+        """Delete the readings that count for no home, of days that begin before a time."""
+        with self._database.writing() as connection:
+            connection.execute(delete(set_aside).where(set_aside.c.day_start_s < before_s))
+
+    def due_days(self) -> dict[int, int]:
+        """Return when days begin that are to be billed anew, and how often their readings have changed."""
+        with self._database.reading() as connection:
+            return {row.day_start_s: row.changes for row in connection.execute(select(due_days))}
+
+    def make_due(self, day_start_s: int) -> None:
+        """Let a day be billed again."""
+        with self._database.writing() as connection:
+            count_change(connection, day_start_s)
+
+    def settle_day(self, day_start_s: int, changes: int) -> None:
+        """Strike a day off those that are due, unless its readings have changed since."""
+        same = due_days.c.day_start_s == day_start_s, due_days.c.changes == changes
+        with self._database.writing() as connection:
+            connection.execute(delete(due_days).where(*same))
+
+    def statements(self, first_s: int, end_s: int, *, home: str | None = None) -> list[Statement]:
+        """Return the statements behind the latest bills of periods that begin within a time."""
+        asked = _STATEMENTS if home is None else _HOME_STATEMENTS
+        rows = self._database.rows(asked, first_s=first_s, end_s=end_s, home=home)
+        return [decode(row.statement, Statement) for row in rows]
+
+    def billed_homes(self, day_start_s: int) -> set[str]:
+        """Return the homes that have a statement of a day."""
+        asked = select(statements.c.home).where(statements.c.slot_start_s == day_start_s)
+        return {row.home for row in self._database.rows(asked)}
+
+    def put_statements(self, told: Iterable[Statement]) -> None:
+        """Keep what homes are billed by; before the ledger hears of it."""
+        rows: list[dict[str, object]] = [
+            {"home": each.home, "slot_start_s": each.slot_start_s, "statement": encode(each)} for each in told
+        ]
+        self._put(statements, rows)
+
+    def baselines(self, digest: str, *, home: str | None = None) -> dict[str, Baseline]:
+        """Return the baselines that have a hash together, or that of one home among them."""
+        asked = select(baselines).where(baselines.c.digest == digest)
+        rows = self._database.rows(asked if home is None else asked.where(baselines.c.home == home))
+        return {row.home: decode(row.baseline, Baseline) for row in rows}
+
+    def baselines_of_home(self, home: str) -> dict[str, Baseline]:
+        """Return all baselines that are kept of a home, by the hash that the ledger has."""
+        rows = self._database.rows(select(baselines).where(baselines.c.home == home))
+        return {row.digest: decode(row.baseline, Baseline) for row in rows}
+
+    def put_baselines(self, digest: str, made: Mapping[str, Baseline], *, made_s: int) -> None:
+        """Keep homes' baselines; before the ledger hears of their hash."""
+        rows: list[dict[str, object]] = [
+            {"digest": digest, "home": home, "made_s": made_s, "baseline": encode(each)}
+            for home, each in made.items()
+        ]
+        self._put(baselines, rows)
+
+    def forget_baselines(self, *, before_s: int, but: Iterable[str]) -> None:
+        """Delete baselines that were made before a time, unless they have one of some hashes."""
+        with self._database.writing() as connection:
+            old = baselines.c.made_s < before_s, baselines.c.digest.not_in(sorted(but))
+            connection.execute(delete(baselines).where(*old))
+
+    def archived(self, slot_start_s: int, homes: Sequence[str] | None = None) -> PeriodCopy | None:
+        """Return a closed period's copy with the leaves of a few homes, or of all; None if there is none."""
+        asked = select(archived_leaves).where(archived_leaves.c.slot_start_s == slot_start_s)
+        with self._database.reading() as connection:
+            hashes = connection.scalar(
+                select(archives.c.hashes).where(archives.c.slot_start_s == slot_start_s)
+            )
+            rows = connection.execute(
+                asked if homes is None else asked.where(archived_leaves.c.home.in_(homes))
+            )
+            leaves = {row.home: decode(row.leaves, list[Leaf]) for row in rows}
+        if hashes is None:
+            return None
+        return PeriodCopy([hashes[at : at + HASH_BYTES] for at in range(0, len(hashes), HASH_BYTES)], leaves)
+
+    def archived_roots(self) -> dict[int, str]:
+        """Return the root of each period's copy, by the period's start."""
+        rows = self._database.rows(select(archives.c.slot_start_s, archives.c.root))
+        return {row.slot_start_s: row.root for row in rows}
+
+    def archived_of_home(self, home: str) -> list[Leaf]:
+        """Return a home's leaves in all copies, the oldest first."""
+        asked = (
+            select(archived_leaves)
+            .where(archived_leaves.c.home == home)
+            .order_by(*archived_leaves.primary_key)
+        )
+        return [each for row in self._database.rows(asked) for each in decode(row.leaves, list[Leaf])]
+
+    def put_archived(self, slot_start_s: int, copy: PeriodCopy) -> None:
+        """Keep a period's copy in the place of an earlier one; before the ledger hears of its root."""
+        whole = {"slot_start_s": slot_start_s, "root": copy.root, "hashes": b"".join(copy.hashes)}
+        rows = [
+            {"home": home, "slot_start_s": slot_start_s, "leaves": encode(own)}
+            for home, own in copy.leaves.items()
+        ]
+        with self._database.writing() as connection:
+            connection.execute(delete(archived_leaves).where(archived_leaves.c.slot_start_s == slot_start_s))
+            put_rows(connection, archived_leaves, rows)
+            put_rows(connection, archives, [whole])

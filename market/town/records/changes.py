@@ -1,0 +1,120 @@
+"""Changes of the utility's records that belong together: homes, their readings, and the days to bill anew."""
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from typing import Final, NamedTuple
+
+import msgspec
+from sqlalchemy import Connection, Table, bindparam, delete, func, select
+
+from market.agents.household import Household
+from market.agents.store import Reading, Source
+from market.billing.customers import Customer
+from market.town.records.tables import (
+    customers,
+    due_days,
+    households,
+    put_rows,
+    readings,
+    set_aside,
+    statements,
+)
+
+_encode = msgspec.json.encode
+
+
+class Owner(NamedTuple):
+    """Whose reading it is: a home's; or, if it is set aside, a meter's or that of a home's devices."""
+
+    source: Source
+    home: str = ""
+    meter: str = ""
+    is_aside: bool = False
+
+
+DayRows = dict[Owner, Reading]
+
+FEW_HOMES: Final = 100
+"""Rows of so many homes are asked for by name; for more it is as fast to read the whole day."""
+
+
+class Transaction:
+    """Homes and their readings, changed together while no other process writes."""
+
+    def __init__(self, connection: Connection) -> None:
+        self._connection = connection
+        self.changed_days: set[int] = set()
+
+    def households(self) -> dict[str, Household]:
+        """Return all homes, by name."""
+        return {each.home: each for each in read_households(self._connection)}
+
+    def put_households(
+        self, homes: Iterable[Household], people: Mapping[str, Customer] | None = None
+    ) -> None:
+        """Add homes and customers, or change them."""
+        put_homes(self._connection, homes, people or {})
+
+    def is_billed(self, day_start_s: int) -> bool:
+        """Tell whether a day has any statement."""
+        asked = select(statements.c.home).where(statements.c.slot_start_s == day_start_s).limit(1)
+        return self._connection.execute(asked).first() is not None
+
+    def make_due(self, day_start_s: int) -> None:
+        """Let a day be billed again."""
+        count_change(self._connection, day_start_s)
+
+    @contextmanager
+    def day(self, day_start_s: int, homes: Sequence[str], sources: Sequence[Source]) -> Iterator[DayRows]:
+        """Give a day's readings of some homes, and all that are set aside, and keep what is changed in them.
+
+        The day is due to be billed if a home's readings change; `changed_days` then has it.
+        """
+        own = readings.c.day_start_s == day_start_s, readings.c.source.in_([each.value for each in sources])
+        named = (readings.c.home.in_(homes),) if len(homes) <= FEW_HOMES else ()
+        kept = self._connection.execute(select(readings).where(*own, *named)).all()
+        aside = self._connection.execute(select(set_aside).where(set_aside.c.day_start_s == day_start_s))
+        stored = {Owner(Source(row.source), row.home): row.reading for row in kept}
+        stored |= {Owner(Source(row.source), row.home, row.meter, True): row.reading for row in aside}
+        before = {owner: msgspec.json.decode(row, type=Reading) for owner, row in stored.items()}
+        after = dict(before)
+        yield after
+        changed = [owner for owner in before | after if before.get(owner) != after.get(owner)]
+        self._write(set_aside, day_start_s, [each for each in changed if each.is_aside], after)
+        if owners := [each for each in changed if not each.is_aside]:
+            self._write(readings, day_start_s, owners, after)
+            self.make_due(day_start_s)
+            self.changed_days.add(day_start_s)
+
+    def _write(self, table: Table, day_start_s: int, owners: Sequence[Owner], after: DayRows) -> None:
+        key = [column.name for column in table.primary_key]
+        values = {
+            each: each._asdict() | {"day_start_s": day_start_s, "source": each.source.value}
+            for each in owners
+        }
+        rows = {each: {name: row[name] for name in key} for each, row in values.items()}
+        if gone := [row for each, row in rows.items() if each not in after]:
+            same = [table.c[name] == bindparam(name) for name in key]
+            self._connection.execute(delete(table).where(*same), gone)
+        new = [row | {"reading": _encode(after[each])} for each, row in rows.items() if each in after]
+        put_rows(self._connection, table, new)
+
+
+def read_households(connection: Connection) -> list[Household]:
+    """Return all homes, by name."""
+    rows = connection.execute(select(households.c.household).order_by(households.c.home)).scalars().all()
+    return list(map(msgspec.json.Decoder(Household).decode, rows))
+
+
+def put_homes(connection: Connection, homes: Iterable[Household], people: Mapping[str, Customer]) -> None:
+    """Add homes and customers, or change them."""
+    put_rows(connection, households, [{"home": each.home, "household": _encode(each)} for each in homes])
+    put_rows(
+        connection, customers, [{"home": home, "customer": _encode(each)} for home, each in people.items()]
+    )
+
+
+def count_change(connection: Connection, day_start_s: int) -> None:
+    """Make a day due, and count one more change; the number tells one that comes while the day is billed."""
+    newest = connection.execute(select(func.max(due_days.c.changes))).scalar() or 0
+    put_rows(connection, due_days, [{"day_start_s": day_start_s, "changes": newest + 1}])

@@ -1,0 +1,60 @@
+"""The journal: what became of each event of the service's agenda."""
+
+from typing import Final, NamedTuple
+
+from sqlalchemy import select
+
+from market.town.agenda import Duty, Event
+from market.town.records.part import RecordsPart
+from market.town.records.tables import journal
+
+_LAST_ENTRY: Final = select(journal).order_by(journal.c.at_s.desc(), journal.c.duty.desc()).limit(1)
+
+
+class Entry(NamedTuple):
+    """What became of an event."""
+
+    at_s: int
+    duty: Duty
+    subject_s: int
+    outcome: str
+    note: str
+
+
+class JournalRecords(RecordsPart):
+    """The part of `Records` that tells the service where to go on, and people what was done."""
+
+    def last_entry(self) -> Entry | None:
+        """Return the newest entry of the journal."""
+        row = next(iter(self._database.rows(_LAST_ENTRY)), None)
+        return None if row is None else Entry(row.at_s, Duty(row.duty), row.subject_s, row.outcome, row.note)
+
+    def journal(self, most: int, *, without: Duty) -> list[Entry]:
+        """Return the newest entries but for those of one duty, the last first."""
+        newest = select(journal).where(journal.c.duty != int(without))
+        newest = newest.order_by(journal.c.at_s.desc(), journal.c.duty.desc()).limit(most)
+        with self._database.reading() as connection:
+            return [Entry(row.at_s, Duty(row.duty), *row[2:]) for row in connection.execute(newest)]
+
+    def last_of(self, duty: Duty) -> Entry | None:
+        """Return the newest entry of one duty."""
+        row = next(iter(self._database.rows(_LAST_ENTRY.where(journal.c.duty == int(duty)))), None)
+        return None if row is None else Entry(row.at_s, duty, row.subject_s, row.outcome, row.note)
+
+    def entries(self, outcome: str, *, from_s: int = 0) -> list[Entry]:
+        """Return the journal's entries of one outcome, the oldest first."""
+        found = select(journal).where(journal.c.outcome == outcome, journal.c.at_s >= from_s)
+        found = found.order_by(*journal.primary_key)
+        with self._database.reading() as connection:
+            return [Entry(row.at_s, Duty(row.duty), *row[2:]) for row in connection.execute(found)]
+
+    def note(self, event: Event, outcome: str, note: str = "") -> None:
+        """Write down what became of an event."""
+        row = {
+            "at_s": event.at_s,
+            "duty": int(event.duty),
+            "subject_s": event.subject_s,
+            "outcome": outcome,
+            "note": note[:1000],
+        }
+        self._put(journal, [row])

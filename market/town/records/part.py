@@ -1,0 +1,34 @@
+"""What the parts of the utility's records have in common; `market.town.records` joins them."""
+
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from itertools import islice
+from typing import Any, Final
+
+from sqlalchemy import Executable, Table
+
+from market.town.records.tables import put_rows
+from wattloom import databases
+
+NAMES_AT_ONCE: Final = 500
+"""Homes that one statement names; databases limit the number of parameters."""
+
+
+class RecordsPart:
+    """Reads and writes the tables of one subject."""
+
+    def __init__(self, database: databases.Database) -> None:
+        self._database = database
+
+    def _rows_of(
+        self, homes: Collection[str], asked: Executable, values: Mapping[str, object]
+    ) -> Iterable[Sequence[Any]]:
+        """Yield the rows of a statement that names homes."""
+        names = iter(homes)
+        while some := list(islice(names, NAMES_AT_ONCE)):
+            yield from self._database.rows(asked, homes=some, **values)
+
+    def _put(self, table: Table, rows: Sequence[Mapping[str, object]]) -> None:
+        """Write rows in the place of those with the same key, in one transaction."""
+        if rows:
+            with self._database.writing() as connection:
+                put_rows(connection, table, rows)

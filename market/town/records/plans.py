@@ -1,0 +1,118 @@
+"""What hosted agents keep: their plans, their part in the day's session, and the live balance."""
+
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+import msgspec
+from sqlalchemy import bindparam, delete, insert, select
+
+from market.agents.control.balance import Report, Signal
+from market.agents.store import Plan
+from market.town.records.part import RecordsPart
+from market.town.records.tables import day_plans, live_reports, live_signal, plans, put_rows, session_memory
+
+DAY_PLANS_KEPT_S: Final = 4 * 86_400
+"""Slots are made up for within a day, so nothing asks for an older plan."""
+
+
+class _DayPlan(msgspec.Struct, frozen=True):
+    """A row of `day_plans` whose session has added up the home's flow; else the row is the plan alone."""
+
+    plan_wh: list[int]
+    flow_wh: list[int]
+
+
+_encode = msgspec.json.encode
+_DAY_PLAN: Final = msgspec.json.Decoder(list[int] | _DayPlan)
+_HOME_PLAN: Final = select(plans).where(plans.c.home == bindparam("home"))
+_DAY_PLANS: Final = select(day_plans).where(day_plans.c.day_start_s == bindparam("day_start_s"))
+
+
+class PlanRecords(RecordsPart):
+    """The part of `Records` by which devices are steered.
+
+    Attributes
+    ----------
+    sessions_kept : how often this object has kept day plans; only the service does, so it may remember them
+    """
+
+    sessions_kept = 0
+
+    def plans(self, home: str | None = None) -> dict[str, Plan]:
+        """Return the last plan of each home, or of one."""
+        rows = self._database.rows(select(plans) if home is None else _HOME_PLAN, home=home)
+        return {row.home: msgspec.json.decode(row.plan, type=Plan) for row in rows}
+
+    def put_plans(self, made: Mapping[str, Plan]) -> None:
+        """Keep homes' new plans."""
+        self._put(plans, [{"home": home, "plan": _encode(plan)} for home, plan in made.items()])
+
+    def forget_plan(self, home: str) -> None:
+        """Erase the plan of a home whose agent has moved away."""
+        with self._database.erasing() as connection:
+            connection.execute(delete(plans).where(plans.c.home == home))
+
+    def day_plans(self, day_start_s: int) -> dict[str, list[int]]:
+        """Return what hosted homes plan to get from neighbours in the slots of a day, Wh."""
+        kept = self._day_plans(day_start_s).items()
+        return {home: each if isinstance(each, list) else each.plan_wh for home, each in kept}
+
+    def day_flows(self, day_start_s: int) -> dict[str, list[int]]:
+        """Return the import less export that hosted homes plan in the slots of a day, Wh."""
+        kept = self._day_plans(day_start_s).items()
+        return {home: each.flow_wh for home, each in kept if not isinstance(each, list)}
+
+    def _day_plans(self, day_start_s: int) -> dict[str, list[int] | _DayPlan]:
+        rows = self._database.rows(_DAY_PLANS, day_start_s=day_start_s)
+        return {row.home: _DAY_PLAN.decode(row.plan) for row in rows}
+
+    def put_day_plans(
+        self,
+        day_start_s: int,
+        made: Mapping[str, Sequence[int]],
+        flows: Mapping[str, list[int]] | None = None,
+    ) -> None:
+        """Keep the plans and flows of a day's session, and forget that session's memory and old plans."""
+        kept = {**made, **{home: _DayPlan(list(made[home]), each) for home, each in (flows or {}).items()}}
+        rows: list[dict[str, object]] = [
+            {"home": home, "day_start_s": day_start_s, "plan": _encode(plan)} for home, plan in kept.items()
+        ]
+        with self._database.writing() as connection:
+            put_rows(connection, day_plans, rows)
+            connection.execute(
+                delete(day_plans).where(day_plans.c.day_start_s < day_start_s - DAY_PLANS_KEPT_S)
+            )
+            connection.execute(delete(session_memory))
+        self.sessions_kept += 1
+
+    def session_memory(self) -> bytes | None:
+        """Return the key, decisions and anchors of the hosted homes in the running session."""
+        return next((row.state for row in self._database.rows(select(session_memory))), None)
+
+    def put_session_memory(self, state: bytes) -> None:
+        """Keep them, before the ledger hears of them."""
+        self._put(session_memory, [{"number": 1, "state": state}])
+
+    def put_reports(self, told: Mapping[str, tuple[int, Report]]) -> None:
+        """Keep the reports of some homes with their times, in one transaction."""
+        rows = [{"home": home, "at_s": at_s, "report": _encode(each)} for home, (at_s, each) in told.items()]
+        self._put(live_reports, rows)
+
+    def fresh_reports(self, from_s: int) -> dict[str, tuple[int, Report]]:
+        """Delete reports from before a time, and return the others with their times, by home."""
+        with self._database.writing() as connection:
+            connection.execute(delete(live_reports).where(live_reports.c.at_s < from_s))
+            rows = connection.execute(select(live_reports))
+            return {row.home: (row.at_s, msgspec.json.decode(row.report, type=Report)) for row in rows}
+
+    def signal(self) -> Signal | None:
+        """Return the community's newest signal."""
+        rows = self._database.rows(select(live_signal))
+        return msgspec.json.decode(rows[0].signal, type=Signal) if rows else None
+
+    def put_signal(self, signal: Signal | None) -> None:
+        """Keep the community's signal in the place of the last; None: there is none."""
+        with self._database.writing() as connection:
+            connection.execute(delete(live_signal))
+            if signal is not None:
+                connection.execute(insert(live_signal), {"number": 0, "signal": _encode(signal)})

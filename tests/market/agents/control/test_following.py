@@ -1,0 +1,105 @@
+"""One home at noon: 24 cents now, 36 in the evening, 7 for feeding in, and a fee of 4.5."""
+
+import numpy as np
+import pytest
+from msgspec.structs import replace
+
+from market.agents.control.balance import FRESH_S, Report, Signal
+from market.agents.control.following import report_of, set_points
+from market.agents.control.targets import Bounds, DutyCourse, Readiness, course_of
+from market.agents.devices import DeviceState, HomeCar
+from market.agents.household import HomeBattery, Household
+from market.agents.plan.planning import Planned
+from market.agents.ports import SetPoints, Telemetry
+from market.homes.home import SlotTariff
+
+TARIFF = SlotTariff([0.24, 0.36, 0.36, 0.16], 0.0, 0.07, neighbour_charge_per_kwh=0.045)
+HOME = Household(home="ann", meter="1", battery=HomeBattery(capacity_kwh=5, power_kw=2.5, efficiency=1.0))
+NOTHING = np.zeros(4, dtype=np.int64)
+SHORT, LONG = Signal(at_s=0, share=-1), Signal(at_s=0, share=1)
+
+
+def course(home=HOME, *, own_sun_wh=0, shared=0.19, may_resell=True, **planned):
+    """The home needs 1 kWh in each of the two dear hours."""
+    plan = Planned(
+        start=DeviceState(own_sun_wh=own_sun_wh), **{"beyond_wh": [0] * 4, "stored_wh": []} | planned
+    )
+    return course_of(
+        home,
+        plan,
+        TARIFF,
+        range(0, 4 * 3_600, 3_600),
+        net_kwh=np.array([0.0, 1.0, 1.0, 0.0]),
+        aims_wh=NOTHING,
+        trades_wh=NOTHING,
+        shared_per_kwh=shared,
+        may_resell=may_resell,
+    )
+
+
+def seen(stored_wh, **more):
+    return Telemetry(**{"at_s": 0, "grid_w": 0.0, "battery_w": 0.0, "stored_wh": stored_wh} | more)
+
+
+def battery_w(steered, telemetry, signal):
+    return set_points(steered, telemetry, signal, until_s=60).battery_w
+
+
+def test_a_battery_gives_neighbours_only_what_its_home_will_not_need_at_a_higher_price():
+    assert battery_w(course(), seen(3_500), SHORT) == pytest.approx(-1_500)
+    assert battery_w(course(), seen(3_500), Signal(at_s=0, share=-0.2)) == pytest.approx(-300)
+    assert battery_w(course(), seen(2_000), SHORT) is None
+
+
+def test_a_battery_offers_nothing_at_a_price_that_does_not_pay():
+    dear = replace(HOME, battery=replace(HOME.battery, wear_per_kwh=0.15))
+    assert report_of(course(dear, shared=0.10), seen(0)).more_w == 2_000
+    assert report_of(course(dear, shared=0.19), seen(0)).more_w == 0
+
+
+def test_without_resale_a_battery_gives_only_its_own_sun():
+    assert battery_w(course(may_resell=False), seen(5_000), SHORT) is None
+    assert battery_w(course(may_resell=False, own_sun_wh=400), seen(5_000), SHORT) == pytest.approx(-400)
+
+
+def test_without_a_fresh_signal_a_home_looks_after_itself():
+    stale = Signal(at_s=-FRESH_S - 1, share=-1)
+    assert [battery_w(course(), seen(5_000), each) for each in (None, stale)] == [None, None]
+    assert battery_w(course(), seen(500), None) == pytest.approx(1_500)  # it buys for the evening
+
+
+def test_a_report_leaves_out_what_the_battery_does():
+    reports = {report_of(course(), seen(3_500, grid_w=300 + w, battery_w=w)) for w in (-1_000.0, 0.0, 900.0)}
+    assert reports == {Report(draw_w=0, less_w=1_200, more_w=0)}
+
+
+def test_an_old_course_and_a_battery_that_a_person_steers_get_no_set_point():
+    assert set_points(course(), seen(500, at_s=4_000), None, until_s=9) == SetPoints(until_s=9)
+    assert report_of(course(), seen(5_000, by_hand=("battery",))) == Report(draw_w=0)
+
+
+def test_a_car_takes_spare_energy_early_and_never_less_than_planned():
+    driver = Household(home="ann", meter="1", car=HomeCar())
+    steered = course(driver, shared=0.08, car_wh=[500, 500, 500, 2_500], beyond_wh=[500, 0, 0, 2_000])
+    plugged = Telemetry(at_s=0, grid_w=500, car_w=500, car_is_plugged_in=True)
+    powers_w = [set_points(steered, plugged, each, until_s=60).car_w for each in (SHORT, None, LONG)]
+    assert powers_w == [500, 500, 2_500]
+
+
+@pytest.mark.parametrize(
+    ("stored_wh", "own_sun_w", "exported_w"),
+    [(5_000, 5_000, 1_250), (3_500, 5_000, 500), (2_500, 5_000, 0), (5_000, 600, 300)],
+    ids=["power", "energy", "nothing to spare", "own sun"],
+)
+def test_reserve_gives_against_a_peak_what_leaves_the_next_call_whole(stored_wh, own_sun_w, exported_w):
+    ready = Readiness(call_w=500, call_s=3_600, need_w=500, export_w=own_sun_w)
+    duty = DutyCourse(most_w=None, held_wh=2_000, export_w=0, ready=ready)
+    steered = replace(course(), duty=duty, bounds=Bounds(lower_w=-9_000, upper_w=0, groups=0))
+    telemetry = seen(stored_wh, grid_w=500.0)
+
+    def meter_w(relief):
+        given_w = battery_w(steered, telemetry, Signal(at_s=0, share=-1, relief={0: relief}))
+        return 0 if given_w is None else 500 + given_w
+
+    assert meter_w(0) == 0  # neighbours lack energy, but their draw is no peak
+    assert meter_w(-1) == pytest.approx(-exported_w)

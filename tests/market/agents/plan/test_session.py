@@ -1,0 +1,73 @@
+"""Homes that one service hosts in a session, on a solo ledger."""
+
+import numpy as np
+
+from chaincode.registry.records import ClientId
+from chaincode.transactive.messages import Join
+from market.agents.devices import DeviceState, Outlook
+from market.agents.household import Household, home_over
+from market.agents.plan.day_ahead import plan_together
+from market.agents.plan.session import HostedHome, HostedSession
+from market.homes.home import Community
+from market.service.duties.opening import gather
+from market.transactive.sessions import SessionCoordinator
+from market.transactive.terms import registered_limit_wh
+from market.units import to_nano_kwh
+from tests.market.service.town import FIRST, make_town, opened
+
+HOMES = tuple(Household(home=name, meter=name) for name in ("ann", "bob", "eve"))
+HOURS = np.arange(24)
+SUN_KWH = 3.0 * np.maximum(np.sin((HOURS - 6) / 12 * np.pi), 0.0)
+
+
+async def begin(market):
+    """Open a session in which Ann has sun to sell; return its id and the hosted homes."""
+    await gather(market, FIRST)
+    slots = market.slots_of(FIRST)
+    homes = [
+        home_over(
+            household,
+            tariff,
+            Outlook(slots, market.settings.zone),
+            load_kwh=np.full(24, 0.5),
+            sun_kwh=SUN_KWH if household.home == "ann" else np.zeros(24),
+            state=DeviceState(),
+        )
+        for household, tariff in zip(HOMES, market.tariffs(slots), strict=True)
+    ]
+    community = Community(
+        name="town",
+        slots=24,
+        slot_s=slots.step,
+        slot_start_s=slots.start,
+        homes=tuple(homes),
+        synthetic=False,
+        description="",
+        zone=market.settings.zone,
+    )
+    plan = plan_together(homes, community, slot_start_s=slots.start, inside_per_kwh=np.full(24, 0.15))
+    hosted = [
+        HostedHome(market.town.party(each.home), home, market.agent(each.home), start_kwh)
+        for each, home, start_kwh in zip(HOMES, homes, plan.anchors_kwh, strict=True)
+    ]
+    session_id = market.town.session_of(FIRST)
+    parties = [each.party_id for each in hosted]
+    await SessionCoordinator(market.member("coordinator")).open(session_id, homes=parties, terms=plan.terms)
+    return session_id, hosted
+
+
+async def test_a_home_that_joins_and_then_ends_its_agent_stops_no_other(tmp_path):
+    async with opened(make_town(tmp_path / "town", HOMES)) as market:
+        session_id, hosted = await begin(market)
+        eve, start_kwh = market.member("eve"), hosted[-1].start_kwh
+        start = to_nano_kwh(start_kwh, limit_wh=registered_limit_wh(hosted[-1].home))
+        await eve.submit("transactive:join", Join(session_id=session_id, start_nano_kwh=start))
+        await eve.submit("registry:revoke_agent", ClientId(client_id=market.town.agent("eve").client_id))
+        bills = await HostedSession(session_id, hosted, market.member("coordinator"), market.clock).run()
+        traded_wh = {bill.party_id: sum(map(abs, bill.trades_wh)) for bill in bills}
+        assert min(traded_wh["town.ann"], traded_wh["town.bob"]) > 1_000
+
+
+def test_nobody_else_can_name_a_days_session_before_it_opens(tmp_path):
+    one, other = (make_town(tmp_path / name) for name in ("one", "other"))
+    assert one.session_of(FIRST) != other.session_of(FIRST)

@@ -1,0 +1,89 @@
+"""Bills of a community without a ledger: sharing, tariff and local time together."""
+
+from datetime import date
+from decimal import Decimal
+
+import numpy as np
+import pytest
+
+from chaincode.metering.records import Rule
+from market.billing.bills.community import share
+from market.billing.bills.key import BillingError, SharingKey, make_period, read_key
+from market.tariffs.files import read_tariff
+from market.tariffs.invoice_lines import make_invoice
+from tests.market.billing.samples import write_tariff
+
+
+def period(folder, day, *, zone="UTC", days=1, slot_s=3_600, **key):
+    tariff = read_tariff(write_tariff(folder, zone=zone))
+    terms = make_period(tariff, SharingKey(**key), first=day, days=days, slot_s=slot_s, organisation="north")
+    return tariff, terms
+
+
+def test_half_of_what_sharing_saves_goes_to_each_side(tmp_path):
+    """Two homes draw 1 kWh an hour, one feeds in 1 kWh: it earns 18 instead of 8 cents."""
+    tariff, terms = period(tmp_path, date(2026, 6, 1))
+    metered_wh = np.array([[1_000] * 24, [1_000] * 24, [-1_000] * 24])
+    shared = share(terms, ["north.a", "north.b", "north.c"], metered_wh)
+    bills = [make_invoice(tariff, each) for each in shared]
+    assert [(bill.net_cents, bill.income_cents) for bill in bills] == [
+        (12 * (18 + 2) + 12 * 30, 0),
+        (12 * (18 + 2) + 12 * 30, 0),
+        (0, -24 * 18),
+    ]
+
+
+@pytest.mark.parametrize(("day", "slots"), [(date(2026, 3, 29), 92), (date(2026, 10, 25), 100)])
+def test_days_of_the_clock_change_are_billed_whole(tmp_path, day, slots):
+    tariff, terms = period(tmp_path, day, zone="Europe/Vienna", slot_s=900)
+    assert terms.slots == slots
+    [buyer, _] = share(terms, ["north.a", "north.b"], np.array([[100] * slots, [-100] * slots]))
+    assert make_invoice(tariff, buyer).net_cents == round(slots * 0.1 * 20)
+
+
+def test_a_month_of_quarter_hours_is_one_period(tmp_path):
+    _, terms = period(tmp_path, date(2026, 10, 1), days=31, zone="Europe/Vienna", slot_s=900)
+    assert terms.slots == 31 * 96 + 4
+    with pytest.raises(BillingError, match="at most 2980"):
+        period(tmp_path, date(2026, 10, 1), days=32, slot_s=900)
+
+
+def test_shared_energy_is_billed_in_whole_wh_that_add_up(tmp_path):
+    """A third of 100 Wh each hour is 33 or 34 Wh, and 800 Wh in a day."""
+    _, terms = period(tmp_path, date(2026, 6, 1))
+    metered_wh = np.array([[500] * 24, [500] * 24, [500] * 24, [-100] * 24])
+    shared = share(terms, [f"north.{name}" for name in "abcd"], metered_wh)
+    assert set(shared[0].neighbours_wh.tolist()) == {33, 34}
+    assert [int(each.neighbours_wh.sum()) for each in shared] == [800, 800, 800, -2_400]
+
+
+@pytest.mark.parametrize("cents", ["7.9", "28.1"])
+def test_a_price_by_which_somebody_loses_is_refused_with_its_bounds(tmp_path, cents):
+    with pytest.raises(BillingError, match="the utility pays 8, and energy from neighbours is worth 28"):
+        period(tmp_path, date(2026, 6, 1), inside_cents_per_kwh=Decimal(cents))
+
+
+def test_a_key_is_a_file(tmp_path):
+    file = tmp_path / "key.yaml"
+    file.write_text("rounds: [fixed, use]\nparts: {ann: 2, bob: 1}\n")
+    key = read_key(file)
+    assert (key.rounds, key.parts) == ((Rule.FIXED, Rule.USE), {"ann": 2, "bob": 1})
+
+
+@pytest.mark.parametrize(
+    ("text", "problem"),
+    [
+        ("rounds: [fixed]", "give both or neither"),
+        ("rounds: [even]", r"rounds\[0\]"),
+        ("round: [use]", "round: is unknown"),
+        ("parts: {ann: 0}\nrounds: [fixed]", "parts"),
+        pytest.param(
+            f"rounds: [fixed]\nparts: { {f'h{n}': 1 for n in range(1_001)} }", "takes 1,000", id="many"
+        ),
+    ],
+)
+def test_a_wrong_key_is_refused_by_field(tmp_path, text, problem):
+    file = tmp_path / "key.yaml"
+    file.write_text(text)
+    with pytest.raises(BillingError, match=problem):
+        read_key(file)

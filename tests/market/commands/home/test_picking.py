@@ -1,0 +1,88 @@
+from datetime import time
+
+import pytest
+from typer.testing import CliRunner
+
+from market.agents.devices import HomeCar
+from market.agents.household import HomeBattery
+from market.agents.pairing import HomeModel
+from market.at_home.settings import HomeError, HomeSettings, read_settings, settings_text
+from market.commands.home.picking import Picker
+from market.devices.home_assistant.candidates import Candidate
+from market.devices.settings import DevicesSettings
+
+LINK = {"url": "http://127.0.0.1:1"}
+KNOWN = HomeModel(battery=HomeBattery(capacity_kwh=5, power_kw=2.5, reserve_share=0.2), car=HomeCar())
+POWERS = [Candidate(entity_id=f"sensor.{name}", name=name, state="7", unit="W") for name in ("grid", "akku")]
+CANDIDATES = {
+    "grid": POWERS,
+    "sun": POWERS,
+    "battery.power": POWERS,
+    "battery.level": [Candidate(entity_id="sensor.soc", name="Level", state="50", unit="%")],
+    "battery.mode": [
+        Candidate(entity_id="select.mode", name="Mode", state="a", unit="", options=("a", 'b"'))
+    ],
+    "battery.set_point": [Candidate(entity_id="number.watts", name="Watts", state="0", unit="W")],
+    "car.power": POWERS,
+    "car.plugged_in": [Candidate(entity_id="binary_sensor.plug", name="Plug", state="on", unit="")],
+    "car.set_point": [Candidate(entity_id="number.amps", name="Amps", state="16", unit="A")],
+}
+GIVEN = {
+    "grid": "sensor.grid",
+    "grid_positive": "import",
+    "battery.power": "sensor.akku",
+    "battery.power_positive": "discharging",
+    "battery.level": "sensor.soc",
+    "battery.mode": "select.mode",
+    "battery.normal": "a",
+    "battery.charge": 'b"',
+    "battery.discharge": 'b"',
+    "battery.set_point": "number.watts",
+    "battery.set_point_positive": "charging",
+    "battery.capacity_kwh": "10",
+}
+
+
+def by_options(given):
+    return Picker(given, CANDIDATES, may_ask=False).pick(LINK, KNOWN)
+
+
+def test_options_change_what_the_portal_knew_and_only_picked_devices_are_planned():
+    entities, model = by_options(GIVEN)
+    assert model == HomeModel(battery=HomeBattery(capacity_kwh=10, power_kw=2.5, reserve_share=0.2))
+    assert (entities.battery.power_positive, entities.sun, entities.car) == ("discharging", None, None)
+
+
+def test_questions_give_the_same_as_options_and_what_is_written_reads_back(tmp_path):
+    battery = ["y", "2", "2", "1", "1", "1", "2", "2", "1", "1", "10", ""]
+    car = ["", "1", "1", "1", "", "3", "", "11", "", "6:30", ""]
+    typed = "\n".join(["sensor.gird", "1", "9", "1", "3", *battery, *car, "n", ""])
+    with CliRunner().isolation(input=typed) as (said, *_):
+        entities, model = Picker({}, CANDIDATES, may_ask=True).pick(LINK, KNOWN)
+        assert b"did you mean sensor.grid?" in said.getvalue()
+    assert (entities.battery, model.battery) == tuple(each.battery for each in by_options(GIVEN))
+    assert (entities.car.phases, entities.car.normal) == (3, 16)
+    assert model.car == HomeCar(power_kw=11, leaves=time(6, 30))
+    devices = DevicesSettings(link="home-assistant", home_assistant=entities)
+    settings = HomeSettings(
+        portal="https://example.org", battery=model.battery, car=model.car, devices=devices
+    )
+    (tmp_path / "home.toml").write_text(settings_text(settings))
+    assert read_settings(tmp_path / "home.toml") == settings
+
+
+@pytest.mark.parametrize(
+    ("change", "sentence"),
+    [
+        ({"grid": "sensor.gird"}, "--set grid: .* did you mean sensor.grid"),
+        ({"grid_positive": None}, "add --set grid_positive=VALUE, with one of import, export"),
+        ({"battery.level": None}, r"one of sensor.soc \(Level: 50 %\)"),
+        ({"battery.normal": "c"}, "--set battery.normal: is 'c'; write one of a, b"),
+        ({"battery.capacity_kwh": "10000"}, "--set battery.capacity_kwh: "),
+        ({"battery.capcity": "1"}, "--set battery.capcity: is unknown"),
+        ({"heat_pump.low_c": "20"}, "Thermostat: Home Assistant has no entity that fits"),
+    ],
+)
+def test_without_a_terminal_nothing_is_guessed(change, sentence):
+    with pytest.raises(HomeError, match=sentence):
+        by_options({name: value for name, value in (GIVEN | change).items() if value})

@@ -1,0 +1,119 @@
+"""`wattloom tariff`: what a clerk sees."""
+
+import json
+from datetime import UTC, datetime, timedelta
+
+import pytest
+from typer.testing import CliRunner
+
+from market.commands.tariff import app
+from market.tariffs.files import PUBLISHED
+
+
+def call(*arguments):
+    return CliRunner().invoke(app, list(map(str, arguments)))
+
+
+def test_every_published_tariff_is_listed_and_passes_its_check():
+    listed = json.loads(call("list", "--json").stdout)
+    assert len(listed) > 1
+    for name in listed:
+        assert "is fine" in call("check", name).stdout
+
+
+def test_a_day_is_shown_from_each_change_of_price_to_the_next(tmp_path):
+    file = tmp_path / "mine.yaml"
+    night = '  - {name: Energy, part: energy, energy_from: utility, cents_per_kwh: 5, hours: "22:00-06:00"}\n'
+    text = (PUBLISHED / "at-upper-austria-2025.yaml").read_text("utf-8")
+    file.write_text(text.replace("charges:\n", "charges:\n" + night))
+    shown = json.loads(call("show", file, "--at", "2025-07-01", "--json").stdout)
+    assert [(each["from"], each["until"], each["from_utility"]) for each in shown["cents_per_kwh"]] == [
+        ("00:00", "06:00", 14.08),
+        ("06:00", "22:00", 24.08),
+        ("22:00", "00:00", 14.08),
+    ]
+
+
+def test_fixed_charges_are_shown_by_the_month_or_day_that_they_are_due_for():
+    shown = call("show", "au-energyaustralia-2017", "--at", "2017-08-01").stdout
+    assert " a day" in shown
+    assert "0 a month" not in shown
+
+
+def test_a_tariff_that_changes_the_past_does_not_replace_another(tmp_path):
+    file = tmp_path / "new.yaml"
+    text = (PUBLISHED / "at-upper-austria-2025.yaml").read_text("utf-8")
+    file.write_text(text.replace("cents_per_kwh: 15.00", "cents_per_kwh: 16.00"))
+    result = call("check", file, "--replaces", "at-upper-austria-2025")
+    assert result.exit_code == 2
+    assert "changes what was due on 2025-01-01" in result.stderr
+
+
+@pytest.mark.parametrize(
+    ("right", "wrong", "sentence"),
+    [
+        ("energy_from: any", "energy_from: all", "'all' is unknown; write one of any, neighbours, utility"),
+        (
+            "valid_from: 2025-01-01",
+            "valid_from: 01.01.2025",
+            "line 7, valid_from: is '01.01.2025'; write a day",
+        ),
+        ("currency: EUR", "", "lacks currency; add it"),
+        ("charges:", "charges", "line 11: is not valid YAML"),
+    ],
+)
+def test_a_slip_in_a_tariff_is_told_with_its_remedy(tmp_path, right, wrong, sentence):
+    file = tmp_path / "mine.yaml"
+    text = (PUBLISHED / "at-upper-austria-2025.yaml").read_text("utf-8")
+    assert right in text
+    file.write_text(text.replace(right, wrong, 1))
+    result = call("check", file)
+    assert result.exit_code == 2
+    assert sentence in result.stderr
+
+
+@pytest.fixture
+def march(tmp_path):
+    """Two homes in the month in which the clock changes, in UTC: Ann draws 0.4 kWh an hour, Bob feeds in."""
+    start, lines = datetime(2025, 2, 28, 23, tzinfo=UTC), ["slot_start,home_id,load_kwh,pv_kwh"]
+    for hour in range(31 * 24 - 1):
+        when = (start + timedelta(hours=hour)).isoformat()
+        lines += [f"{when},ann,0.4,0", f"{when},bob,0,0.1"]
+    (tmp_path / "homes.csv").write_text("\n".join(lines) + "\n")
+    return tmp_path / "homes.csv"
+
+
+def test_a_month_of_readings_is_billed_by_the_tariffs_clock(march):
+    bills = json.loads(
+        call("bill", march, "--tariff", "at-upper-austria-2025", "--period", "2025-03", "--json").stdout
+    )
+    drawn_kwh = 0.4 * (31 * 24 - 1)
+    assert bills["ann"]["lines"][0]["quantity"] == pytest.approx(drawn_kwh)
+    assert bills["ann"]["total_cents"] == round(drawn_kwh * 24.08 * 1.2)
+    assert bills["bob"]["total_cents"] == 0
+
+
+def test_readings_that_lack_hours_of_the_tariffs_clock_are_refused_with_its_name(march):
+    told = call("bill", march, "--tariff", "au-energyaustralia-2017", "--period", "2025-03").stderr
+    assert "from 2025-03-01 00:00 on, by the clock of Australia/Sydney" in told
+
+
+def test_one_home_sees_all_lines_of_its_bill(march):
+    options = ("--tariff", "at-upper-austria-2025", "--period", "2025-03-30", "--home", "ann")
+    shown = call("bill", march, *options).stdout
+    assert "Electricity duty" in shown
+    assert "9.200" in shown
+
+
+@pytest.mark.parametrize(
+    ("options", "sentence"),
+    [
+        (("--period", "March"), "write a month such as 2025-06"),
+        (("--period", "2025-03", "--home", "eve"), "it has ann, bob"),
+        (("--period", "2025-05"), "no rows"),
+    ],
+)
+def test_a_bill_that_cannot_be_made_names_the_reason(march, options, sentence):
+    result = call("bill", march, "--tariff", "at-upper-austria-2025", *options)
+    assert result.exit_code == 2
+    assert sentence in result.stderr

@@ -1,0 +1,301 @@
+"""Runs of invoices on a town: each day is billed once, held invoices follow, a preview changes nothing."""
+
+import asyncio
+import io
+import json
+import re
+import zipfile
+from contextlib import AsyncExitStack, closing
+from datetime import date
+from unittest.mock import patch
+
+import pytest
+from msgspec.structs import replace
+from typer.testing import CliRunner
+
+from chaincode.api.records import encode
+from market.billing.bank.collection import read_accounts
+from market.billing.invoicing import documents
+from market.billing.invoicing.documents import read_issued
+from market.billing.invoicing.numbering import InvoicesBusy, writing
+from market.commands.market.main import app
+from market.office.invoice_runs.job import latest_job
+from market.office.invoice_runs.months import NO_READINGS, Office
+from market.office.invoice_runs.report import last_run
+from market.office.invoice_runs.run import preview_run, write_run
+from market.portal.app import create_app
+from market.portal.context import Portal
+from market.portal.people.accounts import Accounts, Role
+from market.service.duties.monthly_invoices import write_held_back
+from market.service.duties.opening import prepare
+from market.service.hosting import SilentHouses
+from market.service.market import Market
+from market.service.views import open_views
+from market.store.views import Views
+from market.town.agenda import Duty, events_of, outcome_of
+from market.town.clock import ReplayClock
+from market.town.folder import SETTINGS, Town
+from market.town.ledger import running_ledger
+from tests.market.billing.papers import read_pdf
+from tests.market.portal.conftest import PASSWORD
+from tests.market.service.duties.test_monthly_invoices import invoices_of
+from tests.market.service.duties.test_opening import bill, june, open_on, town_of
+from tests.market.service.duties.test_spot_prices import TARIFF as SPOT_TARIFF
+from tests.market.service.duties.test_spot_prices import publish
+from tests.market.service.town import morning_after, opened, start_s, write_readings
+
+pytestmark = pytest.mark.long
+
+JULY_5 = date(2024, 7, 5)
+
+
+def gross(days):
+    """Return the cents of half a kWh in each hour: 277.5 a day and a fifth of that, each rounded half up."""
+    return int(277.5 * days + 0.5) + int(55.5 * days + 0.5)
+
+
+def with_setting(town, before, after):
+    file = town.path / SETTINGS
+    assert before in file.read_text()
+    file.write_text(file.read_text().replace(before, after))
+    return Town(town.path)
+
+
+def office_of(market):
+    now_s = int(market.clock.seconds())
+    return Office(market.town, market.records, market.utility, market.member("bank"), now_s)
+
+
+async def stop_over(market, *days):
+    """Come back on 11 June: the days from the 9th on were never opened. All readings are there."""
+    await open_on(market, 11)
+    for day in map(june, days):
+        write_readings(market.town.inbox / f"{day}.csv", day)
+    await morning_after(market, june(12))
+
+
+async def monthly_duty(market, day):
+    """Write the invoices, and the journal's entry, as the service does."""
+    note, issued = await invoices_of(market, day)
+    [event] = [each for each in events_of(market.settings, day) if each.duty is Duty.INVOICES]
+    market.records.note(event, outcome_of(note), note)
+    return note, issued
+
+
+async def morning(market, yesterday):
+    """Do a morning's duty; return the invoices that it has written."""
+    before = read_issued(market.town.invoices)
+    await morning_after(market, yesterday)
+    today = market.day(int(market.clock.seconds()))
+    await write_held_back(
+        market, next(each for each in events_of(market.settings, today) if each.duty is Duty.BILL)
+    )
+    return read_issued(market.town.invoices)[len(before) :]
+
+
+def stored(town):
+    return {file: file.read_bytes() for file in town.invoices.rglob("*") if file.is_file()}
+
+
+async def test_days_of_a_stop_are_billed_by_a_run_that_was_previewed_refused_and_interrupted(tmp_path):
+    async with opened(town_of(tmp_path, june(8), june(12))) as market:
+        await stop_over(market, 8, 9, 10, 11, 12)
+        await market.clock.wait_until(start_s(date(2024, 7, 2)))
+        town, office = market.town, office_of(market)
+        preview = await preview_run(office)
+        assert [(each.asked_cents, each.tariff_days) for each in preview.invoices] == [(gross(5), 3)] * 2
+        assert not town.invoices.exists()
+        with writing(town.invoices), pytest.raises(InvoicesBusy):
+            await write_run(office)
+
+        def full_disk(issued):
+            if issued.number == 2:
+                raise OSError(28, "No space left on device")
+            return encode(issued)
+
+        with patch.object(documents, "encode", full_disk), pytest.raises(OSError, match="No space"):
+            await write_run(office)
+        assert not last_run(town).is_finished
+        (town.invoices / "2024-06/scan-2024.pdf").write_bytes(b"the clerk's own")
+        documents.remove_unsent(town.invoices)
+        assert sorted(file.stem for file in town.invoices.glob("*/*.pdf")) == ["ann-1", "scan-2024"]
+        assert [each.number for each in await morning(market, date(2024, 7, 1))] == [2]
+        note, issued = await monthly_duty(market, JULY_5)
+        accounts = await read_accounts(market.member("bank"), ["town.ann"])
+    assert note == "no invoices: nothing is new"
+    assert [each.payment.due_cents for each in issued] == [each.due_cents for each in preview.invoices]
+    assert issued[0].tariff_days == [june(9), june(10), june(11)]
+    assert issued[0].payment.ledger_nano == -accounts["town.ann"].balance_nano == 2 * 2_775_000_000
+    assert [file.name for file in town.invoices.glob("bank/*.xml")] == ["debits-1-1.xml"]
+    assert "without sharing" in read_pdf((town.invoices / "2024-06/ann-1.pdf").read_bytes())
+
+
+async def test_days_that_an_earlier_release_left_to_the_clerk_are_not_charged_again(tmp_path):
+    town = town_of(tmp_path, june(8), june(12))
+    async with opened(
+        with_setting(town, "# bill_closed_days_from = 2026-01-01", "bill_closed_days_from = 2024-07-01")
+    ) as market:
+        await stop_over(market, 8, 9, 10, 11, 12)
+        _, issued = await invoices_of(market, JULY_5)
+        assert [each.invoice.total_cents for each in issued] == [gross(2)] * 2
+        for each in issued:
+            (town.invoices / f"issued/{each.number}.json").write_bytes(encode(replace(each, format=2)))
+        upgraded = with_setting(town, "bill_closed_days_from = 2024-07-01", "")
+        write_readings(town.inbox / "better.csv", june(8), meters=["AT1"], kwh="1.0")
+        await morning_after(market, JULY_5)
+        run = await write_run(
+            Office(upgraded, market.records, market.utility, market.member("bank"), start_s(date(2024, 7, 7)))
+        )
+    assert [(each.home, each.asked_cents, each.tariff_days) for each in run.invoices] == [
+        ("ann", gross(3) - gross(2), 0)
+    ]
+    assert run.notes == ["2024-06-09 to 2024-06-11: left out: an earlier release had them billed by hand"]
+
+
+async def test_invoices_of_two_months_are_held_and_each_is_written_on_the_morning_that_completes_it(tmp_path):
+    town = with_setting(town_of(tmp_path, june(30), june(31)), "estimate = true", "estimate = false")
+    async with opened(town) as market:
+        await open_on(market, 28)
+        write_readings(town.inbox / "ann.csv", june(30), meters=["AT1"])
+        await morning_after(market, june(31))
+        await monthly_duty(market, JULY_5)
+        note, _ = await monthly_duty(market, date(2024, 8, 5))
+        assert re.findall(r"2024-0., \w+", note) == [
+            "2024-06, bob",
+            "2024-07, ann",
+            "2024-07, bob",
+        ]
+        write_readings(town.inbox / "july.csv", june(31))
+        assert [(each.month, each.home) for each in await morning(market, date(2024, 8, 6))] == [
+            ("2024-07", "ann"),
+            ("2024-07", "bob"),
+        ]
+        note, _ = await monthly_duty(market, date(2024, 11, 5))  # June is neither corrected nor forgotten
+        assert note == f"2024-06, bob: 2024-06-30: {NO_READINGS}"
+        write_readings(town.inbox / "bob.csv", june(30), meters=["AT2"])
+        [late] = await morning(market, date(2024, 11, 6))
+        assert (late.month, late.home, late.tariff_days, late.payment.due_cents) == (
+            "2024-06",
+            "bob",
+            [june(30)],
+            gross(1),
+        )
+        assert market.records.last_of(Duty.INVOICES).outcome == "done"
+        assert last_run(town).open_months == []
+
+
+async def test_a_small_correction_waits_and_a_late_move_is_paid_back_on_the_next_morning(tmp_path):
+    async with opened(town_of(tmp_path, june(30), june(31))) as market:
+        town = market.town
+        await open_on(market, 28)
+        await bill(market, 30, 31)
+        await monthly_duty(market, JULY_5)
+        write_readings(town.inbox / "better.csv", june(30), meters=["AT1"], kwh="0.55")
+        assert await morning(market, JULY_5) == []
+        assert [(each.home, each.cents) for each in last_run(town).small] == [("ann", gross(1.1) - gross(1))]
+        market.records.change_household("bob", since=june(31))
+        market.records.make_due(start_s(june(30)))
+        assert [each.home for each in (await preview_run(office_of(market))).held] == ["bob"]
+        [back] = await morning(market, date(2024, 7, 6))
+        assert (back.home, back.days, back.asked_cents) == ("bob", (), -gross(1))
+        _, issued = await monthly_duty(market, date(2024, 8, 5))
+    assert {
+        home: sum(each.asked_cents for each in issued if each.home == home) for home in ("ann", "bob")
+    } == {
+        "ann": gross(1.1) + gross(1),
+        "bob": gross(1),
+    }
+    assert [len(each.differences) for each in issued if each.home == "ann"] == [0, 1]
+
+
+async def test_a_day_that_was_never_opened_waits_for_its_spot_prices_and_keeps_them(tmp_path):
+    async with opened(town_of(tmp_path, june(9), june(9), SPOT_TARIFF)) as market:
+        town = market.town
+        await stop_over(market, 9)
+        note, _ = await monthly_duty(market, JULY_5)
+        assert "ann: 2024-06-09: no spot prices for 2024-06-09" in note
+        publish(town, june(9), prices=[200] * 24)
+        await preview_run(office_of(market))
+        assert town.spot_prices.read(june(9)) is None
+        [ann, _] = await morning(market, JULY_5)
+    [line] = [line for line in ann.invoice.charges if "spot" in line.name]
+    assert line.amount_nano == 12 * (206_000_000 + 15_000_000)  # 12 kWh at 20 cents x 1.03 + 1.5
+    assert town.spot_prices.read(june(9)) is not None
+
+
+async def test_a_clerk_previews_writes_finds_and_downloads_by_page_and_by_command(tmp_path, monkeypatch):
+    monkeypatch.setattr("market.portal.office.invoices.WAIT_S", 120)
+    town = with_setting(town_of(tmp_path, june(8), june(12)), "estimate = true", "estimate = false")
+    customers = town.path / "customers.yaml"
+    customers.write_text(customers.read_text().replace("Ann Miller", "'Ann <b>Miller'"))
+    clock = ReplayClock(start_s(june(1)) + 3_600)
+    async with AsyncExitStack() as stack:
+        records, views, accounts = (
+            stack.enter_context(closing(each))
+            for each in (town.records(), open_views(town), Accounts(town.accounts_url))
+        )
+        ledger = await stack.enter_async_context(running_ledger(town, clock))
+        market = Market(town, records, ledger, clock, SilentHouses())
+        stack.push_async_callback(market.close)
+        await prepare(market)
+        write_readings(town.inbox / "ann.csv", june(10), meters=["AT1"])
+        await stop_over(market, 8, 9, 11, 12)
+        await market.clock.wait_until(start_s(date(2024, 7, 2)))
+        monkeypatch.setattr("market.town.ledger.endpoint_of", lambda _: ledger)
+        portal = Portal(town, records, Views(views), accounts, clock.seconds, lambda: ledger)
+        await asyncio.to_thread(clerks_steps, portal)
+
+
+def signed_in(portal, role, home=""):
+    portal.accounts.accept(portal.accounts.invite(role, home, now_s=0), role.value, PASSWORD, now_s=0)
+    browser = create_app(portal).test_client()
+    assert browser.post("/sign-in", data={"name": role.value, "password": PASSWORD}).status_code == 303
+    return browser
+
+
+def clerks_steps(portal):
+    town, clerk = portal.town, signed_in(portal, Role.STAFF)
+
+    def command(*words):
+        return CliRunner().invoke(app, ["invoices", str(town.path), *words])
+
+    told = command()
+    assert told.exit_code == 1
+    assert f"2024-06, bob: held back: 2024-06-10: {NO_READINGS}" in told.stdout
+    assert "1 invoices: 16.66 to collect, 0.00 to pay out; nothing is written without --write" in told.stdout
+    assert clerk.post("/office/invoices", data={"write": "yes"}).status_code == 409
+    page = clerk.post("/office/invoices", follow_redirects=True).text
+    assert all(
+        each in page
+        for each in ("16.66", "Ann &lt;b&gt;Miller", "Readings are missing", "days without sharing: 3")
+    )
+    assert not stored(town)
+    page = clerk.post("/office/invoices", data={"write": "yes"}, follow_redirects=True).text
+    assert all(each in page for each in ("Last run", "debits-1-1.xml", "Ann &lt;b&gt;Miller"))
+    assert json.loads(command("--write", "--json").stdout)["invoices"] == []
+
+    found = {
+        words: clerk.get("/office/invoices.json", query_string={"q": words}).json["found"]
+        for words in ("1", "2", "miller 2024-06", "2024-07")
+    }
+    assert found == {"1": 1, "2": 0, "miller 2024-06": 1, "2024-07": 0}
+    assert [each["file"] for each in json.loads(command("--search", "ann", "--json").stdout)] == [
+        "2024-06/ann-1.pdf"
+    ]
+    with clerk.get("/office/invoices.zip") as packed:
+        assert (
+            zipfile.ZipFile(io.BytesIO(packed.data)).read("2024-06/ann-1.pdf")
+            == clerk.get("/office/invoices/1.pdf").data
+        )
+    assert "billed_by_tariff" in clerk.get("/office/invoices/1.csv").text
+    assert clerk.get("/office/invoices/2.pdf").status_code == 404
+    assert signed_in(portal, Role.AUDITOR).get("/office/invoices/1.pdf").status_code == 403
+    ann = signed_in(portal, Role.HOME, "ann")
+    assert [each["total_nano"] for each in ann.get("/money.json").json["tariff_days"]] == [2_775_000_000] * 3
+    assert "Days without sharing" in ann.get("/money").text
+
+    (town.path / "run/invoices.json").write_text(
+        '{"is_preview": false}'
+    )  # as a portal that was killed leaves it
+    assert latest_job(town).is_interrupted
+    assert "Nothing is lost" in clerk.get("/office/invoices").text

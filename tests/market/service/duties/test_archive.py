@@ -1,0 +1,222 @@
+"""Days that the ledger has dropped are still proven, invoiced, audited and shown, from the utility's copy."""
+
+import asyncio
+from contextlib import ExitStack, aclosing
+from datetime import date
+from types import SimpleNamespace
+from unittest.mock import patch
+
+import pytest
+from msgspec.structs import replace
+from sqlalchemy import delete
+
+from chaincode.accounts.records import CreditLimit
+from chaincode.api.records import encode
+from chaincode.auction.messages import PlaceOrder
+from chaincode.auction.records import OrderTerms, Side
+from chaincode.metering.archive_records import ArchivePhase
+from market.billing.bills.archive import WithArchive
+from market.billing.bills.billed import read_billed
+from market.billing.bills.proof import ProofInvalid, _Findings, check_proof
+from market.grid.operator import read_event
+from market.service.duties.archive import archive_days, copy_again, list_archives
+from market.service.duties.erasure import _erase
+from market.service.duties.grid_services import audit_event
+from market.service.views import keeping_views, open_views
+from market.store.views import Views
+from market.town.proofs import latest_invoice
+from market.town.records.tables import archived_leaves, archives
+from market.town.settings import TEMPLATE
+from network.client import Refused
+from tests.identity.postgres import running_postgres
+from tests.market.service.duties.test_grid_services import DAYS, EVENT, at, serve, small_town
+from tests.market.service.duties.test_monthly_invoices import invoices_of
+from tests.market.service.town import FIRST, morning_after, opened, start_s
+from tests.market.town.test_proofs import prove, with_value
+from tests.releases.shell import attempt
+
+pytestmark = pytest.mark.long
+
+
+def lose_copies(records):
+    """Do what restoring an older backup does."""
+    with records._database.writing() as connection:
+        for table in (archives, archived_leaves):
+            connection.execute(delete(table))
+
+
+async def refusal_of(awaited):
+    with pytest.raises(Refused) as refusal:
+        await awaited
+    return refusal.value
+
+
+async def wait_for(market, phase, days):
+    """Return once so many days have reached a phase."""
+    async with aclosing(market.utility.blocks((await market.utility.describe()).height)) as blocks:
+        while [each.phase for each in await list_archives(market.utility, "town")].count(phase) < days:
+            await anext(blocks)
+
+
+async def live(folder):
+    """Live five days with an order, two events and unpaid bills, and let the ledger drop four."""
+    town, seen = small_town(folder / "town"), SimpleNamespace()
+    async with opened(town) as market:
+        for home, side, price in (("ann", Side.BUY, 160_000), ("bob", Side.SELL, 100_000)):
+            terms = OrderTerms(side=side, energy_wh=300, price_nano_per_wh=price)
+            order = PlaceOrder(market_id="town", slot_start_s=at(FIRST, 8), terms=terms)
+            await market.agent(home).submit("auction:place_order", order)
+        await market.clock.wait_until(at(FIRST, 8) - 60)
+        limit = CreditLimit(party_id="town.bob", limit_nano=2 * 10**9)
+        await market.utility.submit("accounts:set_credit_limit", limit)
+        await serve(market)
+        _, (_, seen.invoice) = await invoices_of(market, date(2024, 7, 5))
+        statements = market.records.statements(0, 2**40)
+        seen.billed, seen.early = await read_billed(market.utility, statements), await prove(market, "bob")
+
+        await morning_after(market, date(2024, 8, 4))
+        await wait_for(market, ArchivePhase.CHECKED, 4)
+        lose_copies(market.records)
+        assert await archive_days(market) == []
+        await market.clock.wait_until(start_s(date(2024, 9, 5)))
+        await wait_for(market, ArchivePhase.DROPPED, 4)
+
+        archive = WithArchive(market.utility, market.records)
+        seen.invoiced, _ = await invoices_of(market, date(2024, 9, 5))
+        seen.on_ledger = await refusal_of(read_billed(market.utility, statements))
+        seen.from_copies = await read_billed(archive, statements)
+        seen.audit = await audit_event(
+            market.utility, market.records, town.settings, await read_event(archive, EVENT)
+        )
+        async with keeping_views(market) as keeper:
+            await keeper.caught_up()
+        market.records.make_due(start_s(FIRST))
+        seen.late = await morning_after(market, date(2024, 9, 5))
+        seen.due = market.records.due_days()
+
+        seen.exported = market.records.archived_of_home("ann")
+        _erase(town, market.records, "ann")
+        seen.erased = market.records.archived_of_home("ann")
+        seen.proof = replace(await prove(market, "bob"), invoice=latest_invoice(town, "bob", FIRST))
+        lose_copies(market.records)
+        seen.lost_days = await copy_again(town, market.records, market.utility)
+        seen.copied_again = [bool(market.records.archived_of_home(home)) for home in ("ann", "bob")]
+        seen.lost = (
+            await refusal_of(prove(market, "bob")),
+            await refusal_of(read_billed(WithArchive(market.utility, market.records), statements)),
+        )
+    seen.town, seen.hash = town, town.ledger().genesis().hash
+    return seen
+
+
+@pytest.fixture(scope="module", params=["sqlite", "postgresql"])
+def seen(request, tmp_path_factory):
+    with ExitStack() as stack:
+        settings = TEMPLATE.template
+        if request.param == "postgresql":
+            postgres = stack.enter_context(running_postgres())
+            urls = "".join(f'{name} = "{postgres.new_database()}"\n' for name in ("records", "views"))
+            settings += f"[databases]\n{urls}"
+        with patch.object(TEMPLATE, "template", settings):
+            seen = asyncio.run(live(tmp_path_factory.mktemp("archived")))
+        assert seen.town.records_url.startswith(request.param)
+        yield seen
+
+
+def test_the_copies_answer_as_the_ledger_did_with_trades_services_and_unpaid_bills(seen):
+    assert seen.on_ledger.code == "ARCHIVED"
+    assert seen.from_copies == seen.billed
+    dropped = [each for each in seen.billed if each.period.slot_start_s < start_s(DAYS[4])]
+    assert {bool(each.bill.due_nano) for each in dropped} == {True, False}
+    assert any(each.served for each in dropped)
+    assert any(any(each.trades.energy_wh) for each in dropped)
+
+
+def test_invoices_and_audits_find_nothing_changed(seen):
+    assert (seen.invoiced, seen.audit) == ("no invoices: nothing is new", [])
+
+
+def test_a_late_reading_of_a_dropped_day_is_too_late_once(seen):
+    assert f"{FIRST}: readings came too late" in seen.late
+    assert not seen.due
+
+
+def test_a_read_model_that_is_built_afterwards_has_what_bills_are_computed_from(seen):
+    database = open_views(seen.town)
+    views = Views(database)
+    found = [views.basis(bill) for bill in views.bills("town.bob", 0, 2**40)]
+    database.close()
+    own = [each for each in seen.billed if each.bill.party_id == "town.bob"]
+    assert [(each.period, each.sums) for each in found] == [(each.period, each.sums) for each in own]
+
+
+def test_a_later_proof_shows_what_the_earlier_one_does_although_a_neighbour_is_erased(seen):
+    early, late = (check_proof(each, seen.hash) for each in (seen.early, seen.proof))
+    assert (seen.early.format, seen.proof.format) == (1, 2)
+    assert (late.wrong, late.unproven, late.invoice_cents) == ([], [], seen.invoice.invoice.total_cents)
+    assert (late.bills, late.total_nano, late.rebate_nano) == (
+        early.bills,
+        early.total_nano,
+        early.rebate_nano,
+    )
+    assert {each.row.key.partition("/")[0] for each in seen.exported} == {
+        "bill",
+        "commitment",
+        "promise",
+        "traded",
+    }
+    assert seen.erased == []
+    assert not any(name in encode(seen.proof) for name in (b"town.ann", b"/ann"))
+
+
+def test_the_command_checks_such_a_proof_with_the_genesis_hash_alone(seen, tmp_path):
+    (tmp_path / "proof.json").write_bytes(encode(seen.proof))
+    done = attempt(f"bill check {tmp_path / 'proof.json'} --genesis {seen.hash.hex()}")
+    assert done.exit_code == 0, done.output
+
+
+def with_row(proof, prefix, change):
+    rows = list(proof.archived)
+    place = next(place for place, each in enumerate(rows) if each.row.key.startswith(prefix))
+    rows[place : place + 1] = change(rows[place])
+    return replace(proof, archived=rows)
+
+
+def cheaper(proven):
+    return [replace(proven, row=replace(proven.row, value=proven.row.value.replace('nano":', 'nano":1')))]
+
+
+FORGERIES = {
+    "amount": (lambda p: with_row(p, "bill/", cheaper), "has not archived"),
+    "other day": (
+        lambda p: with_row(p, "bill/", lambda r: [replace(r, slot_start_s=start_s(DAYS[1]))]),
+        "has not archived",
+    ),
+    "path": (lambda p: with_row(p, "bill/", lambda r: [replace(r, path=r.path[:-1])]), "Proof"),
+    "no trades": (
+        lambda p: replace(p, archived=[r for r in p.archived if "traded/" not in r.row.key]),
+        "lacks",
+    ),
+    "no root": (lambda p: with_value(p, "archive/", lambda _: []), "lacks"),
+}
+
+
+@pytest.mark.parametrize(("forge", "words"), FORGERIES.values(), ids=FORGERIES)
+def test_a_changed_or_missing_row_proves_nothing(seen, forge, words):
+    with pytest.raises(ProofInvalid, match=words):
+        check_proof(forge(seen.proof), seen.hash)
+
+
+def test_a_root_that_the_utility_has_only_stated_proves_nothing(seen):
+    state = {each.key: each.value.replace('"dropped"', '"stated"') for each in seen.proof.state.values}
+    with pytest.raises(ProofInvalid, match="has not checked"):
+        _Findings(state).take_archived(seen.proof)
+
+
+def test_a_lost_copy_is_named_and_not_taken_for_a_day_without_bills(seen):
+    assert ["lack its copy" in str(each) for each in seen.lost] == [True, True]
+    assert seen.lost_days == DAYS[:4]
+
+
+def test_a_day_that_the_ledger_still_has_is_copied_again_without_an_erased_home(seen):
+    assert seen.copied_again == [False, True]

@@ -1,0 +1,229 @@
+"""A utility's service fixes baselines and proves events; the money reaches read model, invoice and bank."""
+
+import asyncio
+import csv
+import re
+from datetime import date, timedelta
+from decimal import Decimal
+
+import pytest
+from msgspec.structs import replace
+
+from chaincode.accounts.records import Account, Party
+from chaincode.api.records import decode
+from chaincode.services.messages import Announce, CallReserve, FixBaselines, OpenProgramme, SetPromise
+from chaincode.services.records import EventRef, Phase
+from market.agents.household import Household
+from market.billing.bank.collection import Collection, record_received
+from market.billing.bills.proof import check_proof
+from market.grid.baselines import digest_of
+from market.grid.operator import read_board, read_event
+from market.replay.grid import GridScript, HomeOptIn, HomePromise, Step
+from market.service.duties.grid_services import (
+    audit_event,
+    baselines_of,
+    fix_baselines,
+    keep_baselines,
+    serve_grid,
+)
+from market.service.views import keeping_views, open_views
+from market.store.records import Kind
+from market.store.views import Views
+from market.town.agenda import Incomplete
+from market.town.clock import ReplayClock
+from market.town.ledger import running_ledger
+from market.town.proofs import latest_invoice, prove_bills
+from tests.chaincode.services.world import EVENING, RESERVE
+from tests.market.service.duties.test_monthly_invoices import CUSTOMERS, invoices_of
+from tests.market.service.town import FIRST, make_town, morning_after, opened, start_s, write_readings
+
+HOUR_S, CENT = 3_600, 10**7
+DAYS = [FIRST + timedelta(days=number) for number in range(5)]
+EVENT_DAY, RESERVE_DAY = DAYS[3:]
+
+
+def at(day, hour):
+    return start_s(day) + hour * HOUR_S
+
+
+EVENT = EventRef(organisation="town", programme_id="evening", start_s=at(EVENT_DAY, 18))
+WINDOW = EventRef(organisation="town", programme_id="reserve", start_s=at(RESERVE_DAY, 16))
+
+STEPS = [
+    Step(at(EVENT_DAY, 9), OpenProgramme(programme_id="evening", terms=EVENING)),
+    Step(at(EVENT_DAY, 9), OpenProgramme(programme_id="reserve", terms=RESERVE)),
+    *(Step(at(EVENT_DAY, 9), HomeOptIn(h, p, 2_000)) for h in ("ann", "bob") for p in ("evening", "reserve")),
+    Step(at(EVENT_DAY, 10), Announce(programme_id="evening", start_s=EVENT.start_s, duration_s=2 * HOUR_S)),
+    Step(at(EVENT_DAY, 10), Announce(programme_id="reserve", start_s=WINDOW.start_s, duration_s=4 * HOUR_S)),
+    *(
+        Step(at(EVENT_DAY, 10), HomePromise(home, SetPromise(event=ref, power_w=2_000)))
+        for home in ("ann", "bob")
+        for ref in (EVENT, WINDOW)
+    ),
+    Step(at(RESERVE_DAY, 16), CallReserve(event=WINDOW, start_s=at(RESERVE_DAY, 17))),
+]
+
+
+KEPT = {18: 1.5, 19: 1.5}
+
+
+def write_day(town, day, **given_kwh):
+    """Write that homes drew 0.5 kWh in each hour, but for what they gave, by meter and hour."""
+    rows = [
+        f"{day}T{hour:02d}:00+01:00,{meter},{0 if kwh else 0.5},{kwh},L1"
+        for meter in ("AT1", "AT2")
+        for hour in range(24)
+        for kwh in [given_kwh.get(meter, {}).get(hour, 0)]
+    ]
+    (town.inbox / f"{day}.csv").write_text(
+        "\n".join(["slot_start,home_id,import_kwh,export_kwh,status", *rows]) + "\n"
+    )
+
+
+async def end_slot(market, at_s):
+    await market.clock.wait_until(at_s)
+    await market.before_planning(at_s)
+    await keep_baselines(market)
+
+
+def small_town(path):
+    homes = [
+        Household(home=h, meter=m, since=DAYS[0], until=DAYS[-1]) for h, m in (("ann", "AT1"), ("bob", "AT2"))
+    ]
+    town = make_town(path, homes)
+    (town.path / "customers.yaml").write_text(CUSTOMERS)
+    return town
+
+
+async def announce(market):
+    """Live three usual days, and let the grid operator announce an event and a reserve."""
+    script = GridScript(100 * 10**9, STEPS)
+    script.attach(market, done_s=0)
+    for day in DAYS[:3]:
+        write_day(market.town, day)
+        await morning_after(market, day)
+    await end_slot(market, at(EVENT_DAY, 9))
+    await end_slot(market, at(EVENT_DAY, 10))
+    assert script.refused == []
+
+
+async def serve(market):
+    """Let both homes keep the event, and bob deliver half of the call; return the journal's two notes."""
+    await announce(market)
+    write_day(market.town, EVENT_DAY, AT1=KEPT, AT2=KEPT)
+    first = await morning_after(market, EVENT_DAY)
+    await end_slot(market, at(RESERVE_DAY, 16))
+    write_day(market.town, RESERVE_DAY, AT1={17: 1.5}, AT2={17: 0.5})
+    return first, await morning_after(market, RESERVE_DAY)
+
+
+async def balance_nano(market, name):
+    party = Party(party_id=market.town.party(name))
+    return (await market.member("bank").evaluate("accounts:statement", party, Account)).balance_nano
+
+
+async def test_earnings_are_the_same_on_ledger_read_model_invoice_table_bank_file_and_proof(tmp_path):
+    town = small_town(tmp_path / "town")
+    async with opened(town) as market, keeping_views(market) as keeper:
+        first, second = await serve(market)
+        assert first.endswith("evening of 2024-06-05 18:00: 8.0 of 8.0 kWh delivered, 4.00 paid")
+        assert second.endswith("reserve of 2024-06-06 16:00: 3.0 of 4.0 kWh delivered, 1.26 paid")
+        assert await serve_grid(market) == []
+        assert await balance_nano(market, "grid-operator") == (10_000 - 526) * CENT
+        event = await read_event(market.utility, EVENT)
+        assert baselines_of(market.records, town.settings, event, home="ann") == {"ann": [500] * 24}
+        assert market.records.baselines_of_home("ann")[event.baselines.digest].workday.import_wh == 12_000
+        assert await audit_event(market.utility, market.records, town.settings, event) == []
+
+        note, (ann, bob) = await invoices_of(market, date(2024, 7, 5))
+        assert note == "2024-06: 2 invoices, 0 of them corrections"
+        # 4 kWh at 0.50; 2 kW for 4 hours at 0.02, and 2 kWh at 0.50; 1 kWh at 0.50, and a missing one at 0.40
+        wanted = {
+            "ann": [("Demand response", 4, -200), ("Reserve for the grid", 2, -116)],
+            "bob": [
+                ("Demand response", 4, -200),
+                ("Reserve for the grid", 1, -50),
+                ("Promised to the grid and not delivered", 0, 40),
+            ],
+        }
+        for each in (ann, bob):
+            lines = [line for line in each.invoice.income if line.part == "services"]
+            assert [(line.name, line.quantity, line.cents) for line in lines] == wanted[each.home]
+            assert each.reconciliation.services_nano == CENT * sum(cents for *_, cents in wanted[each.home])
+            with (town.path / "invoices" / "2024-06" / f"{each.home}-{each.number}.csv").open() as file:
+                cells = [row[name] for row in csv.DictReader(file) for name in ("paid_on_ledger", "services")]
+            assert sum(map(Decimal, cells)) * 10**9 == each.reconciliation.ledger_nano
+            assert each.reconciliation.ledger_nano == -await balance_nano(market, each.home)
+        bank = town.path / "invoices" / "bank"
+        [collected] = re.findall(r'InstdAmt Ccy="EUR">([\d.]+)', next(bank.glob("debits-*.xml")).read_text())
+        assert Decimal(collected) * 100 == ann.invoice.total_cents
+        await record_received(
+            market.member("bank"), decode(next(bank.glob("owed-*")).read_bytes(), Collection)
+        )
+        assert [await balance_nano(market, home) for home in ("ann", "bob")] == [0, 0]
+
+        await keeper.caught_up()
+        database = open_views(town)
+        moved = [
+            each for each in Views(database).movements("town.bob", 0, 2**40) if each.kind is Kind.SERVICES
+        ]
+        database.close()
+        assert [(each.subject, each.amount_nano) for each in moved] == [
+            (f"evening/{EVENT.start_s}", 200 * CENT),
+            (f"reserve/{WINDOW.start_s}", 10 * CENT),
+        ]
+
+        statements = market.records.statements(0, 2**40, home="bob")
+    async with running_ledger(town, ReplayClock(0)) as endpoint:
+        proof = await asyncio.to_thread(prove_bills, town, endpoint, statements)
+    proof = replace(proof, invoice=latest_invoice(town, "bob", FIRST))
+    verdict = check_proof(proof, proof.state.lineage.genesis_hash)
+    assert (verdict.wrong, verdict.invoice_cents) == ([], bob.invoice.total_cents)
+
+
+@pytest.mark.long
+async def test_a_habit_goes_on_from_the_last_baselines(tmp_path):
+    town = small_town(tmp_path / "town")
+    async with opened(town) as market:
+        await announce(market)
+
+        async def newest():
+            return market.records.baselines((await read_board(market.utility, "town")).baselines.digest)
+
+        made = (await newest())["ann"]
+        profile = replace(made.workday, habit_wh=[100] * 24)
+        known = {"ann": replace(made, workday=profile, weekend=profile, habit_day_wh=12_000)}
+        market.records.put_baselines(digest_of(known), known, made_s=at(EVENT_DAY, 10))
+        await market.utility.submit("services:fix_baselines", FixBaselines(digest=digest_of(known)))
+        await fix_baselines(market)
+        habits = {home: each.workday.habit_wh for home, each in (await newest()).items()}
+        assert habits == {"ann": [100] * 24, "bob": []}
+
+
+@pytest.mark.long
+async def test_a_proof_waits_for_measured_readings_and_an_audit_finds_a_later_correction(tmp_path):
+    town = small_town(tmp_path / "town")
+    async with opened(town) as market:
+        await announce(market)
+        write_readings(town.inbox / "estimated.csv", EVENT_DAY, status="L3")
+        assert (await morning_after(market, EVENT_DAY)).endswith("18:00 waits for measured readings")
+        write_day(town, EVENT_DAY, AT1=KEPT)
+        assert "4.0 of 8.0 kWh delivered, 2.00 paid" in await morning_after(market, RESERVE_DAY)
+        write_readings(town.inbox / "corrected.csv", EVENT_DAY)
+        await morning_after(market, RESERVE_DAY + timedelta(days=1))
+        event = await read_event(market.utility, EVENT)
+        wrong = await audit_event(market.utility, market.records, town.settings, event)
+        assert wrong[0] == "town.ann was paid for 4000 Wh, its reading makes 0"
+
+
+@pytest.mark.long
+async def test_an_event_whose_baselines_are_lost_is_not_proven_by_others(tmp_path):
+    town = small_town(tmp_path / "town")
+    async with opened(town) as market:
+        await announce(market)
+        market.records.forget_baselines(before_s=2**40, but=())
+        write_day(town, EVENT_DAY, AT1=KEPT)
+        note = await morning_after(market, EVENT_DAY)
+        assert isinstance(note, Incomplete)
+        assert "its baselines are not in the records" in note
+        assert (await read_event(market.utility, EVENT)).phase is Phase.FIRM

@@ -1,0 +1,201 @@
+"""Tariffs change and end, and the service is away: each day is billed as it was opened, or left out."""
+
+import time
+from datetime import date, timedelta
+
+import pytest
+from msgspec.structs import replace
+
+from identity.tls import TlsAuthority, TlsIdentity, renew_tls
+from market.service.duties.opening import open_days
+from market.service.run import run
+from market.tariffs.files import read_tariff
+from market.town.agenda import WAITS
+from market.town.folder import SETTINGS, Town
+from tests.market.replay.days import TARIFF
+from tests.market.service.duties.test_monthly_invoices import CUSTOMERS, invoices_of
+from tests.market.service.town import (
+    FIRST,
+    HOMES,
+    OPENS,
+    make_town,
+    morning_after,
+    opened,
+    start_s,
+    write_readings,
+)
+from wattloom import DAY_S
+
+pytestmark = pytest.mark.long
+
+DEARER = TARIFF.replace("kwh: 20}", "kwh: 30}")
+SPELLED_OTHERWISE = "  - {name: ENERGY, part: energy, energy_from: utility, cents_per_kwh: 2}\n"
+DISCOUNT = "  - {name: Discount, part: grid, energy_from: neighbours, cents_per_kwh: -1}\nfeed_in:"
+DAY_CENTS, DEARER_DAY_CENTS = (19 * 20 + 5 * 35) / 2, (19 * 30 + 5 * 35) / 2
+"""What half a kWh in each hour costs."""
+
+
+def june(day):
+    return date(2024, 6, 1) + timedelta(days=day - 1)
+
+
+def town_of(path, first=FIRST, last=None, tariff=TARIFF):
+    town = make_town(path / "town", [replace(home, since=first, until=last) for home in HOMES])
+    (town.path / "customers.yaml").write_text(CUSTOMERS)
+    state(town, tariff)
+    return town
+
+
+def state(town, tariff):
+    (town.path / "tariff.yaml").write_text(tariff)
+
+
+async def bill(market, *days):
+    for day in map(june, days):
+        write_readings(market.town.inbox / f"{day}.csv", day)
+        await morning_after(market, day)
+
+
+async def open_on(market, day):
+    await market.clock.wait_until(start_s(june(day)) + 3_600)
+    return await open_days(market)
+
+
+async def test_a_price_that_comes_too_late_holds_from_the_next_day_that_is_opened(tmp_path):
+    async with opened(town_of(tmp_path, june(8), june(9))) as market:
+        state(market.town, DEARER)
+        assert await open_on(market, 2) == ["the changed tariff holds from 2024-06-09 on"]
+        await bill(market, 8, 9)
+        _, issued = await invoices_of(market, date(2024, 7, 5))
+    assert [each.invoice.net_cents for each in issued] == [DAY_CENTS + DEARER_DAY_CENTS] * 2
+
+
+async def test_a_market_that_billed_by_a_file_which_is_refused_today_goes_on_with_its_prices(tmp_path):
+    twice = DEARER.replace("charges:\n", f"charges:\n{SPELLED_OTHERWISE}")
+    town = town_of(tmp_path, june(8), june(9), twice)
+    town.tariffs.add(read_tariff(town.path / "tariff.yaml", stored=True), FIRST)  # as 861bf0a has kept it
+    async with opened(town) as market:
+        (note,) = await open_on(market, 2)
+        await bill(market, 8, 9)
+        _, issued = await invoices_of(market, date(2024, 7, 5))
+    assert note.startswith("the old tariff stays: ")
+    assert "both would be charged" in note
+    assert [each.invoice.net_cents for each in issued] == [2 * (DEARER_DAY_CENTS + 24)] * 2
+
+
+async def test_the_next_months_tariff_and_vat_leave_this_month_as_it_was(tmp_path):
+    async with opened(town_of(tmp_path, june(30), june(31))) as market:
+        state(market.town, DEARER.replace("2024-01-01", "2024-07-01").replace("percent: 20", "percent: 10"))
+        await open_on(market, 28)
+        await bill(market, 30, 31)
+        await invoices_of(market, date(2024, 7, 5))
+        _, issued = await invoices_of(market, date(2024, 8, 5))
+    anns = [(each.invoice.net_cents, each.invoice.vat_percent) for each in issued if each.home == "ann"]
+    assert anns == [(DAY_CENTS + 0.5, 20), (DEARER_DAY_CENTS + 0.5, 10)]
+
+
+async def test_invoices_bill_a_day_that_was_never_opened_and_wait_for_one_that_was(tmp_path):
+    tariff = f"{TARIFF}fixed: [{{name: Meter, per_day: 1}}]"
+    async with opened(town_of(tmp_path, june(8), june(11), tariff)) as market:
+        await open_on(market, 9)
+        await bill(market, 8, 9, 11)
+        note, issued = await invoices_of(market, date(2024, 7, 5))
+        assert "ann: 2024-06-10: the ledger has no bill" in note
+        assert not issued
+        await bill(market, 10)
+        note, issued = await invoices_of(market, date(2024, 8, 5))
+    assert "by hand" not in note
+    assert [(each.left_out, each.tariff_days) for each in issued] == [([], [june(9)])] * 2
+    assert issued[0].invoice.net_cents == 4 * (DAY_CENTS + 100)
+
+
+async def test_a_tariff_that_is_extended_on_its_last_evening_loses_no_day(tmp_path):
+    async with opened(town_of(tmp_path, OPENS, tariff=f"{TARIFF}valid_until: {OPENS}")) as market:
+        notes = []
+        await run(market, until_s=start_s(OPENS) + 12 * 3_600, told=lambda _, note: notes.append(note))
+        assert f"the market is closed from {FIRST} on" in notes[-1]
+        assert market.records.entries(WAITS) == []
+        await run(market, until_s=start_s(OPENS) + 14 * 3_600, told=lambda *_: state(market.town, TARIFF))
+        assert await market.period(FIRST) is not None
+
+
+@pytest.mark.parametrize(
+    ("old", "new"),
+    [
+        ("EUR", "USD"),
+        ('"+01:00"', "Europe/Vienna"),
+        ("percent: 20", "percent: 10"),
+        ("01-01", "02-30"),
+        ("feed_in:", DISCOUNT),
+    ],
+)
+async def test_while_its_file_is_wrong_the_old_tariff_stays_also_after_a_stop(tmp_path, old, new):
+    town = town_of(tmp_path)
+    async with opened(town):
+        state(town, DEARER.replace(old, new))
+    async with opened(town) as market:
+        [note] = await open_on(market, 2)
+        assert note.startswith("the old tariff stays: ")
+        assert (await market.period(june(9))).shortfall_nano_per_wh.values[0] == 200_000
+
+
+@pytest.mark.parametrize(("old", "new"), [("2024-01-01", "2024-06-04"), ("feed_in:", DISCOUNT)])
+async def test_a_market_starts_although_it_cannot_open_tomorrow(tmp_path, old, new):
+    async with opened(town_of(tmp_path, tariff=TARIFF.replace(old, new))) as market:
+        [note] = await open_days(market)
+        assert note.startswith(f"the market is closed from {FIRST} on: ")
+
+
+@pytest.mark.parametrize("cents", [-1, 25])
+async def test_a_feed_in_price_may_be_negative_or_above_the_purchase_price(tmp_path, cents):
+    async with opened(town_of(tmp_path, tariff=TARIFF.replace("kwh: 6}", f"kwh: {cents}}}"))) as market:
+        assert await open_days(market) == []
+        assert (await market.period(june(8))).surplus_nano_per_wh.values == (cents * 10_000,)
+
+
+async def test_a_tariff_that_the_ledger_refuses_is_not_kept(tmp_path, monkeypatch):
+    async with opened(town_of(tmp_path)) as market:
+        state(market.town, TARIFF.replace("feed_in:", DISCOUNT))
+        with monkeypatch.context() as patch:  # as if the members had voted for a lower price cap
+            patch.setattr("market.service.duties.opening.require_marketable", lambda _: None)
+            assert "closed from 2024-06-09 on" in (await open_on(market, 2))[0]
+        state(market.town, DEARER.replace("2024-01-01", "2024-07-01"))
+        assert await open_days(market) == []
+
+
+async def test_a_damaged_copy_holds_up_new_days_until_it_is_mended(tmp_path):
+    async with opened(town_of(tmp_path)) as market:
+        [copy] = market.town.tariffs.path.iterdir()
+        state(market.town, DEARER)
+        await open_on(market, 2)
+        copy.write_text("[")
+        state(market.town, TARIFF)
+        assert copy.name in (await open_on(market, 3))[0]
+        copy.write_text(TARIFF)
+        assert await open_days(market) == []
+        assert market.tariff.prices([start_s(june(10))]).utility.tolist() == [200_000]
+
+
+async def test_a_sharing_key_is_mended_while_the_market_runs(tmp_path):
+    path = town_of(tmp_path).path
+    (path / SETTINGS).write_text((path / SETTINGS).read_text().replace("# sharing", "sharing"))
+    (path / "sharing.yaml").write_text("inside_cents_per_kwh: 5")
+    async with opened(Town(path)) as market:
+        assert "choose inside_cents_per_kwh" in (await open_days(market))[0]
+        (path / "sharing.yaml").write_text("inside_cents_per_kwh: 10")
+        assert await open_days(market) == []
+
+
+async def test_the_ledgers_certificate_is_extended_at_the_start_and_at_noon(tmp_path):
+    town = town_of(tmp_path)
+    tls = town.ledger().tls_path
+
+    def let_end(*, in_days):
+        renew_tls(tls, TlsAuthority.load(tls), not_before_s=int(time.time()) - 9 * DAY_S, days=9 + in_days)
+        return TlsIdentity.load(tls).certificate
+
+    let_end(in_days=-1)
+    async with opened(town) as market:
+        ending = let_end(in_days=20)
+        await run(market, until_s=start_s(OPENS) + 12 * 3_600)
+    assert TlsIdentity.load(tls).certificate != ending

@@ -1,0 +1,59 @@
+import pytest
+from msgspec.structs import replace
+
+from market.holds.declarations import PrivateTrade
+from market.service.duties.bills import bill_day
+from market.service.duties.private_trades import billed_otherwise
+from tests.market.service.town import (
+    FIRST,
+    OPENS,
+    bill_of,
+    make_town,
+    morning_after,
+    opened,
+    start_s,
+    write_readings,
+)
+from wattloom import DAY_S
+
+BOB_SELLS_ALL_THAT_ANN_USES = [
+    PrivateTrade(
+        party_id=party_id,
+        commitment_id="ab" * 32,
+        purse=f"{party_id}-purse",
+        partner="town",
+        term=1,
+        energy_wh=energy_wh,
+        starts_at_s=start_s(FIRST),
+        ends_at_s=start_s(FIRST) + DAY_S,
+    )
+    for party_id, energy_wh in (("town.ann", 12_000), ("town.bob", -12_000))
+]
+
+
+@pytest.mark.parametrize(("last_day", "pays"), [(FIRST, False), (OPENS, True)])
+async def test_a_private_purchase_leaves_the_bill_only_while_its_seller_is_billed(tmp_path, last_day, pays):
+    trades = BOB_SELLS_ALL_THAT_ANN_USES
+    async with opened(make_town(tmp_path / "town")) as market:
+        market.records.change_household("bob", until=last_day, feed_in_meter="AT9")
+        write_readings(market.town.inbox / "day.csv", meters=["AT1", "AT9"])
+        write_readings(market.town.inbox / "idle.csv", meters=["AT2"], kwh="0")
+        await morning_after(market, FIRST)
+        await bill_day(market, start_s(FIRST), trades)
+        assert ((await bill_of(market, "ann")).amount_nano > 0) == pays
+        assert not list(billed_otherwise(market, trades, at_s=int(market.clock.seconds())))
+
+
+@pytest.mark.parametrize("price_nano_per_wh", [10_000, 900_000])
+async def test_nobody_gains_by_a_private_trade_that_does_not_flow(tmp_path, price_nano_per_wh):
+    trades = [replace(each, price_nano_per_wh=price_nano_per_wh) for each in BOB_SELLS_ALL_THAT_ANN_USES]
+    async with opened(make_town(tmp_path / "town")) as market:
+        write_readings(market.town.inbox / "idle.csv", kwh="0")
+        await morning_after(market, FIRST)
+        await bill_day(market, start_s(FIRST), trades)
+        purses_nano = 12_000 * price_nano_per_wh
+        ann, bob = [(await bill_of(market, home)).amount_nano for home in ("ann", "bob")]
+    assert ann + purses_nano == 12_000 * max(price_nano_per_wh - 60_000, 0)  # above the feed-in price
+    assert bob - purses_nano == 500 * sum(
+        max(top - price_nano_per_wh, 0) for top in [200_000] * 19 + [350_000] * 5
+    )

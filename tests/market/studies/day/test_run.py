@@ -1,0 +1,212 @@
+"""A day whose homes find their trades by second-order coordination, over the network and in masked sums."""
+
+import json
+import os
+import subprocess
+import sys
+from itertools import pairwise
+
+import numpy as np
+import pytest
+
+from chaincode.transactive.records import Phase
+from market.communities.folder import read_community
+from market.coordination.homes import Homes, HomeSide
+from market.coordination.questions import BadQuestion, QuestionKind
+from market.homes.community_solver import solve_central
+from market.studies.day.report import as_json
+from market.studies.day.run import CoordinationName, off_ledger, run_day, second_order
+from market.studies.day.trading import OffLedger, trade
+from network.solo.folder import LedgerFolder, LedgerFolderError
+from network.solo.verify import verify_ledger
+from tests.market.data.samples import SHARED, needs_shared_data
+from tests.market.transactive.marketplace import marketplace, small_community
+
+
+def silent(_):
+    pass
+
+
+def test_every_check_of_a_day_holds(kept):
+    day, *_ = kept
+    assert {check.name: check.holds for check in day.checks} == {
+        "optimal before rounding": True,
+        "optimal after rounding": True,
+        "bills balance": True,
+        "energy balances": True,
+        "nobody loses": True,
+        "ledger verified": True,
+    }
+
+
+def test_a_day_reaches_the_central_optimum_of_its_community(kept):
+    day, *_ = kept
+    optimum = solve_central(small_community(homes=4, slots=8).homes)
+    assert day.before_rounding == pytest.approx(optimum.objective, rel=1e-6)
+    assert day.paid_trading == pytest.approx(day.paid_at_optimum, rel=1e-3)
+    assert day.paid_trading < day.paid_alone - 0.05
+
+
+def test_bills_and_trades_balance_to_the_last_unit(kept):
+    day, *_ = kept
+    assert sum(home.bill_nano for home in day.homes) == 0
+    assert not np.sum([home.trade_wh for home in day.homes], axis=0).any()
+    assert sum(map(abs, day.homes[0].trade_wh)) > 100
+
+
+def test_nobody_loses_beyond_the_rounding_bound(kept):
+    day, *_ = kept
+    assert all(home.gain >= -home.rounding_bound for home in day.homes)
+
+
+def test_a_bill_is_the_trade_at_the_price_that_is_shown(kept):
+    day, *_ = kept
+    for home in day.homes:
+        shown_nano = float(np.dot(home.trade_wh, day.price * 1e6))
+        half_nano_per_wh = np.abs(home.trade_wh).sum() / 2
+        assert home.bill_nano == pytest.approx(shown_nano, abs=half_nano_per_wh)
+
+
+def test_every_step_is_told_and_every_iteration_shown_in_order(kept):
+    day, _, steps, views = kept
+    assert [step.split()[0] for step in steps] == ["the", "every", "the", "homes", "homes", "the"]
+    assert views[-1].progress.phase is Phase.SETTLED
+    assert views[-1].progress.iteration == day.iterations
+    assert all(one.progress.iteration <= other.progress.iteration for one, other in pairwise(views))
+
+
+def test_the_kept_ledger_is_the_one_that_was_counted(kept):
+    day, folder, *_ = kept
+    verified = verify_ledger(LedgerFolder(folder), genesis_hash=bytes.fromhex(day.ledger.genesis_hash))
+    assert (verified.height, verified.transactions) == (day.ledger.blocks, day.ledger.transactions)
+    assert verified.app_hash.hex() == day.ledger.state_root
+
+
+@pytest.mark.parametrize("seed", ["1", "77"])
+def test_another_process_with_another_hash_seed_finds_the_same_state_root(kept, seed):
+    day, folder, *_ = kept
+    arguments = ["ledger", "verify", str(folder), "--json", "--genesis-hash", day.ledger.genesis_hash]
+    told = subprocess.run(
+        [sys.executable, "-c", "from wattloom.cli import main; main()", *arguments],
+        env=os.environ | {"PYTHONHASHSEED": seed},
+        capture_output=True,
+        check=True,
+        text=True,
+    )
+    assert day.ledger.state_root in told.stdout
+    json.loads(told.stdout)
+
+
+def test_the_json_has_the_figures_of_the_day(kept):
+    day, *_ = kept
+    told = json.loads(json.dumps(as_json(day)))
+    assert told["homes"] == 4
+    assert told["iterations"] == day.iterations > 10
+    assert told["cost_with_trading"] < told["cost_alone"]
+    assert told["central_optimum"] == pytest.approx(told["cost_with_trading"], rel=1e-3)
+    assert set(told["bills"]) == {home.home for home in day.homes}
+    assert sum(told["bills"].values()) == pytest.approx(0.0, abs=1e-9)
+    assert sum(map(int, told["bills_nano"].values())) == 0
+    assert told["blocks"] == day.ledger.blocks > 10
+    assert told["transactions"] > 4 * day.iterations
+    assert told["seconds"] > 0
+
+
+def test_a_day_on_a_folder_in_use_is_refused_before_anything_is_written(tmp_path):
+    (tmp_path / "mine.txt").write_text("keep me")
+    with pytest.raises(LedgerFolderError, match="is not empty"):
+        run_day(small_community(), tmp_path, tell=silent, progress=silent)
+    assert [path.name for path in tmp_path.iterdir()] == ["mine.txt"]
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("seed", range(1, 9))
+def test_every_check_holds_on_many_communities(tmp_path, seed):
+    community = small_community(homes=10, slots=24, seed=seed)
+    assert not run_day(community, tmp_path / "ledger", tell=silent, progress=silent).failed
+
+
+@pytest.mark.soak
+@needs_shared_data
+def test_every_check_holds_on_real_homes(tmp_path):
+    assert not run_day(read_community(SHARED), tmp_path / "ledger", tell=silent, progress=silent).failed
+
+
+SLOTS = 8
+
+
+def quiet(_):
+    pass
+
+
+@pytest.fixture(scope="module")
+def days(kept, tmp_path_factory):
+    """The same day under each kind of coordination."""
+    planned = run_day(
+        small_community(homes=4, slots=SLOTS),
+        tmp_path_factory.mktemp("day") / "ledger",
+        coordination=CoordinationName.SECOND_ORDER,
+        tell=quiet,
+        progress=quiet,
+    )
+    return {CoordinationName.ADMM: kept[0], CoordinationName.SECOND_ORDER: planned}
+
+
+def test_every_check_holds_whichever_way_trades_are_found(days):
+    for day in days.values():
+        assert not day.failed
+
+
+def test_the_ledger_admits_what_second_order_coordination_found(days):
+    day = days[CoordinationName.SECOND_ORDER]
+    assert day.iterations == 1
+    assert day.planning.homes == 4
+    assert day.planning.exchanges >= day.planning.rounds > 3
+    assert day.planning.bytes_received > 4 * 16 * SLOTS * day.planning.exchanges
+
+
+def test_both_ways_come_to_the_same_day_with_fewer_transactions(days):
+    one, other = days.values()
+    assert other.price == pytest.approx(one.price, abs=1e-4)
+    assert other.paid_trading == pytest.approx(one.paid_trading, rel=1e-4)
+    assert other.ledger.transactions < one.ledger.transactions / 3
+
+
+def test_without_second_order_coordination_nothing_happens_before_the_session(days):
+    assert days[CoordinationName.ADMM].planning is None
+    assert off_ledger(CoordinationName.ADMM, slots=SLOTS) is None
+
+
+class GivesUp(HomeSide):
+    """Cannot answer from its fifth question on."""
+
+    questions = 0
+
+    def answer(self, question):
+        self.questions += 1
+        if self.questions == 5:
+            raise BadQuestion(problem="is one too many")
+        return super().answer(question)
+
+
+async def test_the_others_find_prices_when_a_home_gives_up_and_all_trade_at_the_optimum(tmp_path):
+    community = small_community(homes=4, slots=SLOTS)
+    kinds = iter([HomeSide, GivesUp, HomeSide, HomeSide])
+    before = OffLedger(second_order(SLOTS), side=lambda solver: next(kinds)(solver.home))
+    async with marketplace(tmp_path / "ledger", community) as market:
+        traded = await trade(
+            market.solvers, market.members, market.endpoint, market.terms, quiet, off_ledger=before
+        )
+    assert (traded.agreed.homes, traded.agreed.drop_outs) == (3, 1)
+    cost = sum(outcome.objective_before_rounding for outcome in traded.outcomes)
+    assert cost == pytest.approx(solve_central(community.homes).objective, rel=1e-6)
+
+
+def test_after_a_drop_out_no_home_answers_what_it_has_answered(tmp_path):
+    """Homes of one process answer every question; the starts of two attempts have no sum in common."""
+    method = second_order(SLOTS)
+    homes = Homes(small_community(homes=4, slots=SLOTS).homes)
+    first, again = (next(method.begin(4 - attempt)) for attempt in range(2))
+    assert first.kind is again.kind is QuestionKind.START
+    apart = np.abs(homes.answers(first)[0] - homes.answers(again)[0])
+    assert (apart.max(axis=1) > 1e-3).all()

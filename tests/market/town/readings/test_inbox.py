@@ -1,0 +1,172 @@
+import json
+import os
+from concurrent.futures import ThreadPoolExecutor
+from datetime import timedelta
+
+import pytest
+from typer.testing import CliRunner
+
+from market.agents.household import Household
+from market.agents.store import Reading
+from market.commands.market.main import app
+from market.data.curves.quality import Quality
+from market.data.tables.table import DataError
+from market.town.agenda import Duty, Event
+from market.town.folder import Town
+from market.town.readings.day_readings import readings_of
+from market.town.readings.inbox import take_file, take_inbox
+from market.town.settings import SettingsError
+from tests.market.service.town import FIRST, make_town, start_s, write_readings
+
+NEXT = FIRST + timedelta(days=1)
+
+
+@pytest.fixture
+def town(tmp_path):
+    return make_town(tmp_path / "town")
+
+
+@pytest.fixture
+def records(town):
+    records = town.records()
+    yield records
+    records.close()
+
+
+def test_files_are_moved_with_what_is_wrong_and_one_bad_file_or_home_stops_no_other(town, records):
+    inbox = town.path / "readings"
+    write_readings(inbox / "good.csv", meters=["AT1"])
+    broken = write_readings(inbox / "half.csv", NEXT, meters=["AT1", "AT2", "AT9"])
+    broken.write_text(broken.read_text().replace("AT2,0.5", "AT2,many", 1))
+    (inbox / "bad.csv").write_text("hello\n")
+    (inbox / "coming.csv.part").write_text("slot_start")
+    notes = take_inbox(town, records)
+    assert sorted(notes) == ["bad.csv is refused", "half.csv is used in part"]
+    assert [each.name for each in inbox.iterdir() if each.is_file()] == ["coming.csv.part"]
+    told = (inbox / "done" / "half.csv.txt").read_text()
+    assert f"{inbox}/done/half.csv, line 26, column load_kwh: 'many' is " in told
+    assert "; write a plain decimal" in told
+    assert "no home has the meter AT9; add its home" in told
+    assert "bad.csv" in (inbox / "refused" / "bad.csv.txt").read_text()
+    for day in (FIRST, NEXT):
+        found = readings_of(town, records, day)
+        assert (list(found.known), [home.home for home in found.missing]) == (["ann"], ["bob"])
+
+
+def test_what_a_home_says_itself_counts_for_it_alone_and_until_the_grid_operator_tells(town, records):
+    inbox = town.path / "readings"
+    own = inbox / "homes" / "ann" / "own.csv"
+    own.parent.mkdir(parents=True)
+    write_readings(own, kwh="0.1")
+    assert take_inbox(town, records) == ["own.csv is used in part"]
+    assert "ann has no meter AT2" in (inbox / "done" / "own.csv.txt").read_text()
+    [(home, reading)] = readings_of(town, records, FIRST).known.items()
+    assert (home, set(reading.net_wh), set(reading.quality)) == ("ann", {100}, {Quality.ESTIMATED})
+    write_readings(inbox / "grid.csv")
+    take_inbox(town, records)
+    write_readings(own, kwh="0.1")
+    take_inbox(town, records)
+    assert set(readings_of(town, records, FIRST).known["ann"].net_wh) == {500}
+
+
+@pytest.mark.parametrize("name", [b"z\xe4hler.csv", b"a" * 251 + b".csv"])
+def test_no_name_of_a_file_stops_the_service(town, records, name):
+    inbox = town.path / "readings"
+    (inbox / os.fsdecode(name)).write_text("hello\n")
+    write_readings(inbox / "good.csv")
+    [note] = take_inbox(town, records)
+    assert note.encode().endswith(b" is refused")
+    assert len(list((inbox / "refused").iterdir())) == 2
+    assert (inbox / "done" / "good.csv").exists()
+
+
+def test_a_file_of_the_same_name_replaces_no_earlier_one(town, records):
+    inbox = town.path / "readings"
+    for kwh in ("0.5", "0.6"):
+        write_readings(inbox / "june.csv", kwh=kwh)
+        take_inbox(town, records)
+    assert sorted(each.name for each in (inbox / "done").iterdir()) == ["june-2.csv", "june.csv"]
+
+
+def test_a_worse_reading_never_replaces_a_better_one_and_an_equal_one_does(town, records, tmp_path):
+    def told(kwh, status):
+        taken = take_file(town, records, write_readings(tmp_path / "new.csv", kwh=kwh, status=status))
+        reading = readings_of(town, records, FIRST).known["ann"]
+        return len(taken.days), reading.net_wh[0], reading.quality[0]
+
+    assert told("0.1", "L3") == (1, 100, Quality.ESTIMATED)
+    assert told("0.2", "L2") == (1, 200, Quality.PROVISIONAL)
+    assert told("0.3", "L3") == (0, 200, Quality.PROVISIONAL)
+    assert told("0.4", "L1") == (1, 400, Quality.MEASURED)
+    assert told("0.4", "L1") == (0, 400, Quality.MEASURED)
+    assert told("0.5", "") == (1, 500, Quality.MEASURED)
+
+
+def test_two_files_that_have_a_part_of_a_day_each_make_it_whole():
+    first = Reading(net_wh=[1, 0, 0], quality=[3, 0, 0])
+    second = Reading(net_wh=[0, 2, 3], quality=[0, 3, 1])
+    assert (
+        first.improved_by(second) == second.improved_by(first) == Reading(net_wh=[1, 2, 3], quality=[3, 3, 1])
+    )
+
+
+def test_what_files_leave_open_is_said_once_in_the_settings(town, records, tmp_path):
+    file = write_readings(tmp_path / "local.csv")
+    file.write_text(file.read_text().replace("+01:00", ""))
+    with pytest.raises(
+        DataError, match=r"--time-zone .*; or say it for all files in .*market.toml, \[readings\]"
+    ):
+        take_file(town, records, file)
+    settings = town.path / "market.toml"
+    settings.write_text(settings.read_text().replace('# time_zone = "+01:00"', 'time_zone = "+01:00"'))
+    assert take_file(Town(town.path), records, file).homes == {"ann", "bob"}
+
+
+def test_a_file_of_strangers_is_refused(town, records, tmp_path):
+    with pytest.raises(DataError, match="no home has the meter AT8, AT9; add its home"):
+        take_file(town, records, write_readings(tmp_path / "other.csv", meters=["AT8", "AT9"]))
+
+
+def test_a_file_that_names_no_meter_is_called_as_its_home_has_it(town, records, tmp_path):
+    rows = [f"{FIRST}T{hour:02d}:00+01:00,0.5" for hour in range(24)]
+    text = "\n".join(["slot_start,load_kwh", *rows])
+    for name in ("june.csv", "AT1.csv"):
+        (tmp_path / name).write_text(text)
+    with pytest.raises(
+        DataError, match="no home has the meter june; the file names none: call it as the meter"
+    ):
+        take_file(town, records, tmp_path / "june.csv")
+    assert take_file(town, records, tmp_path / "AT1.csv").homes == {"ann"}
+
+
+def test_a_meter_counts_for_the_household_that_lives_there_on_the_day(town, records, tmp_path):
+    today = FIRST - timedelta(days=1)
+    new = Household(home="cleo", meter="AT1", since=NEXT)
+    with pytest.raises(SettingsError, match="cleo: ann has the meter AT1 until further notice"):
+        town.add_homes([new], now_s=start_s(FIRST))
+    town.change_home(records, "ann", until=FIRST, meter=None, today=today)
+    town.add_homes([new], now_s=start_s(FIRST))
+    for day, home in ((FIRST, "ann"), (NEXT, "cleo")):
+        take_file(town, records, write_readings(tmp_path / "day.csv", day))
+        assert sorted(readings_of(town, records, day).known) == sorted(["bob", home])
+
+
+def test_the_command_reads_a_file_and_names_the_meters_that_are_missing(town, records, tmp_path):
+    morning = Event(start_s(NEXT), Duty.BILL, start_s(FIRST), start_s(NEXT))
+    records.note(morning, "done")
+    file = write_readings(tmp_path / "june.csv", meters=["AT1"])
+    done = CliRunner().invoke(app, ["readings", str(town.path), str(file), "--days", "1", "--json"])
+    assert done.exit_code == 0, done.output
+    assert json.loads(done.stdout)["days"] == [
+        {"day": str(FIRST), "measured": 1, "estimated": 0, "missing": 1, "awaited": ["AT2"]}
+    ]
+    assert "1 homes, new readings on 1 days" in done.stderr
+
+
+def test_a_home_and_its_utility_may_change_it_at_the_same_time(town, records):
+    with ThreadPoolExecutor(2) as both:
+        away = both.submit(lambda: [records.change_household("ann", trades_from=FIRST) for _ in range(50)])
+        leaves = both.submit(lambda: [records.change_household("ann", until=NEXT) for _ in range(50)])
+    assert len(away.result()) == len(leaves.result())
+    known = records.household("ann")
+    assert (known.trades_from, known.until) == (FIRST, NEXT)
