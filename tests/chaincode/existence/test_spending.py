@@ -153,10 +153,14 @@ class TestRevocation:
         spend(world, samples.receipt(0))
 
     def test_the_meter_that_asked_is_not_known_by_its_receipts(self):
-        world, epoch = self.vouched(needed=3)
-        asked = meter(0).lfdi
-        if asked not in {drawn.lfdi for drawn in epoch.witnesses}:
-            world.revoke(asked)
+        world = World(witnesses=3, rules=replace(RULES, needed=3))  # meter 3 is no witness
+        epoch = world.open()
+        world.ask(3)
+        world.advance_to(epoch.requests_until_s + 1)
+        world.advance_to(world.epoch().answers_until_s + 1)
+        world.submit(RELAYER, "existence:publish", publication(world.epoch(), ROOT))
+        world.advance_to(world.epoch().starts_at_s)
+        world.revoke(meter(3).lfdi)
         spend(world, samples.receipt(0))
 
 
