@@ -1,7 +1,8 @@
 """Run the usual tests, or with `--long` the rest, in several pytest processes at once.
 
-Many tests wait for a ledger, so there are more processes than cores. Each process keeps what its tests
-share, such as a running network, and writes its JUnit report into build/. Other arguments go to pytest.
+Many tests wait for a ledger, so there are more processes than cores. Each process runs one lane from a
+queue, keeps what its tests share, such as a running network, and writes its JUnit report into build/. Other
+arguments go to pytest.
 """
 
 import os
@@ -30,20 +31,33 @@ LANES: dict[bool, Lanes] = {
         "others": ("tests", "examples"),
     },
     True: {
-        "networks": (
-            "tests/network/faults",
-            "tests/network/consortium",
-            "tests/deploy",
-            "tests/market/backup",
-            "tests/releases",
-            "tests/test_wheel.py",
-        ),
-        "ledgers": ("tests/conformance", "tests/network", "tests/market/portal"),
-        "pages": ("tests/docs", "tests/loadtest", "tests/market/replay"),
+        "tutorials": ("tests/docs/test_tutorials.py",),
+        "portal": ("tests/market/portal",),
+        "faults": ("tests/network/faults",),
+        "at-home": ("tests/market/at_home", "tests/market/devices"),
+        "releases": ("tests/releases",),
+        "replay": ("tests/market/replay",),
+        "pages": ("tests/docs",),
+        "consortium": ("tests/network/consortium",),
+        "service": ("tests/market/service",),
+        "operation": ("tests/deploy", "tests/market/backup"),
+        "loadtest": ("tests/loadtest",),
+        "market": ("tests/market",),
+        "engines": ("tests/conformance",),
+        "studies": ("tests/market/studies",),
+        "purses": ("tests/market/holds", "tests/market/meter"),
+        "ledgers": ("tests/network",),
+        "wheel": ("tests/test_wheel.py",),
         "others": ("tests",),
     },
 }
-"""Folders by lane, for the usual and the long run; a lane leaves out what stands in another lane."""
+"""Folders by lane, for the usual and the long run; a lane leaves out what stands in another lane.
+
+Lanes start in this order. Those that last long or mostly wait come first, so that no core idles at the end.
+"""
+
+AT_ONCE = 4
+"""Lanes that run at the same time. With more, tests that have deadlines starve on two cores."""
 
 MARKS = {False: "not long and not soak", True: "long and not soak"}
 NO_TESTS = 5
@@ -68,20 +82,19 @@ def install_services(*, long: bool) -> None:
             _say(f"missing: {what}. These tests are skipped.\n  {reason}\n")
 
 
+def left_out(lanes: Lanes, lane: str) -> list[str]:
+    """Return the paths within a lane's folders that other lanes run."""
+    within = tuple(f"{folder}/" for folder in lanes[lane])
+    return [path for paths in lanes.values() for path in paths if path.startswith(within)]
+
+
 def run(lanes: Lanes, lane: str, report: Path, arguments: list[str]) -> int:
     """Run one lane, print its lines with its name, and return pytest's exit code."""
-    folders = lanes[lane]
-    elsewhere = [
-        folder
-        for other in lanes.values()
-        for folder in other
-        if any(folder.startswith(f"{own}/") for own in folders)
-    ]
-    command = [sys.executable, "-m", "pytest", f"--junitxml={report}", *folders, *arguments]
-    command += [f"--ignore={folder}" for folder in elsewhere]
+    command = [sys.executable, "-m", "pytest", f"--junitxml={report}", *lanes[lane], *arguments]
+    command += [f"--ignore={path}" for path in left_out(lanes, lane)]
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as process:
         for line in process.stdout or ():
-            _say(f"{lane:>8} | {line}")
+            _say(f"{lane:>10} | {line}")
     return 0 if process.returncode == NO_TESTS else process.returncode
 
 
@@ -114,7 +127,7 @@ def main(arguments: list[str]) -> int:
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)  # else hundreds of processes compile the same sources
     os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")  # lanes fill the cores, and its idle threads spin
     began_s = time.monotonic()
-    with ThreadPoolExecutor(len(lanes)) as pool:
+    with ThreadPoolExecutor(AT_ONCE) as pool:
         codes = list(pool.map(lambda lane: run(lanes, lane, reports[lane], rest), lanes))
     _say(f"{(time.monotonic() - began_s) / 60:.1f} minutes\n")
     complete = all(report.exists() for report in reports.values())

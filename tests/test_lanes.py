@@ -1,0 +1,36 @@
+"""The lists that divide the tests among runs and processes stay true when files move."""
+
+from collections import Counter
+from pathlib import Path
+
+import pytest
+
+from tests.conftest import LONG
+from tools.run_tests import LANES, left_out
+
+ROOT = Path(__file__).parent.parent
+RUNS = pytest.mark.parametrize("lanes", LANES.values(), ids=["usual", "long"])
+
+
+def files_in(*paths):
+    """Return the test files; a folder that was moved may still exist, for its `__pycache__`."""
+    found = (ROOT / path for path in paths)
+    return {file for each in found for file in ([each] if each.is_file() else each.rglob("test_*.py"))}
+
+
+def test_each_path_that_is_left_to_the_long_run_holds_tests():
+    assert [path for path in LONG if not files_in(path)] == [], "correct LONG in tests/conftest.py"
+
+
+@RUNS
+def test_each_path_of_a_lane_holds_tests(lanes):
+    stale = [path for paths in lanes.values() for path in paths if not files_in(path)]
+    assert stale == [], "correct LANES in tools/run_tests.py"
+
+
+@RUNS
+def test_each_file_is_run_by_exactly_one_lane(lanes):
+    runs = Counter(
+        file for lane in lanes for file in files_in(*lanes[lane]) - files_in(*left_out(lanes, lane))
+    )
+    assert {file: runs[file] for file in files_in("tests") if runs[file] != 1} == {}
