@@ -12,12 +12,27 @@ import typer
 from chaincode.escrow.records import Term
 from identity.credentials import ClientIdentity, load_roots
 from identity.passphrases import PassphraseFile, read_passphrase
-from market.holds.access import ChainId, GatewayCa, Gateways
 from market.holds.folder import HoldFolder, Settings
 from network.client import Client
 from wattloom import logs
 from wattloom.formats import relative_to
 from wattloom.terminal import Commands, host_and_port, tell
+
+Gateways = Annotated[
+    list[str],
+    typer.Option(
+        "--gateway",
+        parser=host_and_port,
+        metavar="HOST:PORT",
+        help="Address of a ledger gateway, such as 127.0.0.1:7460.",
+    ),
+]
+GatewayCa = Annotated[
+    Path, typer.Option(help="TLS root certificate (PEM) of the gateways, such as ledger/tls/tls-ca.pem.")
+]
+ChainId = Annotated[
+    str, typer.Option(help="Chain ID of the ledger, which all signatures cover, such as valley.")
+]
 
 app = Commands(
     "hold",

@@ -18,7 +18,8 @@ from identity import files
 from identity.credentials import ClientIdentity, load_roots
 from identity.parsing import parse
 from identity.passphrases import PassphraseFile, read_passphrase
-from market.holds.access import ChainId, GatewayCa, Gateways, LedgerAccess, read_access, write_access
+from market.commands.hold import ChainId, GatewayCa, Gateways
+from market.holds.access import LedgerAccess, read_access, write_access
 from market.holds.errors import WalletUnusable
 from market.holds.home import Home, Payment
 from market.holds.ordering import fill_purses, order_purses, renew_purse

@@ -4,7 +4,6 @@ from pathlib import Path
 from typing import Annotated, ClassVar, TypeVar
 
 import msgspec
-import typer
 import yaml
 from msgspec import Meta
 
@@ -13,7 +12,6 @@ from identity.credentials import ClientIdentity, load_roots
 from identity.digests import check_chain_id
 from network.client import AsyncClient
 from wattloom.formats import FolderFormat, find_named
-from wattloom.terminal import host_and_port
 from wattloom.yaml_form import as_record, read_yaml
 
 
@@ -49,22 +47,6 @@ class LedgerAccess(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_o
             chain_id=self.chain_id,
         )
 
-
-Gateways = Annotated[
-    list[str],
-    typer.Option(
-        "--gateway",
-        parser=host_and_port,
-        metavar="HOST:PORT",
-        help="Address of a ledger gateway, such as 127.0.0.1:7460.",
-    ),
-]
-GatewayCa = Annotated[
-    Path, typer.Option(help="TLS root certificate (PEM) of the gateways, such as ledger/tls/tls-ca.pem.")
-]
-ChainId = Annotated[
-    str, typer.Option(help="Chain ID of the ledger, which all signatures cover, such as valley.")
-]
 
 Access = TypeVar("Access", bound=LedgerAccess)
 

@@ -155,6 +155,13 @@ def home():
     return json.loads(msgspec.json.encode(stored)) | {"status": status}
 
 
+def columns(db):
+    """Return the columns of an SQLite database, and close it."""
+    with closing(db):
+        every = "SELECT t.name, c.name, c.type FROM sqlite_master t, pragma_table_info(t.name) c"
+        return sorted(db.execute(every))
+
+
 async def raw_answer(client, function, argument):
     """Return a query's answer as plain JSON."""
     return await client.evaluate(function, argument, dict)

@@ -4,6 +4,7 @@ import re
 import subprocess
 import sys
 import time
+from contextlib import nullcontext
 from importlib import import_module
 
 import pytest
@@ -22,7 +23,12 @@ def test_each_moved_name_is_the_object_of_its_new_place():
     for old, new in MOVED.items():
         module, _, name = old.partition(":")
         if name:
-            with pytest.warns(DeprecationWarning, match=f"{name} has moved"):
+            still_imports_it = name in vars(import_module(module))
+            with (
+                nullcontext()
+                if still_imports_it
+                else pytest.warns(DeprecationWarning, match=f"{name} has moved")
+            ):
                 found = getattr(import_module(module), name)
             assert found is find(new if ":" in new else f"{new}:{name}"), old
         else:

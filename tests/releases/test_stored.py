@@ -168,11 +168,6 @@ def test_a_stored_database_is_migrated_to_the_columns_that_the_code_uses(opened,
 
 
 def test_stored_files_of_devices_are_migrated_to_the_columns_of_new_ones(opened):
-    def columns(db):
-        with closing(db):
-            every = "SELECT t.name, c.name, c.type FROM sqlite_master t, pragma_table_info(t.name) c"
-            return sorted(db.execute(every))
-
     opened("valley")
     files = {
         "meters/one/meter.db": METER_FORMAT,
@@ -180,7 +175,7 @@ def test_stored_files_of_devices_are_migrated_to_the_columns_of_new_ones(opened)
         "wallet/wallet.db": WALLET_FORMAT,
     }
     for file, form in files.items():
-        assert columns(form.open(Path(file))) == columns(form.open(Path(f"{file}.new"))) != []
+        assert looks.columns(form.open(Path(file))) == looks.columns(form.open(Path(f"{file}.new"))) != []
 
 
 def test_a_new_node_joins_from_a_stored_snapshot(opened, tmp_path):

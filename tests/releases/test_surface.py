@@ -21,6 +21,9 @@ NOT_RUN = {
 }
 """Commands that print JSON and are in no scenario."""
 
+NEW_NAMES: set[str] = set()
+"""Python names that were made public on purpose since the last release."""
+
 
 @cache
 def today_has(name):
@@ -101,6 +104,15 @@ def test_each_public_name_of_today_can_be_imported():
     names = surface_names.public_names()
     assert {"network.client:connect", "chaincode.accounts.records:Transfer"} <= names
     assert names <= set(surface_names.describe(names))
+
+
+def test_no_name_becomes_public_by_accident():
+    released = {each for release in RELEASES for each in read(release, "python")}
+    released = {each for each in released if "." not in each.split(":")[1]}
+    things = {id(surface_names.find(each)) for each in surface_names.describe(released).keys() & released}
+    new = {each for each in surface_names.public_names() if id(surface_names.find(each)) not in things}
+    records = {each for each in new if each.startswith("chaincode.")}  # new functions bring theirs
+    assert new - records == NEW_NAMES, "a name in the manual or in an `__all__` is promised for ever"
 
 
 def test_lists_are_read_as_they_were_written(tmp_path):

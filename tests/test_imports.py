@@ -1,0 +1,22 @@
+"""What the import rules of pyproject.toml cannot say."""
+
+import grimp
+
+from wattloom.cli import ROOMS
+
+
+def test_no_two_files_import_each_other():
+    graph = grimp.build_graph(*ROOMS, "wattloom", cache_dir=None)
+    imports = {
+        (one, other) for one in graph.modules for other in graph.find_modules_directly_imported_by(one)
+    }
+    assert len(imports) > 1_000
+    assert {(one, other) for one, other in imports if one < other and (other, one) in imports} == set()
+
+
+def test_only_commands_import_the_command_line_library():
+    graph = grimp.build_graph("market", include_external_packages=True, cache_dir=None)
+    importers = graph.find_modules_that_directly_import("typer")
+    assert {
+        each for each in importers if not each.startswith(("market.commands.", "market.studies."))
+    } == set()
