@@ -10,15 +10,15 @@ from typing import Final
 
 from msgspec import UNSET, Meta, Struct, inspect
 
-NEWEST_RULES: Final = 2
-"""What a new ledger begins with. Rules 1 are those of release 861bf0a."""
+NEWEST_RULES: Final = 3
+"""What a new ledger begins with. Rules 1 are those of release 861bf0a, rules 2 those of 0.2.0."""
 
 _SINCE: Final = "since_rules"
 _NEGATIVE_SINCE: Final = "negative_since_rules"
 
 
 def since(version: int) -> Meta:
-    """Mark a field that came with later rules: `note: Annotated[str | UnsetType, since(2)] = UNSET`.
+    """Mark a field that came with later rules: `note: Annotated[str | UnsetType, since(3)] = UNSET`.
 
     Unset, it is left out of the record's bytes. Under earlier rules an argument that sets it is refused.
     """

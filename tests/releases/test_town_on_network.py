@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from chaincode.api import Page
+from chaincode.api.versions import NEWEST_RULES
 from chaincode.metering.prices import prices_of
 from chaincode.metering.records import HomeBill, PageOfPeriod, PageOfPeriods, Period
 from identity.certificates import Authority
@@ -47,14 +48,14 @@ def move_to_network():
         file.unlink()
 
 
-def vote_for_rules_2(client):
-    run("network readiness net --rules 2 --declare")
-    upgrade = {"type": "upgrade", "version": 2, "from_height": client.describe().height + 60}
+def vote_for_newest_rules(client):
+    run(f"network readiness net --rules {NEWEST_RULES} --declare")
+    upgrade = {"type": "upgrade", "version": NEWEST_RULES, "from_height": client.describe().height + 60}
     Path("upgrade.json").write_text(json.dumps(upgrade))
     number = run("network propose net upgrade.json --as town").split()[1]
     for member in MEMBERS[:3]:
         run(f"network vote net {number} --as {member}")
-    wait_for(lambda: client.describe().rules_version == 2, "rules 2 are in force", patience_s=300)
+    wait_for(lambda: client.describe().rules_version == NEWEST_RULES, "they are in force", patience_s=300)
 
 
 def bills_of(client, start_s):
@@ -87,7 +88,7 @@ def test_a_stored_town_votes_for_the_new_rules_and_bills_by_the_meter_on_four_va
         run("network up net --ready-within 300")
         with LedgerOptions(town=Path("town"), member="auditor").client() as client:
             assert client.describe().rules_version == 1
-            vote_for_rules_2(client)
+            vote_for_newest_rules(client)
             with serving("market serve town", "runs; its ledger is at"):
                 period = wait_for(lambda: first_planned_and_billed(client), "a day is billed", patience_s=600)
             bills, [old, *_] = (

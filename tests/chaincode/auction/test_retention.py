@@ -4,6 +4,7 @@ import pytest
 
 from chaincode.api import AlreadyExists, Page
 from chaincode.api.records import decode
+from chaincode.api.versions import NEWEST_RULES
 from chaincode.auction import clearing, results, retention
 from chaincode.auction.errors import SlotDropped
 from chaincode.auction.messages import BookResults, PageOfSlot, RequestResults, SlotRef
@@ -144,7 +145,8 @@ def test_a_day_that_was_begun_under_rules_1_stays_whole():
     order, _ = trade(street)
     assert not {"book_results", "request_results"} & set(street.event_names())
     assert not {"rates", "day"} & kinds(street)
-    street.rules_version, street.contracts = 2, {name: RULES[2][name] for name in street.contracts}
+    street.rules_version = NEWEST_RULES
+    street.contracts = {name: RULES[NEWEST_RULES][name] for name in street.contracts}
     trade(street, SLOT_S + 3 * 3_600)
     street.set_tariff(day_start_s=DAY_S + DAY)
     later, _ = trade(street, SLOT_S + DAY)

@@ -7,6 +7,7 @@ from chaincode.accounts.records import Amount
 from chaincode.api import AlreadyExists, Forbidden, InvalidArgument, Page
 from chaincode.api.records import encode
 from chaincode.api.state import Overlay
+from chaincode.api.versions import NEWEST_RULES
 from chaincode.metering import archive, connection, firm_trades
 from chaincode.metering.archive import FINAL_S, KEPT_S
 from chaincode.metering.archive_records import Archive, ArchivePeriod, ArchivePhase, PageOfRows, Row
@@ -144,7 +145,7 @@ def test_only_its_utility_archives_a_period_and_no_home_reads_its_rows():
 def test_a_period_of_rules_1_stays_with_the_trades_of_its_day(world):
     world.rules_version = 1
     world.open_period()
-    world.rules_version = 2
+    world.rules_version = NEWEST_RULES
     world.open_period(slot_start_s=DELIVERY_S + HOUR_S)
     trade(world, "north.h00", DELIVERY_S, 70)
     archive_and_drop(world, DELIVERY_S + HOUR_S)

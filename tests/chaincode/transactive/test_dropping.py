@@ -5,6 +5,7 @@ from msgspec.structs import replace
 
 from chaincode.api import AlreadyExists
 from chaincode.api.records import decode
+from chaincode.api.versions import NEWEST_RULES
 from chaincode.transactive import dropping
 from chaincode.transactive.dropping import KEPT_SETTLED_S
 from chaincode.transactive.errors import SessionDropped
@@ -18,7 +19,7 @@ AGREED = terms(max_iterations=1)
 LAST_S = AGREED.delivery().stop + KEPT_SETTLED_S
 
 
-def settled(rules_version=2):
+def settled(rules_version=NEWEST_RULES):
     trio = Community(3)
     trio.rules_version = rules_version
     trio.begin(AGREED)
@@ -52,7 +53,7 @@ def test_a_firm_session_leaves_its_bills_in_events_and_only_its_id_in_the_state(
 
 def test_what_was_settled_under_rules_1_stays():
     trio = settled(rules_version=1)
-    trio.rules_version = 2
+    trio.rules_version = NEWEST_RULES
     trio.advance_to(LAST_S + 86_400)
     assert list(trio.bill(trio.homes[2]).trades_wh) == [-3_000]
 

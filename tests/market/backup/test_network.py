@@ -7,6 +7,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from chaincode.api.versions import NEWEST_RULES
 from market.agents.household import Household
 from market.backup.archive import BackupError
 from market.backup.lost_invoices import resume
@@ -46,7 +47,7 @@ async def take_over(file, folder, clock, **wishes):
     return Town(folder), outcome.missed
 
 
-@pytest.mark.parametrize("rules_version", [1, 2])
+@pytest.mark.parametrize("rules_version", [1, NEWEST_RULES])
 async def test_it_locks_the_old_machine_out_catches_up_and_pays_nothing_twice(tmp_path, rules_version):
     clock = ReplayClock(start_s(OPENS) + 3_600)
     with town_on_a_network(tmp_path, clock, HOMES, rules_version=rules_version) as (old, engine):

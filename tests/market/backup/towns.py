@@ -5,6 +5,7 @@ from dataclasses import replace
 from datetime import date
 
 from chaincode.accounts.records import Account, Party
+from chaincode.api.versions import NEWEST_RULES
 from identity.certificates import Authority
 from identity.tls import TlsFolder
 from market.agents.household import Household
@@ -74,7 +75,7 @@ def bank_files(town):
 
 
 @contextmanager
-def town_on_a_network(path, clock, homes, *, rules_version=2):
+def town_on_a_network(path, clock, homes, *, rules_version=NEWEST_RULES):
     """Yield a town whose ledger is not its own, and that ledger's engine, whose time a test can move."""
     now_s = start_s(OPENS)
     authority = Authority.create("town CA", organisation="town", not_before_s=now_s - 3_600)

@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from chaincode.api.versions import NEWEST_RULES
 from chaincode.installed import RULES
 from network.application.rules import RuleBook, WrongRules
 from network.client import Refused
@@ -40,7 +41,7 @@ def laggard(network):
 def plan_upgrade(network, from_height):
     """Propose and vote as administrators do."""
     folder = network.folder.path
-    action = {"type": "upgrade", "version": 2, "plugins": {"notes": 1}, "from_height": from_height}
+    action = {"type": "upgrade", "version": NEWEST_RULES, "plugins": {"notes": 1}, "from_height": from_height}
     proposed = run("propose", folder, "-", "--as", "east", stdin=json.dumps(action))
     assert proposed.exit_code == 0, proposed.output
     number = proposed.stdout.split()[1]
@@ -54,10 +55,10 @@ def app_version(node, height):
 
 
 def not_ready(network):
-    """Return the names of those who are not ready for rules 2, as `readiness` tells, and its exit status."""
+    """Return who is not ready for the newest rules, and the exit status of `readiness`."""
     shown = run("readiness", network.folder.path, "--json")
     told = json.loads(shown.stdout)
-    assert told["rules"] == 2
+    assert told["rules"] == NEWEST_RULES
     return [node["node"] for node in told["nodes"] if not node["ready"]], shown.exit_code
 
 
@@ -68,7 +69,7 @@ def test_an_upgrade_leaves_behind_who_is_not_ready_until_it_has_the_software(net
     begin = network.height() + NOTICE_BLOCKS
     plan_upgrade(network, begin)
     planned = wait_for(lambda: network_readiness(network.folder).planned, "the gateway asked knows of it")
-    assert (planned.version, planned.from_height) == (2, begin)
+    assert (planned.version, planned.from_height) == (NEWEST_RULES, begin)
     assert not_ready(network) == ([laggard.name], 1)
     declared = run("readiness", network.folder.path, "--declare")
     assert "declared by east, hills, south: 3 of 3 votes needed" in declared.stdout, declared.output
@@ -83,14 +84,15 @@ def test_an_upgrade_leaves_behind_who_is_not_ready_until_it_has_the_software(net
             load.wait_acknowledged(10)
         network.wait_height(begin + 2, others)
         assert laggard.why_stopped.height == begin - 1
-        assert "under rules 2, this software knows 1" in laggard.why_stopped.reason
+        assert f"under rules {NEWEST_RULES}, this software knows 1" in laggard.why_stopped.reason
         written = client.submit("notes:write", Note(name="n", text="new"), Note)
         assert written.height >= begin
         assert client.evaluate("notes:read", Name(name="n"), Note).text == "new"
         described = client.describe()
-        assert (described.rules_version, described.known_rules) == (2, (1, 2))
+        assert (described.rules_version, described.known_rules) == (NEWEST_RULES, tuple(RULES))
         assert "notes" in {each["contract"] for each in described.contracts}
-    assert [app_version(others[0], height) for height in (begin - 1, begin, begin + 1)] == [1, 2, 2]
+    versions = [app_version(others[0], height) for height in (begin - 1, begin, begin + 1)]
+    assert versions == [1, NEWEST_RULES, NEWEST_RULES]
 
     stopped = laggard.why_stopped.reason
     laggard.spawn()
@@ -106,7 +108,7 @@ def test_an_upgrade_leaves_behind_who_is_not_ready_until_it_has_the_software(net
     assert not_ready(network) == ([], 0)
     network.wait_status(lambda found: all(node.agrees for node in found.nodes), "all have one state")
     with network.client(laggard, identity=member) as client:
-        wait_for(lambda: client.describe().rules_version == 2, "it is under the new rules")
+        wait_for(lambda: client.describe().rules_version == NEWEST_RULES, "it is under the new rules")
         assert client.evaluate("notes:read", Name(name="n"), Note).text == "new"
 
     for node in nodes:
@@ -115,7 +117,7 @@ def test_an_upgrade_leaves_behind_who_is_not_ready_until_it_has_the_software(net
         assert audit_node(node.folder, rules=UPGRADED).height > begin
     with pytest.raises(WrongRules):
         audit_node(laggard.folder)
-    for version, height in ((2, begin), (1, 1)):
+    for version, height in ((NEWEST_RULES, begin), (1, 1)):
         versions = {**RULES, version: {**RULES[version], trials.name: trials}}
         with pytest.raises(LedgerRejected) as difference:
             audit_node(laggard.folder, rules=RuleBook(versions, plugins=[notes]))
