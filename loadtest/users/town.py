@@ -19,7 +19,7 @@ from loadtest.generator.process import Residents
 from loadtest.generator.traffic import Activity
 from market.agents import pairing
 from market.agents.control.balance import Answer, Report
-from market.at_home.utility import Utility
+from market.at_home.utility import PortalClient
 
 RecordT = TypeVar("RecordT", bound=msgspec.Struct)
 
@@ -31,12 +31,12 @@ class Turns:
 
     def __init__(self, residents: Residents) -> None:
         agents = [
-            Utility(residents.portal, SigningKey.load(Path(file)), home=home)
+            PortalClient(residents.portal, SigningKey.load(Path(file)), home=home)
             for home, file in residents.agent_keys.items()
         ]
         self.portal = residents.portal
-        self.reporting: Iterator[Utility] = cycle(agents)
-        self.asking: Iterator[Utility] = cycle(agents)
+        self.reporting: Iterator[PortalClient] = cycle(agents)
+        self.asking: Iterator[PortalClient] = cycle(agents)
         self.cookies, self.pages = cycle(residents.cookies), cycle(PAGES)
 
 
@@ -74,7 +74,7 @@ class Resident(MeasuredUser):
             size = read_page(self, browser, self.turns.portal, path)
         tally.received[path] += size
 
-    def _call(self, utility: Utility, path: str, asked: msgspec.Struct, kind: type[RecordT]) -> None:
+    def _call(self, utility: PortalClient, path: str, asked: msgspec.Struct, kind: type[RecordT]) -> None:
         with self.measure("POST", path, lambda: utility.call(path, asked, kind)) as answer:
             assert not isinstance(answer, Answer) or answer.has_consent, "the portal has not taken the report"
         tally.received[path] += len(msgspec.json.encode(answer))

@@ -1,4 +1,4 @@
-"""An agent at home and the live balance: its report goes to the portal, whose answer has the signal."""
+"""The live balance for an agent at home: it sends its report to the portal and gets the signal back."""
 
 import asyncio
 from collections.abc import Callable, Sequence
@@ -18,8 +18,8 @@ OLDEST_S: Final = 90
 """Older telemetry is not reported."""
 
 
-class Following(StrEnum):
-    """What the live balance asks of a home now."""
+class BalanceStatus(StrEnum):
+    """The state of the live balance for one home: off, without a signal, or the signal's direction."""
 
     OFF = "off"
     NO_SIGNAL = "no-signal"
@@ -29,21 +29,21 @@ class Following(StrEnum):
 
     @property
     def sentence(self) -> str:
-        """The same for the family; the portal's catalogue has its German."""
+        """The state as a sentence for the family; the portal's catalogue has the German."""
         return _SENTENCES[self]
 
 
 _SENTENCES: Final = {
-    Following.OFF: "Your devices do not follow the live balance. You can allow that in the portal.",
-    Following.NO_SIGNAL: "The live balance has no signal now, so your home looks after itself.",
-    Following.LESS: "Neighbours lack energy now, so your devices may draw less than planned.",
-    Following.MORE: "Neighbours have energy to spare now, so your devices may take more than planned.",
-    Following.EVEN: "The community is in balance now.",
+    BalanceStatus.OFF: "Your devices do not follow the live balance. You can allow that in the portal.",
+    BalanceStatus.NO_SIGNAL: "The live balance has no signal now, so your home looks after itself.",
+    BalanceStatus.LESS: "Neighbours lack energy now, so your devices may draw less than planned.",
+    BalanceStatus.MORE: "Neighbours have energy to spare now, so your devices may take more than planned.",
+    BalanceStatus.EVEN: "The community is in balance now.",
 }
 
 
 class BalanceLink:
-    """Keeps the newest signal, so that no tick waits for the portal; `ask` sends a signed report."""
+    """Caches the newest signal, so that no tick waits for the portal; `ask` sends a signed report."""
 
     def __init__(self, ask: Callable[[Report], Answer]) -> None:
         self._ask = ask
@@ -53,19 +53,19 @@ class BalanceLink:
         """Return the newest signal; the control ignores it once it is stale."""
         return self._signal
 
-    def following(self, agent: "Agent", at_s: int) -> Following:
-        """Tell what the agent's control makes of the signal."""
+    def status(self, agent: "Agent", at_s: int) -> BalanceStatus:
+        """Return the state of the live balance for this agent."""
         if not agent.household.allows(Purpose.BALANCE):
-            return Following.OFF
+            return BalanceStatus.OFF
         if self._signal is None or not self._signal.is_fresh(at_s):
-            return Following.NO_SIGNAL
+            return BalanceStatus.NO_SIGNAL
         share = self._signal.share
-        return Following.MORE if share > 0 else Following.LESS if share < 0 else Following.EVEN
+        return BalanceStatus.MORE if share > 0 else BalanceStatus.LESS if share < 0 else BalanceStatus.EVEN
 
     async def exchange(self, agent: "Agent", at_s: int) -> bool:
         """Report, if the home consents; return False if the portal knows that it has withdrawn its consent.
 
-        Raises what `ask` raises.
+        Errors of `ask` are passed on.
         """
         seen, report = agent.telemetry, agent.report
         if seen is None or report is None or abs(at_s - seen.at_s) > OLDEST_S:

@@ -10,12 +10,12 @@ from market.agents.pairing import MOST_SKEW_S
 from market.at_home.utility import clock_sentence
 
 OLDEST_BLOCK_S: Final = 120
-"""A running ledger's time is never so far behind; it goes on at rest."""
+"""Maximum age of a running ledger's newest block, s; an idle ledger makes blocks too."""
 
 SHORTEST_PAUSE_S: Final = 0.25
 
 REPLAY_PACE: Final = 60
-"""Assumed of a replay, whose clock jumps: the usual speed of `wattloom market demo`."""
+"""Assumed speed of a replay, whose clock jumps. It is the usual speed of `wattloom market demo`."""
 
 
 class HomeClock:
@@ -34,21 +34,21 @@ class HomeClock:
         self.fast, self.is_replayed, self.not_before_s = fast, is_replayed, not_before_s
         self._block_time_s = 0
         self._moved = asyncio.Event()
-        self._witnesses: dict[str, float] = {}  # their time less the monotonic clock's, which nobody sets
+        self._witnesses: dict[str, float] = {}  # their time minus our monotonic clock, which is never reset
 
     @property
     def pace(self) -> int:
-        """The market's seconds in one of this machine."""
+        """Market seconds per real second."""
         return REPLAY_PACE if self.is_replayed else 1 if self.fast is None else self.fast.speed
 
     @property
     def is_known(self) -> bool:
-        """Whether there is a time; of a replay only the ledger tells it."""
+        """Whether the time is known. In a replay it is unknown until the first block is seen."""
         return not self.is_replayed or self._block_time_s > 0
 
     @property
     def is_confirmed(self) -> bool:
-        """Whether the portal or the ledger has the time of this machine."""
+        """Whether the portal or the ledger agrees with this machine's clock."""
         return bool(self._witnesses) and not self.problem()
 
     def now_s(self) -> int:
@@ -64,7 +64,7 @@ class HomeClock:
         return self._block_time_s if self.is_replayed else time.time()
 
     async def sleep(self, seconds: float) -> None:
-        """Wait for seconds of the market, and in a simulation for a moment at least."""
+        """Sleep for `seconds` of market time, and at least for `SHORTEST_PAUSE_S` of real time."""
         if not self.is_replayed:
             await asyncio.sleep(max(seconds / self.pace, SHORTEST_PAUSE_S))
             return
@@ -88,11 +88,11 @@ class HomeClock:
             self.witness("ledger", max(made_s, time.time()))
 
     def witness(self, name: str, now_s: float) -> None:
-        """Take note of another machine's time."""
+        """Record another machine's time, to check our clock against it."""
         self._witnesses[name] = now_s - time.monotonic()
 
     def problem(self) -> str:
-        """Say how this machine's clock is wrong; "" if one witness agrees, or none disagrees."""
+        """Describe this machine's clock error; "" if another machine agrees with it, or none disagrees."""
         offsets_s = [time.time() - time.monotonic() - each for each in self._witnesses.values()]
         ahead_s = min(offsets_s, key=abs, default=min(time.time() - self.not_before_s, 0.0))
         return clock_sentence(ahead_s) if abs(ahead_s) > MOST_SKEW_S else ""

@@ -1,4 +1,4 @@
-"""A home's folder: its settings, its agent's key, what it knows of its market, and its store."""
+"""A home's folder: its settings, its agent's key, the cached facts of its market, and its store."""
 
 import time
 from contextlib import suppress
@@ -61,7 +61,7 @@ class HomeFolder:
 
     @property
     def status_file(self) -> Path:
-        """Where a running agent tells what it does."""
+        """The file to which a running agent writes its status."""
         return self.path / "status.json"
 
     @cached_property
@@ -76,13 +76,13 @@ class HomeFolder:
         return read_settings(self.settings_file)
 
     def put_settings(self, settings: HomeSettings) -> None:
-        """Write the settings; earlier ones, which may have the family's remarks, are kept beside them."""
+        """Write the settings. The previous file, which may have the family's comments, is kept as `.old`."""
         if self.settings_file.exists():
             files.replace(self.path / f"{SETTINGS}.old", self.settings_file.read_bytes(), mode=files.PRIVATE)
         files.replace(self.settings_file, settings_text(settings).encode(), mode=files.PRIVATE)
 
     def facts(self) -> MarketFacts:
-        """Read what the portal has told last."""
+        """Read the cached facts of the market, as the portal last sent them."""
         file = self.path / "market.json"
         try:
             return msgspec.json.decode(file.read_bytes(), type=MarketFacts)
@@ -91,7 +91,7 @@ class HomeFolder:
             raise HomeError(f"{file}: is missing or damaged; {remedy}") from error
 
     def put_facts(self, facts: MarketFacts) -> None:
-        """Keep what the portal tells."""
+        """Cache the facts of the market."""
         files.replace(self.path / "market.json", msgspec.json.encode(facts), mode=files.PRIVATE)
 
     def store(self, settings: HomeSettings, facts: MarketFacts) -> HomeStore:
@@ -99,7 +99,10 @@ class HomeFolder:
         return HomeStore(self.path / "home.db", self.household(facts.member, settings.model))
 
     def household(self, member: Member, model: HomeModel) -> Household:
-        """Return the household as its own agent knows it; devices need no consent, as only it hears them."""
+        """Return the household for its own agent.
+
+        Consent to device data is implied: the data stays at home.
+        """
         allowed = {*member.consents, Purpose.DEVICES}
         return Household(
             **asdict(member)

@@ -1,4 +1,4 @@
-"""Jobs that repeat. One that fails leaves a sentence for the family, and holds up no other."""
+"""Periodic jobs. A job that fails leaves a message for the family, and blocks no other job."""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -11,26 +11,26 @@ from wattloom.errors import WattloomError
 from wattloom.logs import log
 
 RETRY_S: Final = 10
-"""Pause after a job has failed; it doubles each time, up to the job's own."""
+"""First retry delay of a failed job, s. It doubles each time, up to the job's normal interval."""
 
 LONGEST_ABSENCE_S: Final = MASKED_ROUND_S // 2
-"""A job that waits for news is back so soon, however often it fails: a session breaks off without it."""
+"""Longest retry delay of a long-running job, s: a session breaks off if the home stays away."""
 
 WELL_AFTER_S: Final = 15
-"""A job that waits for news has found its server if it has not failed within so many real seconds."""
+"""A long-running job's fault is cleared once the job has run for this many real seconds without failing."""
 
 Job = Callable[[], Awaitable[None]]
 
 
 class Jobs:
-    """Runs jobs; `faults` has what is wrong with each, by its name."""
+    """Runs periodic jobs. `faults` maps the name of each failing job to its error message."""
 
     def __init__(self, clock: HomeClock) -> None:
         self._clock = clock
         self.faults: dict[str, str] = {}
 
     async def repeat(self, name: str, job: Job, pause_s: int, *, waits: bool = False) -> None:
-        """Do a job with pauses by the market's clock; one that `waits` lasts for hours while all is well."""
+        """Repeat a job at intervals of market time. `waits` marks a job that may block for hours."""
         retry_s, longest_s = RETRY_S, LONGEST_ABSENCE_S if waits else pause_s
         while True:
             healing = asyncio.get_running_loop().call_later(WELL_AFTER_S, self.faults.pop, name, "")
@@ -42,7 +42,7 @@ class Jobs:
             retry_s = RETRY_S if is_done else min(2 * retry_s, longest_s)
 
     async def attempt(self, name: str, job: Job) -> bool:
-        """Do a job once, and tell whether it went well; raise only `NotAdmitted`, which ends the agent."""
+        """Run a job once, and return whether it succeeded. Raise only `NotAdmitted`, which ends the agent."""
         try:
             await job()
         except NotAdmitted:
@@ -59,7 +59,7 @@ class Jobs:
 
 
 async def until_first(*jobs: Awaitable[object]) -> None:
-    """Do jobs until one ends, cancel the others, and raise what it has raised."""
+    """Run jobs until the first one ends, cancel the others, and raise its error if it had one."""
     tasks = [asyncio.ensure_future(each) for each in jobs]
     try:
         done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)

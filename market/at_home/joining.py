@@ -1,4 +1,4 @@
-"""Joining and leaving: a new key uses a pairing code, and takes the agent over once all is ready for it."""
+"""Pair a home's own agent with the utility, take over from the hosted agent, and hand back to it."""
 
 import asyncio
 import time
@@ -23,7 +23,10 @@ ASK_AGAIN_S: Final = 2.0
 
 
 def is_paired(folder: HomeFolder, settings: HomeSettings) -> bool:
-    """Tell whether the portal knows the folder's key as its home's agent; if so, take over its facts."""
+    """Return whether the portal knows the folder's key as the home's agent.
+
+    If so, refresh the cached facts.
+    """
     with suppress(HomeError, NotAdmitted):
         utility = utility_of(folder, settings, folder.facts().member.home)
         folder.put_facts(utility.call(pairing.MARKET, Nothing(), MarketFacts))
@@ -32,7 +35,7 @@ def is_paired(folder: HomeFolder, settings: HomeSettings) -> bool:
 
 
 def pair(folder: HomeFolder, settings: HomeSettings, code: str) -> HomeSettings:
-    """Use a code, and keep what the portal hands over; return the settings with the home's model.
+    """Redeem a pairing code and store the portal's data; return the settings with the home's device model.
 
     Nothing changes at the utility, and the same folder may use the code again for an hour.
     """
@@ -62,13 +65,13 @@ def start(folder: HomeFolder, settings: HomeSettings, tell: Callable[[str], None
         remedy = "ask your utility for its public address, and run this again with --gateway HOST:PORT"
         raise NotAnswered(f"{error}; {remedy}. Your utility still runs your agent") from error
     facts = folder.facts()
-    utility, is_told = utility_of(folder, settings, facts.member.home), False
+    utility, has_prompted = utility_of(folder, settings, facts.member.home), False
     while not utility.call(pairing.START, Nothing(), Started).has_mandate:
-        if not is_told:
+        if not has_prompted:
             key_id = agent_id(facts.party_id, folder.key.public_key.spki)[:8]
             tell(f"open {settings.portal}/home/agent in the browser that keeps your home's key,")
             tell(f"and confirm the key {key_id}; this command waits for that")
-        is_told = True
+        has_prompted = True
         time.sleep(ASK_AGAIN_S)
     folder.store(settings, facts).put_note(HAS_LEFT, None)
 

@@ -12,22 +12,25 @@ from market.at_home.clock import HomeClock
 from market.at_home.folder import HomeFolder
 from market.at_home.settings import HomeError, HomeSettings
 from market.at_home.status import DayCost, cost_in_words
-from market.at_home.utility import Utility, WrongClock
+from market.at_home.utility import PortalClient, WrongClock
 from network.client import AsyncClient, NotAnswered
 from wattloom.logs import log
 
 PATIENCE_S: Final = 5.0
-"""So long a call waits for a ledger that is away; devices wait for the plan in the meantime."""
+"""Timeout of a call to an unreachable ledger, s. It is short because the devices wait for the plan."""
 
 
-def utility_of(folder: HomeFolder, settings: HomeSettings, home: str = "") -> Utility:
+def utility_of(folder: HomeFolder, settings: HomeSettings, home: str = "") -> PortalClient:
     """Return the portal that a home's settings name."""
     ca = folder.path / settings.portal_ca if settings.portal_ca else None
-    return Utility(settings.portal, folder.key, home=home, ca=ca)
+    return PortalClient(settings.portal, folder.key, home=home, ca=ca)
 
 
 class MarketLink:
-    """What a home knows of its market, starting from what it has kept on disk; make it in the event loop."""
+    """A home's connections to portal and ledger, with the facts cached on disk.
+
+    Create it in the event loop.
+    """
 
     def __init__(self, folder: HomeFolder, settings: HomeSettings) -> None:
         self.folder: Final = folder
@@ -45,11 +48,11 @@ class MarketLink:
         self.client = self._connect()
 
     async def close(self) -> None:
-        """Let the ledger's connection go."""
+        """Close the connection to the ledger."""
         await self.client.close()
 
     async def ask_portal(self) -> None:
-        """Take over today's gateways, prices and choices, and new bills; raises as `Utility.call`."""
+        """Fetch the current gateways, prices, consents and new bills; raises as `PortalClient.call`."""
         try:
             facts = await asyncio.to_thread(self.utility.call, pairing.MARKET, Nothing(), MarketFacts)
         except WrongClock as wrong:
@@ -57,7 +60,7 @@ class MarketLink:
             raise
         self.clock.witness("portal", time.time())
         if facts != self.facts:
-            await self._take(facts)
+            await self._update_facts(facts)
         known = KnownBills(marks={each.day: each.mark for each in self.bills})
         if new := (await asyncio.to_thread(self.utility.call, pairing.BILLS, known, NewBills)).days:
             self.store.put_bills(new)
@@ -81,15 +84,18 @@ class MarketLink:
         return found.height
 
     async def follow_ledger(self) -> None:
-        """Look at the ledger's time; in a replay, whose clock it is, at each block until the ledger goes."""
+        """Read the ledger's time once. In a replay, where it is the clock, follow it block by block."""
         height = await self.ask_ledger()
         if self.clock.is_replayed:
             async for block in self.client.blocks(height, lets_rest=True):
                 self.clock.see_block(block.block_time_s)
 
-    async def _take(self, facts: MarketFacts) -> None:
+    async def _update_facts(self, facts: MarketFacts) -> None:
         before = self.facts
-        tariff, _ = facts.priced_tariff(), facts.calendar  # what cannot be used replaces nothing
+        tariff, _ = (
+            facts.priced_tariff(),
+            facts.calendar,
+        )  # both raise on bad facts, before anything is replaced
         self.folder.put_facts(facts)
         self.facts, self.tariff = facts, tariff
         self.store.known = self.folder.household(facts.member, self.settings.model)

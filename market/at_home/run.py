@@ -1,4 +1,4 @@
-"""The process at home: it steers each tick, and beside that follows portal, ledger and sessions."""
+"""The process of `wattloom home run`: it steers each tick, and follows portal, ledger and sessions."""
 
 import asyncio
 import signal
@@ -26,7 +26,7 @@ from market.at_home.folder import HomeFolder
 from market.at_home.jobs import Jobs, until_first
 from market.at_home.link import MarketLink
 from market.at_home.page.server import serving_page
-from market.at_home.page.status import Source, Status
+from market.at_home.page.status import AgentStatus, PageBackend
 from market.at_home.sessions import OwnSessions
 from market.at_home.status import LastStep
 from market.at_home.store import HANDED_OVER
@@ -41,20 +41,20 @@ from wattloom.errors import WattloomError
 from wattloom.logs import log
 
 PORTAL_S, LEDGER_S, SESSION_S, BILLS_S = 600, 600, 300, 60
-"""Pauses of the jobs, by the market's clock."""
+"""Intervals of the jobs, in seconds of market time."""
 
 FIRST_LOOK_S: Final = 10
-"""So long the first step waits for somebody to confirm the time."""
+"""Timeout for the portal to confirm the time before the first step, s."""
 
 SIMULATED_HOLD_S: Final = 30
-"""On a fast clock a set point lasts so many real seconds: a step may take longer than a slot."""
+"""Lifetime of a set point on a fast clock, in real seconds: there a step may take longer than a slot."""
 
 NOT_STEERED: Final = "Nothing is steered: devices are in their normal mode."
 ONLY_SHARES: Final = "None are linked, so the home only shares what it has to spare."
 
 
 class HomeProcess:
-    """One home's agent with all that it needs; make it in the event loop."""
+    """One home's agent with its devices, jobs and page. Create it in the event loop."""
 
     def __init__(self, link: MarketLink, *, dry_run: bool) -> None:
         self._link, self._dry_run, self._home = link, dry_run, link.facts.member.home
@@ -64,11 +64,11 @@ class HomeProcess:
         self._agent = Agent(link.store.known, self._ledger(), link.store, self._devices, hold_s=hold_s)
         self._jobs = Jobs(link.clock)
         self._balance = BalanceLink(lambda report: link.utility.call(pairing.BALANCE, report, Answer))
-        self._told: list[str] = []
+        self._logged_faults: list[str] = []
         self._doing, self._page_url = "", ""
         self._recorded: list[tuple[object, str]] = []
-        self._relived = date.min
-        self._woken, self._looked = asyncio.Event(), asyncio.Event()
+        self._simulated_day = date.min
+        self._woken, self._portal_asked = asyncio.Event(), asyncio.Event()
         self._loop = asyncio.get_running_loop()
 
     async def run(self, stop: asyncio.Event, tell: Callable[[str], None]) -> None:
@@ -108,12 +108,12 @@ class HomeProcess:
                 "the portal's clock is wrong, so prices may be old; tell your utility"
             ) from None
         finally:
-            self._looked.set()
+            self._portal_asked.set()
 
     async def _steer(self) -> None:
         with suppress(TimeoutError):
             async with asyncio.timeout(FIRST_LOOK_S):  # Python 3.11's wait_for would swallow a cancellation
-                await self._looked.wait()
+                await self._portal_asked.wait()
         while True:
             self._woken.clear()
             if not await self._jobs.attempt("step", self._step) and self._devices is not None:
@@ -121,7 +121,9 @@ class HomeProcess:
                     await asyncio.to_thread(self._devices.release)
             await self._jobs.attempt("status", self._report)
             if "step" not in self._jobs.faults and not self._dry_run:
-                await self._jobs.attempt("saving", self._relive_yesterday)  # now, while set points are fresh
+                await self._jobs.attempt(
+                    "saving", self._simulate_yesterday
+                )  # now, while set points are fresh
             await until_first(self._link.clock.sleep(self._link.settings.tick_s), self._woken.wait())
 
     async def _step(self) -> None:
@@ -141,12 +143,12 @@ class HomeProcess:
             link.store.put_note("confirmed_s", clock.not_before_s)
             link.store.forget_old(now_s, link.facts.calendar.day(now_s))
 
-    async def _relive_yesterday(self) -> None:
-        """Once a day, find what the home would have done alone: the page estimates its saving by that."""
+    async def _simulate_yesterday(self) -> None:
+        """Once a day, simulate yesterday without the community: the page estimates the saving from that."""
         link, calendar = self._link, self._link.facts.calendar
         day = calendar.day(link.clock.now_s()) - timedelta(days=1)
-        if day != self._relived:
-            self._relived, start_s = day, calendar.slots_of(day).start
+        if day != self._simulated_day:
+            self._simulated_day, start_s = day, calendar.slots_of(day).start
             if not link.store.readings(start_s, start_s + 1, source=store.Source.ALONE):
                 alone = Alone(calendar, link.tariff, link.facts.battery_resale)
                 relive_alone([link.store.known], alone, link.store, day)
@@ -164,7 +166,7 @@ class HomeProcess:
         await self._sessions.take_part(self._link, self._agent)
 
     async def _record_bills(self) -> None:
-        """Hand bills to Home Assistant's statistics, from the first on that is new or corrected."""
+        """Send bills to Home Assistant's statistics, starting with the first new or corrected one."""
         bills, facts = self._link.bills, self._link.facts
         marks: list[tuple[object, str]] = [(each.day, each.mark) for each in bills]
         first = next((at for at, each in enumerate(marks) if each not in self._recorded), None)
@@ -180,16 +182,16 @@ class HomeProcess:
         self._recorded = marks
 
     async def _report(self) -> None:
-        """Log what has changed, and write down the status."""
+        """Log changes of the status, and write the status file."""
         status, doing = self._status(), self._doing_now()
         for sentence in status.faults:
-            if sentence not in self._told:
+            if sentence not in self._logged_faults:
                 log.warning(sentence)
-        if self._told and not status.faults:
+        if self._logged_faults and not status.faults:
             log.info("all is well again")
         if doing != self._doing and (self._dry_run or not self._doing):
             log.info(doing)
-        self._told, self._doing = status.faults, doing
+        self._logged_faults, self._doing = status.faults, doing
         newest = next(reversed(status.sessions), None)
         last = LastStep(
             at_s=self._link.clock.now_s(),
@@ -214,25 +216,24 @@ class HomeProcess:
             return ONLY_SHARES
         return NOT_STEERED if "step" in self._jobs.faults else str(self._devices.status)
 
-    def _status(self) -> Status:
+    def _status(self) -> AgentStatus:
         devices, own = self._devices, dict(self._jobs.faults)
-        is_said = (
-            {"session", "ledger"} if "ledger" in own else set()
-        )  # one sentence for a ledger that is away
-        sentences = [sentence for job, sentence in own.items() if job == "ledger" or job not in is_said]
+        # An unreachable ledger makes several jobs fail; report it once.
+        duplicates = {"session", "ledger"} if "ledger" in own else set()
+        sentences = [sentence for job, sentence in own.items() if job == "ledger" or job not in duplicates]
         if problem := self._link.clock.problem():  # it explains why ledger and portal refuse
             sentences = [problem]
         if "step" not in own:
-            sentences += [each.sentence for each in self._agent.faults if each.kind not in is_said]
+            sentences += [each.sentence for each in self._agent.faults if each.kind not in duplicates]
             sentences += devices.status.notes if devices else ()
-        return Status(
+        return AgentStatus(
             telemetry=None if "step" in own else self._agent.telemetry,
             set_points=devices.status.set_points if devices else None,
             has_link=devices is not None,
             dry_run=self._dry_run,
             faults=list(dict.fromkeys(sentences)),
             sessions=[each.session for each in self._sessions.days],
-            balance=self._balance.following(self._agent, self._link.clock.now_s()),
+            balance=self._balance.status(self._agent, self._link.clock.now_s()),
         )
 
     def _figures(self, now_s: int) -> Figures:
@@ -287,7 +288,7 @@ class HomeProcess:
             pace=link.clock.pace,
         )
 
-    def _source(self) -> Source:
+    def _source(self) -> PageBackend:
         link = self._link
 
         def set_wish(wish: CarWish | None) -> None:
@@ -302,7 +303,7 @@ class HomeProcess:
             [days] = recent_days(calendar, link.store, [self._agent.household], start_s)
             return self._agent.state(state_before(days, start_s, calendar.slot_s), start_s).car_wh
 
-        return Source(
+        return PageBackend(
             home=self._home,
             calendar=link.facts.calendar,
             store=link.store,
@@ -319,7 +320,7 @@ class HomeProcess:
 
 
 async def run_home(folder: HomeFolder, *, dry_run: bool, tell: Callable[[str], None]) -> None:
-    """Run a home's agent until the process is told to end."""
+    """Run a home's agent until SIGINT, SIGTERM or SIGHUP."""
     stop = asyncio.Event()
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         if signal.getsignal(number) is not signal.SIG_IGN:  # as under nohup

@@ -1,4 +1,4 @@
-"""The day before: the home's own agent takes part in the session, and keeps the plan that comes of it."""
+"""Day-ahead sessions at home: the home's own agent takes part, and stores the resulting plan."""
 
 import asyncio
 from collections.abc import Sequence
@@ -19,11 +19,11 @@ from wattloom.logs import log
 
 KEPT_DAYS: Final = 3
 LOOK_S: Final = 300
-"""So often a home that waits for a session looks whether the day has begun without one."""
+"""Interval at which a home that waits for a session checks whether the day has begun without one, s."""
 
 
 class PlannedDay(msgspec.Struct, frozen=True, kw_only=True):
-    """How a session has ended, what the home means to get from neighbours, and its flow; (T,) Wh."""
+    """A session's result: its standing, the planned energy from neighbours, and the net import; (T,) Wh."""
 
     session: SessionDay
     plan_wh: list[int]
@@ -31,7 +31,7 @@ class PlannedDay(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class OwnSessions:
-    """A home's sessions; it is the `Memory` of its participant, too."""
+    """A home's recent sessions. It also serves as the `Memory` of its participant."""
 
     def __init__(self, store: HomeStore) -> None:
         self._store = store
@@ -74,7 +74,7 @@ class OwnSessions:
             session.cancel()
         session_id = session.result()
         if not (problems := day_problems([agent], slots, at_s=clock.now_s())):
-            return  # no day of the home is known yet
+            return  # the home has no history to forecast from yet
         participant = Participant(link.client, link.facts.party_id, self)
         found = await participant.run(session_id, ManyHomes(problems))
         prices = [] if found.prices_per_kwh is None else found.prices_per_kwh.tolist()

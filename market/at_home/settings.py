@@ -1,4 +1,4 @@
-"""`home.toml`: what a family tells its agent. None of it leaves the home."""
+"""`home.toml`: the family's settings for its agent. None of them leaves the home."""
 
 from datetime import time
 from pathlib import Path
@@ -67,7 +67,7 @@ class HomeSettings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fie
 
     @property
     def model(self) -> HomeModel:
-        """The devices that are planned for."""
+        """The model of the devices, for planning."""
         return HomeModel(battery=self.battery, car=self.car, heat_pump=self.heat_pump, boldness=self.boldness)
 
 

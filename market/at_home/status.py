@@ -1,4 +1,4 @@
-"""What an agent has done last, for `wattloom home status`; it needs neither the network nor a solver."""
+"""The agent's last step, for `wattloom home status`. This module needs neither the network nor a solver."""
 
 import time
 from datetime import date
@@ -8,14 +8,14 @@ import msgspec
 
 from market.agents.pairing import SettledDay
 from market.agents.ports import SetPoints, Telemetry
-from market.at_home.balance_link import Following
+from market.at_home.balance_link import BalanceStatus
 from market.at_home.folder import HomeFolder
 from market.at_home.store import HAS_LEFT
 from market.local_time import local_time
 from market.units import NANO, WH_PER_KWH
 
 SILENT_S: Final = 300
-"""An agent whose last step is older than this hangs."""
+"""An agent counts as hung if its last step is older than this, s."""
 
 MOVED_BACK: Final = (
     "this home has moved back to its utility; to return, run `wattloom home init` with a new code"
@@ -23,12 +23,12 @@ MOVED_BACK: Final = (
 
 
 class LastStep(msgspec.Struct, frozen=True, kw_only=True):
-    """What a running agent writes down after each step.
+    """The status file, which a running agent writes after each step.
 
     Fields
     ------
     at_s, written_s : by the market's clock, and by this machine's
-    doing : what the devices are told, in words
+    doing : the set points, in words
     session, standing : the newest session's day and how it has ended, as a word and as a sentence
     """
 
@@ -43,7 +43,7 @@ class LastStep(msgspec.Struct, frozen=True, kw_only=True):
     session: date | None = None
     standing: str = ""
     standing_sentence: str = ""
-    balance: Following = Following.OFF
+    balance: BalanceStatus = BalanceStatus.OFF
 
 
 class DayCost(msgspec.Struct, frozen=True, kw_only=True):
@@ -60,7 +60,7 @@ class DayCost(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class HomeStatus(msgspec.Struct, frozen=True, kw_only=True):
-    """A home's agent; `last_step` is None unless it runs, and `bills` are those of the last week."""
+    """The status of a home's agent; `last_step` is None unless it runs, and `bills` are the last seven."""
 
     home: str
     portal: str
@@ -87,7 +87,7 @@ class HomeStatus(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def status_of(folder: HomeFolder) -> HomeStatus:
-    """Read what a folder tells of its agent."""
+    """Read an agent's status from its folder."""
     settings, facts, is_running = folder.settings(), folder.facts(), folder.is_running()
     try:
         step = msgspec.json.decode(folder.status_file.read_bytes(), type=LastStep) if is_running else None
@@ -137,6 +137,6 @@ def _power(seen: Telemetry) -> str:
         "car": seen.car_w,
         "heat pump": seen.heat_pump_w,
     }
-    told = [f"{name} {watts / 1_000:.1f} kW" for name, watts in powers.items() if watts is not None]
+    flows = [f"{name} {watts / 1_000:.1f} kW" for name, watts in powers.items() if watts is not None]
     stored = [] if seen.stored_wh is None else [f"{seen.stored_wh / WH_PER_KWH:.1f} kWh stored"]
-    return ", ".join([*told, *stored])
+    return ", ".join([*flows, *stored])

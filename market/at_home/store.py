@@ -28,10 +28,10 @@ HOME_STORE: Final = SqliteFormat(
 )
 
 HANDED_OVER, HAS_LEFT = "handed_over_s", "has_left"
-"""Names of notes: the midnight of the last day whose readings came from the utility; the end of pairing."""
+"""Keys of notes: the start of the last day with readings from the utility, and whether the home has left."""
 
 KEPT_S: Final = 400 * DAY_S
-"""Readings are kept so long: a year of them takes 2 MB."""
+"""Retention period of readings and bills, s. A year of readings takes 2 MB."""
 
 
 class StoreFault(MachineFault):
@@ -58,7 +58,7 @@ class HomeStore:
         return replace(self.known, car_wish=self.note("wish", CarWish)) if home == self.known.home else None
 
     def households_of(self, homes: Collection[str]) -> dict[str, Household]:
-        """Return the home with its wish, if it is among some names."""
+        """Return the home with its wish, if `homes` names it."""
         return {name: found for name in homes if (found := self.household(name))}
 
     def change_household(self, home: str, *, car_wish: CarWish | None) -> Household:  # noqa: ARG002 - as `Records`
@@ -75,7 +75,7 @@ class HomeStore:
         home: str | None = None,
         homes: Collection[str] | None = None,
     ) -> dict[int, dict[str, Reading]]:
-        """Return the days that begin within a time."""
+        """Return the readings of the days that begin from `first_s` until before `end_s`."""
         if home not in {None, self.known.home} or (homes is not None and self.known.home not in homes):
             return {}
         asked = "SELECT day_start_s, reading FROM readings WHERE source = ? AND day_start_s BETWEEN ? AND ?"
@@ -84,7 +84,7 @@ class HomeStore:
         return {start_s: {self.known.home: msgspec.json.decode(row, type=Reading)} for start_s, row in rows}
 
     def put_readings(self, day_start_s: int, found: Mapping[str, Reading], *, source: Source) -> None:
-        """Keep a day in the place of what was known of it."""
+        """Store a day's reading, replacing any earlier one from this source."""
         if (reading := found.get(self.known.home)) is not None:
             row = source.value, day_start_s, msgspec.json.encode(reading)
             with self._open() as db:
@@ -109,7 +109,7 @@ class HomeStore:
         return [msgspec.json.decode(row, type=SettledDay) for (row,) in reversed(rows)]
 
     def put_bills(self, days: Iterable[SettledDay]) -> None:
-        """Keep bills in the place of earlier ones of their days."""
+        """Store bills, replacing earlier ones of the same days."""
         rows = [(each.day.isoformat(), msgspec.json.encode(each)) for each in days]
         with self._open() as db:
             db.executemany("REPLACE INTO bills VALUES (?, ?)", rows)
@@ -133,7 +133,7 @@ class HomeStore:
 
     @contextmanager
     def _open(self) -> Iterator[sqlite3.Connection]:
-        """Give a connection of this thread's own, with one transaction."""
+        """Open a connection for this thread, and yield it inside one transaction."""
         try:
             with closing(sqlite3.connect(self._path, timeout=30)) as db, db:
                 yield db

@@ -26,13 +26,13 @@ MAX_ANSWER_BYTES: Final = 4 * 1024 * 1024
 
 
 class PortalAway(WattloomError):
-    """The portal gives no answer that can be used; asking again is safe."""
+    """The portal is unreachable or its answer is unusable; retrying is safe."""
 
     exit_code = 1
 
 
 class PortalRefuses(WattloomError):
-    """The portal says no."""
+    """The portal has refused the request."""
 
 
 class NotAdmitted(PortalRefuses):
@@ -58,7 +58,7 @@ def clock_sentence(ahead_s: float) -> str:
     )
 
 
-class Utility:
+class PortalClient:
     """A portal at `url`, whose certificate leads to the system's roots or to those in the file `ca`."""
 
     def __init__(self, url: str, key: SigningKey, *, home: str = "", ca: Path | None = None) -> None:

@@ -20,11 +20,11 @@ KEEP_ALIVE_S: Final = 30
 MAX_PAYLOAD_BYTES: Final = 65_536
 
 Listener = Callable[[str, bytes, bool], None]
-"""Takes the topic below the home's own, the payload, and whether the broker had retained the message."""
+"""A callback with the topic below the home's prefix, the payload, and the MQTT retain flag."""
 
 
 class Broker:
-    """A connection in a thread of its own; `home` is the only home that it serves, if there is just one."""
+    """An MQTT connection in its own thread. Give `home` if the connection serves only that home."""
 
     def __init__(self, settings: BrokerSettings, folder: Path, *, home: str | None = None) -> None:
         self.settings = settings
@@ -55,7 +55,10 @@ class Broker:
         return f"{self.settings.prefix}/{quote(home, safe='')}/{below}"
 
     def listen(self, home: str, listener: Listener | None) -> None:
-        """Pass on what a home's devices publish, from the connection's thread; None ends that."""
+        """Call `listener` on the connection's thread for each telemetry message of a home.
+
+        None unsubscribes.
+        """
         level, topic = quote(home, safe=""), self.topic(home, "telemetry/#")
         if listener is None:
             self._listeners.pop(level, None)
@@ -72,20 +75,20 @@ class Broker:
             raise DeviceError(f"{self.name} {self._problem}")
 
     def publish(self, topic: str, payload: bytes) -> None:
-        """Send a message now or never: a set point that arrives late would be wrong."""
+        """Publish a message at once or raise `DeviceError`. It is never queued: a late set point is wrong."""
         self.check()
         if self._client.publish(topic, payload).rc != MQTTErrorCode.MQTT_ERR_SUCCESS:
             raise DeviceError(f"{self.name} has closed the connection; check that it runs")
 
     def retain(self, topic: str, payload: bytes) -> None:
-        """Keep a message at the broker, and send it again after each new connection."""
+        """Publish a retained message, and publish it again after each reconnect."""
         if self._retained.get(topic) != payload:
             self._retained[topic] = payload
             if self._client.is_connected():
                 self._client.publish(topic, payload, retain=True)
 
     def close(self) -> None:
-        """Say that we are offline, and end the connection once all is sent."""
+        """Publish "offline", and disconnect once everything is sent."""
         self._client.publish(self.online_topic, "offline", retain=True)
         self._client.disconnect()
         self._client.loop_stop()

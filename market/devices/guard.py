@@ -16,11 +16,11 @@ from market.devices.links import (
     BATTERY,
     CAR,
     CLOCKS_MAY_DIFFER_S,
-    HAND_S,
     HEAT_PUMP,
+    MANUAL_OVERRIDE_S,
     SET_POINT_OF,
     Misbehaves,
-    called,
+    device_label,
 )
 from market.devices.plausibility import Plausibility
 from wattloom.logs import log
@@ -32,14 +32,14 @@ DEAD_BAND: Final = {BATTERY: 50.0, CAR: 50.0, HEAT_PUMP: 0.2}
 """Smaller changes of a set point, in W or K, are not sent."""
 
 PAUSE_S: Final = 900
-"""Nothing is steered for so long after a device has misbehaved."""
+"""Pause in steering after a device has misbehaved, s."""
 
 TRIP_S: Final = 1_800
-"""A car that was not seen for longer may have been away."""
+"""After a longer gap in a car's telemetry, assume that it was away and reset its charged energy."""
 
 
-class Status(msgspec.Struct, frozen=True, kw_only=True):
-    """What is in force (None: every device is in its normal mode), and sentences for the family."""
+class GuardStatus(msgspec.Struct, frozen=True, kw_only=True):
+    """The set points in force (None: every device is in its normal mode), and notes for the family."""
 
     set_points: SetPoints | None = None
     notes: tuple[str, ...] = ()
@@ -67,9 +67,9 @@ class Guard:
     Parameters
     ----------
     household : its limits; the attribute may be replaced at any time
-    timeout_s : no set point lasts longer, in real seconds
+    timeout_s : longest lifetime of a set point, in real seconds
     dry_run : read, and only show in `status` what would be sent
-    car_wh : what the car has taken since it was plugged in
+    car_wh : energy charged into the car since it was plugged in
     pace : the agent's seconds per real second
     """
 
@@ -90,13 +90,13 @@ class Guard:
         self._plausibility = Plausibility(pace)
         self._now: Telemetry | None = None
         self._in_force: SetPoints | None = None
-        self._owes_release = True
+        self._is_release_pending = True
         self._left_alone_until_s: dict[str, int] = {}
         self._pause = 0, ""
         self._fault = ""
         self._at_s = 0
         self._car_seen_s: int | None = None
-        self.status = Status(dry_run=dry_run)
+        self.status = GuardStatus(dry_run=dry_run)
 
     def read(self, at_s: int) -> Telemetry:
         """Return telemetry that is plausible; otherwise release the devices and raise `DeviceError`."""
@@ -105,10 +105,10 @@ class Guard:
         with self._failing_safe():
             if at_s < before_s - CLOCKS_MAY_DIFFER_S * self._pace:
                 raise DeviceError(f"the clock went back by {(before_s - at_s) // 60} minutes; check the time")
-            if self._owes_release or (self._in_force is not None and self._in_force.until_s <= at_s):
+            if self._is_release_pending or (self._in_force is not None and self._in_force.until_s <= at_s):
                 self._release()
             now = self.link.read(at_s)
-            self._yield_to_hand(now)
+            self._note_manual_overrides(now)
             self._plausibility.check(now, self.household, None if self._dry_run else self._in_force)
             self._count_car(before, now)
             self._now = replace(now, sun_w=max(now.sun_w, 0.0), notes=self._notes(now))
@@ -125,10 +125,10 @@ class Guard:
         except DeviceError:
             raise
         except Exception as error:  # noqa: BLE001 - a plug-in's bug
-            raise DeviceError(unforeseen(error)) from None
+            raise DeviceError(describe_unexpected(error)) from None
 
     def apply(self, set_points: SetPoints) -> None:
-        """Send what the limits allow of set points, if that is news; without a good reading, nothing."""
+        """Clamp set points to the limits, and send them if needed. Do nothing without valid telemetry."""
         now, in_force = self._now, self._in_force
         if now is None:
             return
@@ -137,7 +137,7 @@ class Guard:
             if allowed is None:
                 if in_force is not None:
                     self._release()
-            elif in_force is None or _is_news(allowed, in_force, now.at_s):
+            elif in_force is None or _needs_sending(allowed, in_force, now.at_s):
                 self._in_force = allowed
                 if not self._dry_run:
                     self.link.apply(allowed)
@@ -171,22 +171,22 @@ class Guard:
         return _unless_empty(within_limits(wanted, now, self.household, zone=self._zone, car_wh=self._car_wh))
 
     def _release(self) -> None:
-        self._in_force, self._owes_release = None, True
+        self._in_force, self._is_release_pending = None, True
         if not self._dry_run:
             self.link.release()
-        self._owes_release = False
+        self._is_release_pending = False
 
-    def _yield_to_hand(self, now: Telemetry) -> None:
+    def _note_manual_overrides(self, now: Telemetry) -> None:
         for device in SET_POINT_OF.keys() & now.by_hand:
             if self._in_force is not None and getattr(self._in_force, SET_POINT_OF[device]) is not None:
-                self._left_alone_until_s[device] = now.at_s + HAND_S
+                self._left_alone_until_s[device] = now.at_s + MANUAL_OVERRIDE_S
                 self._in_force = replace(self._in_force, **{SET_POINT_OF[device]: None})
 
     def _is_left_alone(self, device: str, now: Telemetry) -> bool:
         return device in now.by_hand or now.at_s < self._left_alone_until_s.get(device, 0)
 
     def _count_car(self, before: Telemetry | None, now: Telemetry) -> None:
-        """Count the car's energy, and in doubt too little: then it charges earlier, never too late."""
+        """Add up the car's charged energy. In doubt count too little, so that it charges early, not late."""
         unseen_s = 0 if self._car_seen_s is None else now.at_s - self._car_seen_s
         if now.car_is_plugged_in is not None:
             self._car_seen_s = now.at_s
@@ -203,7 +203,7 @@ class Guard:
         try:
             yield
         except Exception as error:
-            self._fault = str(error) if isinstance(error, DeviceError) else unforeseen(error)
+            self._fault = str(error) if isinstance(error, DeviceError) else describe_unexpected(error)
             if isinstance(error, Misbehaves):
                 self._pause = self._at_s + PAUSE_S, self._fault
             if self._in_force is not None:
@@ -216,17 +216,19 @@ class Guard:
             self._report()
 
     def _notes(self, now: Telemetry) -> tuple[str, ...]:
-        alone = [called(device) for device in SET_POINT_OF if self._is_left_alone(device, now)]
+        alone = [device_label(device) for device in SET_POINT_OF if self._is_left_alone(device, now)]
         pause = [self._pause[1]] if now.at_s < self._pause[0] else []
         return *(f"{each} was changed by hand, and is left alone" for each in alone), *pause, *now.notes
 
     def _report(self) -> None:
         notes = dict.fromkeys(filter(None, (self._fault, *(self._now.notes if self._now else ()))))
-        self.status = Status(set_points=_unless_empty(self._in_force), notes=(*notes,), dry_run=self._dry_run)
+        self.status = GuardStatus(
+            set_points=_unless_empty(self._in_force), notes=(*notes,), dry_run=self._dry_run
+        )
 
 
-def _is_news(allowed: SetPoints, in_force: SetPoints, at_s: int) -> bool:
-    """Tell whether a value has changed, or the set points in force must be renewed or end earlier."""
+def _needs_sending(allowed: SetPoints, in_force: SetPoints, at_s: int) -> bool:
+    """Return whether a value has changed, or the set points in force must be renewed or end earlier."""
     is_same = replace(in_force, until_s=allowed.until_s) == allowed
     return not is_same or not (at_s + allowed.until_s) / 2 < in_force.until_s <= allowed.until_s
 
@@ -235,8 +237,8 @@ def _unless_empty(points: SetPoints | None) -> SetPoints | None:
     return None if points is None or points == SetPoints(until_s=points.until_s) else points
 
 
-def unforeseen(error: Exception) -> str:
-    """Name an error by its type and place alone: its text may quote a password."""
+def describe_unexpected(error: Exception) -> str:
+    """Describe an unexpected error by its type and line only: its text may quote a password."""
     trace = error.__traceback__
     while trace is not None and trace.tb_next is not None:
         trace = trace.tb_next

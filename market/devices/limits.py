@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 SATURDAY: Final = 5
 
 SPARE_S: Final = 300
-"""A car is to be ready so long before it leaves: chargers start slowly."""
+"""Margin by which a car must be charged before it leaves, s: chargers start slowly."""
 
 STEPS: Final = 10
 """A limit lowers a device's power in tenths of its rating, so that it is not written anew at each tick."""
@@ -73,12 +73,12 @@ def _car_w(
     most_w = _stepped(free_w, rated_w)
     for due_s, need_wh in _needs(car, household.car_wish, now.at_s, zone):
         if need_wh - car_wh > max(most_w * (due_s - wanted.until_s - SPARE_S) / 3_600, 0.0):
-            return None if most_w == rated_w else most_w  # in normal mode it goes on whatever becomes of us
+            return None if most_w == rated_w else most_w  # normal mode keeps charging even if the agent dies
     return min(max(power_w, 0.0), most_w)
 
 
 def _needs(car: HomeCar, wish: CarWish | None, at_s: int, zone: tzinfo) -> list[tuple[float, float]]:
-    """Return by when the car is to have taken how many Wh; a wish for later puts the departure off."""
+    """Return the car's targets as (deadline, Wh charged). A wish for a later time postpones the departure."""
     today = datetime.fromtimestamp(at_s, zone).date()
     departures = (
         datetime.combine(day, car.leaves if day.weekday() < SATURDAY else car.leaves_at_weekends, zone)

@@ -1,4 +1,4 @@
-"""What all links to devices share: the devices' names, secrets, TLS and the check of clocks."""
+"""Helpers shared by all device links: device names, secrets, TLS and the clock check."""
 
 import ssl
 import time
@@ -18,7 +18,7 @@ HEAT_PUMP: Final = "heat_pump"
 SET_POINT_OF: Final = {BATTERY: "battery_w", CAR: "car_w", HEAT_PUMP: "heat_pump_c"}
 """Each device's field in `SetPoints`."""
 
-HAND_S: Final = 7_200
+MANUAL_OVERRIDE_S: Final = 7_200
 """How long a device is left alone after a person has overridden a set point."""
 
 READ_BACK_S: Final = 90
@@ -33,10 +33,10 @@ SunForecast = dict[Moment, Annotated[float, Meta(ge=0, le=1_000_000)]]
 
 
 class Misbehaves(DeviceError):
-    """A device answers, but does not do as told; to try again at once would only wear it."""
+    """A device answers but ignores its set point. Retrying at once would only wear it out."""
 
 
-def called(device: str) -> str:
+def device_label(device: str) -> str:
     """Return a device's name for a sentence."""
     return f"the {device.replace('_', ' ')}"
 

@@ -18,19 +18,19 @@ from market.devices.links import (
     SET_POINT_OF,
     Misbehaves,
     SunForecast,
-    called,
     check_clock,
+    device_label,
 )
 
 FRESH_S: Final = 120
-"""A value that has not been published again for so long counts as missing."""
+"""Maximum age of a published value, s. An older one counts as missing."""
 
 READ_BACK: Final = {
     BATTERY: ("battery_set_w", 250.0),
     CAR: ("car_set_w", 750.0),
     HEAT_PUMP: ("heat_pump_set_c", 0.6),
 }
-"""The field in which a device reports its set point, and by how much it may round that."""
+"""For each device: the field in which it reports its set point, and the tolerance for rounding."""
 
 _READINGS: Final = (
     "grid_w",
@@ -67,7 +67,7 @@ class MqttDevices:
         self._sent = SetPoints(until_s=0)
         self._differs_since: dict[str, float] = {}
         self._at_s = 0
-        broker.listen(home, self._take)
+        broker.listen(home, self._on_message)
 
     @property
     def has_reported(self) -> bool:
@@ -122,7 +122,7 @@ class MqttDevices:
         self._broker.listen(self._home, None)
 
     def _read_back(self, values: dict[str, Any], by_hand: tuple[str, ...]) -> None:
-        """Raise `Misbehaves` if a device that reports its set point has long had another than ours."""
+        """Raise `Misbehaves` if a device's reported set point has differed from ours for `READ_BACK_S`."""
         for device, (field, rounding) in READ_BACK.items():
             sent = getattr(self._sent, SET_POINT_OF[device])
             shown = values.get(field, sent)
@@ -131,13 +131,16 @@ class MqttDevices:
                 self._differs_since.pop(device, None)
             elif time.monotonic() - self._differs_since.setdefault(device, time.monotonic()) > READ_BACK_S:
                 self._differs_since.pop(device)
-                told, has = ("normal mode" if each is None else f"{each:g}" for each in (sent, shown))
+                expected, reported = (
+                    "normal mode" if each is None else f"{each:g}" for each in (sent, shown)
+                )
                 raise Misbehaves(
-                    f"{called(device)} was set to {told}, and {field} reports {has}; check its bridge"
+                    f"{device_label(device)} was set to {expected}, and {field} reports {reported};"
+                    " check its bridge"
                 )
 
-    def _take(self, below: str, payload: bytes, was_retained: bool) -> None:
-        """Keep the values of a message, or none of them and why."""
+    def _on_message(self, below: str, payload: bytes, was_retained: bool) -> None:
+        """Store the values of a message, or only the error if the message is invalid."""
         name = below.removeprefix("telemetry").removeprefix("/")
         if was_retained and name != "sun_forecast":  # nobody knows how old it is
             return

@@ -1,4 +1,4 @@
-"""Opens the devices that a home's settings name: the link, the guard around it, and what the home shows."""
+"""Open the devices that a home's settings name: the link, the guard around it, and the home's sensors."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Final
 
 from market.agents.ports import DeviceError, Devices
 from market.devices.broker import Broker
-from market.devices.guard import Guard, unforeseen
+from market.devices.guard import Guard, describe_unexpected
 from market.devices.home_assistant.api import HomeAssistant
 from market.devices.home_assistant.link import HomeAssistantDevices
 from market.devices.mqtt import MqttDevices
@@ -113,5 +113,5 @@ def _plug_in(settings: DevicesSettings, household: Household, folder: Path) -> D
     except DeviceError:
         raise
     except Exception as error:  # noqa: BLE001 - another's code
-        raise DeviceError(unforeseen(error)) from None
+        raise DeviceError(describe_unexpected(error)) from None
     return link

@@ -15,18 +15,18 @@ NOISE_W: Final = 300.0
 """Standby power and the disagreement of sensors stay below this."""
 
 LOOKS_LIKE_KW: Final = 25.0
-"""No home draws less for long, in W; hardly any draws more, in kW."""
+"""If all powers stay below this number of W, they are probably kW: hardly any home draws 25 kW."""
 
 SKEW_S: Final = 180
-"""Sensors report at different times, so a contradiction counts only once it has lasted so long."""
+"""Time for which readings must contradict each other to count as a fault, s. Sensors are not in step."""
 
 JUMP_BELIEVED_AFTER_S: Final = 900
 
 STUCK_SHARE: Final = 0.1
-"""A level must change while this share of the capacity flows; its age does not show a dead sensor."""
+"""A battery's level counts as stuck if it stays the same while this share of the capacity flows."""
 
 READINGS: Final = 3
-"""A doubt must also last for so many readings."""
+"""Minimum number of readings in a row that must fail a check that tolerates short glitches."""
 
 
 class Plausibility:
@@ -96,7 +96,7 @@ class Plausibility:
             )
 
     def _lasts(self, doubt: str, holds: bool, at_s: int, for_s: int) -> bool:
-        """Tell whether a doubt has held at every reading for `for_s` real seconds."""
+        """Return whether a suspicious condition has held at every reading for `for_s` real seconds."""
         if not holds:
             self._doubts.pop(doubt, None)
             return False

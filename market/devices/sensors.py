@@ -8,7 +8,7 @@ import msgspec
 
 from market.agents.ports import DeviceError, SetPoints
 from market.devices.broker import Broker
-from market.devices.guard import Status
+from market.devices.guard import GuardStatus
 from market.devices.links import SET_POINT_OF
 
 EXPIRE_AFTER_S: Final = 1_800
@@ -17,7 +17,7 @@ STATE_LETTERS: Final = 255
 
 
 class Figures(msgspec.Struct, frozen=True, kw_only=True):
-    """What the agent shows besides its set points; None where it is not known.
+    """The values that the agent publishes besides its set points; None if unknown.
 
     Fields
     ------
@@ -31,9 +31,9 @@ class Figures(msgspec.Struct, frozen=True, kw_only=True):
     currency: str = "EUR"
 
 
-def show_sensors(broker: Broker, home: str, figures: Figures, status: Status) -> None:
+def show_sensors(broker: Broker, home: str, figures: Figures, status: GuardStatus) -> None:
     """Announce the sensors and publish their values; while the broker is away, nothing happens."""
-    # Discovery allows few letters in an ID; an underscore and a code stand for each other one.
+    # A discovery ID allows few characters. Each other one is escaped as its hex code between underscores.
     node = "wattloom_" + re.sub(r"[^a-zA-Z0-9-]", lambda found: f"_{ord(found[0]):x}_", home)
     state_topic = broker.topic(home, "state")
     discovery = {
@@ -78,6 +78,6 @@ def _sensors(currency: str) -> dict[str, dict[str, Any]]:
             "unit_of_measurement": "°C",
             "device_class": "temperature",
         },
-        "status": {"name": "Status"},
+        "status": {"name": "GuardStatus"},
         "problem": {"name": "Problem", "entity_category": "diagnostic"},
     }

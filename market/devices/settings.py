@@ -46,7 +46,7 @@ BatterySign = Literal["charging", "discharging"]
 
 
 class _Table(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, omit_defaults=True):
-    """Refuses names that it does not know."""
+    """Base of the settings tables; it refuses unknown fields."""
 
 
 class BatteryEntities(_Table, frozen=True, kw_only=True):
@@ -112,7 +112,7 @@ class HeatPumpEntities(_Table, frozen=True, kw_only=True):
 
 
 class HomeAssistantSettings(_Table, frozen=True, kw_only=True):
-    """Where Home Assistant is, and which of its entities are the home's meter and devices."""
+    """The address of Home Assistant, and the entities of the home's meter and devices."""
 
     url: Annotated[str, Meta(max_length=300, description="a URL such as https://home.example.org:8123")]
     token_file: str = "keys/home-assistant.token"  # noqa: S105 - a file's name
@@ -183,7 +183,7 @@ class DevicesSettings(_Table, frozen=True, kw_only=True):
 
 
 def url_mistake(url: str) -> str | None:
-    """Say what is wrong with the URL of Home Assistant, without repeating it: it may hold a password."""
+    """Return what is wrong with the URL of Home Assistant, without quoting it: it may hold a password."""
     remedy = "write it as https://home.example.org:8123"
     try:
         parts = urlsplit(url)

@@ -19,7 +19,7 @@ HOURS_A_MESSAGE: Final = 5_000
 
 
 class SettledSlot(NamedTuple):
-    """One slot of a bill, as `slot_bills` has it; positive energy is drawn, money is paid."""
+    """One slot of a bill, as in `slot_bills`. Positive values are energy imported and money paid."""
 
     start_s: int
     metered_wh: int
@@ -43,7 +43,7 @@ STATISTICS: Final = {
 
 
 def whole_hours(slots: Iterable[SettledSlot], slot_s: int) -> dict[int, list[SettledSlot]]:
-    """Return slots by their hour in UTC, for the hours that have all of theirs."""
+    """Group slots by their hour in UTC, and leave out incomplete hours."""
     hours: dict[int, dict[int, SettledSlot]] = defaultdict(dict)
     for slot in slots:
         hours[int(slot.start_s) // HOUR_S * HOUR_S][slot.start_s] = slot
@@ -78,7 +78,7 @@ def _store(ask: Callable[..., Any], metadata: dict[str, Any], values: dict[int, 
     if stored:
         value, total = stored[min(stored)]
         total -= value
-    else:  # all that is stored is earlier, and its last month ends with the last sum
+    else:  # all stored rows are earlier, so the last monthly row has the latest sum
         months = _rows(ask, statistic_id, 0, "month")
         total = months[max(months)][1] if months else 0.0
     wanted = {}

@@ -1,4 +1,4 @@
-"""Who may open the page: this computer, or whoever has the access code.
+"""Access control of the page: it is open to this computer, or to browsers and programs with the access code.
 
 The page tells when people are at home, and steers their car. A foreign site can point its own name at the
 home's address (DNS rebinding), so only known names are answered. The code has 80 random bits: nobody guesses
@@ -69,7 +69,7 @@ def protect(app: Flask, settings: PageSettings, code: str | None) -> None:
             ACCESS_CODE=code,
             SECRET_KEY=hmac.digest(code.encode(), b"session", "sha256"),  # a new code ends all sessions
             PERMANENT_SESSION_LIFETIME=timedelta(days=SESSION_DAYS),
-            SESSION_COOKIE_NAME="wattloom-home",  # cookies know no ports: others here are called `session`
+            SESSION_COOKIE_NAME="wattloom-home",  # cookies ignore ports, and other apps here use `session`
             SESSION_COOKIE_SAMESITE="Lax",
         )
         app.before_request(_require_code)

@@ -13,7 +13,7 @@ from market.at_home.page import access, wording
 from market.at_home.page.figures import AgentDay, agent_day
 from market.at_home.page.prices import expected_prices
 from market.at_home.page.settings import PageSettings
-from market.at_home.page.status import Source
+from market.at_home.page.status import PageBackend
 from market.devices.evcc import tariff_forecast
 from market.portal.answers import Answer, show
 from market.portal.formats import EXTENSION, the_place
@@ -28,7 +28,7 @@ LONGEST_FORM: Final = 4 * 1024
 bp = Blueprint("today", __name__)
 
 
-def create_page(source: Source, settings: PageSettings, *, code: str | None) -> Flask:
+def create_page(source: PageBackend, settings: PageSettings, *, code: str | None) -> Flask:
     """Return the application of one home; with a `code`, browsers and programs must show it."""
     app = Flask("market.portal")  # for its stylesheet and scripts
     app.config.update(MAX_CONTENT_LENGTH=LONGEST_FORM)
@@ -88,15 +88,15 @@ def skip() -> ResponseReturnValue:
 
 @bp.get("/evcc/<any(grid, feedin):kind>")
 def evcc(kind: str) -> Response:
-    """Tell what a kWh is expected to cost, or to earn, until the end of tomorrow."""
+    """Return the expected price per kWh of import or export, until the end of tomorrow."""
     starts, buy, sell = expected_prices(_source())
     if not starts:
         abort(503)
     return jsonify(tariff_forecast(starts, buy if kind == "grid" else sell))
 
 
-def _source() -> Source:
-    return cast("Source", the_place())
+def _source() -> PageBackend:
+    return cast("PageBackend", the_place())
 
 
 def _household() -> Household:
@@ -109,7 +109,7 @@ def _is_program() -> bool:
 
 
 def _explain(error: HTTPException) -> ResponseReturnValue:
-    """Say what is wrong in the form that was asked for."""
+    """Answer an HTTP error as JSON to a program, and as a page to a browser."""
     code = error.code or 500
     if _is_program():
         return jsonify(error=HTTPStatus(code).phrase, remedy=wording.remedy(code)), code

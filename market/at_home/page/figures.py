@@ -1,4 +1,4 @@
-"""The page's figures: the portal's Today with the newest telemetry, and what only the agent knows."""
+"""The page's figures: the portal's Today, with the newest telemetry and the agent's own status."""
 
 from collections.abc import Sequence
 from contextlib import suppress
@@ -12,22 +12,22 @@ from market.agents.household import Household
 from market.agents.pairing import SettledDay
 from market.agents.ports import Telemetry
 from market.agents.saving import steering_nano
-from market.at_home.page.status import Source, Status
+from market.at_home.page.status import AgentStatus, PageBackend
 from market.portal.today.figures import HomeDay, Moment
 from market.portal.today.home_day import home_day, live_days
 from market.portal.today.why import LATE_SLOTS
 from market.tariffs.tariff import NoPrice
 
 
-class DayCost(msgspec.Struct, frozen=True, kw_only=True):
+class BilledDay(msgspec.Struct, frozen=True, kw_only=True):
     """A billed day, without VAT and fixed charges; `paid_nano` has the rebate taken off.
 
     Fields
     ------
     tariff_nano : the utility's price of the same energy
     saved_nano : estimate of what the community has saved it; negative: a loss. None on a day with trades,
-        and on one that was lived with the utility's model of the devices
-    devices_nano : the part of it that comes from devices that ran otherwise, battery wear included
+        and on one that was run with the utility's model of the devices
+    devices_nano : the part of it that comes from steering the devices, battery wear included
     services_nano : what the day's services to the grid cost, beside `paid_nano`; negative: they have earned
     """
 
@@ -49,21 +49,21 @@ class Rebates(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class AgentDay(HomeDay, frozen=True, kw_only=True):
-    """All that the page at home tells; `curve` has no prices while the tariff has none for today.
+    """All figures of the page at home. `curve` has no prices while the tariff has none for today.
 
     Fields
     ------
     bill : the newest billed day; it stands for `saving`, whose trades only the portal knows
     """
 
-    agent: Status
-    bill: DayCost | None
+    agent: AgentStatus
+    bill: BilledDay | None
     rebates: Rebates | None
 
 
-def agent_day(source: Source, household: Household) -> AgentDay:
+def agent_day(source: PageBackend, household: Household) -> AgentDay:
     """Return the figures at the agent's time."""
-    household = replace(household, own_agent="")  # seen from here, its agent is not elsewhere
+    household = replace(household, own_agent="")  # here the agent is local, so treat it as hosted
     at_s, calendar, status = int(source.now_s()), source.calendar, source.status()
     seen, day = status.telemetry, calendar.day(at_s)
     is_late = seen is not None and at_s - seen.at_s >= LATE_SLOTS * calendar.slot_s
@@ -106,15 +106,16 @@ def _moment(seen: Telemetry) -> Moment:
     )
 
 
-def _cost(source: Source, household: Household, bill: SettledDay) -> DayCost:
+def _cost(source: PageBackend, household: Household, bill: SettledDay) -> BilledDay:
     paid_nano, rebate_nano, devices_nano = sum(bill.total_nano), sum(bill.rebate_nano), None
-    # A private trade lowers the bill by what the home pays elsewhere, and looks like any other trade here.
+    # A private trade lowers the bill by an amount paid elsewhere, and looks like any other trade here. So
+    # estimate the saving only for a day without trades.
     if bill.tariff_nano == paid_nano + rebate_nano and bill.start_s > source.handed_over_s:
         with suppress(NoPrice):
             slots = source.calendar.slots_of(bill.day)
             prices = source.tariff().prices(slots)
             devices_nano = steering_nano(household, source.store, slots, prices.utility, prices.feed_in)
-    return DayCost(
+    return BilledDay(
         day=bill.day,
         paid_nano=paid_nano,
         rebate_nano=rebate_nano,

@@ -1,15 +1,15 @@
-"""What a kWh is expected to cost and to earn with the community, for controllers such as evcc."""
+"""Expected import and export prices within the community, for controllers such as evcc."""
 
 from datetime import timedelta
 
 import numpy as np
 
-from market.at_home.page.status import Source
+from market.at_home.page.status import PageBackend
 from market.tariffs.tariff import NoPrice
 from market.units import NANO, WH_PER_KWH
 
 
-def expected_prices(source: Source) -> tuple[range, list[float], list[float]]:
+def expected_prices(source: PageBackend) -> tuple[range, list[float], list[float]]:
     """Return the slots from now to the end of tomorrow, and the prices per kWh to buy and to sell in each.
 
     They are the session's prices with the charges on shared energy, and never worse than the tariff. A day

@@ -1,4 +1,4 @@
-"""Serves the page from a thread of the agent's process; while nobody asks, that thread sleeps."""
+"""Serve the page from a thread of the agent's process. The thread sleeps between requests."""
 
 import asyncio
 import os
@@ -16,17 +16,17 @@ import uvicorn
 from market.at_home.page.access import PageError, access_code
 from market.at_home.page.app import create_page
 from market.at_home.page.settings import PageSettings
-from market.at_home.page.status import Source
+from market.at_home.page.status import PageBackend
 from market.portal.asgi import Message, Receive, Send, show_page
 
 CODE_FILE: Final = "page-code"
 MOST_CONNECTIONS: Final = 100
 CLOSING_S: Final = 2
-"""So long an agent that ends waits for pages that are being drawn."""
+"""Timeout for open requests at shutdown, s."""
 
 
 class Page(NamedTuple):
-    """Where the page is, and the file with its access code if it asks for one."""
+    """The page's URL, and the file with its access code if it needs one."""
 
     url: str
     code_file: Path | None
@@ -43,7 +43,7 @@ class _Uvicorn(uvicorn.Server):
 
 
 @contextmanager
-def serving_page(source: Source, settings: PageSettings, folder: Path) -> Iterator[Page]:
+def serving_page(source: PageBackend, settings: PageSettings, folder: Path) -> Iterator[Page]:
     """Serve the page of the home in a folder; raise `WattloomError` if its address or code cannot be used."""
     code_file = folder / CODE_FILE if settings.needs_code else None
     app = create_page(source, settings, code=None if code_file is None else access_code(code_file))

@@ -12,7 +12,7 @@ LAST_PORT: Final = 65_535
 
 
 class PageSettings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """Who can reach the page.
+    """The address and host names under which the page is served.
 
     Fields
     ------

@@ -1,4 +1,4 @@
-"""What the agent's process hands to its page."""
+"""The data and callbacks that the agent's process gives to its page."""
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
@@ -11,7 +11,7 @@ from market.agents.devices import CarWish
 from market.agents.pairing import SettledDay
 from market.agents.ports import SetPoints, Telemetry
 from market.agents.store import Store
-from market.at_home.balance_link import Following
+from market.at_home.balance_link import BalanceStatus
 from market.local_time import SlotCalendar
 from market.tariffs.tariff import Tariff
 from market.transactive.participant import Standing
@@ -25,8 +25,8 @@ class SessionDay(msgspec.Struct, frozen=True, kw_only=True):
     prices_per_kwh: list[float] = []
 
 
-class Status(msgspec.Struct, frozen=True, kw_only=True):
-    """The agent after its last step.
+class AgentStatus(msgspec.Struct, frozen=True, kw_only=True):
+    """The agent's status after its last step.
 
     Fields
     ------
@@ -43,20 +43,20 @@ class Status(msgspec.Struct, frozen=True, kw_only=True):
     dry_run: bool = False
     faults: list[str] = []
     sessions: list[SessionDay] = []
-    balance: Following = Following.OFF
+    balance: BalanceStatus = BalanceStatus.OFF
 
 
 @dataclass(frozen=True, kw_only=True)
-class Source:
-    """One home as its page sees it. The page's thread calls these, so none may wait for ledger or devices.
+class PageBackend:
+    """The page's view of one home. Its thread calls these, so they must not wait for ledger or devices.
 
     Attributes
     ----------
     bills : the days that the utility has billed, in any order
     car_wh : what the car has taken since it was plugged in, the running slot included; None: unknown
     set_wish : keeps the family's wish for the car, and has the agent plan again; None withdraws it
-    skip : skips an event, and has the agent plan again; it alone waits, and raises `ClientError`
-    handed_over_s : the midnight of the last day that the utility's agent has lived, wholly or in part
+    skip : skips an event and has the agent plan again. Only this call blocks; raises `ClientError`
+    handed_over_s : start of the last day on which the utility's agent ran the home, wholly or in part
     """
 
     home: str
@@ -64,7 +64,7 @@ class Source:
     store: Store
     now_s: Callable[[], float]
     tariff: Callable[[], Tariff]
-    status: Callable[[], Status]
+    status: Callable[[], AgentStatus]
     bills: Callable[[], Sequence[SettledDay]]
     set_wish: Callable[[CarWish | None], None]
     car_wh: Callable[[], int | None] = lambda: None

@@ -4,7 +4,7 @@ from typing import Final, NamedTuple
 
 from market.agents.plan.reasons import DeviceName
 from market.at_home.page.figures import AgentDay
-from market.at_home.page.status import Status
+from market.at_home.page.status import AgentStatus
 from market.portal.formats import degrees, percent, power
 from market.portal.language import gettext
 from market.portal.today.battery import LEAST_W
@@ -12,11 +12,11 @@ from market.portal.today.why import device_name
 
 
 class DeviceRow(NamedTuple):
-    """A device: what it reports, and what the agent has told it."""
+    """A row of the device table: the device's reported state and its set point, both in words."""
 
     device: DeviceName
     state: str
-    told: str
+    set_point: str
 
 
 def device_rows(figures: AgentDay) -> list[DeviceRow]:
@@ -38,9 +38,11 @@ def device_rows(figures: AgentDay) -> list[DeviceRow]:
             "" if seen.indoor_c is None else gettext("%(degrees)s indoors", degrees=degrees(seen.indoor_c))
         )
         target_c = points.heat_pump_c if points else None
-        told = "" if target_c is None else gettext("keep the rooms at %(degrees)s", degrees=degrees(target_c))
-        rows.append(DeviceRow("heat_pump", rooms, told))
-    return [row._replace(told=_told(row, figures, seen.by_hand)) for row in rows]
+        set_point = (
+            "" if target_c is None else gettext("keep the rooms at %(degrees)s", degrees=degrees(target_c))
+        )
+        rows.append(DeviceRow("heat_pump", rooms, set_point))
+    return [row._replace(set_point=_set_point_sentence(row, figures, seen.by_hand)) for row in rows]
 
 
 def _charging(watts: float | None) -> str:
@@ -52,14 +54,14 @@ def _charging(watts: float | None) -> str:
     return words % {"power": power(round(watts))}
 
 
-def _told(row: DeviceRow, figures: AgentDay, by_hand: tuple[str, ...]) -> str:
+def _set_point_sentence(row: DeviceRow, figures: AgentDay, by_hand: tuple[str, ...]) -> str:
     if row.device in by_hand:
         return gettext("Somebody has set it by hand, so your agent leaves it alone.")
-    if not row.told:
+    if not row.set_point:
         return gettext("It runs in its normal mode.")
     if figures.agent.dry_run:
-        return gettext("It would be set to %(what)s.", what=row.told)
-    return gettext("It is set to %(what)s.", what=row.told)
+        return gettext("It would be set to %(what)s.", what=row.set_point)
+    return gettext("It is set to %(what)s.", what=row.set_point)
 
 
 def car_hint_of(figures: AgentDay) -> str:
@@ -79,7 +81,7 @@ def device_names(devices: list[DeviceName]) -> str:
     return ", ".join(map(device_name, devices))
 
 
-def no_session(status: Status) -> str:
+def no_session(status: AgentStatus) -> str:
     """Say why the home is in no joint plan for today."""
     if status.dry_run:
         return gettext("In a dry run, your home takes no part in the joint plan.")
@@ -91,7 +93,7 @@ def no_session(status: Status) -> str:
 
 
 def remedy(code: int) -> str:
-    """Say what helps against an HTTP status; empty if nothing does."""
+    """Return the remedy for an HTTP error status; empty if there is none."""
     sentences = {
         401: gettext("Sign in with the access code. Programs send it as a bearer token."),
         403: gettext("This form came from another site. Nothing was changed."),
@@ -106,4 +108,4 @@ def remedy(code: int) -> str:
 
 
 WORDS: Final = {each.__name__: each for each in (device_rows, device_names, car_hint_of, no_session, remedy)}
-"""What templates see."""
+"""The functions that templates may call."""

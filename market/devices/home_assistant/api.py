@@ -28,12 +28,12 @@ T = TypeVar("T")
 MAX_ANSWER_BYTES: Final = 32 << 20
 
 REFUSED_TOKEN_RESTS_S: Final = 900
-"""Home Assistant bans an address after too many failed logins, so a refused token is not sent each tick."""
+"""Pause before a refused token is tried again: Home Assistant bans an address after many failed logins."""
 
 _TOKEN: Final = "a long-lived access token of Home Assistant (Profile, Security)"  # noqa: S105 - its name
 
 
-class State(msgspec.Struct, frozen=True):
+class EntityState(msgspec.Struct, frozen=True):
     """An entity as Home Assistant reports it."""
 
     entity_id: str
@@ -47,7 +47,7 @@ class State(msgspec.Struct, frozen=True):
 
     @property
     def unit(self) -> str:
-        """Its unit of measurement; empty if it has none."""
+        """The unit of measurement; empty if the entity has none."""
         return str(self.attributes.get("unit_of_measurement") or "")
 
 
@@ -83,18 +83,18 @@ class HomeAssistant:
                 check_clock(parsedate_to_datetime(self._date).timestamp(), "Home Assistant")
         return config.unit_system.get("temperature", "")
 
-    def states(self) -> list[State]:
+    def states(self) -> list[EntityState]:
         """Return all entities."""
-        return self._request("GET", "/api/states", list[State])
+        return self._request("GET", "/api/states", list[EntityState])
 
-    def find(self, entity_id: str) -> State | None:
+    def find(self, entity_id: str) -> EntityState | None:
         """Return an entity, if it exists."""
         try:
-            return self._request("GET", f"/api/states/{entity_id}", State)
+            return self._request("GET", f"/api/states/{entity_id}", EntityState)
         except NotFound:
             return None
 
-    def state(self, entity_id: str) -> State:
+    def state(self, entity_id: str) -> EntityState:
         """Return an entity; raise `NotFound`, with a guess at what was meant."""
         if (found := self.find(entity_id)) is not None:
             return found
@@ -109,7 +109,7 @@ class HomeAssistant:
 
     @contextmanager
     def commands(self) -> Iterator[Callable[..., Any]]:
-        """Open a WebSocket, and give a function that sends a command and returns its result."""
+        """Open a WebSocket, and yield a function that sends a command and returns its result."""
         numbers = count(1)
 
         def ask(command: str, **fields: object) -> Any:  # noqa: ANN401 - JSON

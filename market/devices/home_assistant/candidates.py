@@ -7,7 +7,7 @@ from typing import Any, Final, NamedTuple
 import msgspec
 
 from market.agents.ports import DeviceError
-from market.devices.home_assistant.api import HomeAssistant, State
+from market.devices.home_assistant.api import EntityState, HomeAssistant
 from market.devices.home_assistant.units import DEGREES, WATT_HOURS, WATTS
 
 
@@ -62,7 +62,8 @@ _DASHBOARD_ROLES: Final = {
     "battery": ("battery.power", "discharging", "charging"),
     "solar": ("sun", None, None),
 }
-"""By a source's type: our setting, and the sign of the dashboard's standard and inverted power sensor."""
+"""For each type of dashboard source: our setting, and the signs of its standard and inverted power sensors.
+"""
 
 
 def find_candidates(api: HomeAssistant) -> dict[str, list[Candidate]]:
@@ -75,7 +76,9 @@ def find_candidates(api: HomeAssistant) -> dict[str, list[Candidate]]:
     return {setting: _fitting(setting, states, stated) for setting in ROLES}
 
 
-def _fitting(setting: str, states: list[State], stated: dict[tuple[str, str], str | None]) -> list[Candidate]:
+def _fitting(
+    setting: str, states: list[EntityState], stated: dict[tuple[str, str], str | None]
+) -> list[Candidate]:
     role, ranked = ROLES[setting], []
     for state in states:
         is_kind = state.entity_id.partition(".")[0] in role.domains.split()
@@ -102,7 +105,7 @@ def _fitting(setting: str, states: list[State], stated: dict[tuple[str, str], st
 
 
 def _on_dashboard(preferences: dict[str, Any]) -> Iterator[tuple[tuple[str, str], str | None]]:
-    """Yield setting and entity, with the sign, of each power and level that the energy dashboard names."""
+    """Yield ((setting, entity ID), sign) for each power and level sensor on the energy dashboard."""
     for source in preferences.get("energy_sources", ()):
         if source.get("type") not in _DASHBOARD_ROLES:
             continue

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from market.agents.ports import DeviceError
-from market.devices.home_assistant.api import State
+from market.devices.home_assistant.api import EntityState
 from market.devices.home_assistant.units import WATTS, factor, from_celsius, number, to_celsius
 from market.devices.links import BATTERY, CAR, HEAT_PUMP
 from market.devices.settings import BatteryEntities, CarEntities, HeatPumpEntities, HomeAssistantSettings
@@ -19,12 +19,12 @@ if TYPE_CHECKING:
 
 Value = float | str
 Values = dict[str, Value]
-"""By entity ID, in the order of writing."""
+"""Entity values by entity ID, in the order in which they are written."""
 
-States = Mapping[str, State]
+States = Mapping[str, EntityState]
 
 PRECISION: Final = 0.01
-"""Numbers that are closer are the same: some integrations keep them with single precision."""
+"""Tolerance for comparing numbers: some integrations store them with single precision."""
 
 
 class Control(Protocol):
@@ -32,7 +32,7 @@ class Control(Protocol):
 
     @property
     def entity_ids(self) -> tuple[str, ...]:
-        """All that are written."""
+        """The IDs of the entities that this control writes."""
 
     @property
     def normal(self) -> Values:
@@ -58,13 +58,16 @@ def controls_of(settings: HomeAssistantSettings) -> dict[str, Control]:
 
 @dataclass(frozen=True)
 class BatteryControl:
-    """A mode and a power. The power is written first, so a forced mode never begins with an old one."""
+    """Steers a battery by mode and power.
+
+    Power is written first, so no forced mode starts with an old one.
+    """
 
     entities: BatteryEntities
 
     @property
     def entity_ids(self) -> tuple[str, ...]:
-        """All that are written."""
+        """The IDs of the entities that this control writes."""
         return self.entities.set_point, self.entities.mode
 
     @property
@@ -105,13 +108,13 @@ class BatteryControl:
 
 @dataclass(frozen=True)
 class CarControl:
-    """A power or current, and perhaps a switch for what is below its minimum."""
+    """Steers a charger by power or current. An optional switch pauses it below its minimum."""
 
     entities: CarEntities
 
     @property
     def entity_ids(self) -> tuple[str, ...]:
-        """All that are written."""
+        """The IDs of the entities that this control writes."""
         return tuple(self.normal)
 
     @property
@@ -128,7 +131,10 @@ class CarControl:
         return f"{slowed} or is_state('{named.switch}', 'off')" if named.switch else slowed
 
     def values(self, set_point: float, states: States, household: Household, _degrees: str) -> Values:
-        """Return the value, rounded down and never above normal; without a switch, the minimum at least."""
+        """Return the set point rounded down, at most `normal`.
+
+        Without a switch it is at least the minimum.
+        """
         named, entity = self.entities, states[self.entities.set_point]
         if entity.unit == "A" and named.phases is None:
             raise DeviceError(f"{named.set_point} is a current; add `phases` to [devices.home_assistant.car]")
@@ -151,13 +157,13 @@ class CarControl:
 
 @dataclass(frozen=True)
 class HeatPumpControl:
-    """A thermostat's target. It stays near normal, so the automation can tell it from a holiday setting."""
+    """Steers a thermostat's target, within `reach` of normal: a value further off is a person's setting."""
 
     entities: HeatPumpEntities
 
     @property
     def entity_ids(self) -> tuple[str, ...]:
-        """All that are written."""
+        """The IDs of the entities that this control writes."""
         return (self.entities.thermostat,)
 
     @property
@@ -192,7 +198,7 @@ class HeatPumpControl:
         return {named.thermostat: round(nearest * step, 2) if first <= last else named.normal}
 
 
-def shown(entity: State) -> Value | None:
+def shown(entity: EntityState) -> Value | None:
     """Return the value that an entity was set to; None while it is unavailable."""
     domain = entity.entity_id.partition(".")[0]
     if domain == "climate":
@@ -222,8 +228,8 @@ def action_for(entity_id: str, value: Value) -> tuple[str, dict[str, Any]]:
     return f"{domain}.turn_{value}", data
 
 
-def _stepped(entity: State, value: float) -> float | None:
-    """Round towards zero to a value that a number entity takes; None if it takes nothing so small."""
+def _stepped(entity: EntityState, value: float) -> float | None:
+    """Round towards zero to a step of a number entity; None if the result is below its minimum."""
     low, high, step = (number(entity, name) for name in ("min", "max", "step"))
     value = min(value, high) if high is not None else value
     value = max(value, low) if low is not None and low < 0 else value
@@ -232,7 +238,7 @@ def _stepped(entity: State, value: float) -> float | None:
     return None if low is not None and value < low else value
 
 
-def _check_scale(entity: State, watts: float, rated_w: float) -> None:
+def _check_scale(entity: EntityState, watts: float, rated_w: float) -> None:
     """Refuse an entity whose range shows that its unit is wrong by a factor of a thousand."""
     high = number(entity, "max")
     if high is not None and (

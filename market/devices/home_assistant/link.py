@@ -19,7 +19,8 @@ if TYPE_CHECKING:
     from market.agents.household import Household
 
 SHORTEST_S: Final = 2
-"""Home Assistant starts a timer at the last full second, so a shorter one may end at once."""
+"""Shortest timer, s. Home Assistant starts timers at the last full second, so a shorter one may end at once.
+"""
 
 
 class HomeAssistantDevices:
@@ -90,7 +91,7 @@ class HomeAssistantDevices:
                 steering.apply(value, lasts_s, self._household(), self._degrees)
 
     def release(self) -> None:
-        """Release every device, also those after one whose entity is misspelt."""
+        """Release every device. A missing entity raises `NotFound` only after the others are released."""
         self._api.check(clock=False)
         missing: list[NotFound] = []
         for steering in self._steerings.values():

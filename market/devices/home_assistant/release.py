@@ -11,7 +11,7 @@ import msgspec
 import yaml
 
 from market.devices.home_assistant.controls import Control, action_for, controls_of
-from market.devices.links import called
+from market.devices.links import device_label
 from market.devices.settings import HomeAssistantSettings
 
 HEADER: Final = """\
@@ -34,9 +34,12 @@ def automation_id(device: str) -> str:
 
 
 def timer_name(device: str, control: Control) -> str:
-    """Return the timer's name. Its digest tells the agent whether the package fits today's settings."""
+    """Return the timer's name.
+
+    It includes a hash of the settings, so the agent detects an outdated package.
+    """
     digest = hashlib.sha256(msgspec.json.encode([control.normal, control.is_forced])).hexdigest()
-    return f"Wattloom steers {called(device)} ({digest[:6]})"
+    return f"Wattloom steers {device_label(device)} ({digest[:6]})"
 
 
 def release_package(settings: HomeAssistantSettings) -> str:
@@ -53,7 +56,7 @@ def release_package(settings: HomeAssistantSettings) -> str:
 
 
 def _automation(device: str, control: Control) -> dict[str, Any]:
-    """Wait for the device, write, read back, and repeat: an action for an absent device fails in silence."""
+    """Return an automation that retries until normal mode shows: actions on absent devices fail silently."""
     is_free = f"is_state('{timer_id(device)}', 'idle')"
     is_there = " and ".join(f"has_value('{entity_id}')" for entity_id in control.normal)
     is_due = f"{is_free} and (not ({is_there}) or ({control.is_forced}))"

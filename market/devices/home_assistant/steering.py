@@ -1,4 +1,4 @@
-"""One device's set points in Home Assistant: written if changed, read back, and given up to a person."""
+"""Write one device's set points to Home Assistant, read them back, and give way to manual overrides."""
 
 from __future__ import annotations
 
@@ -6,23 +6,23 @@ import time
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from market.agents.ports import DeviceError
-from market.devices.home_assistant.api import HomeAssistant, State
+from market.devices.home_assistant.api import EntityState, HomeAssistant
 from market.devices.home_assistant.controls import Control, Value, Values, action_for, is_same, shown
 from market.devices.home_assistant.release import automation_id, timer_id, timer_name
-from market.devices.links import HAND_S, READ_BACK_S, Misbehaves, called
+from market.devices.links import MANUAL_OVERRIDE_S, READ_BACK_S, Misbehaves, device_label
 
 if TYPE_CHECKING:
     from market.agents.household import Household
 
 WAIT_S: Final = 2.0
-"""How long a call waits for a written value to show; after that, later readings look for it."""
+"""Timeout of the read-back right after a write, s. After that, later reads go on checking."""
 
-_HAND_DURATION: Final = f"{HAND_S // 3_600}:{HAND_S // 60 % 60:02}:00"
-"""The timer's duration after a change by hand; no set point lasts so long, so it is known after a restart."""
+_HAND_DURATION: Final = f"{MANUAL_OVERRIDE_S // 3_600}:{MANUAL_OVERRIDE_S // 60 % 60:02}:00"
+"""Timer duration that marks a manual override. No set point lasts as long, so a restarted agent knows it."""
 
 
 class _Unconfirmed(NamedTuple):
-    """An entity that has yet to show what was written: what it may show meanwhile, and until when."""
+    """A write that has not shown yet: the earlier values that the entity may still show, and the deadline."""
 
     earlier: tuple[Value | None, ...]
     until: float
@@ -33,22 +33,22 @@ class Steering:
 
     Attributes
     ----------
-    states : of its entities at the last look
-    is_by_hand : a person, or another controller, has the device
+    states : the last known states of its entities
+    is_by_hand : a person or another controller has overridden the device
     """
 
     def __init__(self, api: HomeAssistant, device: str, control: Control) -> None:
         self._api, self._device, self._control = api, device, control
         self._written: Values = {}
         self._unconfirmed: dict[str, _Unconfirmed] = {}
-        self._timer: State | None = None
+        self._timer: EntityState | None = None
         self._was_overridden = False
-        self.states: dict[str, State] = {}
+        self.states: dict[str, EntityState] = {}
         self.is_by_hand = False
 
     @property
     def absent(self) -> list[str]:
-        """Its entities that are unavailable."""
+        """The IDs of the device's unavailable entities."""
         return [entity_id for entity_id, state in self.states.items() if shown(state) is None]
 
     @property
@@ -62,8 +62,8 @@ class Steering:
         ]
 
     def read(self) -> None:
-        """Look at the device; raise `Misbehaves` if a value that was written has not shown in time."""
-        self._look()
+        """Refresh the entities' states; raise `Misbehaves` if a written value has not shown in time."""
+        self._refresh()
         self.is_by_hand, self._was_overridden = self.is_by_hand or self._was_overridden, False
         for entity_id, unconfirmed in self._unconfirmed.items():
             if time.monotonic() > unconfirmed.until:
@@ -71,12 +71,12 @@ class Steering:
 
     def apply(self, set_point: float, lasts_s: int, household: Household, degrees: str) -> None:
         """Start the timer, then write what has changed."""
-        self._look()
+        self._refresh()
         if self.is_by_hand or self._was_overridden or self.absent:
             return
         self._require_package()
         values = self._control.values(set_point, self.states, household, degrees)
-        self._time("start", duration=lasts_s)
+        self._call_timer("start", duration=lasts_s)
         self._written = self._shown() | self._written
         self._write(
             {each: value for each, value in values.items() if not is_same(value, self._written[each])}
@@ -84,7 +84,7 @@ class Steering:
 
     def release(self) -> None:
         """Restore normal mode if this or an earlier agent has left it; the automation finishes the rest."""
-        self._look()
+        self._refresh()
         if not self._written and not self._is_timed:
             return
         is_certain = not self._unconfirmed and not self.absent
@@ -97,25 +97,25 @@ class Steering:
         try:
             self._write(changes)
             if not self._is_normal or self.absent:
-                self._time("finish")
+                self._call_timer("finish")
             elif is_certain:  # else an earlier value may still arrive, and the timer covers that
-                self._time("cancel")
+                self._call_timer("cancel")
         finally:
             self._forget()
 
-    def _look(self) -> None:
+    def _refresh(self) -> None:
         self._timer = self._api.find(timer_id(self._device))
         self.states = {entity_id: self._api.state(entity_id) for entity_id in self._control.entity_ids}
         differing = self._differing()
         if differing and self._is_timed:
-            self._yield(differing)
+            self._give_way(differing)
         elif differing:  # the automation has released it
             self._forget()
         is_ours = bool(self._written) or self._is_timed
         self.is_by_hand = self._is_on_hold or self._was_overridden or not (is_ours or self._is_normal)
 
     def _differing(self) -> set[str]:
-        """Confirm what has arrived, and return the entities that show something that we did not write."""
+        """Confirm the writes that show now, and return the entities with a value that we did not write."""
         differing = set()
         for entity_id, now in self._shown().items():
             if is_same(now, self._written.get(entity_id, now)):
@@ -128,14 +128,14 @@ class Steering:
         unconfirmed = self._unconfirmed.get(entity_id)
         return unconfirmed is not None and any(is_same(value, each) for each in unconfirmed.earlier)
 
-    def _yield(self, changed: set[str]) -> None:
-        """Leave the device to a person. If a part of our set point remains, it expires with the hold."""
+    def _give_way(self, changed: set[str]) -> None:
+        """Give way to a manual override. What remains of our set point expires with the timer."""
         normal = self._control.normal
         remains = any(not is_same(self._written.get(each), normal[each]) for each in normal.keys() - changed)
         if remains:
-            self._time("start", duration=HAND_S)
+            self._call_timer("start", duration=MANUAL_OVERRIDE_S)
         else:
-            self._time("cancel")
+            self._call_timer("cancel")
         self._timer = self._api.find(timer_id(self._device))
         self._was_overridden = True
         self._forget()
@@ -175,16 +175,16 @@ class Steering:
             problem = f"{automation.entity_id} is switched off; switch it on"
         else:
             return
-        raise DeviceError(f"{called(self._device)} is not steered: {problem}")
+        raise DeviceError(f"{device_label(self._device)} is not steered: {problem}")
 
     def _not_taken(self, entity_id: str) -> Misbehaves:
         return Misbehaves(
             f"{entity_id} was set to {_text(self._written[entity_id])}, and shows"
             f" {_text(shown(self.states[entity_id]))};"
-            f" check that Home Assistant may steer {called(self._device)}"
+            f" check that Home Assistant may steer {device_label(self._device)}"
         )
 
-    def _time(self, action: str, **data: int) -> None:
+    def _call_timer(self, action: str, **data: int) -> None:
         self._api.call(f"timer.{action}", {"entity_id": timer_id(self._device), **data})
 
     def _forget(self) -> None:

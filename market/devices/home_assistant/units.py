@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from market.agents.ports import DeviceError
-from market.devices.home_assistant.api import State
+from market.devices.home_assistant.api import EntityState
 
 WATTS: Final = {"mW": 1e-3, "W": 1.0, "kW": 1e3, "MW": 1e6}
 WATT_HOURS: Final = {"Wh": 1.0, "kWh": 1e3, "MWh": 1e6}
@@ -12,15 +12,15 @@ DEGREES: Final = {"°C": (1.0, 0.0), "°F": (1.8, 32.0), "K": (1.0, 273.15)}
 """Degrees per kelvin, and the value at 0 °C."""
 
 
-def factor(entity: State, units: Mapping[str, float]) -> float:
-    """Return what one of the entity's unit is in ours; raise `DeviceError` if it is none of `units`."""
+def factor(entity: EntityState, units: Mapping[str, float]) -> float:
+    """Return the factor from the entity's unit to ours; raise `DeviceError` if it is not in `units`."""
     if entity.unit not in units:
         has = f"the unit {entity.unit[:20]}" if entity.unit else "no unit"
         raise DeviceError(f"{entity.entity_id} has {has}; choose an entity in {', '.join(units)}")
     return units[entity.unit]
 
 
-def number(entity: State, attribute: str | None = None) -> float | None:
+def number(entity: EntityState, attribute: str | None = None) -> float | None:
     """Return the state or an attribute as a number; None while there is none."""
     value = entity.state if attribute is None else entity.attributes.get(attribute)
     if not entity.is_available or value is None:
@@ -33,7 +33,7 @@ def number(entity: State, attribute: str | None = None) -> float | None:
         ) from None
 
 
-def measured(entity: State, units: Mapping[str, float]) -> float | None:
+def measured(entity: EntityState, units: Mapping[str, float]) -> float | None:
     """Return a sensor's value in our unit; None while it is unavailable."""
     value = number(entity)
     return None if value is None else value * factor(entity, units)

@@ -7,7 +7,7 @@ import msgspec
 from msgspec import Meta
 
 from market.agents.ports import DeviceError, Weather
-from market.devices.home_assistant.api import HomeAssistant, State
+from market.devices.home_assistant.api import EntityState, HomeAssistant
 from market.devices.home_assistant.units import to_celsius
 from market.devices.links import Moment, SunForecast
 from market.devices.settings import HomeAssistantSettings
@@ -51,7 +51,7 @@ def read_weather(api: HomeAssistant, settings: HomeAssistantSettings) -> Weather
     )
 
 
-def _sun_w(entity: State) -> dict[int, float]:
+def _sun_w(entity: EntityState) -> dict[int, float]:
     if not entity.is_available:
         raise DeviceError(f"{entity.entity_id} is unavailable in Home Assistant")
     try:
@@ -67,7 +67,7 @@ def _sun_w(entity: State) -> dict[int, float]:
     return {int(moment.timestamp()): value for moment, value in watts.items()}
 
 
-def _hours(api: HomeAssistant, entity: State) -> list[_Hour]:
+def _hours(api: HomeAssistant, entity: EntityState) -> list[_Hour]:
     answer = api.call(
         "weather.get_forecasts", {"entity_id": entity.entity_id, "type": "hourly"}, answers=True
     )

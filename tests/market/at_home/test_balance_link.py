@@ -8,7 +8,7 @@ import pytest
 from market.agents.consent import ON_JOINING, WITH_BALANCE, Purpose
 from market.agents.control.balance import Report, Signal
 from market.agents.ports import Telemetry
-from market.at_home.balance_link import Following
+from market.at_home.balance_link import BalanceStatus
 from market.at_home.folder import HomeFolder
 from market.at_home.link import MarketLink
 from market.at_home.run import HomeProcess
@@ -35,8 +35,8 @@ def test_an_agent_at_home_reports_and_stops_once_the_consent_is_withdrawn(portal
                 process._agent.telemetry = Telemetry(at_s=link.clock.now_s(), grid_w=grid_w)
                 await process._follow_balance()
                 assert process._balance.signal_of([], 0) == expected
-                told = process._balance.following(process._agent, signal.at_s)
-                assert (told is Following.LESS) == (expected is not None)
+                balance = process._balance.status(process._agent, signal.at_s)
+                assert (balance is BalanceStatus.LESS) == (expected is not None)
                 records.change_household(HOME, consents=ON_JOINING)
             assert not link.store.household(HOME).allows(Purpose.BALANCE)
         finally:

@@ -2,7 +2,7 @@ import msgspec
 import pytest
 
 from market.agents.ports import DeviceError
-from market.devices.home_assistant.api import State
+from market.devices.home_assistant.api import EntityState
 from market.devices.home_assistant.controls import BatteryControl, CarControl, HeatPumpControl
 from market.devices.settings import BatteryEntities, CarEntities, HeatPumpEntities
 from tests.market.devices.rig import ENTITIES
@@ -11,7 +11,7 @@ from tests.market.devices.test_guard import HOUSEHOLD
 
 def values(control, set_point, degrees="°C", **attributes):
     attributes = {"options": ["Self-consumption", "Manual"], **attributes}
-    states = {each: State(each, "0", attributes) for each in control.entity_ids}
+    states = {each: EntityState(each, "0", attributes) for each in control.entity_ids}
     return list(control.values(set_point, states, HOUSEHOLD, degrees).values())
 
 

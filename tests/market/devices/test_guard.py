@@ -11,7 +11,7 @@ from market.agents.devices import CarWish, HeatPump, HomeCar
 from market.agents.household import HomeBattery, Household
 from market.agents.ports import DeviceError, SetPoints, Telemetry
 from market.devices.guard import PAUSE_S, Guard
-from market.devices.links import HAND_S
+from market.devices.links import MANUAL_OVERRIDE_S
 
 BERLIN = ZoneInfo("Europe/Berlin")
 EVENING_S = int(datetime(2026, 3, 2, 19, tzinfo=BERLIN).timestamp())
@@ -231,8 +231,8 @@ def test_a_device_that_was_changed_by_hand_is_left_alone_for_two_hours():
     link.now = replace(QUIET, by_hand=("battery",))
     assert tick(guard, 60, battery_w=1_000, heat_pump_c=21).battery_w is None
     link.now = QUIET
-    assert tick(guard, 59 + HAND_S, battery_w=1_000, heat_pump_c=21).battery_w is None
-    assert tick(guard, 60 + HAND_S, battery_w=1_000).battery_w == 1_000
+    assert tick(guard, 59 + MANUAL_OVERRIDE_S, battery_w=1_000, heat_pump_c=21).battery_w is None
+    assert tick(guard, 60 + MANUAL_OVERRIDE_S, battery_w=1_000).battery_w == 1_000
 
 
 def test_a_clock_that_goes_back_is_named():

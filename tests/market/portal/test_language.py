@@ -6,7 +6,7 @@ from babel.messages.extract import extract_from_dir
 import market.at_home.page
 import market.office
 import market.portal
-from market.at_home.balance_link import Following
+from market.at_home.balance_link import BalanceStatus
 from market.billing.bank.journal import Doubt
 from market.billing.bank.reasons import REASONS, UNKNOWN
 from market.portal.language import LOCALES, catalogue
@@ -21,7 +21,7 @@ READERS = [("**.py", "python"), ("**.html", "jinja2")]
 def test_every_sentence_has_a_translation_and_no_translation_is_left_over():
     folders = [Path(each.__file__).parent for each in (market.portal, market.at_home.page, market.office)]
     sentences = {found[2] for each in folders for found in extract_from_dir(each, READERS, keywords=WORDS)}
-    sentences |= {each.sentence for each in (*Standing, *Following)}
+    sentences |= {each.sentence for each in (*Standing, *BalanceStatus)}
     sentences |= {*REASONS.values(), UNKNOWN, *(each.sentence for each in Doubt)}
     sentences |= {each.value for each in Reason}
     assert len(sentences) > 50

@@ -12,7 +12,7 @@ from typer.testing import CliRunner
 
 from identity.credentials import SigningKey
 from market.agents import pairing
-from market.at_home.utility import NotAdmitted, Utility
+from market.at_home.utility import NotAdmitted, PortalClient
 from market.commands.market.main import app as commands
 from market.portal.app import create_app
 from market.portal.people.accounts import Accounts, Role
@@ -177,9 +177,9 @@ def test_an_agents_signature_holds_through_nginx(site):
     key = SigningKey.generate()
     with closing(site.town.records()) as records:
         records.change_household("home0002", own_agent=key.public_key.spki.hex())
-    agent = Utility(site.url, key, home="home0002", ca=site.root)
+    agent = PortalClient(site.url, key, home="home0002", ca=site.root)
     assert agent.call(pairing.BILLS, pairing.KnownBills(marks={}), pairing.NewBills).days
-    stranger = Utility(site.url, SigningKey.generate(), home="home0002", ca=site.root)
+    stranger = PortalClient(site.url, SigningKey.generate(), home="home0002", ca=site.root)
     with pytest.raises(NotAdmitted):
         stranger.call(pairing.MARKET, pairing.Nothing(), pairing.MarketFacts)
 

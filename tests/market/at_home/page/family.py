@@ -10,11 +10,10 @@ from market.agents.household import HomeBattery, Household
 from market.agents.pairing import SettledDay
 from market.agents.plan.reasons import Action, Reason
 from market.agents.ports import SetPoints, Telemetry
-from market.agents.store import MemoryStore, Plan, Reading
-from market.agents.store import Source as Told
+from market.agents.store import MemoryStore, Plan, Reading, Source
 from market.at_home.page.app import create_page
 from market.at_home.page.settings import PageSettings
-from market.at_home.page.status import SessionDay, Source, Status
+from market.at_home.page.status import AgentStatus, PageBackend, SessionDay
 from market.local_time import SlotCalendar
 from market.tariffs.files import read_tariff
 from market.transactive.participant import Standing
@@ -69,8 +68,8 @@ class Family:
 
     def __init__(self, household=HOUSEHOLD):
         self.at_s, self.store, self.tariff = at(12, 30), MemoryStore([household]), TARIFF
-        self.bills, self.status = [], Status()
-        self.source = Source(
+        self.bills, self.status = [], AgentStatus()
+        self.source = PageBackend(
             home="ours",
             calendar=CALENDAR,
             store=self.store,
@@ -94,8 +93,8 @@ class Family:
 
     def lived(self):
         """Give it a day before, a morning, a plan, telemetry, a session and two bills."""
-        self.store.put_readings(at(0) - 86_400, {"ours": reading(24)}, source=Told.LIVE)
-        self.store.put_readings(at(0), {"ours": reading(12)}, source=Told.LIVE)
+        self.store.put_readings(at(0) - 86_400, {"ours": reading(24)}, source=Source.LIVE)
+        self.store.put_readings(at(0), {"ours": reading(12)}, source=Source.LIVE)
         charges = Action(
             device="car", reason=Reason.SUN, from_s=at(12), until_s=at(14), energy_wh=6_000, nano_per_wh=0
         )
@@ -121,7 +120,7 @@ class Family:
             heat_pump_w=700,
             indoor_c=20.5,
         )
-        self.status = Status(
+        self.status = AgentStatus(
             telemetry=seen,
             set_points=SetPoints(until_s=self.at_s + 60, battery_w=1_000, car_w=3_000, heat_pump_c=21),
             sessions=[

@@ -12,7 +12,7 @@ from market.agents.household import Household
 from market.agents.ledger import Alone
 from market.agents.simulated import SimulatedDevices, Surroundings
 from market.agents.store import Source
-from market.at_home.balance_link import Following
+from market.at_home.balance_link import BalanceStatus
 from market.at_home.page.status import SessionDay
 from market.tariffs.files import read_tariff
 from market.transactive.participant import Standing
@@ -130,7 +130,7 @@ def test_the_first_plan_of_a_new_agent_is_shown_from_now_on(family, browser):
     assert [row(page, time)[4] for time in ("03:00", "12:00", "13:00")] == ["", "60%", "70%"]
 
 
-@pytest.mark.parametrize("following", Following)
+@pytest.mark.parametrize("following", BalanceStatus)
 def test_the_page_says_in_both_languages_what_the_live_balance_asks(family, browser, following):
     family.report(balance=following)
     assert following.sentence in browser.get("/today").text
