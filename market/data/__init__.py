@@ -1,1 +1,1 @@
-"""Communities from CSV files of homes and weather, or from published statistics."""
+"""Readers of meter and weather files: tables, NEM12 and Green Button. Start at `meter_file`."""

@@ -1,4 +1,4 @@
-"""The account of a meter file: each thing in it is understood, ignored for a reason, or asked about."""
+"""The findings of reading a meter file: which items were understood, ignored, or need an answer."""
 
 from dataclasses import dataclass, field
 from enum import StrEnum
@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 
 class Verdict(StrEnum):
-    """What became of a column, a kind of row, a register or a title line."""
+    """How the reader treated a column, a kind of row, a register or a title line."""
 
     UNDERSTOOD = "understood"
     IGNORED = "ignored"
@@ -14,7 +14,7 @@ class Verdict(StrEnum):
 
 
 class Entry(NamedTuple):
-    """One line of the account, such as `column Gas`, ignored, `not electricity`."""
+    """One finding, such as: `column Gas`, ignored, `not electricity`."""
 
     subject: str
     verdict: Verdict
@@ -22,7 +22,7 @@ class Entry(NamedTuple):
 
 
 class Notice(NamedTuple):
-    """A warning: the figures stand, but a person should look; `home` is empty if it is about the file."""
+    """A warning about values that were accepted; `home` is empty if it concerns the whole file."""
 
     text: str
     home: str = ""
@@ -30,7 +30,7 @@ class Notice(NamedTuple):
 
 @dataclass(slots=True)
 class Account:
-    """What a reader made of a file; a later entry about the same subject replaces the earlier one.
+    """All findings about one file; a later finding about the same subject replaces the earlier one.
 
     Attributes
     ----------
@@ -54,15 +54,15 @@ class Account:
         return list(self._warnings)
 
     def understood(self, subject: str, meaning: str) -> None:
-        """Note what something means."""
+        """Record the meaning of an item."""
         self._entries[subject] = Entry(subject, Verdict.UNDERSTOOD, meaning)
 
     def ignored(self, subject: str, reason: str) -> None:
-        """Note why something does not count."""
+        """Record why an item is ignored."""
         self._entries[subject] = Entry(subject, Verdict.IGNORED, reason)
 
     def asked(self, subject: str, question: str) -> None:
-        """Note what only a person can say."""
+        """Record a question that the user must answer."""
         self._entries[subject] = Entry(subject, Verdict.ASKED, question)
 
     def warn(self, text: str, *, home: str = "") -> None:

@@ -23,7 +23,7 @@ class FlowDirection(StrEnum):
 
 
 class Label(StrEnum):
-    """The end of an interval that its time names."""
+    """Whether a timestamp marks the start or the end of its interval."""
 
     START = "start"
     END = "end"
@@ -45,7 +45,7 @@ class Unit(StrEnum):
 
     @property
     def per_kilo(self) -> float:
-        """How many kWh or kW it is."""
+        """The factor that converts this unit to kWh or kW."""
         return {Unit.WH: 1e-3, Unit.W: 1e-3, Unit.MWH: 1e3}.get(self, 1.0)
 
 

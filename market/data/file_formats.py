@@ -31,7 +31,7 @@ def record_file(
     leave_out_faults: bool = False,
     weather: bool = False,
 ) -> Recording:
-    """Return what a file says of energy, or of the weather; with `day`, only of about the days from it on.
+    """Read a file's energy or weather series; with `day`, only `days` days from it, plus a margin.
 
     Raises
     ------
@@ -51,13 +51,13 @@ def record_file(
 
 
 def _draft_later_questions(recording: Recording) -> None:
-    """Mark in the draft what will be asked once the columns are clear, so that one round is enough."""
+    """Add the questions that would follow to the draft layout, so that the user can answer all at once."""
     series, draft = [each for each in recording.series.values() if each.name], recording.account.draft
     if any(each.unit is None for each in series):
         draft["unit"] = OPEN
     if recording.zone is None and any(each.offset_s is None for each in recording.extent):
         draft["time_zone"] = OPEN
-    for each in series:  # only what a layout calls use is added up, so it lists the known ones, too
+    for each in series:  # a layout sums only the columns that it lists, so list the clear ones too
         entries, text = draft.get("rows" if each.kind else "columns"), each.kind or each.column
         is_plain = each.name and not each.name.net and read_name(text).channel is each.channel
         if isinstance(entries, dict) and is_plain and OPEN in entries.values():
@@ -70,7 +70,7 @@ def _number(day: date) -> int:
 
 
 def _record_parts(recording: Recording, parts: Iterator[Part]) -> None:
-    """Record all parts with readings, which must agree on their clock; account for the others."""
+    """Read all parts that have readings, which must share their time settings; report the other parts."""
     chosen, nem12, account = recording.given.part, list[Nem12](), recording.account
     names, reasons, clocks = list[str](), list[NoReadings](), dict[object, str]()
     unwanted = list[str]()
@@ -117,7 +117,7 @@ def _names(part: Part) -> tuple[str, ...]:
 
 
 def _named(recording: Recording, part: Part) -> PartName:
-    """Return what a part's name says, and a person of the part."""
+    """Return the meaning of a part's name, or the user's description of the part."""
     member = part.name.removesuffix(part.sheet)
     named = read_part_name(member, part.sheet, beside_use=part.beside_use)
     named = named._replace(home=named.home or recording.file.name.split(".")[0])
@@ -129,7 +129,7 @@ def _named(recording: Recording, part: Part) -> PartName:
 
 
 def _unwanted(recording: Recording, part: Part, said: Meaning | None) -> str:
-    """Return why a part is not read; nothing if it is."""
+    """Return the reason for skipping a part, or an empty string."""
     if said is not None:
         return (said.remark or "as described") * (said.role is Role.IGNORE)
     medium, is_sure = other_medium(part.name)
@@ -140,7 +140,7 @@ def _unwanted(recording: Recording, part: Part, said: Meaning | None) -> str:
 
 
 def _doubt_device(recording: Recording, part: Part, named: PartName) -> None:
-    """Ask about a part that is called as an appliance, and names no home itself."""
+    """Ask about a part that is named after an appliance and whose rows name no home."""
     if named.device and any(each.home == named.home and each.name for each in recording.series.values()):
         options = reads(part.name, "ignore", "use", "use, home NAME")
         recording.account.asked(f"part {part.name}", problem := "may be of one appliance")
@@ -148,7 +148,7 @@ def _doubt_device(recording: Recording, part: Part, named: PartName) -> None:
 
 
 def _record_alone(recording: Recording, part: Part, named: PartName, nem12: list[Nem12]) -> NoReadings | None:
-    """Record a part as if no other had been read; if it has no readings, return why."""
+    """Read a part independently of the others; if it has no readings, return the reason."""
     given, extent = recording.given, recording.extent
     clock = recording.zone, recording.label, recording.sums_repeated_hour
     recording.zone, recording.label, recording.sums_repeated_hour = given.time_zone, given.label, False

@@ -1,4 +1,4 @@
-"""What a file says of homes, day by day: whole Wh and quality of each slot, also where it has half a day."""
+"""Split a home's readings into local days, with whole Wh and a quality for each slot."""
 
 from collections.abc import Iterator
 from dataclasses import replace
@@ -33,7 +33,7 @@ class MeterDay(NamedTuple):
 
 
 def days_of(file: Path, home: MeteredHome, zone: tzinfo, *, slot_s: int) -> Iterator[MeterDay]:
-    """Yield each day, by the clock of `zone`, of which a home has anything.
+    """Yield each local day in `zone` for which a home has at least one value.
 
     Raises
     ------

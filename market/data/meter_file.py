@@ -1,4 +1,4 @@
-"""What a file says of homes: their use and generation over time, and in one line how it was understood."""
+"""Read a meter file into each home's use and generation, with a one-line summary of its format."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
@@ -24,7 +24,7 @@ LENGTHS = {3600: "hourly", 1800: "half-hourly", 900: "quarter-hourly", 60: "ever
 
 @dataclass(frozen=True, slots=True, eq=False)
 class MeteredHome:
-    """One home's series: its use, if the file has it, and its generation; its known rating and connection."""
+    """One home's use and generation, PV rating and connection limit; each is None if unknown."""
 
     home_id: str
     load: Series | None
@@ -34,15 +34,15 @@ class MeteredHome:
 
     @property
     def series(self) -> tuple[Series, ...]:
-        """Those that the file has."""
+        """The series that are present."""
         return tuple(each for each in (self.load, self.pv) if each is not None)
 
 
 @dataclass(frozen=True, eq=False)
 class MeterFile:
-    """All homes of a file, ordered by id, the zone whose clock they live by, and in words how it was read.
+    """The homes of a meter file, ordered by ID, with its time zone and a one-line summary of its format.
 
-    `faults` has what is wrong with homes that were left out, `account` what each column meant, and warnings.
+    `faults` has the errors of skipped homes. `findings` has the meaning of each column, and the warnings.
     """
 
     file: Path
@@ -138,7 +138,7 @@ def _energy_of(recording: Recording) -> dict[str, list[Written]]:
 def _home(
     recording: Recording, home_id: str, written: Sequence[Written], zone: tzinfo, connection_kw: float | None
 ) -> tuple[MeteredHome, list[Series]]:
-    """Return a home, and the registers that it is made of; raise `DataError`."""
+    """Return a home and the series of its registers; raise `DataError`."""
     connection_kw = connection_kw or stated_connection_kw(recording, home_id)
     every = [place_in_time(recording, each, zone) for each in written]
     for series in every:

@@ -1,4 +1,4 @@
-"""The lines of a tariff: charges and prices per kWh, for the highest import, and fixed ones.
+"""The lines of a tariff: prices per kWh, peak demand charges and fixed charges.
 
 Files state cents per kWh as publishers do; here a price is a whole number of nano per Wh, so energy times
 price is exact.
@@ -24,7 +24,7 @@ FACTOR_PARTS = 10_000
 """A factor has four decimals."""
 
 HIGHEST_CENTS = 10_000
-"""A price beyond this, either way, is a mistake of units."""
+"""Largest absolute price, cents per kWh; a larger one is taken for a wrong unit."""
 
 
 Name = Annotated[str, Meta(min_length=1, max_length=60)]
@@ -40,7 +40,7 @@ class Part(StrEnum):
 
 
 class Source(StrEnum):
-    """Whose energy a charge is on."""
+    """The energy to which a charge applies: the utility's, neighbours', or both."""
 
     UTILITY = "utility"
     NEIGHBOURS = "neighbours"
@@ -76,10 +76,10 @@ class Rate(Window, frozen=True, kw_only=True, forbid_unknown_fields=True):
 
 
 class Charge(Rate, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """What is charged on each kWh drawn.
+    """A charge on each kWh drawn.
 
-    Charges of different names add up. Of one name, a charge with months, days or hours takes the place of the
-    one without while it holds.
+    Charges with different names add up. Among charges of one name, one with months, days or hours replaces
+    the unrestricted one during those times.
     """
 
     name: Name
@@ -88,7 +88,7 @@ class Charge(Rate, frozen=True, kw_only=True, forbid_unknown_fields=True):
 
 
 class Peak(Span, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """What each kW of a month's highest draw costs; at least `least_kw` are billed.
+    """A charge per kW of the month's peak demand; at least `least_kw` are billed.
 
     It is the draw at the meter. With `energy_from: utility`, energy from neighbours does not count.
     """
@@ -107,7 +107,7 @@ class Peak(Span, frozen=True, kw_only=True, forbid_unknown_fields=True):
 
 
 class Fixed(Span, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """What a connection costs without any energy, per month or per day."""
+    """A standing charge, per month or per day."""
 
     name: Name
     per_month: Decimal = Decimal(0)
@@ -128,7 +128,7 @@ def whole_units(field: str, value: Decimal, *, per_unit: int, highest: int) -> N
 
 
 def by_name(charges: Iterable[Charge]) -> list[list[Charge]]:
-    """Return the charges that take each other's place: of one name, on energy of the same source."""
+    """Group the charges that replace each other: those with the same name and energy source."""
     groups = defaultdict[tuple[str, Source], list[Charge]](list)
     for charge in charges:
         groups[charge.name, charge.energy_from].append(charge)
@@ -136,7 +136,7 @@ def by_name(charges: Iterable[Charge]) -> list[list[Charge]]:
 
 
 def times_of(rates: Sequence[Rate], calendar: Calendar) -> list[Bools]:
-    """Return in which slots each rate is due, (T,): one with a window goes before one without.
+    """Return the slots in which each rate applies, (T,); a rate with a time window overrides one without.
 
     Windows that overlap have the same price, which is due once: under the first of them.
     """
@@ -149,7 +149,7 @@ def times_of(rates: Sequence[Rate], calendar: Calendar) -> list[Bools]:
 
 
 def sum_of_rates(groups: Iterable[Sequence[Rate]], calendar: Calendar) -> Ints:
-    """Return the sum of what each group of rates asks in each slot, (T,), nano per Wh."""
+    """Return the total price of all groups of rates in each slot, (T,), nano per Wh."""
     total = np.zeros(calendar.day.size, dtype=np.int64)
     first, last = int(calendar.day.min(initial=2**31)), int(calendar.day.max(initial=0))
     for group in groups:

@@ -28,7 +28,7 @@ COUPLED: Final = 1
 RESOLUTIONS_S: Final = {"PT15M": 900, "PT30M": 1_800, "PT60M": 3_600, "PT1H": 3_600}
 UNITS: Final = {"MWH": PER_MWH, "KWH": 1_000 * PER_MWH}
 MAX_PRICES: Final = 4 * 24 * 366 * 10
-"""Quarter hours of one document: ten years. A few bytes of curve type A03 can stand for any number."""
+"""Most quarter hours in one document: ten years. A few bytes of curve type A03 can expand to any number."""
 
 _REMEDY: Final = "download the day-ahead prices (document type A44) of one bidding zone"
 

@@ -28,7 +28,7 @@ def tariff_file(name_or_file: str | Path) -> Path:
 def read_tariff(name_or_file: str | Path, *, stored: bool = False) -> Tariff:
     """Return a published tariff by its name, or the one that a file holds.
 
-    Days were billed by a `stored` file, so it keeps its meaning, whatever slips a new file is refused for.
+    A `stored` file has been used for billing, so it skips the checks for likely mistakes.
 
     Raises
     ------

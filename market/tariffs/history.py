@@ -1,4 +1,4 @@
-"""The tariffs that a market has had. A day keeps the one under which it was opened, whatever comes later."""
+"""A market's tariff history. Each day keeps the tariff under which it was opened."""
 
 import time
 from collections.abc import Sequence
@@ -28,7 +28,7 @@ class TariffHistory:
     path: Path
 
     def first_days(self) -> list[date]:
-        """Return from when each tariff has held, in order."""
+        """Return the first day of each tariff, in order."""
         try:
             return sorted(date.fromisoformat(file.stem) for file in self.path.glob("????-??-??.yaml"))
         except ValueError as error:
@@ -45,7 +45,9 @@ class TariffHistory:
         return self._read(max((first for first in days if first <= day), default=days[0])) if days else None
 
     def require_fit(self, tariff: Tariff) -> None:
-        """Raise `TariffError` if a tariff has another currency, or another VAT without a month for it."""
+        """Raise `TariffError` if a tariff changes the currency, or the VAT other than from a month's first
+        day.
+        """
         kept = self.newest() or tariff
         if tariff.currency != kept.currency:
             raise TariffError(f"{tariff.name}, currency: the accounts are in {kept.currency}; write that")
@@ -55,7 +57,7 @@ class TariffHistory:
             raise TariffError(f"{tariff.name}, vat_percent: is {kept.vat_percent} so far; {remedy}")
 
     def add(self, tariff: Tariff, first: date) -> None:
-        """Let a tariff hold from one of its days on."""
+        """Store a tariff as valid from the day `first`."""
         text = yaml.safe_dump(msgspec.to_builtins(tariff), sort_keys=False, allow_unicode=True)
         files.make_folder(self.path)
         files.replace(self._file(first), text.encode(), mode=files.PUBLIC)
@@ -82,7 +84,7 @@ class TariffHistory:
 
 
 def followed_by(earlier: Tariff, later: Tariff, first: date) -> Tariff:
-    """Return the later tariff with the earlier one's lines before a day; their last ones fill a gap."""
+    """Join two tariffs at the day `first`; if the earlier one ends too soon, its last lines are extended."""
     last = min(first.toordinal(), earlier.end) - 1
     lines = {part: _join(getattr(earlier, part), getattr(later, part), last, first) for part in LINES}
     return replace(later, valid_from=earlier.valid_from, spot=later.spot or earlier.spot, **lines)
@@ -107,7 +109,7 @@ def _join(earlier: Sequence[Span], later: Sequence[Span], last: int, first: date
 
 
 def require_clock(tariff: Tariff, zone: tzinfo) -> None:
-    """Raise `TariffError` unless a tariff's days are those of a market's zone all year round."""
+    """Raise `TariffError` unless the tariff's UTC offset equals the market's throughout the coming year."""
     now_s = int(time.time())
     for at_s in range(now_s, now_s + 366 * DAY_S, DAY_S):
         if local_time(at_s, zone).utcoffset() != local_time(at_s, tariff.zone).utcoffset():

@@ -28,7 +28,7 @@ SERVICES = "services"
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Delivered:
-    """What one home's energy did in a billing period, (T,) each, whole Wh.
+    """One home's metered and traded energy in a billing period, (T,) each, whole Wh.
 
     Attributes
     ----------
@@ -55,7 +55,7 @@ class Delivered:
 
     @classmethod
     def alone(cls, slot_start_s: int, slot_s: int, metered_wh: Ints) -> "Delivered":
-        """Return what a home was delivered that neither trades nor shares."""
+        """Return the energy of a home that neither trades nor shares."""
         nothing = np.zeros_like(metered_wh)
         return cls(slot_start_s, slot_s, metered_wh, nothing, nothing)
 
@@ -67,12 +67,12 @@ class Delivered:
 
     @property
     def from_utility_wh(self) -> Ints:
-        """What the home drew beyond what it bought from neighbours, or sold to them and did not deliver."""
+        """Energy supplied by the utility: metered net import above the net purchase from neighbours."""
         return np.asarray(np.maximum(self.metered_wh - self.neighbours_wh, 0))
 
     @property
     def fed_in_wh(self) -> Ints:
-        """What the home delivered, or left undrawn, beyond its trades: the utility takes it."""
+        """Energy taken by the utility: net purchase from neighbours above the metered net import."""
         return np.asarray(np.maximum(self.neighbours_wh - self.metered_wh, 0))
 
 
@@ -101,7 +101,7 @@ class Line:
 
     @property
     def is_supplied(self) -> bool:
-        """Whether the home is paid for a supply: energy, or a service; a penalty or a reversal is none."""
+        """Whether the line pays the home for energy or a service; penalties and reversals do not."""
         return self.part == "income" or (self.part == SERVICES and bool(self.unit))
 
     @property
@@ -152,7 +152,7 @@ class Invoice:
 
 
 def make_invoice(tariff: Tariff, delivered: Delivered, services: Sequence[Line] = ()) -> Invoice:
-    """Return one home's invoice; the lines of `services` join its income.
+    """Compute one home's invoice; the `services` lines are added to its income.
 
     Raises
     ------
@@ -200,7 +200,7 @@ def to_cents(amount_nano: Fraction | int) -> int:
 
 
 def _energy_lines(tariff: Tariff, delivered: Delivered, calendar: Calendar) -> Iterator[Line]:
-    """Yield what is paid for energy, then what is charged on it: a line for each price."""
+    """Return the energy lines, then the charges on energy, with one line for each price."""
     bought_wh = np.maximum(delivered.neighbours_wh, 0)
     bought = bought_wh > 0
     paid_nano = int(delivered.neighbours_nano[bought].sum())
@@ -228,7 +228,7 @@ def _of_rate(part: str, name: str, rate: Rate, energy_wh: Ints, calendar: Calend
 
 
 def _dated(line: Line, span: Span, days: Ints) -> Line:
-    """Return a line with the first and last of these days on which its price holds, unless that is all."""
+    """Add the first and last day of its price to a line, unless the price holds on all `days`."""
     covered = days[(span.first <= days) & (days < span.end)]
     if covered.size in (0, days.size):
         return line
@@ -240,7 +240,7 @@ def _of_energy(part: str, name: str, energy_wh: int, price: Decimal | None, amou
 
 
 def _peak_lines(tariff: Tariff, delivered: Delivered, calendar: Calendar) -> Iterator[Line]:
-    """Yield the highest draw of each calendar month; a month in part has its whole peak charge."""
+    """Yield the peak charges of each calendar month; a partial month pays in full."""
     drawn_wh = {Source.UTILITY: delivered.from_utility_wh, Source.ANY: np.maximum(delivered.metered_wh, 0)}
     for first, slots, _ in _months(calendar):
         for peak in tariff.peak:
@@ -253,7 +253,7 @@ def _peak_lines(tariff: Tariff, delivered: Delivered, calendar: Calendar) -> Ite
 
 
 def _fixed_lines(tariff: Tariff, calendar: Calendar) -> Iterator[Line]:
-    """Yield fixed charges; of a month in part, its share of days."""
+    """Yield the fixed charges; a partial month pays pro rata by days."""
     for first, slots, days_of_month in _months(calendar):
         days = np.unique(calendar.day[slots])
         for fixed in tariff.fixed:

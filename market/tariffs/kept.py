@@ -1,4 +1,4 @@
-"""The spot prices that a market's days are billed by: a CSV file for each day, as it stands on the ledger.
+"""The stored spot prices of a market: one CSV file for each day, matching the ledger.
 
 DAY.provisional.csv   the fallback price, with which the day was opened
 DAY.pending.csv       prices on their way to the ledger; a stop in between loses nothing
@@ -23,11 +23,11 @@ from market.tariffs.errors import TariffError
 from market.tariffs.spot import by_clock, quarters_of
 
 LOOK_BACK_DAYS: Final = 7
-"""Older prices say too little of a day to take the place of its own."""
+"""Maximum age of the prices that may replace a day's missing ones, days."""
 
 
 class Stage(StrEnum):
-    """How far a day's prices are; the value ends the file's name."""
+    """The status of a day's prices; the value is the suffix of the file name."""
 
     PROVISIONAL = ".provisional.csv"
     PENDING = ".pending.csv"
@@ -64,10 +64,10 @@ class KeptPrices:
         self._final: dict[date, DayPrices] = {}
 
     def of_day(self, day: date) -> Ints | None:
-        """Return the prices that the ledger has for a day."""
+        """Return a day's final prices, or else its provisional ones."""
         found = (
             self.read(day) or self.read(day, Stage.PROVISIONAL) or self.read(day)
-        )  # it may be set just now
+        )  # the final prices may have just replaced them
         return None if found is None else found.nano_per_wh
 
     def expected(self, day: date) -> Ints | None:
@@ -114,7 +114,7 @@ class KeptPrices:
         return self._final.setdefault(day, found) if stage is Stage.FINAL else found
 
     def write(self, day: date, stage: Stage, prices: DayPrices) -> None:
-        """Keep a day's prices, whole or not at all."""
+        """Write a day's prices atomically."""
         rows = (
             f"{start},{Decimal(price) / CENT_PER_KWH:.4f},{prices.origin}\n"
             for start, price in zip(self._starts(day), prices.nano_per_wh.tolist(), strict=True)
@@ -124,7 +124,7 @@ class KeptPrices:
         files.replace(self._file(day, stage), text.encode(), mode=files.PUBLIC)
 
     def finish(self, day: date, prices: DayPrices) -> None:
-        """Keep a day's final prices in the place of the others."""
+        """Write a day's final prices, and delete its pending and provisional ones."""
         self.write(day, Stage.FINAL, prices)
         self.forget(day, Stage.PENDING)
         self.forget(day, Stage.PROVISIONAL)

@@ -1,4 +1,4 @@
-"""What a running market needs of a tariff, beyond what an invoice needs."""
+"""Checks that a tariff must pass to be used in a running market."""
 
 from collections.abc import Iterator
 from datetime import date, timedelta
@@ -15,7 +15,7 @@ from market.tariffs.tariff import SlotPrices, Tariff
 from market.tariffs.times import QUARTERS, Calendar, first_time
 
 HIGHEST_NANO_PER_WH: Final = MarketRules().highest_price_cap_nano_per_wh
-"""What a ledger takes, unless its members have voted for less."""
+"""The highest price that a ledger accepts, unless its members have voted for less."""
 
 _WEEKS: Final = (12, 7, QUARTERS)
 
@@ -68,7 +68,7 @@ def require_rules(tariff: Tariff, rules_version: int) -> None:
 
 
 def _weeks(tariff: Tariff) -> Iterator[tuple[date, SlotPrices]]:
-    """Yield each day on which prices change, with those of all times of the year at the fallback price."""
+    """Yield each day on which prices change, with the prices of every time of year (spot at its fallback)."""
     month, weekday, quarter = np.indices(_WEEKS).reshape(3, -1)
     for day in tariff.changes():
         yield (

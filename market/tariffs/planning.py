@@ -1,4 +1,4 @@
-"""A tariff laid over the slots of a plan, as a home's own problem takes it: floats, without VAT."""
+"""Convert a tariff to the prices of a home's optimisation problem: floats per slot, without VAT."""
 
 from calendar import monthrange
 from datetime import date
@@ -50,7 +50,7 @@ def lay_over(
 
 
 def _fixed_charge(tariff: Tariff, calendar: Calendar) -> float:
-    """Return what the connection costs on the days that the slots touch; of a month, each day its share."""
+    """Return the fixed charges of the days that the slots touch; monthly charges count pro rata."""
     first = date.fromordinal(int(calendar.day[0]))
     days = 1 + int((np.diff(calendar.quarter) < 0).sum())
     due = [fixed for fixed in tariff.fixed if fixed.covers(first.toordinal())]

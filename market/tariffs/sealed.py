@@ -15,7 +15,7 @@ from market.tariffs.spot import quarters_of
 from market.tariffs.tariff import Tariff
 
 WITHHELD = "withheld"
-"""Stands for the source of spot prices: a path or a URL is the utility's own matter, and may hold a key."""
+"""Replaces the source of spot prices: a path or URL is private to the utility, and may hold a key."""
 
 
 class _Sealed(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

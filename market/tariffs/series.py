@@ -24,7 +24,7 @@ Series = dict[int, int]
 """Nano per Wh, by the Unix second at which the quarter hour begins."""
 
 PER_MWH: Final = 1_000
-"""One of the currency per MWh, in nano per Wh."""
+"""A price of 1 currency unit per MWh, in nano per Wh."""
 
 _UNIT: Final = re.compile(r"(?:(?<![a-z])(cents?|ct|[a-z]{3})|([€£$]))[ _]?(?:/|per)[ _]?([mk])wh")
 _SIGNS: Final = {"€": "EUR", "£": "GBP"}
@@ -53,14 +53,14 @@ class _Row(NamedTuple):
 
 
 def to_nano(price: Decimal, unit: int) -> int:
-    """Return a price in nano per Wh, a half rounded away from zero; raise `ValueError` beyond the limit."""
+    """Convert a price to nano per Wh, rounding half away from zero; raise `ValueError` beyond the limit."""
     if not price.is_finite() or price.copy_abs() > HIGHEST_CENTS * CENT_PER_KWH // unit:
         raise ValueError(f"{price} is beyond {HIGHEST_CENTS} cents per kWh")
     return int((price * unit).to_integral_value(ROUND_HALF_UP))
 
 
 def put(series: Series, start_s: int, end_s: int, nano_per_wh: int) -> None:
-    """Give a time its price; raise `ValueError` if a part of it has another."""
+    """Set the price of a time range; raise `ValueError` if part of it already has a different price."""
     for at_s in range(start_s, end_s, QUARTER_S):
         if series.setdefault(at_s, nano_per_wh) != nano_per_wh:
             raise ValueError(f"gives a second price for {local_time(at_s, UTC):%Y-%m-%d %H:%M} UTC")
@@ -154,7 +154,7 @@ def _rows(file: Path, columns: _Columns, lines: Sequence[Line], zone: tzinfo) ->
 
 
 def _unix_s(moment: Moment, zone: tzinfo, *, again: bool) -> int:
-    """Return the Unix second of a time; the hour that autumn repeats is told by coming `again`."""
+    """Convert a time to Unix seconds; `again` selects the second occurrence of a repeated hour."""
     if moment.offset_s is not None:
         return moment.clock_s - moment.offset_s
     shown = datetime.fromtimestamp(moment.clock_s, UTC).replace(tzinfo=None)
@@ -165,7 +165,7 @@ def _unix_s(moment: Moment, zone: tzinfo, *, again: bool) -> int:
 
 
 def _length_s(start_s: int, end: Moment, zone: tzinfo) -> int:
-    """Return how long a row lasts; where clocks change at its end, that is by the old clock or the new."""
+    """Return a row's duration, s; at a clock change, its end may be given in the old or the new offset."""
     if end.offset_s is not None:
         return end.clock_s - end.offset_s - start_s
     offsets = (local_time(start_s + later_s, zone).utcoffset() or timedelta() for later_s in (0, 3_600))

@@ -1,6 +1,6 @@
-"""Slips in a tariff file that give a valid tariff, but hardly the one that was meant.
+"""Detect likely mistakes in a tariff file that is formally valid.
 
-They are looked for in files that people write, never in a market's copies of tariffs that it has billed by.
+Only files that people write are checked, never a market's stored copies.
 """
 
 import re
@@ -17,11 +17,11 @@ from market.tariffs.times import EXAMPLES, Span, first_time
 from wattloom.form import WrongField
 
 USUAL_SPOT_CENTS = dict.fromkeys(("EUR", "GBP", "CHF", "USD", "CAD", "AUD", "NZD"), 10.0)
-"""Per kWh, roughly. In other currencies the tariff's own fallback price is the yardstick."""
+"""Typical spot price, cents per kWh. For other currencies the tariff's fallback price is used."""
 
 
 def refuse_slips(tariff: Tariff) -> None:
-    """Raise `WrongField` for the first slip that can have no sensible meaning."""
+    """Raise `WrongField` for the first entry that is certainly a mistake."""
     if tariff.vat_percent < 0 or 0 < tariff.vat_percent < 1:
         raise WrongField("vat_percent", f"is {tariff.vat_percent}; write percent, such as 20 for 20 %")
     _refuse_open_ranges(tariff)
@@ -31,7 +31,7 @@ def refuse_slips(tariff: Tariff) -> None:
 
 
 def doubts(tariff: Tariff) -> list[str]:
-    """Return what may be meant as it is written, and yet is often a slip; each with its remedy."""
+    """Return warnings, each with a remedy, for entries that may be intended but are often mistakes."""
     return [*_added_windows(tariff), *_whole_currency(tariff), *_never_due(tariff), *_spot_doubts(tariff)]
 
 
@@ -134,7 +134,7 @@ def _spot_doubts(tariff: Tariff) -> Iterator[str]:
 
 
 def _both_due(tariff: Tariff, one: Charge, other: Charge) -> bool:
-    """Tell whether two charges meet on some kWh."""
+    """Tell whether two charges can apply to the same kWh."""
     return (
         {one.energy_from, other.energy_from} != {Source.UTILITY, Source.NEIGHBOURS}
         and _first_common_day(tariff, one, other) is not None
@@ -148,6 +148,6 @@ def _first_common_day(*spans: Span) -> date | None:
 
 
 def _bare(name: str) -> str:
-    """Return a name without what readers overlook: case, accents, spaces, hyphens and full stops."""
+    """Normalise a name: drop case, accents, spaces and punctuation."""
     letters = unicodedata.normalize("NFKD", name).casefold()
     return "".join(each for each in letters if unicodedata.category(each)[0] in "LNS")

@@ -1,4 +1,4 @@
-"""Where spot prices come from: a file, a folder of files, or a URL; each is CSV or ENTSO-E's XML."""
+"""Load spot prices from a file, a folder or a URL, as CSV or ENTSO-E XML."""
 
 import re
 import time
@@ -28,7 +28,7 @@ MAX_BYTES: Final = 32 * 1024 * 1024
 TIMEOUT_S: Final = 20
 
 SECRET_LETTERS: Final = 8
-"""A shorter token is no secret, and could be a part of a price."""
+"""Minimum length of a token that is masked in answers; a shorter one could match part of a price."""
 
 SUFFIXES: Final = (".csv", ".xml")
 
@@ -109,11 +109,11 @@ class PriceSource:
 
 
 def _stamp(file: Path) -> tuple[int, int]:
-    """Return what changes when a file does."""
+    """Return a file's change time and size, as a cache key."""
     try:
         found = file.stat()
     except OSError:
-        return 0, 0  # reading tells why
+        return 0, 0  # the read that follows reports the error
     return found.st_ctime_ns, found.st_size
 
 

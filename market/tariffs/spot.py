@@ -1,4 +1,4 @@
-"""The `spot` section of a tariff: where its prices come from, and what holds while they are missing."""
+"""The `spot` section of a tariff: the source of its prices, and the rule for missing ones."""
 
 from datetime import date, timedelta, tzinfo
 from decimal import Decimal
@@ -19,13 +19,13 @@ from wattloom.form import WrongField
 QUARTER_S: Final = 900
 
 LATEST_WAIT: Final = "22:00"
-"""The session still needs time before the day begins."""
+"""Latest allowed `wait_until`: the session needs time before the day begins."""
 
 PLACEHOLDERS: Final = ("{start}", "{end}", "{day}", "{token}")
 
 
 class IfMissing(StrEnum):
-    """The spot prices of a day whose own have not come in time."""
+    """The substitute for a day's spot prices if they do not arrive in time."""
 
     PREVIOUS_DAY = "previous-day"
     FALLBACK = "fallback"
@@ -80,7 +80,7 @@ class SpotPrices(Protocol):
     """Spot prices by local day: (Q,) nano per Wh for its quarter hours; None where the fallback holds."""
 
     def of_day(self, day: date, /) -> Ints | None:
-        """Return the prices that a day is billed by; raise `NoPrice` if nobody can tell."""
+        """Return the prices used to bill a day; raise `NoPrice` if they are unavailable."""
         ...
 
     def expected(self, day: date, /) -> Ints | None:

@@ -36,7 +36,7 @@ from wattloom.form import WrongField
 
 @dataclass(frozen=True, slots=True, eq=False)
 class SlotPrices:
-    """What energy costs in each slot, (T,) each, nano per Wh without VAT.
+    """Energy prices in each slot, (T,) each, nano per Wh without VAT.
 
     Attributes
     ----------
@@ -51,7 +51,7 @@ class SlotPrices:
 
 
 class Tariff(Span, frozen=True, kw_only=True, forbid_unknown_fields=True, dict=True):
-    """All that a home pays its utility, and is paid by it.
+    """A utility's tariff: its charges to a home, and its payments for feed-in.
 
     Fields
     ------
@@ -89,7 +89,7 @@ class Tariff(Span, frozen=True, kw_only=True, forbid_unknown_fields=True, dict=T
 
     @property
     def zone(self) -> tzinfo:
-        """The time zone by whose clock the tariff's days and hours go."""
+        """The time zone of the tariff's days and hours."""
         return time_zone(self.time_zone)
 
     @property
@@ -98,7 +98,10 @@ class Tariff(Span, frozen=True, kw_only=True, forbid_unknown_fields=True, dict=T
         return vars(self).get("_spot_prices")
 
     def with_spot(self, prices: SpotPrices | None) -> "Tariff":
-        """Return the tariff with these spot prices. They are no field: neither compared nor stored."""
+        """Return a copy that uses these spot prices.
+
+        They are not a field, so are neither compared nor stored.
+        """
         if self.spot is None:
             return self
         priced = copy(self)
@@ -160,7 +163,7 @@ class Tariff(Span, frozen=True, kw_only=True, forbid_unknown_fields=True, dict=T
                 raise TariffError(f"{self.name} changes what was due on {date.fromordinal(day)}; {remedy}")
 
     def lines_on(self, day: int) -> tuple[object, ...]:
-        """Return all that a day is billed by."""
+        """Return all terms that determine a day's bill, for comparison."""
         lines = (line for part in (self.charges, self.feed_in, self.peak, self.fixed) for line in part)
         current = {line.undated() for line in lines if line.covers(day)}
         is_hourly = self.spot is not None and self.spot.hourly and self.follows_spot(date.fromordinal(day))
@@ -207,7 +210,8 @@ class Tariff(Span, frozen=True, kw_only=True, forbid_unknown_fields=True, dict=T
                     )
 
     def _refuse_overlaps(self, part: str, rates: Sequence[Rate]) -> None:
-        """Refuse two lines that take each other's place at one time, unless they are windows of one price."""
+        """Refuse overlapping lines that replace each other, unless they are time windows with the same price.
+        """
         for one, other in combinations(rates, 2):
             day = max(self.first, one.first, other.first)
             if day >= min(self.end, one.end, other.end) or bool(one.part_of_week) != bool(other.part_of_week):
@@ -249,4 +253,4 @@ def _terms(rate: Rate) -> Rate:
 
 
 LINES = {"charges": Charge, "feed_in": Rate, "peak": Peak, "fixed": Fixed}
-"""What the lists of a tariff hold."""
+"""The type of the lines in each list of a tariff."""

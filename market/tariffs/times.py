@@ -29,7 +29,7 @@ EXAMPLES = {
     "hours": "quarter hours such as 14:00-20:00 or 22:00-06:00",
 }
 QUARTERS = 96
-"""Quarter hours of a day: prices change at none but these."""
+"""Quarter hours in a day; prices change only on the quarter hour."""
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -64,7 +64,7 @@ def _calendar(starts_s: tuple[int, ...], zone: tzinfo) -> Calendar:
 
 
 class Span(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """The first and last day on which something holds; None: as long as the tariff."""
+    """The first and last day of validity; None means that of the tariff."""
 
     valid_from: date | None = None
     valid_until: date | None = None
@@ -117,11 +117,11 @@ class Window(Span, frozen=True, kw_only=True, forbid_unknown_fields=True):
         return " ".join(filter(None, (self.months, self.days, self.hours)))
 
     def week(self) -> Bools:
-        """Return in which month, weekday and quarter hour it holds, (12, 7, 96)."""
+        """Return a mask of the months, weekdays and quarter hours of the window, (12, 7, 96)."""
         return _week(self.months, self.days, self.hours)
 
     def holds(self, calendar: Calendar) -> Bools:
-        """Return in which slots it holds, (T,)."""
+        """Return a mask of the slots in the window, (T,)."""
         in_span = (self.first <= calendar.day) & (calendar.day < self.end)
         return np.asarray(in_span & self.week()[calendar.month, calendar.weekday, calendar.quarter])
 
@@ -145,12 +145,12 @@ def _week(months: str | None, days: str | None, hours: str | None) -> Bools:
 
 
 def _around(first: int, end: int, size: int) -> Bools:
-    """Return which of `size` places in a circle lie from the first up to the end."""
+    """Return a mask of `size` that is true from `first` up to `end`, wrapping around."""
     return np.asarray((np.arange(size) - first) % size < ((end - first) % size or size))
 
 
 def _named(field: str, text: str, names: Sequence[str], *, letters: int, kinds: Mapping[str, range]) -> Bools:
-    """Return the months or days of a text such as `mon, wed-fri`; names may be cut to so many letters."""
+    """Parse a text such as `mon, wed-fri` into a mask; names may be shortened to `letters` letters."""
     numbers = {name[:end]: at for at, name in enumerate(names) for end in range(letters, len(name) + 1)}
     chosen = np.zeros(len(names), dtype=bool)
     for part in _plain(text).split(","):
@@ -165,7 +165,7 @@ def _named(field: str, text: str, names: Sequence[str], *, letters: int, kinds: 
 
 
 def _plain(text: str) -> str:
-    """Return ranges as price sheets print them in small letters, with hyphens, and without spaces."""
+    """Normalise a range from a price sheet: lower case, plain hyphens, no spaces around separators."""
     return re.sub(r" ?([-,]) ?", r"\1", re.sub("[\u2010-\u2015\u2212]", "-", " ".join(text.lower().split())))
 
 

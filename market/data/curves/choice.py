@@ -1,4 +1,4 @@
-"""Which of a home's columns and kinds of rows count: registers add up, and nothing counts twice."""
+"""Choose the columns and kinds of rows to use for each home, so that no energy is counted twice."""
 
 from collections import defaultdict
 from collections.abc import Callable, Sequence
@@ -13,11 +13,11 @@ from market.data.curves.recording import Recording, Written, reads
 from market.data.meter_table.words import Name
 
 SAME_SUM = 0.02
-"""Registers make up a whole if their sums differ by at most this share; values are rounded."""
+"""Relative tolerance for rounding when the sum of the registers is compared with a total column."""
 
 
 def choose_series(recording: Recording) -> None:
-    """Drop the series of tables that do not count, and note why; what is not clear becomes a question."""
+    """Drop redundant series of tables and record why; ask the user about ambiguous ones."""
     homes = defaultdict[str, list[Written]](list)
     for written in recording.series.values():
         if written.name is not None:
@@ -70,7 +70,7 @@ def _form(written: Written) -> int:
 
 
 def _overlap(one: Written, other: Written) -> float:
-    """Return the share of one's values at whose times the other has a row, too."""
+    """Return the share of `one`'s values whose timestamps also occur in `other`."""
     clock_s = np.asarray(one.clock_s)[~np.isnan(one.values)]
     return float(np.isin(clock_s, np.asarray(other.clock_s)).mean()) if clock_s.size else 0.0
 
@@ -93,7 +93,7 @@ class _Home:
         self._recording, self._series = recording, list(series)
 
     def chosen(self) -> list[Written]:
-        """Return the series that count."""
+        """Return the series to use."""
         blank = [each for each in self._series if each.fault is None and np.isnan(each.values).all()]
         self._drop("has no values", lambda each: any(each is other for other in blank))
         self._drop_beside("the rest of a whole that has its column", _is_rest_of)
@@ -124,7 +124,7 @@ class _Home:
         self._series = [each for each in self._series if not any(each is other for other in dropped)]
 
     def _drop_beside(self, reason: str, is_worse: Callable[[Written, Written], bool]) -> None:
-        """Drop each series whose times better ones of its direction cover."""
+        """Drop each series whose timestamps are over 90 % covered by better series of the same direction."""
         self._drop(
             reason,
             lambda one: (
@@ -138,7 +138,7 @@ class _Home:
         )
 
     def _choose(self, rivals: list[Written]) -> None:
-        """Keep the series of one direction that add up, or their whole; else ask."""
+        """Keep either the registers of one direction or their total; ask the user if that is ambiguous."""
         if len({each.register for each in rivals}) < 2 or any(each.fault for each in rivals):
             return
         if len({_name(each).unknown for each in rivals}) > 1 or any(_name(each).device for each in rivals):
@@ -163,7 +163,7 @@ class _Home:
                 return
 
     def _doubt(self, written: Written) -> None:
-        """Ask or warn where the only series of a direction may be something else."""
+        """Ask or warn if a series may be one appliance, is a residual, or has unknown words in its name."""
         name, account = _name(written), self._recording.account
         if name.device and len(self._series) > 1:
             self._ask([written], "may be of one appliance")
@@ -178,7 +178,10 @@ class _Home:
             )
 
     def _ask(self, rivals: Sequence[Written], problem: str) -> None:
-        """Ask about each rival, the least known first; all that a person calls use are added up."""
+        """Ask about each competing series, the least clear first.
+
+        All that the user marks as use are summed.
+        """
         by_kind = len({each.kind for each in rivals}) > 1
         texts = {id(each): each.kind if each.kind and by_kind else each.column for each in rivals}
         for each in sorted(rivals, key=_is_little_known)[::-1]:
@@ -210,7 +213,8 @@ def _is_little_known(written: Written) -> bool:
 
 
 def _is_rest_of(one: Written, other: Written) -> bool:
-    """Tell whether one is what a community left over, and the other has the whole for about the same time."""
+    """Tell whether `one` is the residual after community sharing, and `other` the full energy of that time.
+    """
     counts = [np.count_nonzero(~np.isnan(each.values)) for each in (one, other) if _name(one).rest]
     return _name(one).rest > _name(other).rest and bool(counts[1] >= 0.9 * counts[0])
 

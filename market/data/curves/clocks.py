@@ -1,4 +1,4 @@
-"""Whose clock a file's times show, and which moments they are: also where the clock changes."""
+"""Find a file's time zone, and convert its local times to Unix seconds across daylight saving changes."""
 
 from datetime import UTC, datetime, timedelta, tzinfo
 from functools import lru_cache
@@ -20,19 +20,16 @@ ZONES = (
     "America/Denver", "America/Los_Angeles", "America/Halifax", "Australia/Sydney", "Australia/Adelaide",
     "Pacific/Auckland",
 )  # fmt: skip
-"""Zones that are tried first where offsets alone show how a clock changes."""
+"""Time zones to try first when a file gives only UTC offsets."""
 ZONE_OPTION = "--time-zone Europe/Berlin"
 
 
 def zone_of(recording: Recording) -> tzinfo:
-    """Return the time zone by whose clock the file's days go.
+    """Return the time zone that defines the file's days.
 
-    Times with offsets show it: a clock that changes goes before one that does not, and that before UTC, which
-    devices write wherever they are.
-
-    Raises
-    ------
-    DataError : nothing says the zone, or homes use several
+    Unless it is stated, it is inferred from the UTC offsets. A zone with daylight saving is preferred to a
+    fixed offset, and a fixed offset to UTC, which devices write wherever they are. Raises `DataError` if the
+    file gives no zone, or several.
     """
     if recording.zone is not None:
         return time_zone(recording.zone)
@@ -56,7 +53,7 @@ def zone_of(recording: Recording) -> tzinfo:
 
 
 def _zone_like(recording: Recording, series: Written) -> ZoneInfo:
-    """Return a zone whose clock changes as a series' offsets do."""
+    """Return a time zone whose daylight saving changes match the UTC offsets of a series."""
     offsets_s = np.asarray(series.offset_s)
     at_s = np.asarray(series.clock_s) - offsets_s
     order = np.argsort(at_s, kind="stable")
@@ -83,17 +80,17 @@ def _offsets_s(clock_s: int, zone: tzinfo) -> tuple[int, int]:
 
 
 class Times(NamedTuple):
-    """When the values of a series are, (T,) each: Unix seconds, and whether the clock skipped that time."""
+    """The times of a series, (T,) each: Unix seconds, and whether daylight saving skipped that local time."""
 
     at_s: Ints
     skipped: Bools
 
 
 def instants(written: Written, zone: tzinfo, label: Label | None) -> Times:
-    """Return the moments that the times of a series name.
+    """Convert the timestamps of a series to Unix seconds.
 
-    Where the clock repeats an hour, the same times stand there twice, the earlier ones first. Some files name
-    the end of an interval by its beginning and length; then the beginnings are repeated or skipped.
+    When daylight saving ends, an hour's local times occur twice; the first occurrence is the earlier time.
+    Some files compute an interval's end as local start plus length; then the start times are converted.
     """
     clock_s = np.array(written.clock_s, dtype=np.int64)
     offsets_s = np.asarray(written.offset_s)
@@ -127,7 +124,7 @@ def _civil_times(clock_s: Ints, zone: tzinfo) -> Times:
 
 
 def _met_before(places: Ints, clock_s: Ints) -> list[int]:
-    """Return those places whose time stands at an earlier one, too; files may begin with the newest time."""
+    """Return the indices whose local time has occurred before; a file may be sorted newest first."""
     met, found = set[int](), []
     for place in places.tolist() if clock_s[0] <= clock_s[-1] else places[::-1].tolist():
         if int(clock_s[place]) in met:
@@ -137,7 +134,7 @@ def _met_before(places: Ints, clock_s: Ints) -> list[int]:
 
 
 def split_repeated_hour(written: Written, zone: tzinfo) -> Written:
-    """Return a series that has the clock's repeated hour twice, where the file has the sum of both."""
+    """Split the repeated hour at the end of daylight saving in two, for files that give its sum."""
     first_s, second_s = _both_offsets_s(np.asarray(written.clock_s), zone)
     copies = 1 + ((first_s > second_s) & (np.asarray(written.offset_s) == NO_OFFSET))
     halves = np.asarray(written.values) / copies

@@ -1,4 +1,4 @@
-"""What a meter file lacks: gaps, parts of days, and homes that begin later or end earlier than the others."""
+"""Coverage of a meter file: gaps, partial days, and homes that start late or end early."""
 
 from collections.abc import Sequence
 
@@ -18,7 +18,7 @@ def missing_intervals(home: MeteredHome) -> int:
 
 
 def coverage_warnings(found: MeterFile) -> list[str]:
-    """Return a sentence for each way in which the sums of a whole file are not those of whole days."""
+    """Return warnings about gaps, homes that cover less than the file, and partial days."""
     start_s, end_s, hours = found.start_s, found.end_s, MOST_BRIDGED_S // 3600
     gaps = [home for home in found.homes if missing_intervals(home)]
     long = [home for home in gaps if _has_long_gap(home)]

@@ -1,4 +1,4 @@
-"""Signs of a misread: use that follows the sun, a file's name, and options without effect."""
+"""Detect likely misreads: use that looks like solar output, a contradicting file name, unused options."""
 
 from collections.abc import Sequence
 
@@ -11,11 +11,11 @@ from market.data.meter_table.words import read_name
 
 NIGHT_HOURS, NOON_HOURS = (22, 23, 0, 1, 2, 3), (10, 11, 12, 13)
 NIGHT_SHARE = 0.002
-"""With less than this share of the noon's energy at night, energy follows the sun."""
+"""A series looks like solar output if its night energy is below this share of its noon energy."""
 
 
 def doubt_use(recording: Recording, series: Sequence[Written]) -> None:
-    """Warn if a home's use comes only with the sun; ask if something else speaks for generation, too."""
+    """Warn if a home's use looks like solar output; ask if there is a second sign of generation."""
     use = [each for each in series if each.channel is Channel.LOAD and each.name and not each.name.net]
     names = [each.name for each in use if each.name]
     is_said = any(family == "described" for name in names for family, _ in name.register)
@@ -54,7 +54,7 @@ def _follows_the_sun(series: Sequence[Written]) -> bool:
 
 
 def doubt_file(recording: Recording) -> None:
-    """Warn of options that changed nothing, and of a file's name that says something else than the file."""
+    """Warn about options without effect, and about a file name that contradicts the content."""
     given, warn, name = recording.given, recording.account.warn, recording.file.name
     if unused := [each for each in recording.meanings if each not in recording.used_meanings]:
         warn(f"--read {unused[0]}: no column, kind of row or part has this name")

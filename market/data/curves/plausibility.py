@@ -1,7 +1,7 @@
-"""Whether a home can have used or generated what a file says: by its registered connection, if it is known.
+"""Plausibility checks of a home's readings, against its registered connection limit if that is known.
 
-Nothing limits a home whose connection is unknown. What no house draws is then read with a warning, and only
-the marks of a wrong unit or a wrong cell are refused.
+If the limit is unknown, power too high for a house gives a warning. Only signs of a wrong unit or a wrong
+cell are refused.
 """
 
 import math
@@ -23,19 +23,19 @@ OVER_CONNECTION = 2.0
 HOUSE_KW = 25.0
 """More than a house draws or feeds in for a whole interval; a school or farm may."""
 LARGEST_CONNECTION_KW = 1_000.0
-"""The most that the ledger registers for a home."""
+"""The largest connection limit that the ledger accepts for a home."""
 IMPOSSIBLE_KW = 1_000_000.0
-"""No meter of a member counts a gigawatt, and whole Wh times a price would overflow not far above it."""
+"""Absolute limit: no member draws a gigawatt, and not far above it Wh times price would overflow."""
 SPIKE_KW, SPIKE_OVER_USUAL = 100.0, 100.0
-"""Above this power, so many times a home's median is a wrong cell, such as a counter's reading."""
+"""A value above both `SPIKE_KW` and this multiple of the home's median is taken for a wrong cell."""
 PV_OVER_RATING = 1.3
 """Real systems exceed their rated power a little; more than this is a wrong unit or a wrong rating."""
 HIGHEST_RATING_KW = 100.0
-"""A higher rating is taken for one in W, unless the connection or the generation bears it out."""
+"""A higher PV rating is assumed to be in W, unless the connection or the generation supports it."""
 COUNTED = 12
-"""A series that grows in so many intervals of a day, and never falls, is a running total."""
+"""A series that rises in this many intervals of a day, and never falls, is a running total."""
 MOST_IN_WHOLE_KWH = 100.0
-"""kWh of a day; where whole numbers add up to more and the connection is unknown, they are Wh."""
+"""A day of whole numbers above this many kWh is assumed to be in Wh, if the connection is unknown."""
 
 
 class BeyondConnection(DataError):
@@ -65,7 +65,7 @@ def parse_connections(given: Iterable[str]) -> dict[str, float]:
 def check_power(
     recording: Recording, series: Series, *, connection_kw: float | None, pv_kw: float | None = None
 ) -> None:
-    """Refuse energy that the home cannot have had, and warn of what it is unlikely to have had.
+    """Refuse impossible power, and warn about unlikely power.
 
     Raises
     ------
@@ -112,7 +112,7 @@ def check_power(
 
 
 def check_meaning(recording: Recording, series: Series, zone: tzinfo, *, connection_kw: float | None) -> None:
-    """Refuse running totals, and Wh that their column calls kWh, unless a specification fixes them."""
+    """Refuse undeclared running totals and Wh labelled as kWh; standard formats are exempt."""
     written, known = series.written, np.flatnonzero(~np.isnan(series.values))
     if written.counter or written.home in recording.specified or not known.size:
         return
@@ -146,7 +146,7 @@ def _midnights_s(start_s: int, end_s: int, zone: tzinfo) -> Ints:
 
 
 def stated_connection_kw(recording: Recording, home: str) -> float | None:
-    """Return a home's connection if the file has it; raise `DataError` if it can be none."""
+    """Return a home's connection limit if the file states it; raise `DataError` if it is out of range."""
     written = recording.series.get((home, Channel.CONNECTION, "", 0))
     if written is not None and not 0 < written.values[0] <= IMPOSSIBLE_KW:
         problem, remedy = f"{written.values[0]:g} is no connection", "write its kW, or leave it blank"

@@ -1,4 +1,4 @@
-"""Quality codes: whether a meter has counted a value, or somebody has put another in its place.
+"""Quality codes: whether a value was measured, substituted or estimated.
 
 Sources: NAESB ESPI 4.0, espi.xsd, `QualityOfReading`; Austria's codes L1 (measured),
 L2 (reliable substitute) and L3 (unreliable substitute).
@@ -16,7 +16,7 @@ class Quality(IntEnum):
 
     MISSING = 0
     ESTIMATED = 1
-    """A guess, until something better comes."""
+    """An estimate, to be replaced by a better value."""
     PROVISIONAL = 2
     """A substitute that may stay, or a value that nobody has checked yet."""
     MEASURED = 3
@@ -34,9 +34,9 @@ ESTIMATED_WORDS: Final = {
     *("estime", "estimee", "geschat", "stimata", "estimada", "estimado"),
 }
 ZERO_WORDS: Final = {"no consumption", "geen verbruik", "pas de consommation", "kein verbrauch"}
-"""Beside these a blank cell is a measured zero."""
+"""With these codes, a blank cell is a measured zero."""
 MISSING_WORDS: Final = {"missing", "no data", "fehlt", "fehlend", "kein wert", "keine daten", "geen gegevens"}
-"""Beside these a number only fills its cell."""
+"""With these codes, the number in the cell is a placeholder."""
 NEGATIONS: Final = {"no", "not", "nicht", "niet", "non"}
 
 GREEN_BUTTON: Final = dict.fromkeys(("", "0", "17", "18", "19"), Quality.MEASURED) | dict.fromkeys(

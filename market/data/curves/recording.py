@@ -1,6 +1,6 @@
-"""What a file of meters or weather says, cell by cell: each series as written, before its times are placed.
+"""The raw content of a meter or weather file: each series as written, before its times are resolved.
 
-Tables with a row for each time are read by `meter_tables`, files of other shapes by `file_formats`.
+`meter_table` reads tables; `standards` reads NEM12 and Green Button.
 """
 
 import shlex
@@ -24,19 +24,19 @@ from market.data.tables.table import DataError, Unclear
 from wattloom import DAY_S
 
 NO_OFFSET = 1 << 30
-"""Stands for the offset from UTC of a time that has none."""
+"""Marks a timestamp that has no UTC offset."""
 MAX_VALUES = 25_000_000
 """Most values that are read from one file; each takes about 30 bytes."""
 
 
 def reads(name: str, *meanings: str) -> list[str]:
-    """Return for each meaning the option that gives it to a column, a kind of row or a part."""
+    """Return a `--read NAME=MEANING` option for each meaning."""
     return [f"--read {shlex.quote(f'{name}={meaning}')}" for meaning in meanings]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Answers:
-    """What a person adds to a file that leaves it open; None: the file says it.
+    """The user's answers to what a file leaves open; None means that the file must state it.
 
     Attributes
     ----------
@@ -64,7 +64,7 @@ class Answers:
     part: str | None = None
 
     def options(self) -> list[str]:
-        """Return the options that say the same on a command line."""
+        """Return the equivalent command-line options."""
         one = {"time-zone": self.time_zone, "label": self.label, "unit": self.unit, "dates": self.dates}
         one |= {"direction": self.direction, "part": self.part}
         many = {"counter": self.counter, "layout": self.layouts, "read": self.meanings}
@@ -133,7 +133,7 @@ class Written:
 
 
 class Recording:
-    """All series of a file, and what it says about all of them together.
+    """The state of reading one file: its raw series, and the settings that apply to all of them.
 
     Attributes
     ----------
@@ -186,7 +186,7 @@ class Recording:
         return name, said
 
     def follow(self, layout: Layout) -> None:
-        """Take from a layout what no person has answered."""
+        """Apply a layout's settings where the user has given none."""
         self.zone, self.label = self.zone or layout.time_zone, self.label or layout.label
         self.sums_repeated_hour = layout.sums_repeated_hour
         self.account.layout = layout.name or self.account.layout
@@ -198,24 +198,24 @@ class Recording:
         )
 
     def wanted(self, clock_s: npt.NDArray[np.int64]) -> npt.NDArray[np.bool_] | bool:
-        """Tell `wants` for many times at once."""
+        """Return `wants` for an array of times."""
         days = self._days
         return days is None or (clock_s >= days.start * DAY_S) & (clock_s < days.stop * DAY_S)
 
     def wants(self, moment: Moment) -> bool:
-        """Tell whether a moment may belong to the days that are read, whatever its clock and label."""
+        """Tell whether a timestamp may fall in the requested days, in any time zone and with either label."""
         return self._days is None or moment.clock_s // DAY_S in self._days
 
     def fail(self, line: int | None, column: str | None, problem: str, remedy: str) -> DataError:
-        """Return the error that a cell deserves."""
+        """Return a `DataError` for a cell of this file."""
         return DataError(
             file=self.file, part=self.part, line=line, column=column, problem=problem, remedy=remedy
         )
 
     def ask(self, line: int | None, column: str | None, problem: str, option: str | Sequence[str]) -> Unclear:
-        """Return the error for what only a person can say, with the option that says it.
+        """Return an `Unclear` error that names the option with which the user can answer it.
 
-        Several options are alternatives: a ready command would be a guess that people copy.
+        With several alternative options, no complete command is offered: people would copy the guess.
         """
         option, *others = [option] if isinstance(option, str) else option
         offered = " ".join([option, *others])
@@ -243,7 +243,8 @@ class Recording:
         option: str | Sequence[str],
         place: tuple[str, str] | None = None,
     ) -> None:
-        """Note a question and read on, so that all come to light; `place` is where a layout answers it."""
+        """Record a question and keep reading, to find all questions; `place` is its entry in a layout file.
+        """
         self.account.asked(subject, problem)
         if place is not None and self.given.layouts and not isinstance(option, str):
             option = [*option, f"the same as NAME: MEANING under `{place[0]}` in the layout file"]
@@ -267,7 +268,7 @@ class Recording:
             raise self.fail(line, column, str(failure) if text else "is blank", remedy) from None
 
     def number(self, line: int, column: str, cell: str) -> float:
-        """Return a cell's number, not a number for a gap; raise `DataError`."""
+        """Return a cell's number, or NaN for a gap; raise `DataError`."""
         try:
             return self.notation.read(cell)
         except NotANumber as failure:
@@ -276,7 +277,7 @@ class Recording:
             raise self.fail(line, column, str(failure), "write a plain decimal such as 0.25") from None
 
     def leave_out(self, home: str, fault: DataError) -> None:
-        """Go on without a home; raise its fault if it ends the reading."""
+        """Skip a faulty home, or raise its error if faulty homes may not be skipped."""
         if self.faults is None:
             raise fault
         self.faults.setdefault(home, fault)
@@ -307,7 +308,9 @@ class Recording:
             series.extend(clock_s, offset_s, values, lines, qualities)
 
     def written(self, line: int, value: Value, *, home: str, register: str, length_s: int) -> Written:
-        """Return the series of a home's register, a new one at first; raise `DataError` for another unit."""
+        """Return the series of a home's register, creating it if needed; raise `DataError` if the unit
+        differs.
+        """
         home, channel = home or value.home or self.default_home, value.channel
         series, unit = self.series.get((home, channel, register, length_s)), value.unit or self.answers.unit
         if series is None:
@@ -328,7 +331,7 @@ class Recording:
 
 
 def _is_replaced(given: str, offered: str) -> bool:
-    """Tell whether an option that was given, such as `--read=Feed=use`, is asked for anew."""
+    """Tell whether a newly offered option replaces a given one, such as `--read=Feed=use`."""
     option, _, value = given.partition("=")
     if option == "--read":
         return any(f"--read {quote}{value.rpartition('=')[0]}=" in offered for quote in ("", "'"))

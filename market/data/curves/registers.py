@@ -1,4 +1,4 @@
-"""A home's registers become one series: they may take turns, begin or end, and change their interval."""
+"""Sum a home's registers into one series. They may alternate, start, end, and change their interval."""
 
 import math
 from collections.abc import Sequence
@@ -12,7 +12,7 @@ from market.data.curves.recording import Recording
 from market.data.curves.series import Series
 
 MOST_SHARED = 0.25
-"""Tariff registers take turns if at most this share of intervals has values of several, as at a switch."""
+"""Tariff registers count as alternating if at most this share of intervals has values in several."""
 
 
 def add_registers(recording: Recording, registers: Sequence[Series]) -> Series | None:
@@ -80,7 +80,7 @@ def _spread(series: Series, step_s: int) -> Series:
 
 
 def _joined(recording: Recording, pieces: Sequence[Series]) -> Series:
-    """Return the pieces of one register, which had intervals of different length, as one."""
+    """Join the pieces of a register whose interval length changed."""
     first_s, end_s = min(each.start_s for each in pieces), max(each.end_s for each in pieces)
     parts = [each.between(first_s, end_s) for each in pieces]
     counts = (~np.isnan([each.values for each in parts])).sum(axis=0)

@@ -1,4 +1,4 @@
-"""A written series becomes values on a regular grid of time: labels, units and counters are resolved."""
+"""Convert a raw series to a regular time grid, resolving labels, units and running totals."""
 
 from dataclasses import dataclass, replace
 from datetime import UTC, tzinfo
@@ -15,16 +15,16 @@ from market.homes.checks import FloatArray
 from market.local_time import Ints, local_time
 
 STEPS_S = (60, 300, 600, 900, 1800, 3600)
-"""Lengths of intervals that add up to slots."""
+"""Accepted interval lengths, s."""
 
 MOST_BRIDGED_S = 2 * 3600
 """Longest gap that is filled."""
 
 MOST_SPARSE = 20
-"""A long series may span so many intervals for each that has a row."""
+"""A long series may span at most this many intervals per row."""
 
 CHANGED_STEPS = 3
-"""So many equal steps of another length are no gaps: intervals have changed."""
+"""This many consecutive steps of another length mean that the interval length has changed."""
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -70,7 +70,7 @@ class Series:
 
 
 def bridged(values: FloatArray, *, most: int) -> FloatArray:
-    """Return values with a straight line over each gap of at most so many; a gap at an end is held level."""
+    """Interpolate gaps of up to `most` values linearly; a gap at either end repeats the nearest value."""
     gaps = np.isnan(values)
     if not gaps.any() or gaps.all():
         return values
@@ -84,7 +84,7 @@ def bridged(values: FloatArray, *, most: int) -> FloatArray:
 
 
 def place_in_time(recording: Recording, written: Written, zone: tzinfo) -> Series:
-    """Return a written series in time.
+    """Return a raw series on a regular time grid.
 
     Raises
     ------
@@ -95,7 +95,7 @@ def place_in_time(recording: Recording, written: Written, zone: tzinfo) -> Serie
     if recording.sums_repeated_hour:
         written = split_repeated_hour(written, zone)
     times, values = instants(written, zone, recording.label), np.array(written.values, dtype=np.float64)
-    is_ordered = (np.diff(times.at_s) > 0).all()  # else of equal times the best comes first
+    is_ordered = (np.diff(times.at_s) > 0).all()  # otherwise sort, with the best of equal times first
     order = (
         np.arange(values.size) if is_ordered else np.lexsort((np.isnan(values), times.skipped, times.at_s))
     )
@@ -135,9 +135,9 @@ class _Rows(NamedTuple):
 
 
 def _once(recording: Recording, written: Written, rows: _Rows, zone: tzinfo) -> Ints:
-    """Return the places of the values to keep: of a time that stands twice one, if both say the same.
+    """Return the indices to keep after removing duplicate times; raise `DataError` if their values differ.
 
-    A clock that skips an hour never shows it; some files have it all the same, without energy.
+    Some files list the hour that daylight saving skips, with zero energy. It is dropped.
     """
     again = np.flatnonzero(np.diff(rows.at_s) == 0) + 1
     for place in again.tolist():
@@ -181,14 +181,14 @@ def _step_s(recording: Recording, written: Written, at_s: Ints, lines: Ints) -> 
 
 
 def shown_label(first_s: int, last_s: int, *, step_s: int) -> Label | None:
-    """Return what times name, if their first and last, in seconds after midnight, are those of whole days."""
+    """Infer the label from the first and last time of day, in seconds, if they span whole days."""
     if first_s == 0 and last_s > 0:
         return Label.START
     return Label.END if first_s == step_s and last_s == 0 else None
 
 
 def _label(recording: Recording, step_s: int, zone: tzinfo) -> Label:
-    """Return what times name; where nothing says it, the table's first and last time may."""
+    """Return whether timestamps mark starts or ends; if unstated, infer it from the first and last."""
     if recording.label is None:
         first, last = (
             local_time(clock_s, UTC) if offset_s is None else local_time(clock_s - offset_s, zone)
@@ -220,7 +220,7 @@ def _as_energy(recording: Recording, series: Series) -> Series:
 
 
 def _of_counter(recording: Recording, series: Series) -> Series:
-    """Return what a running total has grown by from each reading to the next."""
+    """Return the differences between consecutive readings of a running total."""
     readings = bridged(series.values, most=MOST_BRIDGED_S // series.step_s)
     grown = np.diff(readings)
     if (back := np.flatnonzero(grown < 0)).size:

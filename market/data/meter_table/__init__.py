@@ -1,1 +1,1 @@
-"""What a table of meter data means: its layout, header, columns and rows. `reader` begins."""
+"""Interpret a table of meter data: its layout, header, columns and rows. Start at `reader`."""

@@ -20,14 +20,14 @@ from market.homes.checks import FloatArray
 from market.local_time import Ints
 
 ZERO = 4
-"""Beside `Quality`: a code by which a blank cell is a measured zero."""
+"""An extra code next to those of `Quality`: a blank cell is a measured zero."""
 MOST_REMEMBERED = 100_000
 
 KeyT = TypeVar("KeyT", bound=Hashable)
 
 
 class Memo(dict[KeyT, Any]):
-    """Works out what a cell means when it is first met."""
+    """A cache that parses each distinct cell once."""
 
     def __init__(self, work: Callable[[KeyT], object]) -> None:
         self._work = work
@@ -42,7 +42,7 @@ class Memo(dict[KeyT, Any]):
 
 
 class Cells:
-    """Reads the values of these columns, whose `places` in the table are P in all."""
+    """Parses the value columns, which take P positions (`places`) in the table."""
 
     def __init__(self, recording: Recording, header: Header, roles: Roles, columns: Sequence[Values]) -> None:
         self._recording, self._header, self._roles = recording, header, roles
@@ -75,7 +75,7 @@ class Cells:
         return values, np.minimum(marks, Quality.MEASURED).astype(np.int8)
 
     def fault(self, column: Values, group: int) -> DataError | None:
-        """Return what is wrong with the first cell of a column, in rows of a group, that is no number."""
+        """Return the error for the first non-numeric cell of a column within a group of rows, if any."""
         found = [self._bad.pop((group, at)) for at in column.places if (group, at) in self._bad]
         if not found:
             return None

@@ -1,4 +1,4 @@
-"""Where a table begins: its header, the title lines around it, and whose layout it is.
+"""Find a table's header, the title lines around it, and the layout that matches it.
 
 The rows are found first, by their dates. The header is then the line above them that names their time, so a
 title can never be taken for it.
@@ -21,9 +21,9 @@ TIME = re.compile(
 )
 """Words in the name of a column of times."""
 DATED_TITLES = 4
-"""So many title lines may have a date where the rows have theirs."""
+"""Maximum number of title lines with a date in the date column."""
 CLOCKS_IN_HEADER, MOMENTS_IN_HEADER = 23, 6
-"""With so many different times in a line, the columns are the intervals."""
+"""A line with this many distinct times is a header whose columns are intervals."""
 
 
 class Header(NamedTuple):
@@ -70,7 +70,7 @@ def find_header(recording: Recording, head: Sequence[Line]) -> Header:
     for layouts in (list(described_in(recording.answers.layouts)), built_in()):
         found = ((at, recognise(layouts, head[at][1], titles)) for at in candidates)
         if known := [(at, each) for at, each in found if each is not None]:
-            place, layout = min(known, key=lambda each: each[1].home_columns)  # IDs are a header at need
+            place, layout = min(known, key=lambda each: each[1].home_columns)  # a line of IDs is the last choice
             break
     others = [line for at, line in enumerate(head[:first]) if at != place]
     return Header(*head[place], others, head[first][0], layout, timed)

@@ -1,4 +1,4 @@
-"""Layouts: what a publisher's files do not say themselves, as data.
+"""Layouts: data that describes what a publisher's files leave unstated, such as unit and time zone.
 
 The built-in ones are in `publishers.yaml`; a clerk's layout file has the same fields.
 """
@@ -24,7 +24,7 @@ from market.data.tables.table import DataError, Unclear, read_text
 from market.local_time import UnknownTimeZone, time_zone
 
 OPEN = "?"
-"""Stands in a draft where a person must answer."""
+"""Marks an open question in a draft layout."""
 MAX_LAYOUT_BYTES = 1 << 20
 
 
@@ -126,14 +126,15 @@ def fits(pattern: str, text: str) -> bool:
 
 
 def key_for(table: Mapping[str, object], text: str) -> str | None:
-    """Return the entry of a layout's table for a name: the very name, else the first pattern that fits."""
+    """Return the key of a layout's table that matches a name: exactly, or else as the first fitting pattern.
+    """
     if text in table or not text:
         return text if text in table else None
     return next((pattern for pattern in table if fits(pattern, text)), None)
 
 
 Described = tuple[Path, dict[str, Any]]
-"""A layout as it is written, and its file."""
+"""A layout's file and its parsed YAML."""
 
 
 @cache
@@ -182,7 +183,7 @@ def _parsed(file: Path) -> Any:  # noqa: ANN401 - YAML
 
 
 def recognise(layouts: Sequence[Described], header: Sequence[str], titles: Sequence[str]) -> Layout | None:
-    """Return the layout of which the file has every column and title; of several, the one that names most.
+    """Return the layout whose columns and titles all occur in the file; of several, the most specific.
 
     Raises
     ------
@@ -253,7 +254,7 @@ EXAMPLES = {
 
 
 def draft_text(account: Account) -> str:
-    """Return a layout file for the file of an account; `?` stands where a person must answer."""
+    """Return a draft layout file for the findings; `?` marks each open question."""
 
     def quoted(value: object) -> str:
         return json.dumps(value, ensure_ascii=False)

@@ -1,4 +1,4 @@
-"""What a value means, by its column, its row's kind and unit, the titles and the layout; else a question."""
+"""Decide what values mean, from their column, their row's kind and unit, the titles and the layout."""
 
 from collections.abc import Sequence
 from dataclasses import replace
@@ -25,7 +25,7 @@ class Source(NamedTuple):
 
 
 def said_of(recording: Recording, table: dict[str, str] | None, *names: str) -> Meaning | None:
-    """Return what a person, or else a table of the layout, says about a column or kind with these names."""
+    """Return the meaning that the user, or else the layout, gives to a column or kind with these names."""
     for entries in (recording.meanings, table):
         for name in names:
             if entries and (key := key_for(entries, name)) is not None:
@@ -35,7 +35,7 @@ def said_of(recording: Recording, table: dict[str, str] | None, *names: str) -> 
 
 
 class Meanings:
-    """Tells the source of values; what is not clear is noted as a question of the recording."""
+    """Resolves the meaning of values, and records a question where it is ambiguous."""
 
     def __init__(self, recording: Recording, header: Header, titles: Titles, roles: Roles) -> None:
         self._recording, self._header, self._titles, self._roles = recording, header, titles, roles
@@ -56,7 +56,7 @@ class Meanings:
         return self._known[key]
 
     def _counts(self, column: Values) -> bool:
-        """Tell whether a column may count beside the others, whatever its rows say."""
+        """Tell whether a column is to be read, judging by the header alone."""
         name, account = column.name, self._recording.account
         if self._has_home_columns and not column.home and (_is_energy(name) or not self._named):
             self._ask(column, "names no home, as the other columns do")
@@ -117,7 +117,7 @@ class Meanings:
         return Source(name, column, kind, register)
 
     def _kind(self, kinds: Sequence[str]) -> Name:
-        """Return what the cells of a row's kind say together."""
+        """Return the combined meaning of the cells that give a row's kind."""
         name, table = Name(), self._header.layout.rows
         for cell in (", ".join(filter(None, kinds)), *reversed(kinds)):
             if (meaning := said_of(self._recording, table, cell)) is not None:
@@ -133,7 +133,8 @@ class Meanings:
         return name
 
     def _with_rows(self, column: Values, rows: Name, kinds: Sequence[str], line: int) -> Name | None:
-        """Return what column and kind say together; the kind's direction goes before `consumption`."""
+        """Combine the meanings of column and row kind; the kind's direction overrides a plain `consumption`.
+        """
         name, kind = column.name, ", ".join(filter(None, kinds))
         if len(self._named) == 2 and name.channel:
             return name | Name(register=rows.register)
@@ -203,7 +204,7 @@ class Meanings:
         return None
 
     def _against(self, name: Name) -> str:
-        """Return the title that speaks only of the other direction; a heading `consumption` may mean both."""
+        """Return the title that names only the opposite direction, if any; `consumption` may mean both."""
         hints = self._titles.hints
         if not name.channel or name.channel in hints or not hints:
             return ""

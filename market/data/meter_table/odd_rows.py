@@ -1,4 +1,4 @@
-"""Lines among a table's rows that have no time or another width: harmless for a stated reason, or refused."""
+"""Handle rows that lack a time or have the wrong width: ignore them with a reason, or refuse them."""
 
 import re
 from collections.abc import Sequence
@@ -15,7 +15,7 @@ from market.data.meter_table.words import fold
 from market.data.tables.table import Block, DataError, Unclear, clean
 
 TOTAL = re.compile(r"\b(total\w*|sum|summe|gesamt\w*|totaal|average|mean|mittelwert|max(imum)?|min(imum)?)\b")
-"""What a row of sums says in place of a time."""
+"""Words that mark a row of totals."""
 
 
 class OddRows:
@@ -38,7 +38,7 @@ class OddRows:
         self._footer: DataError | None = None
 
     def check(self, block: Block, is_time: Bools) -> None:
-        """Account for the odd lines of the next block; raise `DataError` unless they are harmless."""
+        """Report the irregular rows of the next block; raise `DataError` unless they are harmless."""
         last = int(np.flatnonzero(is_time)[-1]) if is_time.any() else -1
         if self._footer is not None and last >= 0:
             raise self._footer
@@ -55,7 +55,7 @@ class OddRows:
                 self._recording.leave_out(home, fault)
 
     def _home_of(self, row: Sequence[str]) -> str:
-        """Return the home of a faulty row that is no title and has a whole home's cell; else nothing."""
+        """Return the home of a faulty data row, or an empty string if its home cell cannot be trusted."""
         time = next(iter(self._times.start), 0)
         if self._home is None or max(time, self._home + 1) >= len(row) or not clean(row[time])[:1].isdigit():
             return ""
@@ -68,7 +68,7 @@ class OddRows:
     def _without_time(self, line: int, row: Sequence[str], *, is_below: bool) -> None:
         cells, account = [*map(clean, row), *[""] * (self._width - len(row))], self._recording.account
         filled = tuple(filter(None, cells))
-        if not filled or filled in self._heads:  # files that were put together
+        if not filled or filled in self._heads:  # blank, or a repeated header of concatenated files
             return
         time = "".join(cells[at] for at in self._times.start)
         has_values = any(NUMBER.fullmatch(cells[at]) for at in self._values)
@@ -85,7 +85,8 @@ class OddRows:
                 account.warn(f"line {line} has values but no time, and is taken for a sum")
 
     def _require_width(self, line: int, row: Sequence[str]) -> None:
-        """Raise `DataError` unless a row lacks only cells that say nothing, or all of its values."""
+        """Raise `DataError` if a row has extra values, or lacks a key cell or only some of its value cells.
+        """
         has_values = any(row[at].strip() for at in self._values if at < len(row))
         needed = max((*self._keys, *(self._values if has_values else ())), default=-1)
         if len(row) <= needed or any(cell.strip() for cell in row[self._width :]):

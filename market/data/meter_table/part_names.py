@@ -1,4 +1,4 @@
-"""What the name of a sheet, or the path of a member of a zip file, says: medium, direction and home."""
+"""Read medium, direction and home from a sheet's name or the path of a zip member."""
 
 import re
 from collections.abc import Sequence
@@ -15,23 +15,23 @@ OTHER_MEDIA = re.compile(
 )
 ELECTRICITY = re.compile(r"ele[ck]tri|\belec\b|strom|stroom")
 ALSO_OF_FILES = re.compile(r"\b(export|import)(ed|iert)?\b")
-"""In a free title or a name these words are mostly about the file."""
+"""In a title or file name, these words usually mean a data export, not energy."""
 OF_FILES = re.compile(
     r"\w*(ex|im)port\w*|(?<!energy )(?<!electricity )\b(generated|produced|erzeugt)\b(?! e)"
     r"|\bgeneration (date|time)"
 )
 """Also `Datenexport` and `Generated on`."""
 ALSO_OF_PLACES = re.compile(r"solar|yield|return\w*|sold|gg|gc")
-"""`Solar Street 5` is no direction."""
+"""Words that also occur in addresses, such as `Solar Street 5`."""
 WORD = re.compile(rf"{OBIS.pattern}|(?i:feed[-_ ]in|heat[-_ ]pump)|[^\W_]+")
 ENDINGS = re.compile(r"(\.[A-Za-z]{2,4})+$")
 PERIOD = re.compile(r"((19|20)\d\d([-_ ]?\d\d){0,2}[-_ ]*)*")
 FULL_METER_ID = 16
-"""Characters from which an ID without a key is a meter's, and no customer's or contract's."""
+"""Minimum length at which an unlabelled ID is taken for a meter ID rather than a customer number."""
 
 
 class PartName(NamedTuple):
-    """What a part's name says.
+    """The meaning of a part's name.
 
     Attributes
     ----------
@@ -50,7 +50,7 @@ class PartName(NamedTuple):
 
 
 def other_medium(path: str) -> tuple[str, bool]:
-    """Return the word by which a name is of gas, water or heat, if any, and whether it says nothing else."""
+    """Return the word for gas, water or heat in a path, if any, and whether no unknown word is beside it."""
     for words in map(fold, _pieces(path)):
         if ELECTRICITY.search(words):
             break
@@ -60,7 +60,7 @@ def other_medium(path: str) -> tuple[str, bool]:
 
 
 def paired(paths: Sequence[str]) -> set[str]:
-    """Return the parts beside which one differs only by a word for use, as `ann_import` from `ann_export`."""
+    """Return the paths whose home also has a part for use, as `ann_export` has in `ann_import`."""
     names = {path: read_part_name(path, "", beside_use=True) for path in paths}
     with_use = {
         name.home
@@ -72,7 +72,7 @@ def paired(paths: Sequence[str]) -> set[str]:
 
 
 def read_part_name(member: str, sheet: str, *, beside_use: bool) -> PartName:
-    """Return what a member's path and a sheet's name say; the innermost name that says a thing counts."""
+    """Interpret a member's path and a sheet's name; the innermost name takes precedence."""
     found = PartName()
     if sheet:  # its other words may be a month or a home, so they leave the direction open
         said, is_plain = _read(sheet, beside_use=beside_use), not read_name(sheet).unknown
@@ -88,7 +88,7 @@ def read_part_name(member: str, sheet: str, *, beside_use: bool) -> PartName:
 
 
 def suggested(text: str) -> frozenset[Channel]:
-    """Return the directions of which a free text speaks, whatever its other words are."""
+    """Return the directions that a free text mentions, ignoring its other words."""
     words = [word for word in OF_FILES.sub(" ", fold(text)).split() if not ALSO_OF_PLACES.fullmatch(word)]
     found = read_name(" ".join([*words, *(code[0] for code in OBIS.finditer(text))])).directions
     has_use = any(

@@ -1,4 +1,4 @@
-"""A table of times and values is recorded: its head is understood, then `table_rows` reads its rows."""
+"""Read a table of times and values: interpret its head, then pass its rows to `table_rows`."""
 
 import re
 from collections.abc import Iterable, Iterator, Sequence
@@ -22,7 +22,7 @@ from market.data.tables.table import LOOK_AT_LINES, Block, NoReadings, clean, li
 
 NO_NAME = PartName()
 LOOK_AT_BLOCKS = 2
-"""How much of a table shows what its columns hold, and how it writes numbers and dates."""
+"""Number of blocks sampled to detect column roles and the formats of numbers and dates."""
 WITH_OFFSET = re.compile(r"\d{4}.*\d:\d\d(:\d\d[.\d]*)? ?(Z|\+\d\d:?\d\d)$|T[\d:.]+-\d\d:?\d\d$")
 
 
@@ -79,7 +79,7 @@ def record_table(
 
 
 def _described(recording: Recording, header: Header) -> dict[int, Meaning]:
-    """Return what a person or the layout says of each column, by its label or its name."""
+    """Return the meanings that the user or the layout gives to columns, by column index."""
     found = {}
     for at, (name, label) in enumerate(zip(header.names, header.labels, strict=True)):
         if at not in header.timed and (meaning := said_of(recording, header.layout.columns, label, name)):
@@ -114,7 +114,7 @@ def _side_by_side(
 
 
 def _draft(recording: Recording, header: Header) -> None:
-    """Begin the layout that would describe this table: the one that was recognised, and all answers."""
+    """Start a draft layout for this table from the recognised layout and the user's answers."""
     layout, answers = header.layout, recording.answers
     names: Iterable[str] = (name for at, name in enumerate(header.names) if name and at not in header.timed)
     has_homes = answers.home_columns or layout.home_columns

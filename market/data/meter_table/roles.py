@@ -1,4 +1,4 @@
-"""What each column of a table is for: by a layout, else by its name and its first cells."""
+"""Assign each column its role: from a layout, or else from its name and first cells."""
 
 import re
 from collections.abc import Mapping
@@ -45,7 +45,7 @@ FIXED = {
 }
 ENERGY = (Role.USE, Role.GENERATION, Role.NET, Role.ENERGY)
 SUMS = re.compile(r"total|totaal|totale|sum|summe|gesamt|gesamtsumme|grand total")
-"""What stands in place of a home's name above or beside the sum of all homes."""
+"""Words that mark the total of all homes, in place of a home's name."""
 
 
 @dataclass(slots=True, eq=False)
@@ -69,7 +69,7 @@ class Values:
 
     @property
     def subject(self) -> str:
-        """Its name in the account."""
+        """The column's name in the findings."""
         return f"column {self.label}" if len(self.places) == 1 else f"columns from {self.label} on"
 
 
@@ -87,7 +87,7 @@ class Roles:
 
 
 def described_name(meaning: Meaning, label: str) -> Name:
-    """Return what a layout says of a column or kind of row; described ones of one direction add up."""
+    """Convert a layout's meaning to a `Name`; described columns of one direction are summed."""
     directions = {Role.USE: USE, Role.GENERATION: GENERATION, Role.NET: USE}.get(meaning.role, frozenset())
     return Name(
         directions=directions,
@@ -101,7 +101,7 @@ def described_name(meaning: Meaning, label: str) -> Name:
 
 
 class Columns:
-    """Gives each column of a table its role, and notes it in the account."""
+    """Assigns each column its role, and records it in the findings."""
 
     def __init__(
         self,
@@ -136,7 +136,9 @@ class Columns:
         return roles
 
     def _quality_of(self, column: Values) -> int | None:
-        """Return the table's only column of codes, else the one beside these values, else one after all."""
+        """Return the quality column for these values: the only one, the adjacent one, or one after all
+        values.
+        """
         codes, last = self._roles.qualities, max(each.places[-1] for each in self._roles.values)
         if len(codes) > 1:
             codes = [at for at in codes if at == column.places[-1] + 1 or at > last + 1]
@@ -246,7 +248,7 @@ class Columns:
         return self._recording.answers.home_columns or self._header.layout.home_columns
 
     def _values(self, at: int, meaning: Meaning) -> Values:
-        """Return a column of energy with all that its name and the cells above say."""
+        """Build a value column from its name and the title cells above it."""
         names, label, above = self._header.names, self._labels[at], self._titles.above[at]
         text = names[at]
         if not text and above != Name() and any(line > self._header.line for line, _ in self._header.titles):
@@ -263,7 +265,7 @@ class Columns:
         return Values((at,), label, name, home, described=bool(said.directions))
 
     def _name_homes(self) -> None:
-        """Give columns the homes that their headers name; left-over words name none."""
+        """Assign columns to the homes that their headers name."""
         roles = self._roles
         energy = [each for each in roles.values if each.fixed is None and len(each.places) == 1]
         texts = [self._header.names[each.places[0]] for each in energy]

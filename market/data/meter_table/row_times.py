@@ -1,4 +1,4 @@
-"""When the interval of each row is; each different text is read once."""
+"""Parse the time of each row; each distinct text is parsed once."""
 
 import itertools
 import re
@@ -82,7 +82,8 @@ class RowTimes:
         return bool(self.end or self.shifts or self._usual_s)
 
     def read(self, columns: Samples, count: int) -> When:
-        """Return the times of rows; one whose length is none, as where the clock changes, has the usual."""
+        """Return the times of rows; a row without a valid length, as at a clock change, gets the usual one.
+        """
         if not self.start:
             return When(np.ones(count, dtype=bool), *np.zeros((3, count), dtype=np.int64))
         when = self._stated(columns, count)
@@ -101,7 +102,7 @@ class RowTimes:
         return self._recording.fail(line, name, f"{text!r} is no interval of that day", remedy)
 
     def _learn(self, when: When, different: int) -> None:
-        """See in the first rows how long intervals usually are, and to which day 00:00 belongs."""
+        """Learn from the first rows the usual interval length, and the day to which 00:00 belongs."""
         clock_s, lengths = when.clock_s[when.is_time], Counter(when.length_s[when.is_time].tolist())
         if not clock_s.size:
             return
@@ -168,7 +169,7 @@ class RowTimes:
         return next((each for each in STEPS_S if length_s > 0 and each - length_s in (0, 60)), 0)
 
     def _numbered(self, day: str, number: str) -> Moment:
-        """Return the start of a day's interval; they are counted as they pass, whatever the clock does."""
+        """Return the start of a day's numbered interval, counted in elapsed time from midnight."""
         if not re.fullmatch(r"[0-9]{1,3}", number):
             raise NotAMoment(number)
         zone = time_zone(self._recording.zone or "UTC")

@@ -1,4 +1,4 @@
-"""What lines beside a table state of its numbers and times: a factor, or a time zone."""
+"""Detect scaling factors and time zones that are stated in the lines around a table."""
 
 import re
 from collections.abc import Iterator, Sequence
@@ -40,7 +40,7 @@ def names_factor(text: str) -> bool:
 
 
 def warn_of_factors(account: Account, place: str, name: str, values: Sequence[str]) -> bool:
-    """Warn if one of a factor's values is not 1; tell whether it was so."""
+    """Warn if a stated factor is not 1; return whether a warning was given."""
     numbers = (found[0] for value in values if (found := NUMBER.search(value)))
     if factor := next((number for number in numbers if not ONE.fullmatch(number)), ""):
         account.warn(
@@ -66,7 +66,7 @@ def check_factors(account: Account, place: str, cells: Sequence[str], below: Seq
 
 
 def follow_stated_zone(recording: Recording, header: Header) -> dict[int, str]:
-    """Take the time zone that a title states; return what it says, by its line.
+    """Apply the time zone that a title states; return its description, keyed by line number.
 
     Raises
     ------
@@ -103,7 +103,7 @@ def follow_stated_zone(recording: Recording, header: Header) -> dict[int, str]:
 
 
 def _zone_titles(header: Header) -> Iterator[tuple[int, str]]:
-    """Yield what titles say of the clock of the rows; the time at which a file was made is not that."""
+    """Yield line and text of titles that state the rows' time zone; a file's creation time is skipped."""
     for place, (line, cells) in enumerate(header.titles):
         below = header.titles[place + 1][1] if place + 1 < len(header.titles) else []
         for at, cell in enumerate(cells):

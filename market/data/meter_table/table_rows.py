@@ -22,7 +22,7 @@ from market.data.tables.numbers import GAPS
 from market.data.tables.table import Block, clean
 
 ROWS_PER_SERIES = 120
-"""Rows are gathered until there are about so many of each home, which makes adding them cheap."""
+"""Rows are buffered until there are about this many per home, so that appending them is cheap."""
 MAX_GROUPS = 200_000
 """Most combinations of home, kind and unit in a table."""
 
@@ -162,7 +162,7 @@ class Rows:
                     )
 
     def _home_of(self, cell: str, line: int) -> str | None:
-        """Return the home that a row names; None for the sum of all. An only home may be named once."""
+        """Return a row's home, or None for a total of all homes. A single home need be named only once."""
         if self._roles.home is None:
             return self._home
         if not cell and not self._one_home:

@@ -1,4 +1,4 @@
-"""Which columns of a table hold its times, and what a header of times says."""
+"""Find the time columns of a table, and parse headers whose cells are times."""
 
 import re
 from collections import Counter
@@ -24,9 +24,9 @@ NUMBERED = re.compile(
     r"(hora|hour|heure|stunde|uur|ora|(settlement )?periodo?|interval|slot)( (number|no|nr|ending))?"
 )
 MIDNIGHT = re.compile(r"[ T]00:00(:00)?$")
-"""What a spreadsheet adds to a date."""
+"""The time that a spreadsheet appends to a plain date."""
 MOST_INTERVALS = {25: 3600, 50: 1800, 100: 900}
-"""The intervals of the longest day, and their seconds."""
+"""Interval length in seconds, by the number of intervals in a 25-hour day."""
 LABELS = {Role.TIME: None, Role.START: Label.START, Role.END: Label.END}
 
 Samples = Sequence[Sequence[str]]
@@ -34,7 +34,7 @@ Samples = Sequence[Sequence[str]]
 
 
 class TimeColumns(NamedTuple):
-    """Where the time of a row stands.
+    """The columns that hold a row's time.
 
     Attributes
     ----------
@@ -53,7 +53,7 @@ class TimeColumns(NamedTuple):
 def find_time_columns(
     recording: Recording, header: Header, samples: Samples, roles: Mapping[int, Role]
 ) -> TimeColumns:
-    """Return the columns of times; beginnings go before ends. Raise `NoReadings` if there are none."""
+    """Return the time columns, preferring start times to end times; raise `NoReadings` if there are none."""
     free = [at for at, role in roles.items() if role in LABELS and samples[at]]
     free = free or [at for at, cells in enumerate(samples) if cells and at not in (*roles, *header.timed)]
     names = {at: fold(header.names[at]) for at in free}
@@ -120,7 +120,7 @@ def _numbered_s(cells: Sequence[str]) -> int:
 
 
 def header_times(recording: Recording, header: Header) -> tuple[Ints, Ints]:
-    """Return what each column that is named by a time adds to its row's clock, and its offset from UTC."""
+    """Return, for each column headed by a time, the seconds to add to its row's time, and its UTC offset."""
     names = [header.names[at] for at in header.timed]
     day = "2000-01-01 " * is_clock(names[0])
     moments = [recording.moment(header.line, name, day + split_range(name)[0]) for name in names]

@@ -1,6 +1,6 @@
-"""What the lines around a header say: of the whole table, or of the column below each cell.
+"""Interpret the title lines around a header; they describe the whole table or single columns.
 
-A title counts only if every word of it is known, or if its key is: `Solar Street 5` is no direction.
+A title is used only if its key or all its words are known: `Solar Street 5` is no direction.
 """
 
 import re
@@ -28,7 +28,7 @@ DIRECTIONS = re.compile(r"direction|richtung|richting|grandeur metier|obis|kennz
 
 
 class Titles:
-    """What the title lines of a table say.
+    """The information in a table's title lines.
 
     Attributes
     ----------
@@ -78,7 +78,7 @@ class Titles:
         self.hint_generation |= Channel.PV in self.hints
 
     def _hint(self, cells: Sequence[str]) -> str:
-        """Note the directions of which a line speaks, unless it names a person; return that in words."""
+        """Record the directions that a line mentions, unless it names a person; return a description."""
         key, text = fold(cells[0].partition(":")[0]), "; ".join(cells)
         is_pair = len(cells) > 1 or ":" in text
         is_name = PERSONAL.search(key) or (home_rank(key) is not None and not key.startswith("anlage"))
@@ -89,7 +89,7 @@ class Titles:
         return said and f"speaks of {said}, but among unknown words"
 
     def _fact(self, key: str, value: str) -> str:
-        """Take what a key and its value, or a free title, say; return it in words."""
+        """Apply a key and value, or a free title; return a description of what was understood."""
         name, rank = read_name(value), home_rank(key)
         if rank is None and not key and value == name.meter_id and len(value) >= FULL_METER_ID:
             rank = 50
@@ -117,7 +117,7 @@ class Titles:
         return _in_words(name)
 
     def _aligned(self, cells: Sequence[str]) -> list[str]:
-        """Take what each cell says of its column; a cell also covers the blank ones to its right."""
+        """Apply each cell to the column below it; a cell also covers the blank cells to its right."""
         key, meanings, cell = cells[0], [], ""
         if PERSONAL.search(fold(key)):
             return []

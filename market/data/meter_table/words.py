@@ -1,4 +1,4 @@
-"""What the name of a column, a kind of row or a title says, in several languages.
+"""The vocabulary of column names, row kinds and titles, in several languages.
 
 Every word of a name is either known or kept as unknown, so that nothing in it is passed over.
 OBIS codes: IEC 62056-6-1; their suffixes such as G.01 are those of Austria's energy communities.
@@ -14,7 +14,7 @@ from market.data.columns import Channel, Unit
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Name:
-    """What a text says about energy.
+    """The meaning of a column name, row kind or title.
 
     Attributes
     ----------
@@ -49,7 +49,7 @@ class Name:
         return next(iter(self.directions)) if len(self.directions) == 1 else None
 
     def __or__(self, more: "Name") -> "Name":
-        """Return what both say; this one's unit and meter ID go first."""
+        """Merge two meanings; this one's unit and meter ID take precedence."""
         joined = {}
         for name in self.__slots__:
             mine, theirs = getattr(self, name), getattr(more, name)
@@ -147,11 +147,11 @@ WORDS = (
         r"|actual|mean|average|avg|general|unit|einheit|hourly|home|house|household|haus|haushalt|anlage)\b",
     ),
 )
-"""What patterns in folded text say; of two that begin at one letter, the earlier counts."""
+"""Patterns for folded text, and their meanings; of two matches at one position, the first listed wins."""
 
 KNOWN = re.compile("|".join(f"(?P<w{place}>{pattern})" for place, (_, pattern) in enumerate(WORDS)))
 ENDING = 3
-"""So many letters may cling to a known word, as in `export-ed`."""
+"""Maximum number of extra letters attached to a known word, as in `export-ed`."""
 UNIT = re.compile(r"(?<![a-z])[km]?wh?(?![a-z])")
 SPELLED = re.compile(r"\b(?:(k)(?:ilo)? ?|(m)(?:ega)? ?)?w(?:atts?)?(?: ?(h)(?:ours?|rs?)?| ?(s)tunden?)?\b")
 """A unit in words or with blanks, such as `K Wh` or `kilowatt hours`."""
@@ -167,7 +167,7 @@ SIGNS = {"A+": " a plus ", "A-": " a minus ", "€": " eur ", "$": " usd ", "£"
 
 
 def fold(text: str) -> str:
-    """Return a text in small letters without accents and signs, its words apart: `energyUse` has two."""
+    """Return a text in lower case, without accents or punctuation, and with camelCase split into words."""
     apart = re.sub(r"(?<=[a-z]{2})(?=[A-Z])", " ", text)  # a single letter before belongs to kWh
     letters = "".join(
         sign for sign in unicodedata.normalize("NFKD", apart) if not unicodedata.combining(sign)
@@ -177,7 +177,7 @@ def fold(text: str) -> str:
 
 @lru_cache(maxsize=4_096)
 def read_name(text: str) -> Name:
-    """Return what a text such as `Bezug HT (kWh)` or `1-1:2.8.0` says."""
+    """Interpret a text such as `Bezug HT (kWh)` or `1-1:2.8.0`."""
     name = Name(meter_id=max(METER_ID.findall(text), key=len, default=""))
     for code in OBIS.finditer(text):
         name |= _obis(code)
@@ -236,7 +236,7 @@ HOMES = (
     r"anlage.*",
     r"(meter|zae?hler) ?(id|serial number|number|nummer|nr)?",
 )
-"""Names of the column or title that tells homes apart, the surest first."""
+"""Names of a column or title that identifies the home, the most reliable first."""
 UNITS = re.compile(r"units?|uom|unit of measure\w*|\w*einheit|eenheid|unite|unidad|unidade|unita")
 KINDS = re.compile(
     r"(read |energy |flow )?(type|direction)|typ|kind|register|registre|obis.*|kennzahl"
@@ -251,6 +251,6 @@ PERSONAL = re.compile(r"name|naam|\bnom\b|addres|adres|comment|notes?\b")
 
 
 def home_rank(text: str) -> int | None:
-    """Return how surely a name tells homes apart, 0 for the surest; None if it does not."""
+    """Return how reliably a column name identifies the home, 0 being best; None if it does not."""
     words = fold(text)
     return next((rank for rank, pattern in enumerate(HOMES) if re.fullmatch(pattern, words)), None)

@@ -1,4 +1,4 @@
-"""What the readers of NEM12 and Green Button share: energy in one direction, and how it is recorded."""
+"""Shared parts of the NEM12 and Green Button readers: energy in one direction, and how to record it."""
 
 from collections.abc import Mapping
 from typing import NamedTuple
@@ -21,7 +21,7 @@ MEANINGS = {
 
 
 class Flow(NamedTuple):
-    """Energy in intervals of one length, (T,) each; `kwh` is not a number where nothing is known."""
+    """Energy in intervals of one length, (T,) each; `kwh` is NaN where it is unknown."""
 
     kwh: FloatArray
     qualities: Ints
@@ -38,7 +38,7 @@ class Flow(NamedTuple):
         return ~np.isnan(self.kwh)
 
     def joined(self, count: int) -> "Flow":
-        """Return each `count` intervals as one, which is as good as the worst of them."""
+        """Sum every `count` intervals into one, which gets the worst of their qualities."""
         if count == 1:
             return self
         kwh, qualities, lines = (each.reshape(-1, count) for each in self)

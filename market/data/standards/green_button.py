@@ -104,7 +104,7 @@ def record_green_button(recording: Recording, text: str) -> None:
 
 
 def _zone(resources: Sequence[Resource]) -> str:
-    """Return the zone in which the feed's days begin; its times are UTC all the same."""
+    """Return the time zone that defines the feed's days; its timestamps are always UTC."""
     clocks = [each.fields for each in resources if each.kind == CLOCK]
     offsets = {each.get("tzOffset", "") for each in clocks}
     offset = offsets.pop() if len(offsets) == 1 else ""
@@ -116,7 +116,7 @@ def _zone(resources: Sequence[Resource]) -> str:
 
 
 def _by_point(recording: Recording, resources: Sequence[Resource]) -> dict[Resource | None, Blocks]:
-    """Return all blocks by what they belong to; raise `DataError` for one of which that is not clear."""
+    """Group blocks by usage point, meter reading and reading type; raise `DataError` if that is ambiguous."""
     points, meters, types = (Links(resources, kind) for kind in (POINT, METER, TYPE))
     found: dict[Resource | None, Blocks] = {}
     last: dict[str, Resource] = {}
@@ -167,7 +167,7 @@ def _one(
 
 
 def _homes(recording: Recording, points: Mapping[Resource | None, Blocks]) -> dict[str, Blocks]:
-    """Return blocks by home: one usage point is called as its file, several by the IDs in their links."""
+    """Group blocks by home. A single usage point is named after the file, several by their link IDs."""
     paths: dict[str, Blocks] = {}
     for number, (point, blocks) in enumerate(points.items(), start=1):
         for key, each in blocks.items():
@@ -227,7 +227,7 @@ def _record_home(recording: Recording, home: str, blocks: Blocks) -> None:
 
 
 def _series(recording: Recording, home: str, kind: Resource, blocks: Sequence[Resource]) -> _Series | str:
-    """Return blocks as a series of energy, or in words what else they are; raise `DataError`."""
+    """Return blocks as an energy series, or else the reason for ignoring them; raise `DataError`."""
     said, subject = kind.fields, f"readings of {home} from line {blocks[0].line} on"
     unit, flow = said.get("uom", ""), said.get("flowDirection", "0")
     if reason := _other_than_energy(said):
@@ -273,7 +273,7 @@ def _too_long(length_s: int) -> str:
 
 
 def _counting(recording: Recording, home: str, series: Sequence[_Series]) -> list[_Series]:
-    """Return the series without those that count the same energy again; raise `DataError`."""
+    """Drop series that duplicate the energy of a better one; raise `DataError`."""
     kept = []
     for each in series:
         first_s, last_s = each.readings.start_s.min(), each.readings.start_s.max()

@@ -54,7 +54,7 @@ class Resource:
 
     @property
     def ways_up(self) -> list[str]:
-        """Its own links and those of its collection, then each shorter path that they begin with."""
+        """The resource's `self` and `up` links, followed by their parent paths, longest first."""
         own = [*self.links.get("self", ()), *self.links.get("up", ())]
         shorter = {link.rsplit("/", cut)[0] for link in own for cut in range(1, min(link.count("/"), 8) + 1)}
         return [*own, *sorted(shorter, key=len, reverse=True)]
@@ -88,7 +88,7 @@ class Links:
         self.take_turns = order[-1:] == [BLOCK] and (kind, kind) not in pairwise(order)
 
     def above(self, child: Resource) -> list[Resource]:
-        """Return those that a resource stands in, that link to it or its collection, or begin its path."""
+        """Return a resource's parents, found by nesting, by links, or by a prefix of its path."""
         if around := [each for each in child.within if each.kind == self._kind]:
             return around[-1:]
         found = (self._related.get(link) or self._own.get(link) for link in child.ways_up)

@@ -1,4 +1,4 @@
-"""The interval readings of a Green Button feed become energy on one grid of time."""
+"""Put the interval readings of a Green Button feed on one time grid."""
 
 import math
 from collections.abc import Sequence
@@ -32,11 +32,11 @@ class Readings(NamedTuple):
 
     @property
     def is_regular(self) -> Bools:
-        """Whether each has a length that adds up to slots."""
+        """Whether each reading has an accepted interval length."""
         return np.isin(self.length_s, STEPS_S)
 
     def chosen(self, places: Bools | Ints) -> "Readings":
-        """Return some of them."""
+        """Return the selected readings."""
         return Readings._make(each[places] for each in self)
 
     @staticmethod
@@ -89,7 +89,7 @@ def _number(resource: Resource, name: str) -> float:
 
 
 def grown(recording: Recording, home: str, totals: Readings) -> Readings:
-    """Return what a register has grown by between its readings, each taken at its interval's end."""
+    """Return the differences between a register's running totals, each read at the end of its interval."""
     totals = totals.chosen(~np.isnan(totals.kwh))
     at_s, places = np.unique(totals.start_s + totals.length_s, return_index=True)
     totals = totals.chosen(places)
@@ -103,7 +103,7 @@ def grown(recording: Recording, home: str, totals: Readings) -> Readings:
 
 
 class Grid:
-    """The time of all readings of a home, in steps of the shortest.
+    """A time grid that spans all readings of a home, in steps that divide every regular interval.
 
     Attributes
     ----------
@@ -138,7 +138,7 @@ class Grid:
         return flow
 
     def _once(self, readings: Readings) -> Readings:
-        """Return of readings of the same time the best; raise `DataError` if equally good ones differ."""
+        """Keep the best of several readings for one time; raise `DataError` if equally good ones differ."""
         rows = readings.chosen(np.lexsort((-readings.qualities, readings.start_s)))
         again = np.diff(rows.start_s, prepend=-1) == 0
         differs = again & ~np.isnan(rows.kwh) & (np.abs(np.diff(rows.kwh, prepend=0.0)) > 1e-9)

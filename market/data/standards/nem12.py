@@ -1,4 +1,4 @@
-"""NEM12, Australia's format for interval data: its records, and what each says of a meter's days.
+"""NEM12, Australia's format for interval data: a parser of its records.
 
 100 is the header, 200 names a data stream, each 300 has a day of it, 400 gives the quality of some of that
 day's intervals, 500 is about a service order, 900 is the end. The clock stays at UTC+10 all year.
@@ -136,7 +136,8 @@ class Nem12:
                     recording.leave_out(nmi, fault)
 
     def _offset_s(self) -> int:
-        """Return the offset of the file's clock; a person's zone replaces it if it has no summer time."""
+        """Return the file's UTC offset; a zone given by the user overrides it if it has no daylight saving.
+        """
         recording = self._recording
         if recording.zone is None and any(map(WESTERN.match, self._meters)):
             self._account.warn("times are read as UTC+10; for Western Australia say --time-zone +08:00")
@@ -172,7 +173,7 @@ class Nem12:
             self._event(line, cells)
 
     def _note_date(self, line: int, text: str) -> None:
-        """Warn of the first day that stands twice in a block: it may be another register's, or meter's."""
+        """Warn about the first repeated day in a block: it may belong to another register or meter."""
         self._dates[text] += 1
         if self._dates[text] == 2 and self._dates.total() == len(self._dates) + 1:
             told = f"line {line}: repeats a day of {self._nmi}; unless it is a revision, a record 200 is lost"

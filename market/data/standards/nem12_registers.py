@@ -22,7 +22,7 @@ from market.data.standards.flows import MEANINGS, Flow, record_flows
 from wattloom import DAY_S
 
 LETTERS = {Channel.LOAD: "EDF", Channel.PV: "BAC", None: "N"}
-"""Of the master meter, of the average of master and check meter, and of the check meter: the first counts."""
+"""Suffix letters by direction, in order of preference: master meter, average of both, check meter."""
 CHANNELS = {letter: channel for channel, letters in LETTERS.items() for letter in letters}
 OTHERS = {
     **dict.fromkeys("JKLPQRX", "reactive energy"),
@@ -36,7 +36,7 @@ OTHER_UNITS = re.compile(r"[km]?(va|var)h?|k?[va]|pf")
 
 
 class Stream(NamedTuple):
-    """What a record 200 says; `channel` is None for net energy, `listed` has all suffixes of the NMI."""
+    """A parsed record 200; `channel` is None for net energy, `listed` has all suffixes of the NMI."""
 
     line: int
     suffix: str
@@ -62,7 +62,7 @@ class Day(NamedTuple):
 
 
 def stream_of(recording: Recording, line: int, cells: Sequence[str]) -> Stream | str:
-    """Return a record 200's stream of active energy, or in words what else it measures.
+    """Return a record 200's stream of active energy, or else the reason for ignoring it.
 
     Raises
     ------
@@ -100,7 +100,7 @@ def record_meter(
 
 
 def _counting(recording: Recording, nmi: str, days: Sequence[Day], spans: Mapping[str, range]) -> list[Day]:
-    """Return the days without those that count the same energy again, and account for each register."""
+    """Drop days that duplicate the energy of a better register, and record a finding for each register."""
     present = {(day.stream.suffix, day.number) for day in days}
     directed = {day.number for day in days if day.stream.channel is not None}
 
@@ -189,7 +189,7 @@ class _Meter:
         return Flow(*map(np.concatenate, zip(*flows, strict=True)))
 
     def _newer(self, one: Day, other: Day) -> Day:
-        """Return two versions of a day as one; an estimate or null replaces nothing that is better."""
+        """Merge two versions of a day; an estimate or null never replaces a better value."""
         is_dated = bool(one.updated and other.updated) and one.updated != other.updated
         old, new = (other, one) if is_dated and other.updated < one.updated else (one, other)
         ours, theirs = old.flow, new.flow
@@ -208,7 +208,7 @@ class _Meter:
         return new._replace(flow=ours.replaced(wins, theirs))
 
     def _whole(self, suffix: str) -> Flow:
-        """Return a register with no energy where it does not exist: before it begins, or after it ends."""
+        """Return a register with zeros for the time when it was not in use."""
         flow, channel = self._registers[suffix], CHANNELS[suffix[0]]
         if flow.known.all():
             return flow
@@ -242,7 +242,7 @@ class _Meter:
         return flow.zeroed(lacks & gone).zeroed(lacks & doubted, Quality.ESTIMATED)
 
     def _unlisted(self, suffix: str, others: Mapping[str, Flow]) -> Bools:
-        """Return where another register counts whose configuration does not have this one."""
+        """Return the intervals in which another register is active and its configuration omits this one."""
         found = np.zeros(len(self.numbers) * self._per_day, dtype=bool)
         for name, other in others.items():
             streams = (self._versions[name].get(number, ()) for number in self.numbers)

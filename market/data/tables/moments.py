@@ -1,4 +1,4 @@
-"""Dates and times as devices, offices and spreadsheets write them.
+"""Parse dates and times in the formats of devices, offices and spreadsheets.
 
 ISO 8601 and its kin, day.month.year, day/month/year and month/day/year, with am and pm, 24:00 for midnight,
 with or without an offset from UTC. Dates that may be read in two ways are refused until the order is known.
@@ -21,18 +21,18 @@ class DateOrder(StrEnum):
 
 
 class Moment(NamedTuple):
-    """What a clock showed: its seconds since 1970 on that clock, and its offset from UTC if written down."""
+    """A parsed timestamp: seconds since 1970 on the local clock, and the UTC offset if it was stated."""
 
     clock_s: int
     offset_s: int | None
 
 
 class NotAMoment(ValueError):
-    """The sentence says what a cell is instead."""
+    """A cell is not a valid date and time; the message says why."""
 
 
 class UnknownOrder(NotAMoment):
-    """A date may be read in two ways."""
+    """A date is ambiguous: the day or the month may come first."""
 
 
 MONTHS = ("jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec")
@@ -59,7 +59,7 @@ RANGE = re.compile(
 
 
 def split_range(text: str) -> tuple[str, str]:
-    """Return both ends of a range such as `00:00-00:15`; of another text, itself and nothing."""
+    """Return both ends of a range such as `00:00-00:15`; for any other text, the text and an empty string."""
     found = RANGE.fullmatch(text) if len(text) < 80 else None
     return (found[1] or found[3], found[2] or found[4]) if found else (text, "")
 
@@ -157,9 +157,9 @@ def _offset_s(zone: str | None) -> int | None:
 
 
 def shown_order(dates: Iterable[str]) -> DateOrder | None:
-    """Return the order that dates prove, None if they prove none.
+    """Infer whether day or month comes first; return None if the dates leave it open.
 
-    A number above 12 proves it. So do days that follow each other in one order, and lie apart in the other.
+    A number above 12 decides it. So do dates that are consecutive in only one of the two orders.
     """
     distinct = list(dict.fromkeys(text.split()[0] for text in dates if text))
     fits = [order for order in DateOrder if _days(distinct, order) is not None]

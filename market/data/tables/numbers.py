@@ -15,11 +15,11 @@ GROUPED = re.compile(
     r"(?:(?!(?P=sign))[.,](?P<part>[0-9]+))?"
 )
 GAPS = frozenset({"", "-", "--", "?", "na", "n/a", "n.a.", "nan", "null", "none", "#n/a", "#nv"})
-"""What stands in a cell that has no value, in small letters."""
+"""Texts that mean a missing value, in lower case."""
 
 
 class NotANumber(ValueError):
-    """The sentence says what a cell is instead."""
+    """A cell is not a number, or is ambiguous; the message says which."""
 
 
 class Notation:
@@ -51,10 +51,10 @@ DECIMAL_POINT = Notation(".")
 
 
 def shown_mark(cells: Iterable[str]) -> Mark | None:
-    """Return the decimal mark that cells prove, None if they prove none or both.
+    """Infer the decimal mark from cells; return None if they show neither or both.
 
-    0,5 proves it. So do 1,234 and 2,345 where no number stands without a mark: thousands alone would not all
-    have one.
+    0,5 decides it. So do 1,234 and 2,345 if every non-zero number has the mark, which is unlikely for a
+    thousands separator.
     """
     proven, likely, bare = set[str](), set[str](), False
     for cell in cells:

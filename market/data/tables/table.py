@@ -80,20 +80,20 @@ MAX_LINE = 4 * 1024 * 1024
 HEADER_WITHIN_LINES = 40
 """A header may be preceded by this many lines of title."""
 SEPARATORS = ";\t|,"
-"""The comma comes last: it may also stand in numbers."""
+"""The comma is tried last, because it also occurs in numbers."""
 LOOK_AT_LINES = 200
 BLOCK_CELLS = 100_000
-"""So many cells are in memory as text at a time."""
+"""Number of cells held in memory as text at one time."""
 READ_BYTES = 1 << 20
 
 Line = tuple[int, list[str]]
 """A line's number and its cells."""
 Opener = Callable[[], IO[bytes]]
-"""Opens some content anew at its beginning."""
+"""A function that opens the content again from its start."""
 
 
 class Grid(Sequence[list[str]]):
-    """Rows of equal width in one flat list, whose columns are much cheaper to take than those of rows."""
+    """Rows of equal width, stored in one flat list so that columns can be sliced cheaply."""
 
     def __init__(self, cells: list[str], width: int) -> None:
         self._cells, self.width = cells, width
@@ -117,7 +117,7 @@ class Block(NamedTuple):
     rows: Sequence[list[str]]
 
     def columns(self, width: int) -> list[Sequence[str]]:
-        """Return so many columns; a row that is shorter has blanks."""
+        """Return `width` columns; short rows are padded with blanks."""
         if isinstance(self.rows, Grid) and self.rows.width == width:
             return self.rows.columns()
         return (
@@ -139,7 +139,7 @@ class Block(NamedTuple):
 
 @contextmanager
 def reading(file: Path) -> Iterator[None]:
-    """Turn what can go wrong with a file into `DataError`; foreign exceptions end here."""
+    """Convert I/O, decoding and memory errors into `DataError`."""
     try:
         yield
     except FileNotFoundError:
@@ -161,7 +161,7 @@ def too_long(file: Path, most_bytes: int) -> DataError:
 
 
 def opener(file: Path) -> Opener:
-    """Return what opens a file, unpacked if it is gzipped; raise `OSError`, or `DataError` if too long."""
+    """Return a function that opens a file and unpacks gzip; raise `OSError`, or `DataError` if too long."""
     if file.stat().st_size > MAX_BYTES:
         raise too_long(file, MAX_BYTES)
     with file.open("rb") as start:
@@ -177,7 +177,7 @@ def _unpacked(content: IO[bytes], start: bytes) -> IO[bytes]:
 
 
 def open_text(file: Path, content: Opener, *, most_bytes: int | None = None) -> IO[str]:
-    """Return content as text, once all of it has shown its encoding and length; raise `DataError`."""
+    """Open content as text, after a first pass that checks encoding and length; raise `DataError`."""
     decoder, is_utf8, size, unbroken = codecs.getincrementaldecoder("utf-8")(), True, 0, 0
     most_bytes = most_bytes or MAX_BYTES
     with content() as stream:
@@ -245,7 +245,7 @@ def read_blocks(file: Path, text: Iterable[str]) -> Iterator[Block]:
 
 
 def _quoted(file: Path, lines: Iterator[str], sign: str, *, before: int, least: int) -> Block:
-    """Return the rows of at least so many lines, by all rules of CSV: quotes may hold line breaks."""
+    """Parse at least `least` lines with the full CSV rules, under which quotes may hold line breaks."""
     reader, numbers, rows = csv.reader(lines, delimiter=sign, skipinitialspace=True), [], []
     try:
         for row in reader:
@@ -275,7 +275,7 @@ def read_lines(file: Path, text: str) -> Iterator[Line]:
 
 
 def clean(cell: str) -> str:
-    """Return a cell without the blanks around it, and without the signs that tell Excel to leave it alone."""
+    """Strip whitespace from a cell, and Excel's `="..."` wrapper."""
     cell = cell.strip()
     if not cell.isascii():
         cell = cell.replace("\N{NO-BREAK SPACE}", " ").strip("\ufeff\u200b ")
@@ -284,7 +284,7 @@ def clean(cell: str) -> str:
 
 
 def _separator(head: Sequence[str]) -> str:
-    """Return the sign that cuts at least half of the first lines into nearly as many cells as each other."""
+    """Detect the separator: the one that gives at least half of the first lines a consistent width."""
     lines = [line for line in head if line.strip()]
     if lines and (said := re.match(rf"(?:sep=|100(?=.NEM1))([{SEPARATORS}])", lines[0])):
         return said[1]
