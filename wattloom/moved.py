@@ -76,7 +76,8 @@ MOVED: dict[str, str] = {
     **_modules(
         "market.data",
         "market.data.meter_table",
-        "cells header layouts meanings meter_tables>reader odd_rows part_names roles row_times statements "
+        "cells header layouts meanings meter_tables>reader odd_rows part_names roles row_times "
+        "statements>factors_and_zones "
         "table_rows time_columns titles words",
     ),
     **_modules(
@@ -87,7 +88,7 @@ MOVED: dict[str, str] = {
     **_modules(
         "market.data",
         "market.data.curves",
-        "choice clocks coverage doubts plausibility quality recording registers series",
+        "choice clocks coverage doubts>misreads plausibility quality recording registers series",
     ),
     **_modules("market.agents", "market.agents.forecast", "forecasts history outlook weather"),
     **_modules(
@@ -133,6 +134,31 @@ MOVED: dict[str, str] = {
     "market.transactive.sessions:PlanningSide": "market.studies.day.planner",
     "market.transactive.sessions:agree_off_ledger": "market.studies.day.planner",
     "market.transactive.sessions:terms_after": "market.studies.day.planner",
+    "market.data.account:Entry": "market.data.findings:Finding",
+    "market.data.account:Notice": "market.data.findings:FileWarning",
+    "market.data.account:Verdict": "market.data.findings:Treatment",
+    "market.data.recording:Written": "market.data.curves.recording:RawSeries",
+    "market.data.recording:reads": "market.data.curves.recording:read_options",
+    "market.data.series:Series": "market.data.curves.series:TimeSeries",
+    "market.data.table:Grid": "market.data.tables.table:FlatRows",
+    "market.data.green_button_series:Grid": "market.data.standards.green_button_series:TimeGrid",
+    "market.data.sources:Part": "market.data.tables.sources:FilePart",
+    "market.data.meanings:Source": "market.data.meter_table.meanings:ValueSource",
+    "market.data.layouts:Role": "market.data.meter_table.layouts:ColumnRole",
+    "market.data.table_rows:Rows": "market.data.meter_table.table_rows:RowReader",
+    "market.data.roles:Values": "market.data.meter_table.roles:ValueColumn",
+    "market.tariffs.charges:Part": "market.tariffs.charges:ChargePart",
+    "market.tariffs.charges:Source": "market.tariffs.charges:EnergyFrom",
+    "market.tariffs.times:Span": "market.tariffs.times:Validity",
+    "market.tariffs.times:Window": "market.tariffs.times:TimeWindow",
+    "market.tariffs.invoice:Line": "market.tariffs.invoice_lines:InvoiceLine",
+    "market.tariffs.kept:KeptPrices": "market.tariffs.stored_prices:StoredPrices",
+    "market.tariffs.slips:refuse_slips": "market.tariffs.mistakes:refuse_mistakes",
+    "market.tariffs.series:Series": "market.tariffs.series:PriceSeries",
+    "market.data.account": "market.data.findings",
+    "market.tariffs.kept": "market.tariffs.stored_prices",
+    "market.tariffs.slips": "market.tariffs.mistakes",
+    "market.data.account:Account": "market.data.findings:FileFindings",
     "market.tariffs.tariff:PUBLISHED": "market.tariffs.files",
     "market.tariffs.tariff:published_names": "market.tariffs.files",
     "market.tariffs.tariff:read_tariff": "market.tariffs.files",

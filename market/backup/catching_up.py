@@ -24,9 +24,9 @@ from market.endpoint import Endpoint
 from market.local_time import local_time
 from market.service.duties.archive import copy_again
 from market.service.renewal import Outcome, Renewal, homes_with_keys, officers_of
-from market.tariffs.kept import DayPrices, Origin, Stage
 from market.tariffs.sealed import digest_of, seal
 from market.tariffs.spot import quarters_of
+from market.tariffs.stored_prices import DayPrices, Origin, Stage
 from market.tariffs.tariff import Tariff, TariffError
 from market.town.folder import Town
 from market.town.records import Records

@@ -23,10 +23,10 @@ from market.commands.meter_file_options import (
     UnitOption,
     answers_of,
 )
-from market.data.account import Account, Verdict
 from market.data.curves.coverage import coverage_warnings, missing_intervals
 from market.data.curves.plausibility import MOST_IN_WHOLE_KWH, parse_connections
 from market.data.curves.registers import in_steps
+from market.data.findings import FileFindings, Treatment
 from market.data.meter_file import MeteredHome, MeterFile, read_meter_file
 from market.data.meter_table.layouts import OPEN, draft_text
 from market.data.tables.table import Unclear
@@ -101,15 +101,16 @@ def check(
         }
         left_out = {home: str(fault) for home, fault in found.faults.items()}
         show_facts(
-            facts | _account_facts(found.account) | {"warnings": warnings, "left_out": left_out}, as_json=True
+            facts | _findings_facts(found.findings) | {"warnings": warnings, "left_out": left_out},
+            as_json=True,
         )
     else:
         typer.echo(f"{file}: {found.understood}")
-        _show_account(found.account)
+        _show_findings(found.findings)
         _show_homes(homes)
     _warn(warnings)
     if draft is not None:
-        _write_draft(found.account, draft)
+        _write_draft(found.findings, draft)
     if found.faults:
         for home, fault in list(found.faults.items())[1:MOST_SHOWN]:
             warn(f"{home} is left out: {fault}")
@@ -119,43 +120,44 @@ def check(
 
 def _show_question(question: Unclear, file: Path, draft: Path | None, *, as_json: bool) -> None:
     """Show what is known of a file that needs an answer, and draft its layout."""
-    if question.account is None:
+    if question.findings is None:
         return
     if as_json:
         show_facts(
-            {"file": str(file), "question": str(question), **_account_facts(question.account)}, as_json=True
+            {"file": str(file), "question": str(question), **_findings_facts(question.findings)}, as_json=True
         )
     else:
-        _show_account(question.account)
+        _show_findings(question.findings)
     if draft is not None:
-        _write_draft(question.account, draft)
-    elif question.account.draft:
+        _write_draft(question.findings, draft)
+    elif question.findings.draft:
         tell("To answer once for all such files, write a layout with --draft LAYOUT.yaml.")
 
 
-def _write_draft(account: Account, draft: Path) -> None:
-    if not account.draft:
+def _write_draft(findings: FileFindings, draft: Path) -> None:
+    if not findings.draft:
         warn(f"--draft {draft}: not written, because only tables have a layout")
         return
     require_file("--draft", draft)
-    text = draft_text(account)
+    text = draft_text(findings)
     draft.write_text(text, encoding="utf-8")
     todo = "replace each question mark, then " * (f': "{OPEN}"' in text)
     tell(f"Wrote {draft}: {todo}pass it with --layout, or put it into the town's folder layouts/.")
 
 
-def _account_facts(account: Account) -> dict[str, Any]:
-    return {"layout": account.layout or None, "account": [each._asdict() for each in account.entries]}
+def _findings_facts(findings: FileFindings) -> dict[str, Any]:
+    return {"layout": findings.layout or None, "account": [each._asdict() for each in findings.entries]}
 
 
-def _show_account(account: Account) -> None:
+def _show_findings(findings: FileFindings) -> None:
     """Print what became of each column; of a long account, questions and ignored things first."""
-    entries = account.entries
-    if account.layout:
-        typer.echo(f"layout: {account.layout}")
+    entries = findings.entries
+    if findings.layout:
+        typer.echo(f"layout: {findings.layout}")
     if len(entries) > MOST_SHOWN:
         entries = sorted(
-            entries, key=lambda each: (each.verdict is not Verdict.ASKED, each.verdict is Verdict.UNDERSTOOD)
+            entries,
+            key=lambda each: (each.verdict is not Treatment.ASKED, each.verdict is Treatment.UNDERSTOOD),
         )
     if entries:
         show_table(("in the file", "is", "meaning or reason"), entries[:MOST_SHOWN])
@@ -176,7 +178,7 @@ def _show_homes(homes: list[dict[str, Any]]) -> None:
 
 
 def _warnings(found: MeterFile) -> list[str]:
-    told = [each.text for each in found.account.warnings if each.home not in found.faults]
+    told = [each.text for each in found.findings.warnings if each.home not in found.faults]
     return [*told, *coverage_warnings(found)]
 
 

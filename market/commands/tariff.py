@@ -17,9 +17,9 @@ from market.data.curves.plausibility import parse_connections
 from market.local_time import day_after, day_start_s, local_time
 from market.tariffs.charges import CENT_PER_KWH
 from market.tariffs.files import published_names, read_tariff
-from market.tariffs.invoice_lines import Invoice, Line, make_invoice
+from market.tariffs.invoice_lines import Invoice, InvoiceLine, make_invoice
 from market.tariffs.marketable import needs_rules_2, require_marketable
-from market.tariffs.slips import doubts, spot_unit_doubts
+from market.tariffs.mistakes import doubts, spot_unit_doubts
 from market.tariffs.sources import PriceSource
 from market.tariffs.spot import QUARTER_S, quarters_of
 from market.tariffs.tariff import Tariff, TariffError
@@ -259,11 +259,11 @@ def lines_of(invoice: Invoice) -> list[tuple[str, ...]]:
     return [*lines, *((name, "", "", "", amount) for name, amount in totals)]
 
 
-def _name(line: Line) -> str:
+def _name(line: InvoiceLine) -> str:
     return line.name if line.first is None else f"{line.name}, {line.first} to {line.last}"
 
 
-def _price(line: Line) -> str:
+def _price(line: InvoiceLine) -> str:
     """Return a line's price; of one that changes from slot to slot, the mean."""
     if line.price is None and line.mean_price is not None:
         return f"mean {line.mean_price:.4f}"

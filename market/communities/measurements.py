@@ -8,13 +8,13 @@ from pathlib import Path
 
 import numpy as np
 
-from market.data.account import Notice
 from market.data.columns import Channel
 from market.data.curves.clocks import zone_of
 from market.data.curves.quality import Quality
 from market.data.curves.recording import Answers, Recording
-from market.data.curves.series import MOST_BRIDGED_S, Series, bridged, place_in_time
+from market.data.curves.series import MOST_BRIDGED_S, TimeSeries, bridged, place_in_time
 from market.data.file_formats import record_file
+from market.data.findings import FileWarning
 from market.data.meter_file import NO_ANSWERS, MeteredHome, MeterFile, read_meter_file
 from market.data.tables.table import DataError, NotMeasured
 from market.homes.checks import FloatArray
@@ -54,7 +54,7 @@ class MeasuredDays:
     zone: tzinfo
     homes: tuple[MeasuredHome, ...]
     understood: str = ""
-    warnings: tuple[Notice, ...] = ()
+    warnings: tuple[FileWarning, ...] = ()
     faults: Mapping[str, DataError] = field(default_factory=dict)
 
     @property
@@ -139,7 +139,7 @@ def read_homes(
         found.zone,
         tuple(measured),
         found.understood + filled,
-        tuple(found.account.warnings),
+        tuple(found.findings.warnings),
         faults,
     )
 
@@ -194,11 +194,11 @@ class _Span:
         )
         self._first = first
 
-    def holds(self, series: Series) -> bool:
+    def holds(self, series: TimeSeries) -> bool:
         """Tell whether anything was measured on these days."""
         return not np.isnan(self._between(series).values).all()
 
-    def names(self, series: Series) -> bool:
+    def names(self, series: TimeSeries) -> bool:
         """Tell whether any line is about these days."""
         return bool(self._between(series).lines.any())
 
@@ -206,7 +206,7 @@ class _Span:
         """Tell whether the home lacks nothing on these days."""
         return not any(np.isnan(self._between(series).values).any() for series in home.series)
 
-    def cut(self, series: Series) -> FloatArray:
+    def cut(self, series: TimeSeries) -> FloatArray:
         """Return the energy of each interval on these days, short gaps filled."""
         return bridged(self._between(series).values, most=MOST_BRIDGED_S // series.step_s)
 
@@ -220,10 +220,10 @@ class _Span:
         self.filled += max(int(np.isnan(each.values).sum()) for each in parts)
         if guessed := max(int((each.qualities == Quality.ESTIMATED).sum()) for each in parts):
             text = f"{home.home_id}: {guessed} of its intervals are estimates, which may be revised"
-            self._found.account.warn(text, home=home.home_id)
+            self._found.findings.warn(text, home=home.home_id)
         return MeasuredHome(home.home_id, load_kwh, pv_kwh, home.pv_kw)
 
-    def _between(self, series: Series) -> Series:
+    def _between(self, series: TimeSeries) -> TimeSeries:
         if (self.start_s - series.start_s) % series.step_s or (
             self.end_s - self.start_s
         ) % self._found.step_s:
@@ -233,21 +233,21 @@ class _Span:
             raise self._fail(series, 0, problem, remedy)
         return series.between(self.start_s, self.end_s)
 
-    def _in_slots(self, series: Series) -> FloatArray:
+    def _in_slots(self, series: TimeSeries) -> FloatArray:
         measured, energy_kwh = self._between(series), self.cut(series)
         missing = np.flatnonzero(np.isnan(energy_kwh))
         if missing.size:
             when = local_time(self.start_s + int(missing[0]) * series.step_s, self._found.zone)
             since = f"{when:%Y-%m-%d %H:%M} on, by the clock of {self._found.zone}"
-            problem = f"home {series.written.home} lacks {missing.size} values from {since}"
+            problem = f"home {series.raw.home} lacks {missing.size} values from {since}"
             remedy = "fill the gap, leave the home out, or choose another day"
             raise self._fail(measured, max(int(missing[0]) - 1, 0), problem, remedy)
         per_slot = self._found.step_s // series.step_s
         return np.asarray(energy_kwh.reshape(-1, per_slot).sum(axis=1))
 
-    def _fail(self, series: Series, place: int, problem: str, remedy: str) -> DataError:
+    def _fail(self, series: TimeSeries, place: int, problem: str, remedy: str) -> DataError:
         line = int(series.lines[place]) if series.lines.size else 0
-        column = series.written.column
+        column = series.raw.column
         return DataError(
             file=self._found.file, line=line or None, column=column, problem=problem, remedy=remedy
         )
@@ -272,16 +272,16 @@ def read_weather(
     recording = record_file(file, answers, weather=True)
     zone, end_s = zone_of(recording), slot_start_s + slots * slot_s
     found: dict[Channel, FloatArray] = {}
-    for written in recording.series.values():
-        if written.channel in RANGES:
-            series = place_in_time(recording, written, zone)
-            found[written.channel] = _weather(recording, series, slot_start_s, end_s, slot_s)
+    for raw in recording.series.values():
+        if raw.channel in RANGES:
+            series = place_in_time(recording, raw, zone)
+            found[raw.channel] = _weather(recording, series, slot_start_s, end_s, slot_s)
     if Channel.TEMPERATURE not in found:
         raise DataError(file=file, problem="holds no temperature", remedy="name its column temp_c")
     return MeasuredWeather(file, found[Channel.TEMPERATURE], found.get(Channel.WIND))
 
 
-def _weather(recording: Recording, series: Series, start_s: int, end_s: int, slot_s: int) -> FloatArray:
+def _weather(recording: Recording, series: TimeSeries, start_s: int, end_s: int, slot_s: int) -> FloatArray:
     """Return the mean over each slot, (T,); the weather's intervals may be longer, or begin elsewhere."""
     step_s = math.gcd(series.step_s, slot_s, start_s - series.start_s)
     places = (np.arange(start_s, end_s, step_s) - series.start_s) // series.step_s
@@ -295,15 +295,15 @@ def _weather(recording: Recording, series: Series, start_s: int, end_s: int, slo
     if missing.size:
         problem = f"lacks the weather from {_utc(start_s + int(missing[0]) * step_s)} on"
         remedy = f"give it from {_utc(start_s)} to {_utc(end_s)}"
-        raise DataError(file=recording.file, column=series.written.column, problem=problem, remedy=remedy)
-    low, high, remedy = RANGES[series.written.channel]
+        raise DataError(file=recording.file, column=series.raw.column, problem=problem, remedy=remedy)
+    low, high, remedy = RANGES[series.raw.channel]
     wrong = np.flatnonzero((values < low) | (values > high))
     if wrong.size:
         line, problem = (
             int(series.lines[places[wrong[0]]]),
             f"{values[wrong[0]]:g} is outside {low:g} to {high:g}",
         )
-        raise recording.fail(line or None, series.written.column, problem, remedy)
+        raise recording.fail(line or None, series.raw.column, problem, remedy)
     return np.asarray(values.reshape(-1, slot_s // step_s).mean(axis=1))
 
 

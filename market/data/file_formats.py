@@ -7,17 +7,17 @@ from pathlib import Path
 
 from market.data.columns import Channel
 from market.data.curves.choice import choose_series
-from market.data.curves.doubts import doubt_file
-from market.data.curves.recording import Answers, Recording, reads
+from market.data.curves.misreads import doubt_file
+from market.data.curves.recording import Answers, Recording, read_options
 from market.data.curves.series import STEPS_S, shown_label
-from market.data.meter_table.layouts import OPEN, Meaning, Role, read_meaning
+from market.data.meter_table.layouts import OPEN, ColumnRole, Meaning, read_meaning
 from market.data.meter_table.part_names import PartName, other_medium, read_part_name
 from market.data.meter_table.reader import record_table
 from market.data.meter_table.words import NOT_ELECTRICITY, read_name
 from market.data.standards.green_button import record_green_button
 from market.data.standards.nem12 import Nem12, is_nem12
 from market.data.tables.moments import Moment
-from market.data.tables.sources import Part, parts_of
+from market.data.tables.sources import FilePart, parts_of
 from market.data.tables.table import HEADER_WITHIN_LINES, NoReadings, lines_of, reading
 from wattloom import DAY_S
 
@@ -52,7 +52,7 @@ def record_file(
 
 def _draft_later_questions(recording: Recording) -> None:
     """Add the questions that would follow to the draft layout, so that the user can answer all at once."""
-    series, draft = [each for each in recording.series.values() if each.name], recording.account.draft
+    series, draft = [each for each in recording.series.values() if each.name], recording.findings.draft
     if any(each.unit is None for each in series):
         draft["unit"] = OPEN
     if recording.zone is None and any(each.offset_s is None for each in recording.extent):
@@ -69,24 +69,24 @@ def _number(day: date) -> int:
     return (day - date(1970, 1, 1)).days
 
 
-def _record_parts(recording: Recording, parts: Iterator[Part]) -> None:
+def _record_parts(recording: Recording, parts: Iterator[FilePart]) -> None:
     """Read all parts that have readings, which must share their time settings; report the other parts."""
-    chosen, nem12, account = recording.given.part, list[Nem12](), recording.account
+    chosen, nem12, findings = recording.given.part, list[Nem12](), recording.findings
     names, reasons, clocks = list[str](), list[NoReadings](), dict[object, str]()
     unwanted = list[str]()
     for part in parts:
         names.append(part.name)
         named = _named(recording, part)
         if chosen is not None and chosen not in _names(part):
-            account.ignored(f"part {part.name}", "not chosen")
+            findings.ignored(f"part {part.name}", "not chosen")
         elif why := _unwanted(recording, part, named.described):
-            account.ignored(f"part {part.name}", why)
+            findings.ignored(f"part {part.name}", why)
             unwanted.append(f"{part.name}: {why}")
         elif (reason := _record_alone(recording, part, named, nem12)) is not None:
-            account.ignored(f"part {part.name}", reason.problem[:100])
+            findings.ignored(f"part {part.name}", reason.problem[:100])
             reasons.append(reason)
         elif part.name:
-            account.understood(f"part {part.name}", "readings")
+            findings.understood(f"part {part.name}", "readings")
             _doubt_device(recording, part, named)
             clocks.setdefault((recording.zone, recording.label, recording.sums_repeated_hour), part.name)
             if len(clocks) > 1:
@@ -109,14 +109,14 @@ def _record_parts(recording: Recording, parts: Iterator[Part]) -> None:
         raise recording.fail(None, None, f"has no part {chosen}" if names else "is empty", remedy)
     for reason in reasons:
         if reason.part.lower().endswith((".csv", ".xml", ".gz")):
-            account.warn(f"{reason.part} does not count: {reason.problem}")
+            findings.warn(f"{reason.part} does not count: {reason.problem}")
 
 
-def _names(part: Part) -> tuple[str, ...]:
+def _names(part: FilePart) -> tuple[str, ...]:
     return part.name, part.sheet, Path(part.name).name
 
 
-def _named(recording: Recording, part: Part) -> PartName:
+def _named(recording: Recording, part: FilePart) -> PartName:
     """Return the meaning of a part's name, or the user's description of the part."""
     member = part.name.removesuffix(part.sheet)
     named = read_part_name(member, part.sheet, beside_use=part.beside_use)
@@ -128,26 +128,28 @@ def _named(recording: Recording, part: Part) -> PartName:
     return named
 
 
-def _unwanted(recording: Recording, part: Part, said: Meaning | None) -> str:
+def _unwanted(recording: Recording, part: FilePart, said: Meaning | None) -> str:
     """Return the reason for skipping a part, or an empty string."""
     if said is not None:
-        return (said.remark or "as described") * (said.role is Role.IGNORE)
+        return (said.remark or "as described") * (said.role is ColumnRole.IGNORE)
     medium, is_sure = other_medium(part.name)
     if medium and not is_sure:
-        remedy = f"if it is electricity, give {reads(part.name, 'energy')[0]}"
-        recording.account.warn(f"{part.name} does not count, because its name says {medium}; {remedy}")
+        remedy = f"if it is electricity, give {read_options(part.name, 'energy')[0]}"
+        recording.findings.warn(f"{part.name} does not count, because its name says {medium}; {remedy}")
     return NOT_ELECTRICITY * bool(medium)
 
 
-def _doubt_device(recording: Recording, part: Part, named: PartName) -> None:
+def _doubt_device(recording: Recording, part: FilePart, named: PartName) -> None:
     """Ask about a part that is named after an appliance and whose rows name no home."""
     if named.device and any(each.home == named.home and each.name for each in recording.series.values()):
-        options = reads(part.name, "ignore", "use", "use, home NAME")
-        recording.account.asked(f"part {part.name}", problem := "may be of one appliance")
+        options = read_options(part.name, "ignore", "use", "use, home NAME")
+        recording.findings.asked(f"part {part.name}", problem := "may be of one appliance")
         recording.questions = recording.questions or [recording.ask(None, None, problem, options)]
 
 
-def _record_alone(recording: Recording, part: Part, named: PartName, nem12: list[Nem12]) -> NoReadings | None:
+def _record_alone(
+    recording: Recording, part: FilePart, named: PartName, nem12: list[Nem12]
+) -> NoReadings | None:
     """Read a part independently of the others; if it has no readings, return the reason."""
     given, extent = recording.given, recording.extent
     clock = recording.zone, recording.label, recording.sums_repeated_hour
@@ -168,7 +170,7 @@ def _record_alone(recording: Recording, part: Part, named: PartName, nem12: list
     return None
 
 
-def _record_part(recording: Recording, part: Part, named: PartName, nem12: list[Nem12]) -> None:
+def _record_part(recording: Recording, part: FilePart, named: PartName, nem12: list[Nem12]) -> None:
     """Record one part; all NEM12 files share one reader, because a later one may revise days."""
     if isinstance(part.content, NoReadings):
         raise part.content

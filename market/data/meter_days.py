@@ -10,7 +10,7 @@ from typing import NamedTuple
 import numpy as np
 
 from market.data.curves.quality import Quality
-from market.data.curves.series import MOST_BRIDGED_S, Series, bridged
+from market.data.curves.series import MOST_BRIDGED_S, TimeSeries, bridged
 from market.data.meter_file import MeteredHome
 from market.data.tables.table import DataError
 from market.homes.checks import FloatArray
@@ -59,15 +59,17 @@ def days_of(file: Path, home: MeteredHome, zone: tzinfo, *, slot_s: int) -> Iter
             yield MeterDay(start_s, net_wh[places], quality[places])
 
 
-def _in_slots(file: Path, series: Series, start_s: int, end_s: int, slot_s: int) -> tuple[FloatArray, Ints]:
+def _in_slots(
+    file: Path, series: TimeSeries, start_s: int, end_s: int, slot_s: int
+) -> tuple[FloatArray, Ints]:
     """Return energy and quality of each slot, missing if any of its intervals is."""
     if slot_s % series.step_s or (start_s - series.start_s) % series.step_s:
-        problem = f"home {series.written.home} has intervals of {series.step_s // 60} minutes"
+        problem = f"home {series.raw.home} has intervals of {series.step_s // 60} minutes"
         remedy = (
             f"ask for quarter hours: the market counts in slots of {slot_s // 60} minutes from midnight on "
             "(slot_minutes in its settings)"
         )
-        raise DataError(file=file, column=series.written.column, problem=problem, remedy=remedy)
+        raise DataError(file=file, column=series.raw.column, problem=problem, remedy=remedy)
     filled = bridged(series.values, most=MOST_BRIDGED_S // series.step_s)
     known = np.where(np.isnan(filled), Quality.MISSING, np.maximum(series.qualities, Quality.ESTIMATED))
     whole = replace(series, values=filled, qualities=known).between(start_s, end_s)

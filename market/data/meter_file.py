@@ -8,14 +8,14 @@ from pathlib import Path
 
 import numpy as np
 
-from market.data.account import Account, Verdict
 from market.data.columns import Channel, Label
 from market.data.curves.clocks import zone_of
 from market.data.curves.plausibility import check_meaning, check_power, rating_of, stated_connection_kw
-from market.data.curves.recording import Answers, Recording, Written
+from market.data.curves.recording import Answers, RawSeries, Recording
 from market.data.curves.registers import add_registers
-from market.data.curves.series import Series, place_in_time
+from market.data.curves.series import TimeSeries, place_in_time
 from market.data.file_formats import record_file
+from market.data.findings import FileFindings, Treatment
 from market.data.tables.table import DataError, NoReadings, NotMeasured, reading
 
 NO_ANSWERS = Answers()
@@ -27,13 +27,13 @@ class MeteredHome:
     """One home's use and generation, PV rating and connection limit; each is None if unknown."""
 
     home_id: str
-    load: Series | None
-    pv: Series | None
+    load: TimeSeries | None
+    pv: TimeSeries | None
     pv_kw: float | None = None
     connection_kw: float | None = None
 
     @property
-    def series(self) -> tuple[Series, ...]:
+    def series(self) -> tuple[TimeSeries, ...]:
         """The series that are present."""
         return tuple(each for each in (self.load, self.pv) if each is not None)
 
@@ -50,7 +50,7 @@ class MeterFile:
     homes: tuple[MeteredHome, ...]
     understood: str
     faults: Mapping[str, DataError] = field(default_factory=dict)
-    account: Account = field(default_factory=Account)
+    findings: FileFindings = field(default_factory=FileFindings)
 
     @cached_property
     def start_s(self) -> int:
@@ -90,7 +90,7 @@ def read_meter_file(
     recording = record_file(file, answers, day=day, days=days, leave_out_faults=leave_out_faults)
     if not recording.series and recording.faults:
         raise next(iter(recording.faults.values()))
-    ignored = [each for each in recording.account.entries if each.verdict is Verdict.IGNORED]
+    ignored = [each for each in recording.findings.entries if each.verdict is Treatment.IGNORED]
     if not recording.series and ignored and day is None:
         reasons = f"{ignored[-1].subject}: {ignored[-1].detail}"
         raise NoReadings(
@@ -102,12 +102,12 @@ def read_meter_file(
         problem = "has no rows" if day is None else f"has no rows of {day}"
         raise NotMeasured(file=file, problem=problem, remedy="choose days that it covers")
     zone = zone_of(recording)
-    written = _energy_of(recording)
+    raw = _energy_of(recording)
     fixed = (Channel.RATING, Channel.CONNECTION)
     recording.series = {key: each for key, each in recording.series.items() if each.channel in fixed}
-    homes, every = list[MeteredHome](), list[Series]()
-    for home_id in sorted(written):
-        channels = written.pop(home_id)  # its cells are freed once they are placed
+    homes, every = list[MeteredHome](), list[TimeSeries]()
+    for home_id in sorted(raw):
+        channels = raw.pop(home_id)  # its cells are freed once they are placed
         try:
             with reading(file):
                 home, series = _home(recording, home_id, channels, zone, (connections_kw or {}).get(home_id))
@@ -121,30 +121,30 @@ def read_meter_file(
     if not homes:
         raise DataError(file=file, problem="holds no energy", remedy="name a column such as load_kwh")
     understood = _understood(recording, zone, homes, every)
-    return MeterFile(file, zone, tuple(homes), understood, recording.faults or {}, recording.account)
+    return MeterFile(file, zone, tuple(homes), understood, recording.faults or {}, recording.findings)
 
 
-def _energy_of(recording: Recording) -> dict[str, list[Written]]:
+def _energy_of(recording: Recording) -> dict[str, list[RawSeries]]:
     """Return the series of energy of each home that has no fault."""
-    found: dict[str, list[Written]] = {}
-    for written in recording.series.values():
-        is_told = written.home in recording.specified or not np.isnan(written.values).all()  # null is no 0
-        is_energy = written.channel in (Channel.LOAD, Channel.PV) and is_told
-        if is_energy and written.home not in (recording.faults or {}):
-            found.setdefault(written.home, []).append(written)
+    found: dict[str, list[RawSeries]] = {}
+    for raw in recording.series.values():
+        has_values = raw.home in recording.specified or not np.isnan(raw.values).all()  # null is no 0
+        is_energy = raw.channel in (Channel.LOAD, Channel.PV) and has_values
+        if is_energy and raw.home not in (recording.faults or {}):
+            found.setdefault(raw.home, []).append(raw)
     return found
 
 
 def _home(
-    recording: Recording, home_id: str, written: Sequence[Written], zone: tzinfo, connection_kw: float | None
-) -> tuple[MeteredHome, list[Series]]:
+    recording: Recording, home_id: str, raw: Sequence[RawSeries], zone: tzinfo, connection_kw: float | None
+) -> tuple[MeteredHome, list[TimeSeries]]:
     """Return a home and the series of its registers; raise `DataError`."""
     connection_kw = connection_kw or stated_connection_kw(recording, home_id)
-    every = [place_in_time(recording, each, zone) for each in written]
+    every = [place_in_time(recording, each, zone) for each in raw]
     for series in every:
         check_meaning(recording, series, zone, connection_kw=connection_kw)
     load, pv = (
-        add_registers(recording, [each for each in every if each.written.channel is channel])
+        add_registers(recording, [each for each in every if each.raw.channel is channel])
         for channel in (Channel.LOAD, Channel.PV)
     )
     pv_kw = rating_of(recording, home_id, pv, connection_kw=connection_kw)
@@ -155,10 +155,10 @@ def _home(
 
 
 def _understood(
-    recording: Recording, zone: tzinfo, homes: Sequence[MeteredHome], every: Sequence[Series]
+    recording: Recording, zone: tzinfo, homes: Sequence[MeteredHome], every: Sequence[TimeSeries]
 ) -> str:
     """Return in one line how the file was read."""
-    written: list[Written] = [each.written for each in every]
+    raw: list[RawSeries] = [each.raw for each in every]
     lengths = sorted({each.step_s for each in every}, reverse=True)
     kinds = dict.fromkeys(
         f"running total in {each.unit}"
@@ -166,7 +166,7 @@ def _understood(
         else f"mean {each.unit}"
         if each.unit and each.unit.is_power
         else f"{each.unit} per interval"
-        for each in written
+        for each in raw
     )
     repeats = sum(each.repeats for each in every)
     parts = [
@@ -174,7 +174,7 @@ def _understood(
         " and ".join(LENGTHS.get(length_s, f"every {length_s // 60} minutes") for length_s in lengths),
         str(zone),
         " and ".join(kinds),
-        "times name ends" if recording.label is Label.END and not written[0].counter else "",
+        "times name ends" if recording.label is Label.END and not raw[0].counter else "",
         f"{repeats} repeated values counted once" if repeats else "",
     ]
     return ", ".join(filter(None, parts))

@@ -14,7 +14,7 @@ import numpy as np
 from msgspec import Meta
 
 from market.local_time import Ints
-from market.tariffs.times import Bools, Calendar, Span, Window
+from market.tariffs.times import Bools, Calendar, TimeWindow, Validity
 from wattloom.form import WrongField
 
 CENT_PER_KWH = 10_000
@@ -30,7 +30,7 @@ HIGHEST_CENTS = 10_000
 Name = Annotated[str, Meta(min_length=1, max_length=60)]
 
 
-class Part(StrEnum):
+class ChargePart(StrEnum):
     """The part of the invoice that a charge belongs to."""
 
     ENERGY = "energy"
@@ -39,7 +39,7 @@ class Part(StrEnum):
     DUTY = "duty"
 
 
-class Source(StrEnum):
+class EnergyFrom(StrEnum):
     """The energy to which a charge applies: the utility's, neighbours', or both."""
 
     UTILITY = "utility"
@@ -47,7 +47,7 @@ class Source(StrEnum):
     ANY = "any"
 
 
-class Rate(Window, frozen=True, kw_only=True, forbid_unknown_fields=True):
+class Rate(TimeWindow, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """A price per kWh and when it holds; `cents_per_kwh` are hundredths of the currency, negative too.
 
     With a `spot_factor` the price is that times the slot's spot price, and `cents_per_kwh` is the markup.
@@ -57,7 +57,7 @@ class Rate(Window, frozen=True, kw_only=True, forbid_unknown_fields=True):
     spot_factor: Annotated[Decimal, Meta(description="a number such as 1 or 1.03")] | None = None
 
     def __post_init__(self) -> None:
-        Window.__post_init__(self)
+        TimeWindow.__post_init__(self)
         whole_units("cents_per_kwh", self.cents_per_kwh, per_unit=CENT_PER_KWH, highest=HIGHEST_CENTS)
         if self.spot_factor is not None:
             whole_units("spot_factor", self.spot_factor, per_unit=FACTOR_PARTS, highest=5)
@@ -83,11 +83,11 @@ class Charge(Rate, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """
 
     name: Name
-    part: Part
-    energy_from: Source
+    part: ChargePart
+    energy_from: EnergyFrom
 
 
-class Peak(Span, frozen=True, kw_only=True, forbid_unknown_fields=True):
+class Peak(Validity, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """A charge per kW of the month's peak demand; at least `least_kw` are billed.
 
     It is the draw at the meter. With `energy_from: utility`, energy from neighbours does not count.
@@ -96,17 +96,17 @@ class Peak(Span, frozen=True, kw_only=True, forbid_unknown_fields=True):
     name: Name
     per_kw_month: Decimal
     least_kw: Decimal = Decimal(0)
-    energy_from: Source = Source.ANY
+    energy_from: EnergyFrom = EnergyFrom.ANY
 
     def __post_init__(self) -> None:
-        Span.__post_init__(self)
+        Validity.__post_init__(self)
         whole_units("per_kw_month", self.per_kw_month, per_unit=10**6, highest=1_000)
         whole_units("least_kw", self.least_kw, per_unit=1_000, highest=100)
-        if self.energy_from is Source.NEIGHBOURS:
+        if self.energy_from is EnergyFrom.NEIGHBOURS:
             raise WrongField("energy_from", "is neighbours; write any, or utility")
 
 
-class Fixed(Span, frozen=True, kw_only=True, forbid_unknown_fields=True):
+class Fixed(Validity, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """A standing charge, per month or per day."""
 
     name: Name
@@ -114,7 +114,7 @@ class Fixed(Span, frozen=True, kw_only=True, forbid_unknown_fields=True):
     per_day: Decimal = Decimal(0)
 
     def __post_init__(self) -> None:
-        Span.__post_init__(self)
+        Validity.__post_init__(self)
         for field in ("per_month", "per_day"):
             whole_units(field, getattr(self, field), per_unit=10**6, highest=10_000)
 
@@ -129,7 +129,7 @@ def whole_units(field: str, value: Decimal, *, per_unit: int, highest: int) -> N
 
 def by_name(charges: Iterable[Charge]) -> list[list[Charge]]:
     """Group the charges that replace each other: those with the same name and energy source."""
-    groups = defaultdict[tuple[str, Source], list[Charge]](list)
+    groups = defaultdict[tuple[str, EnergyFrom], list[Charge]](list)
     for charge in charges:
         groups[charge.name, charge.energy_from].append(charge)
     return list(groups.values())

@@ -15,7 +15,7 @@ from typing import Final
 from xml.etree.ElementTree import Element, ParseError, TreeBuilder, XMLParser
 
 from market.data.tables.table import DataError
-from market.tariffs.series import PER_MWH, Series, put, to_nano
+from market.tariffs.series import PER_MWH, PriceSeries, put, to_nano
 from market.tariffs.spot import QUARTER_S
 from wattloom import DAY_S
 
@@ -41,7 +41,7 @@ class _Builder(TreeBuilder):
         raise ValueError("has a DOCTYPE, which ENTSO-E's documents never have")
 
 
-def read_entsoe(file: Path, text: str, *, currency: str, sequence: int = COUPLED) -> Series:
+def read_entsoe(file: Path, text: str, *, currency: str, sequence: int = COUPLED) -> PriceSeries:
     """Return the day-ahead prices of a document; where a time has several resolutions, the finest.
 
     Raises
@@ -63,7 +63,7 @@ def read_entsoe(file: Path, text: str, *, currency: str, sequence: int = COUPLED
         raise DataError(file=file, problem=str(error), remedy=_REMEDY) from error
 
 
-def _read_document(root: Element, currency: str, sequence: int) -> Series:
+def _read_document(root: Element, currency: str, sequence: int) -> PriceSeries:
     kind = root.tag.rpartition("}")[2]
     if kind != "Publication_MarketDocument" or _text(root, "type") != "A44":
         raise ValueError("is not a Publication_MarketDocument of type A44")
@@ -75,7 +75,7 @@ def _read_document(root: Element, currency: str, sequence: int) -> Series:
     ]
     if len(zones := {_text(each, "in_Domain.mRID", "") for each in wanted}) > 1:
         raise ValueError(f"has the prices of {len(zones)} bidding zones")
-    by_step: dict[int, Series] = {step_s: {} for step_s in (3_600, 1_800, 900)}
+    by_step: dict[int, PriceSeries] = {step_s: {} for step_s in (3_600, 1_800, 900)}
     quarters = 0
     for each in wanted:
         for step_s, start_s, end_s, price in _blocks(each, currency):

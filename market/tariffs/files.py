@@ -4,7 +4,7 @@ from pathlib import Path
 
 from market.tariffs.errors import NoPrice as NoPrice
 from market.tariffs.errors import TariffError as TariffError
-from market.tariffs.slips import refuse_slips
+from market.tariffs.mistakes import refuse_mistakes
 from market.tariffs.sources import PriceSource
 from market.tariffs.tariff import Tariff
 from wattloom.form import FieldError
@@ -39,7 +39,7 @@ def read_tariff(name_or_file: str | Path, *, stored: bool = False) -> Tariff:
         known = ", ".join(published_names())
         raise TariffError(f"{name_or_file}: is neither a file nor a published tariff; those are {known}")
     try:
-        found = read_stored(file, Tariff) if stored else read_form(file, Tariff, check=refuse_slips)
+        found = read_stored(file, Tariff) if stored else read_form(file, Tariff, check=refuse_mistakes)
     except FieldError as error:
         raise TariffError(error.in_file(file)) from error
     if found.spot is None:

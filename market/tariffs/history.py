@@ -15,7 +15,7 @@ from identity import files
 from market.local_time import local_time
 from market.tariffs.files import read_tariff
 from market.tariffs.tariff import LINES, Tariff, TariffError
-from market.tariffs.times import Span
+from market.tariffs.times import Validity
 from wattloom import DAY_S
 
 DAY: Final = timedelta(days=1)
@@ -45,9 +45,7 @@ class TariffHistory:
         return self._read(max((first for first in days if first <= day), default=days[0])) if days else None
 
     def require_fit(self, tariff: Tariff) -> None:
-        """Raise `TariffError` if a tariff changes the currency, or the VAT other than from a month's first
-        day.
-        """
+        """Raise `TariffError` if the currency changes, or the VAT other than on a later month's first day."""
         kept = self.newest() or tariff
         if tariff.currency != kept.currency:
             raise TariffError(f"{tariff.name}, currency: the accounts are in {kept.currency}; write that")
@@ -90,7 +88,9 @@ def followed_by(earlier: Tariff, later: Tariff, first: date) -> Tariff:
     return replace(later, valid_from=earlier.valid_from, spot=later.spot or earlier.spot, **lines)
 
 
-def _join(earlier: Sequence[Span], later: Sequence[Span], last: int, first: date) -> tuple[Span, ...]:
+def _join(
+    earlier: Sequence[Validity], later: Sequence[Validity], last: int, first: date
+) -> tuple[Validity, ...]:
     """Return earlier lines up to the day `last`, and later ones from `first` on.
 
     A line that stays the same stays one line, or invoices would show it twice.

@@ -15,9 +15,9 @@ from fractions import Fraction
 import numpy as np
 
 from market.local_time import Ints
-from market.tariffs.charges import Part, Rate, Source, by_name, times_of
+from market.tariffs.charges import ChargePart, EnergyFrom, Rate, by_name, times_of
 from market.tariffs.tariff import Tariff
-from market.tariffs.times import Calendar, Span
+from market.tariffs.times import Calendar, Validity
 
 NANO_PER_CENT = 10_000_000
 """One cent of money in nano."""
@@ -77,7 +77,7 @@ class Delivered:
 
 
 @dataclass(frozen=True, slots=True)
-class Line:
+class InvoiceLine:
     """One line of an invoice; the home pays a positive amount.
 
     Attributes
@@ -131,8 +131,8 @@ class Invoice:
     """
 
     currency: str
-    charges: tuple[Line, ...]
-    income: tuple[Line, ...]
+    charges: tuple[InvoiceLine, ...]
+    income: tuple[InvoiceLine, ...]
     net_cents: int
     vat_percent: Decimal
     vat_cents: int
@@ -151,7 +151,7 @@ class Invoice:
         return self.net_cents + self.vat_cents + self.income_cents + self.income_vat_cents
 
 
-def make_invoice(tariff: Tariff, delivered: Delivered, services: Sequence[Line] = ()) -> Invoice:
+def make_invoice(tariff: Tariff, delivered: Delivered, services: Sequence[InvoiceLine] = ()) -> Invoice:
     """Compute one home's invoice; the `services` lines are added to its income.
 
     Raises
@@ -199,25 +199,25 @@ def to_cents(amount_nano: Fraction | int) -> int:
     return int((Fraction(amount_nano) / NANO_PER_CENT + Fraction(1, 2)).__floor__())
 
 
-def _energy_lines(tariff: Tariff, delivered: Delivered, calendar: Calendar) -> Iterator[Line]:
+def _energy_lines(tariff: Tariff, delivered: Delivered, calendar: Calendar) -> Iterator[InvoiceLine]:
     """Return the energy lines, then the charges on energy, with one line for each price."""
     bought_wh = np.maximum(delivered.neighbours_wh, 0)
     bought = bought_wh > 0
     paid_nano = int(delivered.neighbours_nano[bought].sum())
-    energy_wh = {Source.UTILITY: delivered.from_utility_wh, Source.NEIGHBOURS: bought_wh}
-    energy_wh[Source.ANY] = energy_wh[Source.UTILITY] + bought_wh
+    energy_wh = {EnergyFrom.UTILITY: delivered.from_utility_wh, EnergyFrom.NEIGHBOURS: bought_wh}
+    energy_wh[EnergyFrom.ANY] = energy_wh[EnergyFrom.UTILITY] + bought_wh
     lines = [
-        _of_energy(Part.ENERGY, "Energy from neighbours", int(bought_wh.sum()), None, paid_nano),
-        _of_energy(Part.ENERGY, "Trades not kept", delivered.unkept_wh, None, delivered.unkept_nano),
+        _of_energy(ChargePart.ENERGY, "Energy from neighbours", int(bought_wh.sum()), None, paid_nano),
+        _of_energy(ChargePart.ENERGY, "Trades not kept", delivered.unkept_wh, None, delivered.unkept_nano),
     ]
     for rates in by_name(tariff.charges):
         for rate, due in zip(rates, times_of(rates, calendar), strict=True):
             lines.append(_of_rate(rate.part, rate.name, rate, energy_wh[rate.energy_from] * due, calendar))
-    order = list(Part)
-    yield from sorted(lines, key=lambda line: order.index(Part(line.part)))
+    order = list(ChargePart)
+    yield from sorted(lines, key=lambda line: order.index(ChargePart(line.part)))
 
 
-def _of_rate(part: str, name: str, rate: Rate, energy_wh: Ints, calendar: Calendar) -> Line:
+def _of_rate(part: str, name: str, rate: Rate, energy_wh: Ints, calendar: Calendar) -> InvoiceLine:
     """Return the line of a rate on energy, (T,); a spot price is one line too, without a single price."""
     follows_spot = rate.spot_factor is not None
     name = ", ".join(filter(None, (name, "spot price" * follows_spot, rate.part_of_week)))
@@ -227,7 +227,7 @@ def _of_rate(part: str, name: str, rate: Rate, energy_wh: Ints, calendar: Calend
     return _dated(_of_energy(part, name, int(energy_wh.sum()), price, amount_nano), rate, calendar.day)
 
 
-def _dated(line: Line, span: Span, days: Ints) -> Line:
+def _dated(line: InvoiceLine, span: Validity, days: Ints) -> InvoiceLine:
     """Add the first and last day of its price to a line, unless the price holds on all `days`."""
     covered = days[(span.first <= days) & (days < span.end)]
     if covered.size in (0, days.size):
@@ -235,13 +235,16 @@ def _dated(line: Line, span: Span, days: Ints) -> Line:
     return replace(line, first=date.fromordinal(int(covered[0])), last=date.fromordinal(int(covered[-1])))
 
 
-def _of_energy(part: str, name: str, energy_wh: int, price: Decimal | None, amount_nano: int) -> Line:
-    return Line(part, name, Decimal(energy_wh) / 1000, "kWh", price, amount_nano)
+def _of_energy(part: str, name: str, energy_wh: int, price: Decimal | None, amount_nano: int) -> InvoiceLine:
+    return InvoiceLine(part, name, Decimal(energy_wh) / 1000, "kWh", price, amount_nano)
 
 
-def _peak_lines(tariff: Tariff, delivered: Delivered, calendar: Calendar) -> Iterator[Line]:
+def _peak_lines(tariff: Tariff, delivered: Delivered, calendar: Calendar) -> Iterator[InvoiceLine]:
     """Yield the peak charges of each calendar month; a partial month pays in full."""
-    drawn_wh = {Source.UTILITY: delivered.from_utility_wh, Source.ANY: np.maximum(delivered.metered_wh, 0)}
+    drawn_wh = {
+        EnergyFrom.UTILITY: delivered.from_utility_wh,
+        EnergyFrom.ANY: np.maximum(delivered.metered_wh, 0),
+    }
     for first, slots, _ in _months(calendar):
         for peak in tariff.peak:
             if peak.covers(first.toordinal()):
@@ -249,10 +252,12 @@ def _peak_lines(tariff: Tariff, delivered: Delivered, calendar: Calendar) -> Ite
                 billed_w = max(highest_w, int(peak.least_kw * 1000))
                 amount_nano = int(peak.per_kw_month * 10**6) * billed_w
                 name = f"{peak.name}, {first:%Y-%m}"
-                yield Line("peak", name, Decimal(billed_w) / 1000, "kW", peak.per_kw_month, amount_nano)
+                yield InvoiceLine(
+                    "peak", name, Decimal(billed_w) / 1000, "kW", peak.per_kw_month, amount_nano
+                )
 
 
-def _fixed_lines(tariff: Tariff, calendar: Calendar) -> Iterator[Line]:
+def _fixed_lines(tariff: Tariff, calendar: Calendar) -> Iterator[InvoiceLine]:
     """Yield the fixed charges; a partial month pays pro rata by days."""
     for first, slots, days_of_month in _months(calendar):
         days = np.unique(calendar.day[slots])
@@ -261,16 +266,16 @@ def _fixed_lines(tariff: Tariff, calendar: Calendar) -> Iterator[Line]:
             name = f"{fixed.name}, {first:%Y-%m}"
             if fixed.per_day:
                 amount_nano = due * int(fixed.per_day * 10**9)
-                line = Line("fixed", name, Decimal(due), "days", fixed.per_day, amount_nano)
+                line = InvoiceLine("fixed", name, Decimal(due), "days", fixed.per_day, amount_nano)
                 yield _dated(line, fixed, days)
             if fixed.per_month:
                 share = Decimal(due) / days_of_month
                 amount_nano = int(fixed.per_month * 10**9) * due // days_of_month
-                line = Line("fixed", name, round(share, 3), "months", fixed.per_month, amount_nano)
+                line = InvoiceLine("fixed", name, round(share, 3), "months", fixed.per_month, amount_nano)
                 yield _dated(line, fixed, days)
 
 
-def _income_lines(tariff: Tariff, delivered: Delivered, calendar: Calendar) -> Iterator[Line]:
+def _income_lines(tariff: Tariff, delivered: Delivered, calendar: Calendar) -> Iterator[InvoiceLine]:
     sold_wh = np.maximum(-delivered.neighbours_wh, 0)
     earned_nano = int(delivered.neighbours_nano[sold_wh > 0].sum())
     yield _of_energy("income", "Energy sold to neighbours", int(sold_wh.sum()), None, earned_nano)
@@ -278,13 +283,13 @@ def _income_lines(tariff: Tariff, delivered: Delivered, calendar: Calendar) -> I
         yield _of_rate("income", "Energy fed in", rate, delivered.fed_in_wh * due, calendar)
 
 
-def _money_lines(delivered: Delivered) -> list[Line]:
+def _money_lines(delivered: Delivered) -> list[InvoiceLine]:
     """Return the lines of trades that did not flow: no energy was supplied, so they bear no fee or VAT."""
     amounts = {
         "Agreed but not delivered or used": delivered.not_flowed_nano,
         "Private trades reversed": delivered.private_nano,
     }
-    return [Line("trades", name, Decimal(0), "", None, nano) for name, nano in amounts.items() if nano]
+    return [InvoiceLine("trades", name, Decimal(0), "", None, nano) for name, nano in amounts.items() if nano]
 
 
 def _months(calendar: Calendar) -> Iterator[tuple[date, Ints, int]]:
@@ -296,7 +301,7 @@ def _months(calendar: Calendar) -> Iterator[tuple[date, Ints, int]]:
         yield first, slots, (following - first.replace(day=1)).days
 
 
-def _in_cents(lines: Sequence[Line], total_cents: int) -> tuple[Line, ...]:
+def _in_cents(lines: Sequence[InvoiceLine], total_cents: int) -> tuple[InvoiceLine, ...]:
     """Return the lines with whole cents that add up to the total."""
     cents = [line.amount_nano // NANO_PER_CENT for line in lines]
     by_loss = sorted(range(len(lines)), key=lambda at: (-(lines[at].amount_nano % NANO_PER_CENT), at))

@@ -8,7 +8,7 @@ import numpy as np
 from market.homes.checks import FloatArray
 from market.homes.home import SlotTariff
 from market.local_time import Ints
-from market.tariffs.charges import Source
+from market.tariffs.charges import EnergyFrom
 from market.tariffs.tariff import Tariff, TariffError
 from market.tariffs.times import Calendar
 from market.units import NANO, WH_PER_KWH
@@ -42,7 +42,7 @@ def lay_over(
         neighbour_charge_per_kwh=_per_kwh(prices.neighbours),
         feed_in_price_per_kwh=_per_kwh(prices.feed_in) if tariff.feed_in else None,
         peak_price_per_kw=float(sum(peak.per_kw_month for peak in peaks)),
-        peak_at_meter=any(peak.energy_from is Source.ANY for peak in peaks),
+        peak_at_meter=any(peak.energy_from is EnergyFrom.ANY for peak in peaks),
         peak_so_far_kw=min(max(least_kw, peak_so_far_kw), grid_limit_kw),
         grid_limit_kw=grid_limit_kw,
         fixed_charge=_fixed_charge(tariff, calendar),

@@ -20,7 +20,7 @@ from market.tariffs.spot import QUARTER_S
 
 STEPS_S: Final = (900, 1_800, 3_600)
 
-Series = dict[int, int]
+PriceSeries = dict[int, int]
 """Nano per Wh, by the Unix second at which the quarter hour begins."""
 
 PER_MWH: Final = 1_000
@@ -59,14 +59,14 @@ def to_nano(price: Decimal, unit: int) -> int:
     return int((price * unit).to_integral_value(ROUND_HALF_UP))
 
 
-def put(series: Series, start_s: int, end_s: int, nano_per_wh: int) -> None:
+def put(series: PriceSeries, start_s: int, end_s: int, nano_per_wh: int) -> None:
     """Set the price of a time range; raise `ValueError` if part of it already has a different price."""
     for at_s in range(start_s, end_s, QUARTER_S):
         if series.setdefault(at_s, nano_per_wh) != nano_per_wh:
             raise ValueError(f"gives a second price for {local_time(at_s, UTC):%Y-%m-%d %H:%M} UTC")
 
 
-def read_csv(file: Path, text: str, *, zone: tzinfo, currency: str) -> Series:
+def read_csv(file: Path, text: str, *, zone: tzinfo, currency: str) -> PriceSeries:
     """Return the prices of a table; times without an offset are in `zone`, or UTC if the header says so.
 
     A row without an end lasts as long as the shortest step between the rows of its day. A row without a price
@@ -87,7 +87,7 @@ def read_csv(file: Path, text: str, *, zone: tzinfo, currency: str) -> Series:
         UTC if re.search(r"\b(utc|gmt)\b", columns.header[columns.start].lower().replace("_", " ")) else zone
     )
     rows = list(_rows(file, columns, lines[first:], clock))
-    steps_s, series = _steps_s(rows, zone), Series()
+    steps_s, series = _steps_s(rows, zone), PriceSeries()
     for line, start_s, length_s, price in rows:
         lasts_s = length_s or steps_s.get(local_time(start_s, zone).toordinal(), QUARTER_S)
         if lasts_s not in STEPS_S or start_s % QUARTER_S:

@@ -19,7 +19,7 @@ from market.data.tables.table import DataError, read_text
 from market.local_time import Ints, local_time
 from market.tariffs.entsoe import read_entsoe
 from market.tariffs.errors import NoPrice
-from market.tariffs.series import Series, put, read_csv
+from market.tariffs.series import PriceSeries, put, read_csv
 from market.tariffs.spot import QUARTER_S, Spot, block_means, is_loopback, quarters_of
 
 MAX_BYTES: Final = 32 * 1024 * 1024
@@ -38,7 +38,7 @@ class PriceSource:
 
     def __init__(self, spot: Spot, folder: Path, *, zone: tzinfo, currency: str) -> None:
         self._spot, self._folder, self._zone, self._currency = spot, folder, zone, currency
-        self._series = Series()
+        self._series = PriceSeries()
 
     @property
     def name(self) -> str:
@@ -65,12 +65,12 @@ class PriceSource:
             return self.of_day(day)
         return None
 
-    def read_files(self, quarters: range | None = None) -> tuple[Series, list[str]]:
+    def read_files(self, quarters: range | None = None) -> tuple[PriceSeries, list[str]]:
         """Return the prices of the file or folder, and what is wrong with files that are left out.
 
         Files that disagree on one of the `quarters` (default: on any) leave no price at all.
         """
-        path, series, problems = self._folder / self._spot.prices, Series(), []
+        path, series, problems = self._folder / self._spot.prices, PriceSeries(), []
         files = sorted(each for each in path.glob("[!.]*") if each.suffix.lower() in SUFFIXES)
         for file in files if path.is_dir() else [path]:
             try:
@@ -93,7 +93,7 @@ class PriceSource:
             raise DataError(file=file, problem="is no token", remedy="write the token alone, on one line")
         return token
 
-    def _download(self, day: date) -> tuple[Series, list[str]]:
+    def _download(self, day: date) -> tuple[PriceSeries, list[str]]:
         quarters, url = quarters_of(day, self._zone), self._spot.prices
         start, end = (f"{local_time(at_s, UTC):%Y%m%d%H%M}" for at_s in (quarters.start, quarters.stop))
         try:
@@ -118,11 +118,13 @@ def _stamp(file: Path) -> tuple[int, int]:
 
 
 @lru_cache(maxsize=4_096)  # ten years of daily files
-def _read_file(file: Path, _stamp: tuple[int, int], zone: tzinfo, currency: str, sequence: int) -> Series:
+def _read_file(
+    file: Path, _stamp: tuple[int, int], zone: tzinfo, currency: str, sequence: int
+) -> PriceSeries:
     return _parse(file, read_text(file, most_bytes=MAX_BYTES), zone, currency, sequence)
 
 
-def _parse(file: Path, text: str, zone: tzinfo, currency: str, sequence: int) -> Series:
+def _parse(file: Path, text: str, zone: tzinfo, currency: str, sequence: int) -> PriceSeries:
     if text.lstrip().startswith("<"):
         return read_entsoe(file, text, currency=currency, sequence=sequence)
     return read_csv(file, text, zone=zone, currency=currency)

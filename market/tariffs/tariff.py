@@ -18,11 +18,11 @@ from msgspec import Meta
 from market.local_time import Ints, UnknownTimeZone, day_start_s, time_zone
 from market.tariffs.charges import (
     Charge,
+    ChargePart,
+    EnergyFrom,
     Fixed,
-    Part,
     Peak,
     Rate,
-    Source,
     by_name,
     sum_of_rates,
     whole_units,
@@ -30,7 +30,7 @@ from market.tariffs.charges import (
 from market.tariffs.errors import NoPrice as NoPrice
 from market.tariffs.errors import TariffError as TariffError
 from market.tariffs.spot import Spot, SpotPrices, in_slots
-from market.tariffs.times import Calendar, Span, Window, first_time
+from market.tariffs.times import Calendar, TimeWindow, Validity, first_time
 from wattloom.form import WrongField
 
 
@@ -50,7 +50,7 @@ class SlotPrices:
     feed_in: Ints
 
 
-class Tariff(Span, frozen=True, kw_only=True, forbid_unknown_fields=True, dict=True):
+class Tariff(Validity, frozen=True, kw_only=True, forbid_unknown_fields=True, dict=True):
     """A utility's tariff: its charges to a home, and its payments for feed-in.
 
     Fields
@@ -75,7 +75,7 @@ class Tariff(Span, frozen=True, kw_only=True, forbid_unknown_fields=True, dict=T
     spot: Spot | None = None
 
     def __post_init__(self) -> None:
-        Span.__post_init__(self)
+        Validity.__post_init__(self)
         whole_units("vat_percent", self.vat_percent, per_unit=1_000, highest=100)
         try:
             time_zone(self.time_zone)
@@ -150,7 +150,7 @@ class Tariff(Span, frozen=True, kw_only=True, forbid_unknown_fields=True, dict=T
         groups = by_name(self.charges)
         utility, neighbours = (
             sum_of_rates([rates for rates in groups if rates[0].energy_from in sources], calendar)
-            for sources in ((Source.UTILITY, Source.ANY), (Source.NEIGHBOURS, Source.ANY))
+            for sources in ((EnergyFrom.UTILITY, EnergyFrom.ANY), (EnergyFrom.NEIGHBOURS, EnergyFrom.ANY))
         )
         return SlotPrices(utility, neighbours, sum_of_rates([self.feed_in], calendar))
 
@@ -169,7 +169,7 @@ class Tariff(Span, frozen=True, kw_only=True, forbid_unknown_fields=True, dict=T
         is_hourly = self.spot is not None and self.spot.hourly and self.follows_spot(date.fromordinal(day))
         return self.time_zone, self.currency, self.vat_percent, current, is_hourly
 
-    def changes(self, spans: Iterable[Span] | None = None) -> list[int]:
+    def changes(self, spans: Iterable[Validity] | None = None) -> list[int]:
         """Return the tariff's first day, and those on which a line (default: any) begins or has ended."""
         if spans is None:
             spans = (*self.charges, *self.feed_in, *self.peak, *self.fixed)
@@ -202,7 +202,7 @@ class Tariff(Span, frozen=True, kw_only=True, forbid_unknown_fields=True, dict=T
                 if (
                     line.spot_factor is not None
                     and part == "charges"
-                    and line.energy_from is not Source.UTILITY
+                    and line.energy_from is not EnergyFrom.UTILITY
                 ):
                     remedy = "write energy_from: utility"
                     raise WrongField(
@@ -210,8 +210,7 @@ class Tariff(Span, frozen=True, kw_only=True, forbid_unknown_fields=True, dict=T
                     )
 
     def _refuse_overlaps(self, part: str, rates: Sequence[Rate]) -> None:
-        """Refuse overlapping lines that replace each other, unless they are time windows with the same price.
-        """
+        """Refuse overlapping lines that replace each other, except time windows with the same price."""
         for one, other in combinations(rates, 2):
             day = max(self.first, one.first, other.first)
             if day >= min(self.end, one.end, other.end) or bool(one.part_of_week) != bool(other.part_of_week):
@@ -234,11 +233,11 @@ class Tariff(Span, frozen=True, kw_only=True, forbid_unknown_fields=True, dict=T
         energy = [
             charge
             for charge in self.charges
-            if charge.part is Part.ENERGY and charge.energy_from is not Source.NEIGHBOURS
+            if charge.part is ChargePart.ENERGY and charge.energy_from is not EnergyFrom.NEIGHBOURS
         ]
         for day in self.changes(energy):
             weeks = [charge.week() for charge in energy if charge.covers(day)]
-            if (unpriced := ~np.any([np.zeros_like(Window().week()), *weeks], axis=0)).any():
+            if (unpriced := ~np.any([np.zeros_like(TimeWindow().week()), *weeks], axis=0)).any():
                 problem = f"without a price at some hours from {date.fromordinal(day)}"
                 remedy = "add a charge with part: energy and energy_from: utility for the rest"
                 raise WrongField(

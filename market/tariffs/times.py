@@ -63,7 +63,7 @@ def _calendar(starts_s: tuple[int, ...], zone: tzinfo) -> Calendar:
     return Calendar(day, month, weekday, quarter)
 
 
-class Span(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+class Validity(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """The first and last day of validity; None means that of the tariff."""
 
     valid_from: date | None = None
@@ -93,7 +93,7 @@ class Span(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True
         return msgspec.structs.replace(self, valid_from=None, valid_until=None)
 
 
-class Window(Span, frozen=True, kw_only=True, forbid_unknown_fields=True):
+class TimeWindow(Validity, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """A span of days, and the hours in it.
 
     Fields
@@ -108,7 +108,7 @@ class Window(Span, frozen=True, kw_only=True, forbid_unknown_fields=True):
     hours: Annotated[str, Meta(description=EXAMPLES["hours"])] | None = None
 
     def __post_init__(self) -> None:
-        Span.__post_init__(self)
+        Validity.__post_init__(self)
         self.week()
 
     @property

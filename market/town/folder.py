@@ -23,7 +23,7 @@ from market.billing.bills.key import SharingKey, read_key
 from market.billing.customers import Customer
 from market.tariffs.files import published_names, read_tariff
 from market.tariffs.history import TariffHistory, require_clock
-from market.tariffs.kept import KeptPrices
+from market.tariffs.stored_prices import StoredPrices
 from market.tariffs.tariff import Tariff, TariffError
 from market.town import periods
 from market.town.membership import GATEWAY_CA, Membership
@@ -202,9 +202,9 @@ class Town:
         return TariffHistory(self.path / "tariffs")
 
     @cached_property
-    def spot_prices(self) -> KeptPrices:
+    def spot_prices(self) -> StoredPrices:
         """The spot prices that days are billed by."""
-        return KeptPrices(self.tariffs.path / "spot", self.settings.zone)
+        return StoredPrices(self.tariffs.path / "spot", self.settings.zone)
 
     def tariff(self, *, before: date = date.max) -> Tariff:
         """Return the tariff in force, without changes from `before` on; raise `TariffError`."""

@@ -10,7 +10,7 @@ from chaincode.services.delivery import calls_of
 from chaincode.services.records import GridEvent, Promise, Service
 from market.endpoint import LedgerClient
 from market.grid.operator import list_events, list_promises
-from market.tariffs.invoice_lines import SERVICES, Line
+from market.tariffs.invoice_lines import SERVICES, InvoiceLine
 from market.units import WH_PER_KWH
 
 NAMES: Final = {Service.DEMAND_RESPONSE: "Demand response", Service.RESERVE: "Reserve for the grid"}
@@ -40,7 +40,7 @@ async def read_served(client: LedgerClient, ref: PeriodRef) -> dict[str, list[Se
     return found
 
 
-def lines_of(served: Sequence[Served]) -> list[Line]:
+def lines_of(served: Sequence[Served]) -> list[InvoiceLine]:
     """Return a line for each service that has paid, and one for all penalties; none bears VAT."""
     lines = []
     for service, name in NAMES.items():
@@ -48,10 +48,10 @@ def lines_of(served: Sequence[Served]) -> list[Line]:
         if paid:
             energy_kwh = Decimal(sum(sum(each.delivered_wh) for each in paid)) / WH_PER_KWH
             lines.append(
-                Line(SERVICES, name, energy_kwh, "kWh", None, -sum(each.earned_nano for each in paid))
+                InvoiceLine(SERVICES, name, energy_kwh, "kWh", None, -sum(each.earned_nano for each in paid))
             )
     if penalty_nano := sum(each.promise.penalty_nano for each in served):
-        lines.append(Line(SERVICES, PENALTY, Decimal(0), "", None, penalty_nano))
+        lines.append(InvoiceLine(SERVICES, PENALTY, Decimal(0), "", None, penalty_nano))
     return lines
 
 

@@ -17,7 +17,7 @@ from market.billing.bills.billed import BilledPeriod
 from market.billing.bills.services import Served, lines_of
 from market.billing.invoicing.home_month import DayFigures, HomeMonth, reconcile
 from market.local_time import Ints
-from market.tariffs.invoice_lines import Delivered, Line, make_invoice
+from market.tariffs.invoice_lines import Delivered, InvoiceLine, make_invoice
 from market.tariffs.tariff import Tariff
 
 OUTSIDE: Final = "Trades on days outside your contract"
@@ -95,7 +95,7 @@ def with_other_days(
     bills_nano = sum(each.bill.amount_nano for each in outside)
     served = [*month.served, *(event for each in by_tariff for event in each.served)]
     served += [event for each in outside for event in each.served]
-    kept = [Line("trades", OUTSIDE, Decimal(0), "", None, kept_nano)] if kept_nano else []
+    kept = [InvoiceLine("trades", OUTSIDE, Decimal(0), "", None, kept_nano)] if kept_nano else []
     invoice = make_invoice(tariff, delivered, [*kept, *lines_of(served)])
     costs_nano = [_costs_nano(tariff, each) for each in by_tariff]
     days = (*month.days, *map(_figures, by_tariff, costs_nano))

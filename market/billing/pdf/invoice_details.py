@@ -9,7 +9,7 @@ from market.billing.customers import Customer, Utility
 from market.billing.invoicing.issued import Difference, IssuedInvoice
 from market.billing.pdf.paper import LEFT, PALE, WIDTH, Paper
 from market.billing.wording import Wording, later
-from market.tariffs.invoice_lines import Line
+from market.tariffs.invoice_lines import InvoiceLine
 from market.units import NANO
 
 LINES: Final = (84, 31, 25, 30), "LRRR"
@@ -188,14 +188,14 @@ class _Details:
         for line in filter(None, (party.name, *party.address, vat_id)):
             self.paper.paragraph(line, width=width)
 
-    def _lines(self, lines: Sequence[Line], *, sign: int = 1) -> None:
+    def _lines(self, lines: Sequence[InvoiceLine], *, sign: int = 1) -> None:
         words = self.words
         heads = ("", words.say("Quantity"), words.say("Net price"), words.say("Amount"))
         self.paper.row(heads, *LINES, colour=PALE)
         for line in lines:
             self._line(line, sign=sign)
 
-    def _line(self, line: Line, *, sign: int = 1) -> None:
+    def _line(self, line: InvoiceLine, *, sign: int = 1) -> None:
         """Write a line; a price that changes from slot to slot is told as its mean."""
         words = self.words
         price = "" if line.price is None else words.exact(line.price, least_digits=2)

@@ -15,7 +15,7 @@ import typer
 from identity.parsing import describe
 from market.local_time import day_start_s, local_time
 from market.store.records import HomeTrades
-from market.tariffs.kept import Origin, Stage
+from market.tariffs.stored_prices import Origin, Stage
 from market.tariffs.tariff import TariffError
 from market.town.agenda import Duty
 from market.town.folder import Town

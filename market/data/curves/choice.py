@@ -6,10 +6,10 @@ from itertools import combinations
 
 import numpy as np
 
-from market.data.account import Verdict
 from market.data.columns import Channel
-from market.data.curves.doubts import doubt_use
-from market.data.curves.recording import Recording, Written, reads
+from market.data.curves.misreads import doubt_use
+from market.data.curves.recording import RawSeries, Recording, read_options
+from market.data.findings import Treatment
 from market.data.meter_table.words import Name
 
 SAME_SUM = 0.02
@@ -18,12 +18,12 @@ SAME_SUM = 0.02
 
 def choose_series(recording: Recording) -> None:
     """Drop redundant series of tables and record why; ask the user about ambiguous ones."""
-    homes = defaultdict[str, list[Written]](list)
-    for written in recording.series.values():
-        if written.name is not None:
-            homes[written.home].append(written)
+    homes = defaultdict[str, list[RawSeries]](list)
+    for raw in recording.series.values():
+        if raw.name is not None:
+            homes[raw.home].append(raw)
     kept = [each for series in homes.values() for each in _Home(recording, series).chosen()]
-    asked = {each.subject for each in recording.account.entries if each.verdict is Verdict.ASKED}
+    asked = {each.subject for each in recording.findings.entries if each.verdict is Treatment.ASKED}
     meanings = defaultdict[str, dict[str, str]](dict)
     for each in kept:
         meanings[each.subject].setdefault(_in_words(each), each.part)
@@ -31,10 +31,10 @@ def choose_series(recording: Recording) -> None:
         differs = len(set(parts.values())) > 1
         if subject not in asked:
             words = (f"{said} in {part}" if differs else said for said, part in parts.items())
-            recording.account.understood(subject, "; ".join(words))
+            recording.findings.understood(subject, "; ".join(words))
     for each in kept:
         if each.kind:
-            recording.account.understood(f"column {each.column}", "values, as the kind of each row says")
+            recording.findings.understood(f"column {each.column}", "values, as the kind of each row says")
         if each.fault is not None:
             recording.leave_out(each.home, each.fault)
     counted, used = set(map(id, kept)), {each.home for each in kept}
@@ -42,40 +42,38 @@ def choose_series(recording: Recording) -> None:
         key: each for key, each in recording.series.items() if each.name is None or id(each) in counted
     }
     for home in homes.keys() - used if not recording.questions else ():
-        recording.account.warn(f"{home} has no values, and is left out", home=home)
+        recording.findings.warn(f"{home} has no values, and is left out", home=home)
 
 
-def _name(written: Written) -> Name:
-    return written.name or Name()
+def _name(raw: RawSeries) -> Name:
+    return raw.name or Name()
 
 
-def _in_words(written: Written) -> str:
-    name, unit = _name(written), written.unit or "an unknown unit"
-    direction = (
-        "use less generation" if name.net else "use" if written.channel is Channel.LOAD else "generation"
-    )
+def _in_words(raw: RawSeries) -> str:
+    name, unit = _name(raw), raw.unit or "an unknown unit"
+    direction = "use less generation" if name.net else "use" if raw.channel is Channel.LOAD else "generation"
     form = (
         f"running total in {unit}"
-        if written.counter
+        if raw.counter
         else f"mean {unit}"
-        if _form(written)
+        if _form(raw)
         else f"{unit} per interval"
     )
     return f"{direction}{' by the layout' * name.assumed}, {form}"
 
 
-def _form(written: Written) -> int:
+def _form(raw: RawSeries) -> int:
     """Return 0 for energy per interval, which is the most exact, 1 for power, 2 for a counter."""
-    return 2 if written.counter else int(bool(written.unit and written.unit.is_power))
+    return 2 if raw.counter else int(bool(raw.unit and raw.unit.is_power))
 
 
-def _overlap(one: Written, other: Written) -> float:
+def _overlap(one: RawSeries, other: RawSeries) -> float:
     """Return the share of `one`'s values whose timestamps also occur in `other`."""
     clock_s = np.asarray(one.clock_s)[~np.isnan(one.values)]
     return float(np.isin(clock_s, np.asarray(other.clock_s)).mean()) if clock_s.size else 0.0
 
 
-def _sum_kilo(series: Sequence[Written]) -> float:
+def _sum_kilo(series: Sequence[RawSeries]) -> float:
     sums = [
         np.nanmax(each.values) - np.nanmin(each.values) if each.counter else np.nansum(each.values)
         for each in series
@@ -89,14 +87,14 @@ def _sum_kilo(series: Sequence[Written]) -> float:
 class _Home:
     """Chooses among the series of one home."""
 
-    def __init__(self, recording: Recording, series: Sequence[Written]) -> None:
+    def __init__(self, recording: Recording, series: Sequence[RawSeries]) -> None:
         self._recording, self._series = recording, list(series)
 
-    def chosen(self) -> list[Written]:
+    def chosen(self) -> list[RawSeries]:
         """Return the series to use."""
         blank = [each for each in self._series if each.fault is None and np.isnan(each.values).all()]
         self._drop("has no values", lambda each: any(each is other for other in blank))
-        self._drop_beside("the rest of a whole that has its column", _is_rest_of)
+        self._drop_beside("a residual; the full energy has its own column", _is_rest_of)
         self._drop_beside("a counter or power beside more exact values", _is_less_exact)
         if len({each.channel for each in self._series if _name(each).grid and not _name(each).unknown}) == 2:
             self._drop_beside(
@@ -114,16 +112,16 @@ class _Home:
             each.channel is Channel.LOAD and not _name(each).register for each in self._series
         ):
             for each in (each for each in blank if each.channel is Channel.LOAD and not each.counter):
-                self._recording.account.warn(f"{each.home}: {each.subject} has no values", home=each.home)
+                self._recording.findings.warn(f"{each.home}: {each.subject} has no values", home=each.home)
         return self._series
 
-    def _drop(self, reason: str, is_dropped: Callable[[Written], bool]) -> None:
+    def _drop(self, reason: str, is_dropped: Callable[[RawSeries], bool]) -> None:
         dropped = [each for each in self._series if is_dropped(each)]
         for each in dropped:
-            self._recording.account.ignored(each.subject, reason)
+            self._recording.findings.ignored(each.subject, reason)
         self._series = [each for each in self._series if not any(each is other for other in dropped)]
 
-    def _drop_beside(self, reason: str, is_worse: Callable[[Written, Written], bool]) -> None:
+    def _drop_beside(self, reason: str, is_worse: Callable[[RawSeries, RawSeries], bool]) -> None:
         """Drop each series whose timestamps are over 90 % covered by better series of the same direction."""
         self._drop(
             reason,
@@ -137,7 +135,7 @@ class _Home:
             ),
         )
 
-    def _choose(self, rivals: list[Written]) -> None:
+    def _choose(self, rivals: list[RawSeries]) -> None:
         """Keep either the registers of one direction or their total; ask the user if that is ambiguous."""
         if len({each.register for each in rivals}) < 2 or any(each.fault for each in rivals):
             return
@@ -151,9 +149,9 @@ class _Home:
             whole_kwh, parts_kwh = _sum_kilo(wholes), _sum_kilo(parts)
             is_total = all(_name(each).total for each in wholes) and parts_kwh <= whole_kwh
             if not is_total and abs(whole_kwh - parts_kwh) > SAME_SUM * whole_kwh:
-                self._ask(rivals, "may be within the whole beside it, or on top of it")
+                self._ask(rivals, "may be included in the total column, or additional to it")
                 return
-            self._drop("a register of a whole that counts", lambda each: any(each is part for part in parts))
+            self._drop("a register that the total includes", lambda each: any(each is part for part in parts))
             rivals = wholes
         for one, other in combinations(rivals, 2):
             first, second = _name(one).register, _name(other).register
@@ -162,22 +160,21 @@ class _Home:
                 self._ask([one, other], f"has the same direction and times as {one.subject}")
                 return
 
-    def _doubt(self, written: Written) -> None:
+    def _doubt(self, raw: RawSeries) -> None:
         """Ask or warn if a series may be one appliance, is a residual, or has unknown words in its name."""
-        name, account = _name(written), self._recording.account
+        name, findings = _name(raw), self._recording.findings
         if name.device and len(self._series) > 1:
-            self._ask([written], "may be of one appliance")
+            self._ask([raw], "may be of one appliance")
         elif name.rest:
-            account.warn(f"{written.subject} may lack the energy that a community supplied or took")
+            findings.warn(f"{raw.subject} may lack the energy that a community supplied or took")
         elif name.unknown and (
             name.device or any(_name(each).unknown != name.unknown for each in self._series)
         ):
-            account.warn(
-                f"{written.subject} is read as {_in_words(written)}; "
-                f"unknown words: {', '.join(sorted(name.unknown))}"
+            findings.warn(
+                f"{raw.subject} is read as {_in_words(raw)}; unknown words: {', '.join(sorted(name.unknown))}"
             )
 
-    def _ask(self, rivals: Sequence[Written], problem: str) -> None:
+    def _ask(self, rivals: Sequence[RawSeries], problem: str) -> None:
         """Ask about each competing series, the least clear first.
 
         All that the user marks as use are summed.
@@ -186,8 +183,8 @@ class _Home:
         texts = {id(each): each.kind if each.kind and by_kind else each.column for each in rivals}
         for each in sorted(rivals, key=_is_little_known)[::-1]:
             text, role = texts[id(each)], "use" if each.channel is Channel.LOAD else "generation"
-            added = " ".join(reads(name, role)[0] for name in dict.fromkeys(texts.values()))
-            ignored, other, own = reads(
+            added = " ".join(read_options(name, role)[0] for name in dict.fromkeys(texts.values()))
+            ignored, other, own = read_options(
                 text, "ignore", "generation" if role == "use" else "use", f"{role}, home NAME"
             )
             options = [
@@ -207,19 +204,18 @@ class _Home:
             )
 
 
-def _is_little_known(written: Written) -> bool:
-    name = _name(written)
+def _is_little_known(raw: RawSeries) -> bool:
+    name = _name(raw)
     return bool(name.unknown or name.device or name.rest or "described" in dict(name.register))
 
 
-def _is_rest_of(one: Written, other: Written) -> bool:
-    """Tell whether `one` is the residual after community sharing, and `other` the full energy of that time.
-    """
+def _is_rest_of(one: RawSeries, other: RawSeries) -> bool:
+    """Tell whether `one` is the residual after community sharing, and `other` the full energy."""
     counts = [np.count_nonzero(~np.isnan(each.values)) for each in (one, other) if _name(one).rest]
     return _name(one).rest > _name(other).rest and bool(counts[1] >= 0.9 * counts[0])
 
 
-def _is_less_exact(one: Written, other: Written) -> bool:
+def _is_less_exact(one: RawSeries, other: RawSeries) -> bool:
     first, second = _name(one), _name(other)
     is_same = first.register == second.register or not first.register or not second.register
     return _form(one) > _form(other) and is_same and first.unknown >= second.unknown and not second.device

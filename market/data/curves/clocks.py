@@ -9,7 +9,7 @@ import numpy as np
 import numpy.typing as npt
 
 from market.data.columns import Label
-from market.data.curves.recording import NO_OFFSET, Recording, Written
+from market.data.curves.recording import NO_OFFSET, RawSeries, Recording
 from market.local_time import Ints, fixed_offset, time_zone
 from wattloom import DAY_S
 
@@ -52,7 +52,7 @@ def zone_of(recording: Recording) -> tzinfo:
     return fixed_offset(offsets.pop())
 
 
-def _zone_like(recording: Recording, series: Written) -> ZoneInfo:
+def _zone_like(recording: Recording, series: RawSeries) -> ZoneInfo:
     """Return a time zone whose daylight saving changes match the UTC offsets of a series."""
     offsets_s = np.asarray(series.offset_s)
     at_s = np.asarray(series.clock_s) - offsets_s
@@ -86,14 +86,14 @@ class Times(NamedTuple):
     skipped: Bools
 
 
-def instants(written: Written, zone: tzinfo, label: Label | None) -> Times:
+def instants(raw: RawSeries, zone: tzinfo, label: Label | None) -> Times:
     """Convert the timestamps of a series to Unix seconds.
 
     When daylight saving ends, an hour's local times occur twice; the first occurrence is the earlier time.
     Some files compute an interval's end as local start plus length; then the start times are converted.
     """
-    clock_s = np.array(written.clock_s, dtype=np.int64)
-    offsets_s = np.asarray(written.offset_s)
+    clock_s = np.array(raw.clock_s, dtype=np.int64)
+    offsets_s = np.asarray(raw.offset_s)
     if not (offsets_s == NO_OFFSET).any():
         return Times(clock_s - offsets_s, np.zeros(clock_s.size, dtype=bool))
     found = _civil_times(clock_s, zone)
@@ -133,12 +133,12 @@ def _met_before(places: Ints, clock_s: Ints) -> list[int]:
     return found
 
 
-def split_repeated_hour(written: Written, zone: tzinfo) -> Written:
+def split_repeated_hour(raw: RawSeries, zone: tzinfo) -> RawSeries:
     """Split the repeated hour at the end of daylight saving in two, for files that give its sum."""
-    first_s, second_s = _both_offsets_s(np.asarray(written.clock_s), zone)
-    copies = 1 + ((first_s > second_s) & (np.asarray(written.offset_s) == NO_OFFSET))
-    halves = np.asarray(written.values) / copies
-    columns = (written.clock_s, written.offset_s, halves, written.lines, written.qualities)
-    split = written.emptied()
+    first_s, second_s = _both_offsets_s(np.asarray(raw.clock_s), zone)
+    copies = 1 + ((first_s > second_s) & (np.asarray(raw.offset_s) == NO_OFFSET))
+    halves = np.asarray(raw.values) / copies
+    columns = (raw.clock_s, raw.offset_s, halves, raw.lines, raw.qualities)
+    split = raw.emptied()
     split.extend(*(np.repeat(np.asarray(column), copies) for column in columns))
     return split

@@ -13,7 +13,7 @@ import numpy as np
 
 from market.data.columns import Channel, Unit
 from market.data.curves.recording import Recording
-from market.data.curves.series import Series
+from market.data.curves.series import TimeSeries
 from market.data.tables.table import DataError
 from market.local_time import Ints, day_start_s, local_time
 from wattloom.errors import WattloomError
@@ -63,7 +63,7 @@ def parse_connections(given: Iterable[str]) -> dict[str, float]:
 
 
 def check_power(
-    recording: Recording, series: Series, *, connection_kw: float | None, pv_kw: float | None = None
+    recording: Recording, series: TimeSeries, *, connection_kw: float | None, pv_kw: float | None = None
 ) -> None:
     """Refuse impossible power, and warn about unlikely power.
 
@@ -71,7 +71,7 @@ def check_power(
     ------
     DataError : negative energy, more than connection or panels give, or the marks of a wrong unit
     """
-    home, column = series.written.home, series.written.column
+    home, column = series.raw.home, series.raw.column
     if np.isnan(series.values).all():
         return
     if (negative := series.values < 0).any():
@@ -101,20 +101,22 @@ def check_power(
             fault.home_id = home
             raise fault
         if peak_kw > connection_kw:
-            recording.account.warn(f"line {line}: {beyond}; check the value and the connection", home=home)
+            recording.findings.warn(f"line {line}: {beyond}; check the value and the connection", home=home)
     elif peak_kw > max(HOUSE_KW, (pv_kw or 0.0) * PV_OVER_RATING):
         say_it = f"if it is right, give the home's connection: --connection-kw {home}=KW"
         usual_kw = float(np.median(series.values[series.values > 0])) * 3600 / series.step_s
         most_kw = min(LARGEST_CONNECTION_KW, max(SPIKE_KW, SPIKE_OVER_USUAL * usual_kw))
         if peak_kw > most_kw and home not in recording.specified:
             raise recording.fail(line, column, has, f"correct the value, or {by_unit}; {say_it}")
-        recording.account.warn(f"line {line}: {has}, more than a house has; {say_it}", home=home)
+        recording.findings.warn(f"line {line}: {has}, more than a house has; {say_it}", home=home)
 
 
-def check_meaning(recording: Recording, series: Series, zone: tzinfo, *, connection_kw: float | None) -> None:
+def check_meaning(
+    recording: Recording, series: TimeSeries, zone: tzinfo, *, connection_kw: float | None
+) -> None:
     """Refuse undeclared running totals and Wh labelled as kWh; standard formats are exempt."""
-    written, known = series.written, np.flatnonzero(~np.isnan(series.values))
-    if written.counter or written.home in recording.specified or not known.size:
+    raw, known = series.raw, np.flatnonzero(~np.isnan(series.values))
+    if raw.counter or raw.home in recording.specified or not known.size:
         return
     midnights_s = _midnights_s(series.start_s, series.end_s, zone)
     days = np.searchsorted(midnights_s, series.start_s + known * series.step_s, side="right")
@@ -123,18 +125,18 @@ def check_meaning(recording: Recording, series: Series, zone: tzinfo, *, connect
     rises = np.add.reduceat(changes > 0, firsts, dtype=np.int64)
     if (grows := (np.minimum.reduceat(changes, firsts) >= 0) & (rises >= COUNTED)).any():
         line = int(series.lines[known[firsts[grows.argmax()]]])
-        problem = f"{written.home} never falls all day: a running total, not energy per interval"
-        raise recording.ask(line, written.column, problem, f"--counter {written.column}")
-    if connection_kw is not None or recording.states_connections or written.unit is not Unit.KWH:
+        problem = f"{raw.home} never falls all day: a running total, not energy per interval"
+        raise recording.ask(line, raw.column, problem, f"--counter {raw.column}")
+    if connection_kw is not None or recording.states_connections or raw.unit is not Unit.KWH:
         return
     if not (large := np.add.reduceat(values, firsts) > MOST_IN_WHOLE_KWH).any():
         return
     if (whole := large & np.logical_and.reduceat(values % 1 == 0, firsts)).any():
         day = int(whole.argmax())
         line, day_kwh = int(series.lines[known[firsts[day]]]), np.add.reduceat(values, firsts)[day]
-        problem = f"{written.home} has {day_kwh:.0f} kWh a day in whole numbers, as if in Wh"
-        remedy = f"name the column load_wh if it is Wh, else give --connection-kw {written.home}=KW"
-        raise recording.fail(line, written.column, problem, remedy)
+        problem = f"{raw.home} has {day_kwh:.0f} kWh a day in whole numbers, as if in Wh"
+        remedy = f"name the column load_wh if it is Wh, else give --connection-kw {raw.home}=KW"
+        raise recording.fail(line, raw.column, problem, remedy)
 
 
 @lru_cache(maxsize=64)
@@ -147,23 +149,23 @@ def _midnights_s(start_s: int, end_s: int, zone: tzinfo) -> Ints:
 
 def stated_connection_kw(recording: Recording, home: str) -> float | None:
     """Return a home's connection limit if the file states it; raise `DataError` if it is out of range."""
-    written = recording.series.get((home, Channel.CONNECTION, "", 0))
-    if written is not None and not 0 < written.values[0] <= IMPOSSIBLE_KW:
-        problem, remedy = f"{written.values[0]:g} is no connection", "write its kW, or leave it blank"
-        raise recording.fail(written.lines[0], written.column, problem, remedy)
-    return None if written is None else written.values[0]
+    raw = recording.series.get((home, Channel.CONNECTION, "", 0))
+    if raw is not None and not 0 < raw.values[0] <= IMPOSSIBLE_KW:
+        problem, remedy = f"{raw.values[0]:g} is no connection", "write its kW, or leave it blank"
+        raise recording.fail(raw.lines[0], raw.column, problem, remedy)
+    return None if raw is None else raw.values[0]
 
 
 def rating_of(
-    recording: Recording, home: str, pv: Series | None, *, connection_kw: float | None
+    recording: Recording, home: str, pv: TimeSeries | None, *, connection_kw: float | None
 ) -> float | None:
     """Return the rated power of a home's panels, if the file has it; raise `DataError` if it is in W."""
-    written = recording.series.get((home, Channel.RATING, "", 0))
-    if written is None or math.isnan(rating_kw := written.values[0]):
+    raw = recording.series.get((home, Channel.RATING, "", 0))
+    if raw is None or math.isnan(rating_kw := raw.values[0]):
         return None
     peak_kw = 0.0 if pv is None else float(np.nanmax(pv.values, initial=0.0)) * 3600 / pv.step_s
     highest_kw = max(HIGHEST_RATING_KW, OVER_CONNECTION * (connection_kw or 0.0), 50 * peak_kw)
     if not 0.0 <= rating_kw <= highest_kw:
         problem, remedy = f"{rating_kw:g} is no rating of a home", "rated power is kW: convert from W"
-        raise recording.fail(written.lines[0], written.column, problem, remedy)
+        raise recording.fail(raw.lines[0], raw.column, problem, remedy)
     return rating_kw

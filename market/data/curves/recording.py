@@ -13,9 +13,9 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 
-from market.data.account import Account
 from market.data.columns import Channel, FlowDirection, Label, Unit, Value
 from market.data.curves.quality import Quality
+from market.data.findings import FileFindings
 from market.data.meter_table.layouts import OPEN, Layout, read_meaning
 from market.data.meter_table.words import Name
 from market.data.tables.moments import DateOrder, Moment, NotAMoment, UnknownOrder, read_moment
@@ -29,7 +29,7 @@ MAX_VALUES = 25_000_000
 """Most values that are read from one file; each takes about 30 bytes."""
 
 
-def reads(name: str, *meanings: str) -> list[str]:
+def read_options(name: str, *meanings: str) -> list[str]:
     """Return a `--read NAME=MEANING` option for each meaning."""
     return [f"--read {shlex.quote(f'{name}={meaning}')}" for meaning in meanings]
 
@@ -74,7 +74,7 @@ class Answers:
 
 
 @dataclass(slots=True)
-class Written:
+class RawSeries:
     """One series of a file: a column, or the rows of one home and register in it.
 
     Attributes
@@ -82,7 +82,7 @@ class Written:
     length_s : of its intervals, where the file states it; else 0
     part : the sheet or the member of a zip file in which it begins
     alternates : whether it is a tariff's register, which may be blank while another one counts
-    name, kind, subject : what its column and rows say, its rows' kind, and its name in the account
+    name, kind, subject : what its column and rows say, its rows' kind, and its name in the findings
     fault : its first cell that is no number, which matters only if the series counts
     clock_s, offset_s, values, lines, qualities : of each cell; a gap is not a number
     """
@@ -120,7 +120,7 @@ class Written:
             cells = np.asarray(column, dtype=store.typecode)
             store.frombytes(cells.tobytes() if cells.ndim else cells.tobytes() * count)
 
-    def emptied(self) -> "Written":
+    def emptied(self) -> "RawSeries":
         """Return the same series without its cells."""
         return replace(
             self,
@@ -142,7 +142,7 @@ class Recording:
     label : the end of an interval that a time names, None if nothing says it
     sums_repeated_hour : whether the hour that a clock repeats stands there once, with the energy of both
     faults : the first of each home whose values cannot be used; None: the first fault ends the reading
-    account : what was understood, ignored and asked, and the warnings
+    findings : what was understood, ignored and asked, and the warnings
     questions : what must be answered before any value counts
     meanings, used_meanings : what a person said of columns and kinds of rows, and which of these the file has
     used_direction : whether the direction that a person gave was needed
@@ -167,8 +167,8 @@ class Recording:
         self.faults: dict[str, DataError] | None = {} if leave_out_faults else None
         self.zone, self.label, self.sums_repeated_hour = answers.time_zone, answers.label, False
         self.notation = Notation(None)
-        self.series: dict[tuple[str, Channel, str, int], Written] = {}
-        self.account, self.part, self.default_home = Account(), "", file.name.split(".")[0]
+        self.series: dict[tuple[str, Channel, str, int], RawSeries] = {}
+        self.findings, self.part, self.default_home = FileFindings(), "", file.name.split(".")[0]
         self.specified = set[str]()
         self.weather, self.questions, self.extent = weather, list[Unclear](), tuple[Moment, ...]()
         self.meanings, self.used_meanings = dict(map(self._meaning, answers.meanings)), set[str]()
@@ -189,7 +189,7 @@ class Recording:
         """Apply a layout's settings where the user has given none."""
         self.zone, self.label = self.zone or layout.time_zone, self.label or layout.label
         self.sums_repeated_hour = layout.sums_repeated_hour
-        self.account.layout = layout.name or self.account.layout
+        self.findings.layout = layout.name or self.findings.layout
         self.answers = replace(
             self.answers,
             unit=self.answers.unit or layout.unit,
@@ -227,9 +227,9 @@ class Recording:
         question = Unclear(
             file=self.file, part=self.part, line=line, column=column, problem=problem, remedy=remedy
         )
-        question.account, (name, _, said) = self.account, option.removeprefix("--").partition(" ")
-        if self.account.draft and name in ("time-zone", "label", "unit", "dates", "direction"):
-            self.account.draft[name.replace("-", "_")] = OPEN
+        question.findings, (name, _, said) = self.findings, option.removeprefix("--").partition(" ")
+        if self.findings.draft and name in ("time-zone", "label", "unit", "dates", "direction"):
+            self.findings.draft[name.replace("-", "_")] = OPEN
         elif name == "counter":
             self._open("columns", said, "energy, counter")
         return question
@@ -243,9 +243,8 @@ class Recording:
         option: str | Sequence[str],
         place: tuple[str, str] | None = None,
     ) -> None:
-        """Record a question and keep reading, to find all questions; `place` is its entry in a layout file.
-        """
-        self.account.asked(subject, problem)
+        """Record a question and keep reading; `place` is the question's entry in a layout file."""
+        self.findings.asked(subject, problem)
         if place is not None and self.given.layouts and not isinstance(option, str):
             option = [*option, f"the same as NAME: MEANING under `{place[0]}` in the layout file"]
         question = self.ask(line, column, problem, option)
@@ -254,7 +253,7 @@ class Recording:
             self._open(*place, OPEN)
 
     def _open(self, table: str, name: str, said: str) -> None:
-        if isinstance(entries := self.account.draft.get(table), dict):
+        if isinstance(entries := self.findings.draft.get(table), dict):
             entries[name] = said
 
     def moment(self, line: int, column: str, text: str) -> Moment:
@@ -301,21 +300,19 @@ class Recording:
         self.count(np.size(clock_s))
         try:
             line = int(np.ravel(lines)[0])
-            series = self.written(line, value, home=home, register=register, length_s=length_s)
+            series = self.raw_series(line, value, home=home, register=register, length_s=length_s)
         except DataError as fault:
             self.leave_out(home or value.home or self.default_home, fault)
         else:
             series.extend(clock_s, offset_s, values, lines, qualities)
 
-    def written(self, line: int, value: Value, *, home: str, register: str, length_s: int) -> Written:
-        """Return the series of a home's register, creating it if needed; raise `DataError` if the unit
-        differs.
-        """
+    def raw_series(self, line: int, value: Value, *, home: str, register: str, length_s: int) -> RawSeries:
+        """Return or create the series of a home's register; raise `DataError` if the unit differs."""
         home, channel = home or value.home or self.default_home, value.channel
         series, unit = self.series.get((home, channel, register, length_s)), value.unit or self.answers.unit
         if series is None:
             counter = value.counter or value.name in self.answers.counter
-            series = Written(home, channel, register, value.name, unit, counter, length_s, self.part)
+            series = RawSeries(home, channel, register, value.name, unit, counter, length_s, self.part)
             self.series[home, channel, register, length_s] = series
         elif unit is not series.unit:
             problem = f"is in {unit} where the rows before are in {series.unit}"

@@ -9,13 +9,13 @@ import numpy as np
 from market.data.curves.clocks import Bools
 from market.data.curves.quality import Quality
 from market.data.curves.recording import Recording
-from market.data.curves.series import Series
+from market.data.curves.series import TimeSeries
 
 MOST_SHARED = 0.25
 """Tariff registers count as alternating if at most this share of intervals has values in several."""
 
 
-def add_registers(recording: Recording, registers: Sequence[Series]) -> Series | None:
+def add_registers(recording: Recording, registers: Sequence[TimeSeries]) -> TimeSeries | None:
     """Return the sum of a home's registers of one direction, in the longest of their intervals.
 
     A register counts from its first row to its last. A gap in between is a gap of the sum, unless the
@@ -30,28 +30,28 @@ def add_registers(recording: Recording, registers: Sequence[Series]) -> Series |
     first_s, end_s = min(each.start_s for each in registers), max(each.end_s for each in registers)
     step_s = math.gcd(*(each.step_s for each in registers), *(each.start_s - first_s for each in registers))
     recording.count(max(0, len(registers) * (end_s - first_s) // step_s - 1_000_000))
-    by_name: dict[str, list[Series]] = {}
+    by_name: dict[str, list[TimeSeries]] = {}
     for each in registers:
-        by_name.setdefault(each.written.register, []).append(_spread(each, step_s))
+        by_name.setdefault(each.raw.register, []).append(_spread(each, step_s))
     whole = [_joined(recording, pieces) for pieces in by_name.values()]
     parts = [each.between(first_s, end_s) for each in whole]
     counted = ~np.isnan([each.values for each in parts])
     shared = (counted.sum(axis=0) > 1).sum() / max(counted.any(axis=0).sum(), 1)
     missing = np.asarray(~counted.any(axis=0))
-    if shared > (MOST_SHARED if all(each.written.alternates for each in whole) else 0.0):
+    if shared > (MOST_SHARED if all(each.raw.alternates for each in whole) else 0.0):
         starts_s = np.arange(first_s, end_s, step_s)
         for each, has_value in zip(whole, counted, strict=True):
             is_due = (each.start_s <= starts_s) & (starts_s < each.end_s)
             missing |= is_due & ~has_value
             if not is_due.all():
-                home, name = each.written.home, each.written.register or each.written.column
+                home, name = each.raw.home, each.raw.register or each.raw.column
                 text = f"{home}: register {name} covers only a part of the time; the others count alone there"
-                recording.account.warn(text, home=home)
+                recording.findings.warn(text, home=home)
     longest = max(registers, key=lambda each: each.step_s)
     return in_steps(_sum(parts, missing), longest.step_s, like_s=longest.start_s)
 
 
-def in_steps(series: Series, step_s: int, *, like_s: int) -> Series:
+def in_steps(series: TimeSeries, step_s: int, *, like_s: int) -> TimeSeries:
     """Return a series added up to longer intervals, one of which begins at `like_s`."""
     if step_s == series.step_s:
         return series
@@ -67,7 +67,7 @@ def in_steps(series: Series, step_s: int, *, like_s: int) -> Series:
     )
 
 
-def _spread(series: Series, step_s: int) -> Series:
+def _spread(series: TimeSeries, step_s: int) -> TimeSeries:
     """Return a series in shorter intervals, each with an equal share."""
     shares = series.step_s // step_s
     return replace(
@@ -79,19 +79,19 @@ def _spread(series: Series, step_s: int) -> Series:
     )
 
 
-def _joined(recording: Recording, pieces: Sequence[Series]) -> Series:
+def _joined(recording: Recording, pieces: Sequence[TimeSeries]) -> TimeSeries:
     """Join the pieces of a register whose interval length changed."""
     first_s, end_s = min(each.start_s for each in pieces), max(each.end_s for each in pieces)
     parts = [each.between(first_s, end_s) for each in pieces]
     counts = (~np.isnan([each.values for each in parts])).sum(axis=0)
     if (counts > 1).any():
-        line, written = max(int(each.lines[counts.argmax()]) for each in parts), pieces[0].written
-        problem = f"{written.home} has this time twice, in intervals of different length"
-        raise recording.fail(line, written.column, problem, "keep the rows of one length")
+        line, raw = max(int(each.lines[counts.argmax()]) for each in parts), pieces[0].raw
+        problem = f"{raw.home} has this time twice, in intervals of different length"
+        raise recording.fail(line, raw.column, problem, "keep the rows of one length")
     return _sum(parts, counts == 0)
 
 
-def _sum(parts: Sequence[Series], missing: Bools) -> Series:
+def _sum(parts: Sequence[TimeSeries], missing: Bools) -> TimeSeries:
     values = np.array([each.values for each in parts])
     worst = np.where(np.isnan(values), Quality.MEASURED, [each.qualities for each in parts]).min(axis=0)
     return replace(

@@ -10,7 +10,7 @@ import numpy.typing as npt
 from market.data.columns import Channel, Label
 from market.data.curves.clocks import Bools, instants, split_repeated_hour
 from market.data.curves.quality import Quality
-from market.data.curves.recording import Recording, Written
+from market.data.curves.recording import RawSeries, Recording
 from market.homes.checks import FloatArray
 from market.local_time import Ints, local_time
 
@@ -28,7 +28,7 @@ CHANGED_STEPS = 3
 
 
 @dataclass(frozen=True, slots=True, eq=False)
-class Series:
+class TimeSeries:
     """One channel of a home, or of the weather, in intervals of equal length, (T,).
 
     Attributes
@@ -40,7 +40,7 @@ class Series:
     repeats : how many values stand there twice
     """
 
-    written: Written
+    raw: RawSeries
     start_s: int
     step_s: int
     values: FloatArray
@@ -53,7 +53,7 @@ class Series:
         """When the last interval ends."""
         return self.start_s + self.step_s * self.values.size
 
-    def between(self, start_s: int, end_s: int) -> "Series":
+    def between(self, start_s: int, end_s: int) -> "TimeSeries":
         """Return the part from one time to another, with gaps where nothing was measured."""
         first, last = (start_s - self.start_s) // self.step_s, (end_s - self.start_s) // self.step_s
         if (first, last) == (0, self.values.size):
@@ -83,7 +83,7 @@ def bridged(values: FloatArray, *, most: int) -> FloatArray:
     return filled
 
 
-def place_in_time(recording: Recording, written: Written, zone: tzinfo) -> Series:
+def place_in_time(recording: Recording, raw: RawSeries, zone: tzinfo) -> TimeSeries:
     """Return a raw series on a regular time grid.
 
     Raises
@@ -91,20 +91,20 @@ def place_in_time(recording: Recording, written: Written, zone: tzinfo) -> Serie
     DataError : a time that stands twice, intervals of changing or unknown length, no unit, a counter that
         runs backwards, or times that may be beginnings or ends
     """
-    recording.part = written.part
+    recording.part = raw.part
     if recording.sums_repeated_hour:
-        written = split_repeated_hour(written, zone)
-    times, values = instants(written, zone, recording.label), np.array(written.values, dtype=np.float64)
+        raw = split_repeated_hour(raw, zone)
+    times, values = instants(raw, zone, recording.label), np.array(raw.values, dtype=np.float64)
     is_ordered = (np.diff(times.at_s) > 0).all()  # otherwise sort, with the best of equal times first
     order = (
         np.arange(values.size) if is_ordered else np.lexsort((np.isnan(values), times.skipped, times.at_s))
     )
-    rows = _Rows(times.at_s[order], times.skipped[order], values[order], np.array(written.lines)[order])
-    once = _once(recording, written, rows, zone)
+    rows = _Rows(times.at_s[order], times.skipped[order], values[order], np.array(raw.lines)[order])
+    once = _once(recording, raw, rows, zone)
     at_s, values, lines = rows.at_s[once], rows.values[once], rows.lines[once]
-    qualities = np.where(np.isnan(values), Quality.MISSING, np.array(written.qualities)[order][once])
-    step_s = written.length_s or _step_s(recording, written, at_s, lines)
-    if not written.counter and _label(recording, step_s, zone) is Label.END:
+    qualities = np.where(np.isnan(values), Quality.MISSING, np.array(raw.qualities)[order][once])
+    step_s = raw.length_s or _step_s(recording, raw, at_s, lines)
+    if not raw.counter and _label(recording, step_s, zone) is Label.END:
         at_s = at_s - step_s
     places, off_s = np.divmod(at_s - at_s[0], step_s)
     if off_s.any():
@@ -123,8 +123,8 @@ def place_in_time(recording: Recording, written: Written, zone: tzinfo) -> Serie
     )
     grid[places], sources[places], marks[places] = values, lines, qualities
     repeats = int((~np.delete(rows.skipped, once)).sum())
-    series = Series(written.emptied(), int(at_s[0]), step_s, grid, sources, marks, repeats)
-    return _as_energy(recording, series) if written.channel in (Channel.LOAD, Channel.PV) else series
+    series = TimeSeries(raw.emptied(), int(at_s[0]), step_s, grid, sources, marks, repeats)
+    return _as_energy(recording, series) if raw.channel in (Channel.LOAD, Channel.PV) else series
 
 
 class _Rows(NamedTuple):
@@ -134,7 +134,7 @@ class _Rows(NamedTuple):
     lines: Ints
 
 
-def _once(recording: Recording, written: Written, rows: _Rows, zone: tzinfo) -> Ints:
+def _once(recording: Recording, raw: RawSeries, rows: _Rows, zone: tzinfo) -> Ints:
     """Return the indices to keep after removing duplicate times; raise `DataError` if their values differ.
 
     Some files list the hour that daylight saving skips, with zero energy. It is dropped.
@@ -147,36 +147,36 @@ def _once(recording: Recording, written: Written, rows: _Rows, zone: tzinfo) -> 
         line, other = int(rows.lines[place]), int(rows.lines[place - 1])
         if is_skipped:
             problem = f"the clock of {zone} skipped this time; the meter's own may never change"
-            raise recording.ask(line, written.column, problem, "--time-zone +01:00")
+            raise recording.ask(line, raw.column, problem, "--time-zone +01:00")
         when = f"{local_time(int(rows.at_s[place]), zone):%Y-%m-%d %H:%M}"
-        problem = f"repeats {when} of {written.home} with another value than line {min(line, other)}"
+        problem = f"repeats {when} of {raw.home} with another value than line {min(line, other)}"
         raise recording.fail(
-            max(line, other), written.column, problem, "remove the wrong row, or name each row's home"
+            max(line, other), raw.column, problem, "remove the wrong row, or name each row's home"
         )
     return np.delete(np.arange(rows.at_s.size), again)
 
 
-def _step_s(recording: Recording, written: Written, at_s: Ints, lines: Ints) -> int:
+def _step_s(recording: Recording, raw: RawSeries, at_s: Ints, lines: Ints) -> int:
     """Return the seconds from one time to the next."""
     steps = np.diff(at_s)
     if not steps.size:
-        problem = f"{written.home} has one time only"
-        raise recording.fail(int(lines[0]), written.column, problem, "give at least a day of measurements")
+        problem = f"{raw.home} has one time only"
+        raise recording.fail(int(lines[0]), raw.column, problem, "give at least a day of measurements")
     if steps[0] in STEPS_S and (steps == steps[0]).all():
         return int(steps[0])
     lengths, counts = np.unique(steps, return_counts=True)
     step_s = int(lengths[counts.argmax()])
     if step_s not in STEPS_S:
-        problem = f"{written.home} has a value every {step_s / 60:g} minutes"
+        problem = f"{raw.home} has a value every {step_s / 60:g} minutes"
         remedy = "ask for intervals of an hour, half an hour or a quarter"
-        raise recording.fail(int(lines[0]), written.column, problem, remedy)
+        raise recording.fail(int(lines[0]), raw.column, problem, remedy)
     other = np.isin(steps, STEPS_S) & (steps != step_s)
     for place in np.flatnonzero(other).tolist():
         run = steps[place : place + CHANGED_STEPS]
         if run.size == CHANGED_STEPS and (run == run[0]).all():
-            problem = f"{written.home} changes between intervals of {step_s // 60} and {run[0] // 60} minutes"
+            problem = f"{raw.home} changes between intervals of {step_s // 60} and {run[0] // 60} minutes"
             remedy = "split the file here, and read each part"
-            raise recording.fail(int(lines[place + 1]), written.column, problem, remedy)
+            raise recording.fail(int(lines[place + 1]), raw.column, problem, remedy)
     return step_s
 
 
@@ -203,30 +203,30 @@ def _label(recording: Recording, step_s: int, zone: tzinfo) -> Label:
     return recording.label
 
 
-def _as_energy(recording: Recording, series: Series) -> Series:
+def _as_energy(recording: Recording, series: TimeSeries) -> TimeSeries:
     """Return a series in kWh per interval."""
-    written = series.written
-    if written.unit is None:
+    raw = series.raw
+    if raw.unit is None:
         line = int(series.lines[0])
         options = [f"--unit {unit}" for unit in ("kWh", "Wh", "kW", "W")]
-        raise recording.ask(line, written.column, "does not say whether it is Wh, kWh or kW", options)
-    values = series.values * written.unit.per_kilo
-    if written.name and written.channel is Channel.PV and (values < 0).any() and not (values > 0).any():
-        recording.account.understood(written.subject, f"generation, written as negative {written.unit}")
+        raise recording.ask(line, raw.column, "does not say whether it is Wh, kWh or kW", options)
+    values = series.values * raw.unit.per_kilo
+    if raw.name and raw.channel is Channel.PV and (values < 0).any() and not (values > 0).any():
+        recording.findings.understood(raw.subject, f"generation, written as negative {raw.unit}")
         values = np.abs(values)
-    if written.counter:
+    if raw.counter:
         return _of_counter(recording, replace(series, values=values))
-    return replace(series, values=values * series.step_s / 3600 if written.unit.is_power else values)
+    return replace(series, values=values * series.step_s / 3600 if raw.unit.is_power else values)
 
 
-def _of_counter(recording: Recording, series: Series) -> Series:
+def _of_counter(recording: Recording, series: TimeSeries) -> TimeSeries:
     """Return the differences between consecutive readings of a running total."""
     readings = bridged(series.values, most=MOST_BRIDGED_S // series.step_s)
     grown = np.diff(readings)
     if (back := np.flatnonzero(grown < 0)).size:
         line = int(series.lines[back[0] + 1])
-        problem = f"the counter of {series.written.home} runs backwards"
+        problem = f"the counter of {series.raw.home} runs backwards"
         remedy = "split the file where the meter was changed, and read each part"
-        raise recording.fail(line or None, series.written.column, problem, remedy)
+        raise recording.fail(line or None, series.raw.column, problem, remedy)
     qualities = np.minimum(series.qualities[:-1], series.qualities[1:])
     return replace(series, values=grown, lines=series.lines[:-1], qualities=qualities)

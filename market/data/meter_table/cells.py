@@ -8,10 +8,10 @@ import numpy.typing as npt
 
 from market.data.columns import Channel
 from market.data.curves.quality import ZERO_WORDS, Quality, quality_in
-from market.data.curves.recording import Recording, reads
+from market.data.curves.recording import Recording, read_options
 from market.data.meter_table.header import Header
 from market.data.meter_table.layouts import key_for
-from market.data.meter_table.roles import Roles, Values
+from market.data.meter_table.roles import Roles, ValueColumn
 from market.data.meter_table.time_columns import Samples
 from market.data.meter_table.words import fold
 from market.data.tables.numbers import EITHER, GAPS, NotANumber
@@ -44,7 +44,9 @@ class Memo(dict[KeyT, Any]):
 class Cells:
     """Parses the value columns, which take P positions (`places`) in the table."""
 
-    def __init__(self, recording: Recording, header: Header, roles: Roles, columns: Sequence[Values]) -> None:
+    def __init__(
+        self, recording: Recording, header: Header, roles: Roles, columns: Sequence[ValueColumn]
+    ) -> None:
         self._recording, self._header, self._roles = recording, header, roles
         self.places = [at for column in columns for at in column.places]
         self._quality_places = [column.quality for column in columns for _ in column.places]
@@ -74,7 +76,7 @@ class Cells:
                 values = np.where(np.isnan(values) & np.isfinite(given), given, values)
         return values, np.minimum(marks, Quality.MEASURED).astype(np.int8)
 
-    def fault(self, column: Values, group: int) -> DataError | None:
+    def fault(self, column: ValueColumn, group: int) -> DataError | None:
         """Return the error for the first non-numeric cell of a column within a group of rows, if any."""
         found = [self._bad.pop((group, at)) for at in column.places if (group, at) in self._bad]
         if not found:
@@ -87,7 +89,7 @@ class Cells:
                 return fault
             role = "use" if column.name.channel is Channel.LOAD else "generation"
             role = "net" if column.name.net else role if column.described else "energy"
-            options = reads(column.label, f"{role}, decimal point", f"{role}, decimal comma")
+            options = read_options(column.label, f"{role}, decimal point", f"{role}, decimal comma")
             return self._recording.ask(line, column.label, fault.problem, options)
         return self._recording.fail(line, self._header.names[at], f"{cell!r} is too large", "correct it")
 

@@ -15,8 +15,8 @@ from typing import Any, Literal, NamedTuple
 import msgspec
 import yaml
 
-from market.data.account import Account, Verdict
 from market.data.columns import FlowDirection, Label, Unit
+from market.data.findings import FileFindings, Treatment
 from market.data.meter_table.words import fold
 from market.data.tables.moments import DateOrder
 from market.data.tables.numbers import Mark
@@ -28,7 +28,7 @@ OPEN = "?"
 MAX_LAYOUT_BYTES = 1 << 20
 
 
-class Role(StrEnum):
+class ColumnRole(StrEnum):
     """What a column holds, or what a kind of row is."""
 
     USE = "use"
@@ -53,7 +53,7 @@ class Role(StrEnum):
 class Meaning(NamedTuple):
     """A role with its details, written such as `use, Wh, counter, home ann` or `ignore, gas`."""
 
-    role: Role
+    role: ColumnRole
     unit: Unit | None = None
     counter: bool = False
     home: str = ""
@@ -64,10 +64,12 @@ class Meaning(NamedTuple):
 def read_meaning(text: str) -> Meaning:
     """Return the meaning that a text gives; raise `ValueError` with the remedy."""
     role, *details = (word.strip() for word in text.split(","))
-    if role.lower() not in tuple(Role):
-        raise ValueError(f"{role!r} is no meaning; write one of {', '.join(Role)}")
-    meaning = Meaning(Role(role.lower()))
-    if meaning.role is Role.IGNORE or (meaning.role is Role.QUALITY and details == ["generation"]):
+    if role.lower() not in tuple(ColumnRole):
+        raise ValueError(f"{role!r} is no meaning; write one of {', '.join(ColumnRole)}")
+    meaning = Meaning(ColumnRole(role.lower()))
+    if meaning.role is ColumnRole.IGNORE or (
+        meaning.role is ColumnRole.QUALITY and details == ["generation"]
+    ):
         return meaning._replace(remark=", ".join(details))
     for detail in details:
         if unit := next((unit for unit in Unit if unit.lower() == detail.lower()), None):
@@ -126,8 +128,7 @@ def fits(pattern: str, text: str) -> bool:
 
 
 def key_for(table: Mapping[str, object], text: str) -> str | None:
-    """Return the key of a layout's table that matches a name: exactly, or else as the first fitting pattern.
-    """
+    """Return the key of a layout's table that equals a name, or else the first pattern that fits it."""
     if text in table or not text:
         return text if text in table else None
     return next((pattern for pattern in table if fits(pattern, text)), None)
@@ -253,14 +254,14 @@ EXAMPLES = {
 }
 
 
-def draft_text(account: Account) -> str:
+def draft_text(findings: FileFindings) -> str:
     """Return a draft layout file for the findings; `?` marks each open question."""
 
     def quoted(value: object) -> str:
         return json.dumps(value, ensure_ascii=False)
 
     lines = [f"# Layout of a meter file, used for every file with this header. Replace each {quoted(OPEN)}."]
-    for key, value in account.draft.items():
+    for key, value in findings.draft.items():
         entries = value if isinstance(value, dict) else {}
         hint = f"  # {EXAMPLES[key]}" if OPEN in (value, *entries.values()) else ""
         if value:
@@ -270,7 +271,7 @@ def draft_text(account: Account) -> str:
             lines.append(
                 "  # All that are called use are added up. Write ignore for one that is within another."
             )
-    known = [each for each in account.entries if each.verdict is not Verdict.ASKED][:50]
+    known = [each for each in findings.entries if each.verdict is not Treatment.ASKED][:50]
     lines += ["", "# Read without being told:"] * bool(known)
     lines += [" ".join(f"# {each.subject}: {each.verdict}, {each.detail}".split()) for each in known]
     return "\n".join(lines) + "\n"

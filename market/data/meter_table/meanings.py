@@ -5,21 +5,21 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from market.data.columns import Channel, FlowDirection
-from market.data.curves.recording import Recording, reads
+from market.data.curves.recording import Recording, read_options
 from market.data.meter_table.header import Header
-from market.data.meter_table.layouts import Meaning, Role, key_for, read_meaning
-from market.data.meter_table.roles import Roles, Values, described_name
+from market.data.meter_table.layouts import ColumnRole, Meaning, key_for, read_meaning
+from market.data.meter_table.roles import Roles, ValueColumn, described_name
 from market.data.meter_table.titles import Titles
 from market.data.meter_table.words import GENERATION, NOT_ELECTRICITY, USE, Name, fold, read_name
 
 DIRECTIONS = {FlowDirection.USE: USE, FlowDirection.GENERATION: GENERATION}
 
 
-class Source(NamedTuple):
+class ValueSource(NamedTuple):
     """The values of one column in rows of one kind; `kind` is empty where rows have none."""
 
     name: Name
-    column: Values
+    column: ValueColumn
     kind: str = ""
     register: str = ""
 
@@ -45,19 +45,19 @@ class Meanings:
         self._has_home_columns = roles.home is None and sum(bool(each.home) for each in self._energy) > (
             not (recording.answers.home_columns or header.layout.home_columns)
         )
-        self._known: dict[tuple[int, tuple[str, ...], str], Source | None] = {}
+        self._known: dict[tuple[int, tuple[str, ...], str], ValueSource | None] = {}
         self.columns = [each for each in roles.values if each.fixed is not None or self._counts(each)]
 
-    def source(self, column: Values, kinds: tuple[str, ...], unit: str, line: int) -> Source | None:
+    def source(self, column: ValueColumn, kinds: tuple[str, ...], unit: str, line: int) -> ValueSource | None:
         """Return the source of a column's values in rows of these kinds; None if they do not count."""
         key = column.places[0], kinds, unit
         if key not in self._known:
             self._known[key] = self._source(column, kinds, unit, line)
         return self._known[key]
 
-    def _counts(self, column: Values) -> bool:
+    def _counts(self, column: ValueColumn) -> bool:
         """Tell whether a column is to be read, judging by the header alone."""
-        name, account = column.name, self._recording.account
+        name, findings = column.name, self._recording.findings
         if self._has_home_columns and not column.home and (_is_energy(name) or not self._named):
             self._ask(column, "names no home, as the other columns do")
             return False
@@ -65,7 +65,7 @@ class Meanings:
             return True
         if name.net or (name.total and not name.directions and self._named):
             if len(self._named) == 2:
-                account.ignored(
+                findings.ignored(
                     column.subject, "calculated from use and generation, which have their columns"
                 )
             else:
@@ -77,23 +77,25 @@ class Meanings:
             if len(self._named) < 2 and not all(each.name.unit for each in self._plain):
                 self._ask(column, "holds numbers of unknown meaning")
                 return False
-            account.ignored(column.subject, "numbers without a unit of energy")
-            account.warn(f"column {column.label} holds numbers of unknown meaning, which do not count")
+            findings.ignored(column.subject, "numbers without a unit of energy")
+            findings.warn(f"column {column.label} holds numbers of unknown meaning, which do not count")
             return False
         has_energy = any(each.name.channel and not _is_derived(each.name) for each in self._energy)
         if has_energy and _is_derived(name) and not name.unknown:
-            account.ignored(column.subject, "a counter or power beside the energy of each interval")
+            findings.ignored(column.subject, "a counter or power beside the energy of each interval")
             return False
         return True
 
-    def _source(self, column: Values, kinds: tuple[str, ...], unit: str, line: int) -> Source | None:
+    def _source(
+        self, column: ValueColumn, kinds: tuple[str, ...], unit: str, line: int
+    ) -> ValueSource | None:
         if column.fixed is not None:
-            return Source(column.name, column)
-        account, kind = self._recording.account, ", ".join(filter(None, kinds))
+            return ValueSource(column.name, column)
+        findings, kind = self._recording.findings, ", ".join(filter(None, kinds))
         rows, stated, whole = self._kind(kinds), read_name(unit), self._titles.whole
         if other := rows.other or stated.other or (whole.other if not column.described else ""):
             subject = f"rows {kind}" if rows.other else f"rows in {unit}" if stated.other else column.subject
-            account.ignored(subject, other)
+            findings.ignored(subject, other)
             return None
         if unit and (
             stated.unit is None or stated.unknown or stated.unit is not (column.name.unit or stated.unit)
@@ -114,7 +116,7 @@ class Meanings:
         )
         if self._titles.described:  # parts that a person calls use are added up
             register = f"{register} in {self._recording.part}"
-        return Source(name, column, kind, register)
+        return ValueSource(name, column, kind, register)
 
     def _kind(self, kinds: Sequence[str]) -> Name:
         """Return the combined meaning of the cells that give a row's kind."""
@@ -132,9 +134,8 @@ class Meanings:
             name |= said
         return name
 
-    def _with_rows(self, column: Values, rows: Name, kinds: Sequence[str], line: int) -> Name | None:
-        """Combine the meanings of column and row kind; the kind's direction overrides a plain `consumption`.
-        """
+    def _with_rows(self, column: ValueColumn, rows: Name, kinds: Sequence[str], line: int) -> Name | None:
+        """Combine the meanings of column and row kind; the kind's direction overrides `consumption`."""
         name, kind = column.name, ", ".join(filter(None, kinds))
         if len(self._named) == 2 and name.channel:
             return name | Name(register=rows.register)
@@ -152,12 +153,12 @@ class Meanings:
             line,
             place,
             problem,
-            reads(kind, "use", "generation", "ignore"),
+            read_options(kind, "use", "generation", "ignore"),
             ("rows", kind),
         )
         return None
 
-    def _directed(self, column: Values, name: Name, *, by_rows: bool) -> Name | None:
+    def _directed(self, column: ValueColumn, name: Name, *, by_rows: bool) -> Name | None:
         """Return the name with its direction, from the titles, a person or the layout if it has none."""
         titles, layout, said = self._titles, self._header.layout, self._recording.answers.direction
         is_open = len(self._named) < 2 and not by_rows
@@ -176,7 +177,7 @@ class Meanings:
             if not column.described:
                 self._ask(column, "has another direction than the title above it, or the name of its part")
                 return None
-            self._recording.account.warn(
+            self._recording.findings.warn(
                 f"column {column.label} is read as described, against the title above it"
             )
         if is_open and not column.described and (other := self._against(name)):
@@ -195,7 +196,7 @@ class Meanings:
             return replace(name, directions=titles.whole.directions)
         if said:
             if other := self._against(Name(directions=DIRECTIONS[said])):
-                self._recording.account.warn(f"column {column.label} is read as {said}, against {other}")
+                self._recording.findings.warn(f"column {column.label} is read as {said}, against {other}")
             is_assumed = self._recording.given.direction is None and not layout.home_columns
             return replace(name, directions=DIRECTIONS[said], assumed=is_assumed)
         if layout.usual_direction and not titles.hint_generation:
@@ -211,16 +212,16 @@ class Meanings:
         [text] = hints.values()
         return text if name.channel is Channel.LOAD or not name.grid or read_name(text).grid else ""
 
-    def _ask(self, column: Values, problem: str) -> None:
+    def _ask(self, column: ValueColumn, problem: str) -> None:
         text = column.label
-        options = reads(text, Role.USE, Role.GENERATION, Role.IGNORE)
+        options = read_options(text, ColumnRole.USE, ColumnRole.GENERATION, ColumnRole.IGNORE)
         self._recording.question(column.subject, self._header.line, text, problem, options, ("columns", text))
 
-    def _ask_direction(self, column: Values, problem: str) -> None:
+    def _ask_direction(self, column: ValueColumn, problem: str) -> None:
         has_homes = len({each.name.unknown for each in self._energy}) > 1
         options = [f"--direction {each}" + " --home-columns" * has_homes for each in FlowDirection]
         if part := self._recording.part:
-            alone = reads(part, Role.USE, Role.GENERATION)
+            alone = read_options(part, ColumnRole.USE, ColumnRole.GENERATION)
             options += [f"for this part alone {alone[0]}", alone[1]]
         self._recording.question(column.subject, self._header.line, column.label, problem, options)
 

@@ -7,10 +7,10 @@ import numpy as np
 
 from market.data.curves.clocks import Bools
 from market.data.curves.recording import Recording
+from market.data.meter_table.factors_and_zones import check_factors
 from market.data.meter_table.header import Header
 from market.data.meter_table.roles import NUMBER
 from market.data.meter_table.row_times import RowTimes
-from market.data.meter_table.statements import check_factors
 from market.data.meter_table.words import fold
 from market.data.tables.table import Block, DataError, Unclear, clean
 
@@ -66,27 +66,26 @@ class OddRows:
         return (home := clean(row[self._home])) and self._prefix + home
 
     def _without_time(self, line: int, row: Sequence[str], *, is_below: bool) -> None:
-        cells, account = [*map(clean, row), *[""] * (self._width - len(row))], self._recording.account
+        cells, findings = [*map(clean, row), *[""] * (self._width - len(row))], self._recording.findings
         filled = tuple(filter(None, cells))
         if not filled or filled in self._heads:  # blank, or a repeated header of concatenated files
             return
         time = "".join(cells[at] for at in self._times.start)
         has_values = any(NUMBER.fullmatch(cells[at]) for at in self._values)
         if not time[:1].isdigit() and any(TOTAL.search(fold(cell)) for cell in filled):
-            account.ignored("rows of totals", "sums of the intervals")
+            findings.ignored("rows of totals", "sums of the intervals")
         elif time[:1].isdigit() or not is_below or (has_values and (time or self._footer)):
             if len(row) > self._width:
                 self._require_width(line, row)
             raise self._times.fault(line, cells)
         else:
             self._footer = self._footer or self._times.fault(line, cells)
-            account.ignored(f"line {line}: {'; '.join(filled)[:40]}", "a remark below the table")
-            if not check_factors(account, f"line {line}", filled) and has_values:
-                account.warn(f"line {line} has values but no time, and is taken for a sum")
+            findings.ignored(f"line {line}: {'; '.join(filled)[:40]}", "a remark below the table")
+            if not check_factors(findings, f"line {line}", filled) and has_values:
+                findings.warn(f"line {line} has values but no time, and is taken for a sum")
 
     def _require_width(self, line: int, row: Sequence[str]) -> None:
-        """Raise `DataError` if a row has extra values, or lacks a key cell or only some of its value cells.
-        """
+        """Raise `DataError` if a row has extra cells, or lacks a key cell or some of its values."""
         has_values = any(row[at].strip() for at in self._values if at < len(row))
         needed = max((*self._keys, *(self._values if has_values else ())), default=-1)
         if len(row) <= needed or any(cell.strip() for cell in row[self._width :]):

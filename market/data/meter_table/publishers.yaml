@@ -87,8 +87,8 @@
   columns:
     Gesamtverbrauch*: use
     Gesamte gemeinschaftliche Erzeugung*: generation
-    "*Teilnahmefaktor*": ignore, a share of the energy, which the whole already holds
-    "*Überschuss*": ignore, a share of the energy, which the whole already holds
+    "*Teilnahmefaktor*": ignore, a share of the energy, which the total includes
+    "*Überschuss*": ignore, a share of the energy, which the total includes
 - name: Austrian energy community sheet
   header: [MeteringpointID]
   titles: [Energy direction]

@@ -6,14 +6,14 @@ from itertools import chain, islice
 
 from market.data.columns import Channel
 from market.data.curves.recording import Recording
+from market.data.meter_table.factors_and_zones import follow_stated_zone
 from market.data.meter_table.header import Header, find_header
 from market.data.meter_table.layouts import Meaning
 from market.data.meter_table.meanings import Meanings, said_of
 from market.data.meter_table.part_names import PartName, suggested
 from market.data.meter_table.roles import Columns
 from market.data.meter_table.row_times import RowTimes
-from market.data.meter_table.statements import follow_stated_zone
-from market.data.meter_table.table_rows import Rows
+from market.data.meter_table.table_rows import RowReader
 from market.data.meter_table.time_columns import find_time_columns
 from market.data.meter_table.titles import Titles
 from market.data.meter_table.words import METER_ID
@@ -59,8 +59,8 @@ def record_table(
     recording.label = times.label if times.is_certain else recording.label or times.label
     if (label := recording.given.label) and times.label not in (None, label):
         outcome = "has no effect, because" if times.is_certain else "is followed, although"
-        recording.account.warn(f"--label {label} {outcome} the file says that times name the {times.label}")
-    titles = Titles(header, recording.account, sheet=sheet, named=named, zones=zones)
+        recording.findings.warn(f"--label {label} {outcome} the file says that times name the {times.label}")
+    titles = Titles(header, recording.findings, sheet=sheet, named=named, zones=zones)
     titles.hint_generation |= Channel.PV in suggested(recording.file.name)
     roles = Columns(recording, header, titles, samples, said).roles(times)
     if not roles.values:
@@ -75,7 +75,9 @@ def record_table(
     recording.notation = Notation(mark or shown_mark(numbers), is_stated=bool(mark))
     meanings = Meanings(recording, header, titles, roles)
     del cells
-    Rows(recording, header, times, roles, meanings, titles.home, samples).record(chain(_taken(first), blocks))
+    RowReader(recording, header, times, roles, meanings, titles.home, samples).record(
+        chain(_taken(first), blocks)
+    )
 
 
 def _described(recording: Recording, header: Header) -> dict[int, Meaning]:
@@ -107,7 +109,7 @@ def _side_by_side(
         try:
             record_table(recording, cut, sheet=sheet, named=named)
         except NoReadings as reason:
-            recording.account.ignored(f"columns {start + 1} to {start + starts[1]}", reason.problem)
+            recording.findings.ignored(f"columns {start + 1} to {start + starts[1]}", reason.problem)
             reasons.append(reason)
     if len(reasons) == len(starts):
         raise reasons[0]
@@ -119,7 +121,7 @@ def _draft(recording: Recording, header: Header) -> None:
     names: Iterable[str] = (name for at, name in enumerate(header.names) if name and at not in header.timed)
     has_homes = answers.home_columns or layout.home_columns
     columns = {name: said for name, said in recording.meanings.items() if name in header.labels}
-    recording.account.draft |= {
+    recording.findings.draft |= {
         "name": layout.name or recording.default_home,
         "header": list(dict.fromkeys(METER_ID.sub("*", name) for name in names))[: 3 if has_homes else None],
         "titles": list(layout.titles),

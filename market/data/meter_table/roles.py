@@ -6,10 +6,10 @@ from dataclasses import dataclass, field, replace
 
 from market.data.columns import Channel
 from market.data.curves.recording import Recording
+from market.data.meter_table.factors_and_zones import names_factor, warn_of_factors
 from market.data.meter_table.header import Header
-from market.data.meter_table.layouts import Meaning, Role
+from market.data.meter_table.layouts import ColumnRole, Meaning
 from market.data.meter_table.row_times import RowTimes
-from market.data.meter_table.statements import names_factor, warn_of_factors
 from market.data.meter_table.time_columns import Samples
 from market.data.meter_table.titles import Titles
 from market.data.meter_table.words import (
@@ -35,21 +35,21 @@ IDENTIFIER = re.compile(r"\b(id|no|nr|row|serial|code)\b|number|nummer|konto|con
 OWN_FORM = re.compile(r"(.+)_(?:load|pv)_(?:[km]?wh|k?w)", re.IGNORECASE)
 """A column for each home, such as `ann_load_kwh`."""
 FIXED = {
-    Role.RATING: (
+    ColumnRole.RATING: (
         Channel.RATING,
         re.compile(r"capacity|\brated|rating|nominal kw\b|kwp|leistung der anlage"),
     ),
-    Role.CONNECTION: (Channel.CONNECTION, re.compile(r"^connection kw$")),
-    Role.TEMPERATURE: (Channel.TEMPERATURE, re.compile(r"\btemp(erature?)?( c)?$")),
-    Role.WIND: (Channel.WIND, re.compile(r"^wind pu")),
+    ColumnRole.CONNECTION: (Channel.CONNECTION, re.compile(r"^connection kw$")),
+    ColumnRole.TEMPERATURE: (Channel.TEMPERATURE, re.compile(r"\btemp(erature?)?( c)?$")),
+    ColumnRole.WIND: (Channel.WIND, re.compile(r"^wind pu")),
 }
-ENERGY = (Role.USE, Role.GENERATION, Role.NET, Role.ENERGY)
+ENERGY = (ColumnRole.USE, ColumnRole.GENERATION, ColumnRole.NET, ColumnRole.ENERGY)
 SUMS = re.compile(r"total|totaal|totale|sum|summe|gesamt|gesamtsumme|grand total")
 """Words that mark the total of all homes, in place of a home's name."""
 
 
 @dataclass(slots=True, eq=False)
-class Values:
+class ValueColumn:
     """A column of values, or all columns of a table whose columns are intervals.
 
     Attributes
@@ -77,7 +77,7 @@ class Values:
 class Roles:
     """The columns of a table besides its times; `tariffs` are kinds whose unknown words name a register."""
 
-    values: list[Values] = field(default_factory=list)
+    values: list[ValueColumn] = field(default_factory=list)
     home: int | None = None
     unit: int | None = None
     substitute: int | None = None
@@ -88,15 +88,17 @@ class Roles:
 
 def described_name(meaning: Meaning, label: str) -> Name:
     """Convert a layout's meaning to a `Name`; described columns of one direction are summed."""
-    directions = {Role.USE: USE, Role.GENERATION: GENERATION, Role.NET: USE}.get(meaning.role, frozenset())
+    directions = {ColumnRole.USE: USE, ColumnRole.GENERATION: GENERATION, ColumnRole.NET: USE}.get(
+        meaning.role, frozenset()
+    )
     return Name(
         directions=directions,
         register=frozenset({("described", label)} if directions else ()),
-        net=meaning.role is Role.NET,
+        net=meaning.role is ColumnRole.NET,
         unit=meaning.unit,
         counter=meaning.counter,
         energy=True,
-        other=(meaning.remark or "as described") if meaning.role is Role.IGNORE else "",
+        other=(meaning.remark or "as described") if meaning.role is ColumnRole.IGNORE else "",
     )
 
 
@@ -117,28 +119,26 @@ class Columns:
 
     def roles(self, times: RowTimes) -> Roles:
         """Return the roles of all columns."""
-        roles, account = self._roles, self._recording.account
+        roles, findings = self._roles, self._recording.findings
         free = [
             at for at in range(len(self._labels)) if at not in (*times.start, *times.end, *self._header.timed)
         ]
         for at in (*times.start, *times.end):
             what = "end" if at in times.end else times.label or self._recording.label or "time"
-            account.understood(f"column {self._labels[at]}", f"{what} of the interval")
+            findings.understood(f"column {self._labels[at]}", f"{what} of the interval")
         roles.home = self._home(free)
         for at in free:
             if self._samples[at] or self._header.names[at]:
                 self._place(at)
         if timed := self._header.timed:
-            roles.values.append(Values(timed, self._header.names[timed[0]], Name(energy=True)))
+            roles.values.append(ValueColumn(timed, self._header.names[timed[0]], Name(energy=True)))
         self._name_homes()
         for column in roles.values:
             column.quality = self._quality_of(column)
         return roles
 
-    def _quality_of(self, column: Values) -> int | None:
-        """Return the quality column for these values: the only one, the adjacent one, or one after all
-        values.
-        """
+    def _quality_of(self, column: ValueColumn) -> int | None:
+        """Return the values' quality column: the only one, the adjacent one, or one after all values."""
         codes, last = self._roles.qualities, max(each.places[-1] for each in self._roles.values)
         if len(codes) > 1:
             codes = [at for at in codes if at == column.places[-1] + 1 or at > last + 1]
@@ -150,7 +150,7 @@ class Columns:
         ranks = {
             at: home_rank(self._header.names[at]) for at in free if at not in self._said and self._samples[at]
         }
-        ranks |= {at: -1 for at, meaning in self._said.items() if meaning.role is Role.HOME}
+        ranks |= {at: -1 for at, meaning in self._said.items() if meaning.role is ColumnRole.HOME}
         return min(
             (at for at, rank in ranks.items() if rank is not None),
             key=lambda at: ranks[at] or 0,
@@ -158,32 +158,32 @@ class Columns:
         )
 
     def _place(self, at: int) -> None:
-        roles, account, subject = self._roles, self._recording.account, f"column {self._labels[at]}"
+        roles, findings, subject = self._roles, self._recording.findings, f"column {self._labels[at]}"
         meaning = self._said.get(at) or self._guess(at)
         role = meaning.role
         if role in ENERGY:
             if not self._recording.weather:
-                account.ignored(subject, "has no values")  # until its values count
+                findings.ignored(subject, "has no values")  # until its values count
                 roles.values.append(self._values(at, meaning))
         elif role in FIXED:
             channel = FIXED[role][0]
-            if (role in (Role.RATING, Role.CONNECTION)) == self._recording.weather or any(
+            if (role in (ColumnRole.RATING, ColumnRole.CONNECTION)) == self._recording.weather or any(
                 each.fixed is channel for each in roles.values
             ):
-                account.ignored(subject, f"{role}, which is not needed")
+                findings.ignored(subject, f"{role}, which is not needed")
             else:
-                account.understood(subject, WORDS.get(role, role))
-                self._recording.states_connections |= role is Role.CONNECTION
-                roles.values.append(Values((at,), self._labels[at], Name(), fixed=channel))
-        elif role is Role.IGNORE or role in (Role.TIME, Role.START, Role.END):
-            account.ignored(subject, meaning.remark or "as described")
+                findings.understood(subject, WORDS.get(role, role))
+                self._recording.states_connections |= role is ColumnRole.CONNECTION
+                roles.values.append(ValueColumn((at,), self._labels[at], Name(), fixed=channel))
+        elif role is ColumnRole.IGNORE or role in (ColumnRole.TIME, ColumnRole.START, ColumnRole.END):
+            findings.ignored(subject, meaning.remark or "as described")
         else:
-            account.understood(subject, WORDS[role])
-            roles.unit = at if role is Role.UNIT else roles.unit
-            roles.substitute = at if role is Role.SUBSTITUTE else roles.substitute
-            roles.kinds += [at] * (role is Role.KIND)
+            findings.understood(subject, WORDS[role])
+            roles.unit = at if role is ColumnRole.UNIT else roles.unit
+            roles.substitute = at if role is ColumnRole.SUBSTITUTE else roles.substitute
+            roles.kinds += [at] * (role is ColumnRole.KIND)
             roles.tariffs += [at] * (meaning.remark == "tariff")
-            roles.qualities += [at] * (role is Role.QUALITY)
+            roles.qualities += [at] * (role is ColumnRole.QUALITY)
 
     def _guess(self, at: int) -> Meaning:
         """Return the role that a column's name and cells show."""
@@ -195,59 +195,61 @@ class Columns:
         numbers = sum(bool(NUMBER.fullmatch(cell)) for cell in cells)
         name = read_name(header.names[at])
         if at == roles.home:
-            return Meaning(Role.HOME)
+            return Meaning(ColumnRole.HOME)
         if names_factor(header.names[at]) and numbers and not (name.unit or name.directions):
-            warn_of_factors(self._recording.account, "a column", header.names[at], self._samples[at])
-            return Meaning(Role.IGNORE, remark="a factor, which is not applied")
+            warn_of_factors(self._recording.findings, "a column", header.names[at], self._samples[at])
+            return Meaning(ColumnRole.IGNORE, remark="a factor, which is not applied")
         if QUALITY.search(words) or any(cells[at : at + 1] == ["MM"] for _, cells in header.titles):
-            return Meaning(Role.QUALITY)
+            return Meaning(ColumnRole.QUALITY)
         if SUBSTITUTE.fullmatch(words):
-            return Meaning(Role.SUBSTITUTE)
+            return Meaning(ColumnRole.SUBSTITUTE)
         if UNITS.fullmatch(words) and roles.unit is None and not numbers:
-            return Meaning(Role.UNIT)
+            return Meaning(ColumnRole.UNIT)
         if TARIFFS.fullmatch(words) and numbers < 10:
-            return Meaning(Role.KIND, remark="tariff")
+            return Meaning(ColumnRole.KIND, remark="tariff")
         if KINDS.fullmatch(words):
-            return Meaning(Role.KIND)
+            return Meaning(ColumnRole.KIND)
         if home_rank(header.names[at]) is not None and not name.unit:
-            return Meaning(Role.IGNORE, remark="another column names the home" if cells else "has no values")
+            return Meaning(
+                ColumnRole.IGNORE, remark="another column names the home" if cells else "has no values"
+            )
         if cells and (is_moment(cells[0]) or is_clock(cells[0])):
-            return Meaning(Role.IGNORE, remark="another time")
+            return Meaning(ColumnRole.IGNORE, remark="another time")
         if fixed := next((role for role, (_, pattern) in FIXED.items() if pattern.search(words)), None):
-            return Meaning(fixed if numbers or not cells else Role.IGNORE, remark="text")
+            return Meaning(fixed if numbers or not cells else ColumnRole.IGNORE, remark="text")
         if not PERSONAL.search(words) and 2 * numbers < len(cells):
             kinds = [kind for kind in map(read_name, cells[:50]) if not kind.unknown]
             if any(kind.channel or kind.other for kind in kinds):
-                return Meaning(Role.KIND)
+                return Meaning(ColumnRole.KIND)
             if kinds and len(kinds) == len(cells) and all(kind.register for kind in kinds):
-                return Meaning(Role.KIND, remark="tariff")
+                return Meaning(ColumnRole.KIND, remark="tariff")
             if roles.unit is None and len(kinds) == len(cells) and all(kind.unit for kind in kinds):
-                return Meaning(Role.UNIT)
+                return Meaning(ColumnRole.UNIT)
         if other := (name | self._titles.above[at]).other:
             if (
                 (name.unit and not name.unit.is_power) or self._home_columns
             ) and name.other == NO_ENERGY:  # as in max_load_kwh
-                self._recording.account.warn(f"column {self._labels[at]} does not count: {other}")
-            return Meaning(Role.IGNORE, remark=other)
+                self._recording.findings.warn(f"column {self._labels[at]} does not count: {other}")
+            return Meaning(ColumnRole.IGNORE, remark=other)
         is_energy = bool(name.unit or name.directions or name.energy or name.meter_id)
         has_digits = is_energy and any(cell[:1].isdigit() for cell in cells)
         if cells and not has_digits and 2 * numbers < len(cells):
-            return Meaning(Role.IGNORE, remark="text")
+            return Meaning(ColumnRole.IGNORE, remark="text")
         if (
             not is_energy
             and IDENTIFIER.search(words)
             and all(cell.isdecimal() for cell in cells)
             and (words or at == 0)
         ):
-            return Meaning(Role.IGNORE, remark="an identifier")
+            return Meaning(ColumnRole.IGNORE, remark="an identifier")
         is_blank = not cells and not is_energy and self._titles.above[at] == Name() and not self._home_columns
-        return Meaning(Role.IGNORE, remark="has no values") if is_blank else Meaning(Role.ENERGY)
+        return Meaning(ColumnRole.IGNORE, remark="has no values") if is_blank else Meaning(ColumnRole.ENERGY)
 
     @property
     def _home_columns(self) -> bool:
         return self._recording.answers.home_columns or self._header.layout.home_columns
 
-    def _values(self, at: int, meaning: Meaning) -> Values:
+    def _values(self, at: int, meaning: Meaning) -> ValueColumn:
         """Build a value column from its name and the title cells above it."""
         names, label, above = self._header.names, self._labels[at], self._titles.above[at]
         text = names[at]
@@ -262,7 +264,7 @@ class Columns:
         if text in self._recording.answers.counter:
             name = replace(name, counter=True)
         home = meaning.home or self._titles.homes[at] or (name.meter_id if self._roles.home is None else "")
-        return Values((at,), label, name, home, described=bool(said.directions))
+        return ValueColumn((at,), label, name, home, described=bool(said.directions))
 
     def _name_homes(self) -> None:
         """Assign columns to the homes that their headers name."""
@@ -279,8 +281,8 @@ class Columns:
                 if column.name.meter_id and column.name.channel and not column.name.device:
                     column.name = replace(column.name, unknown=frozenset())  # the name of the meter's place
             elif SUMS.fullmatch(fold(home)):
-                self._recording.account.ignored(column.subject, "the sum of the homes")
-                self._recording.account.warn(f"{column.subject} is taken for the sum of the homes")
+                self._recording.findings.ignored(column.subject, "the sum of the homes")
+                self._recording.findings.warn(f"{column.subject} is taken for the sum of the homes")
                 roles.values.remove(column)
             elif is_own:
                 unit_and_direction = read_name(texts[at].removeprefix(home))
@@ -290,13 +292,13 @@ class Columns:
 
 
 WORDS = {
-    Role.RATING: "rated power of the roof, kW",
-    Role.CONNECTION: "grid connection limit, kW",
-    Role.HOME: "the home",
-    Role.KIND: "the kind of each row",
-    Role.UNIT: "the unit of each row",
-    Role.QUALITY: "quality codes",
-    Role.SUBSTITUTE: "substitute values",
+    ColumnRole.RATING: "rated power of the roof, kW",
+    ColumnRole.CONNECTION: "grid connection limit, kW",
+    ColumnRole.HOME: "the home",
+    ColumnRole.KIND: "the kind of each row",
+    ColumnRole.UNIT: "the unit of each row",
+    ColumnRole.QUALITY: "quality codes",
+    ColumnRole.SUBSTITUTE: "substitute values",
 }
 
 

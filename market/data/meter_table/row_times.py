@@ -82,8 +82,7 @@ class RowTimes:
         return bool(self.end or self.shifts or self._usual_s)
 
     def read(self, columns: Samples, count: int) -> When:
-        """Return the times of rows; a row without a valid length, as at a clock change, gets the usual one.
-        """
+        """Return the times of rows; a row without a valid length gets the usual one."""
         if not self.start:
             return When(np.ones(count, dtype=bool), *np.zeros((3, count), dtype=np.int64))
         when = self._stated(columns, count)

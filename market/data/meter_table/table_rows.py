@@ -12,7 +12,7 @@ from market.data.curves.clocks import Bools
 from market.data.curves.recording import NO_OFFSET, Recording
 from market.data.meter_table.cells import Cells, Memo
 from market.data.meter_table.header import Header
-from market.data.meter_table.meanings import Meanings, Source
+from market.data.meter_table.meanings import Meanings, ValueSource
 from market.data.meter_table.odd_rows import OddRows
 from market.data.meter_table.roles import SUMS, Roles
 from market.data.meter_table.row_times import WHOLE_DAY, RowTimes, When
@@ -41,7 +41,7 @@ class _Batch(NamedTuple):
     qualities: Column
 
 
-class Rows:
+class RowReader:
     """Records the rows below one header."""
 
     def __init__(
@@ -100,7 +100,7 @@ class Rows:
         wanted = when.is_time.copy() if self._times.start else np.array([any(row) for row in block.rows])
         self._odd_rows.check(block, wanted)
         if (sums := wanted & (when.length_s == WHOLE_DAY)).any():
-            self._recording.account.ignored("rows of a day or more", "sums of the intervals")
+            self._recording.findings.ignored("rows of a day or more", "sums of the intervals")
             wanted &= ~sums
         self._note_extent(when, wanted)
         wanted &= self._recording.wanted(when.clock_s) if self._times.start else True
@@ -172,14 +172,14 @@ class Rows:
         if cell and cell != self._one_home:
             self._one_home = ""
         if SUMS.fullmatch(cell.lower()):
-            self._recording.account.ignored(f"rows of {cell}", "the sum of the homes")
-            self._recording.account.warn(
+            self._recording.findings.ignored(f"rows of {cell}", "the sum of the homes")
+            self._recording.findings.warn(
                 f"rows of {cell!r} are taken for the sum of the homes, and do not count"
             )
             return None
         return cell or self._one_home
 
-    def _add_series(self, source: Source, home: str, rows: _Batch) -> None:
+    def _add_series(self, source: ValueSource, home: str, rows: _Batch) -> None:
         name, column, recording = source.name, source.column, self._recording
         clock_s, offset_s, lines, values = rows.clock_s, rows.offset_s, rows.lines, rows.values.ravel()
         qualities, line, length_s = rows.qualities.ravel(), int(rows.lines[0]), int(rows.length_s[0])
@@ -202,9 +202,9 @@ class Rows:
             if not cells[0].size:
                 continue
             value = Value(column.places[0], column.label, channel, unit=name.unit, counter=name.counter)
-            written = recording.written(line, value, home=home, register=source.register, length_s=length_s)
-            written.extend(*cells)
+            raw = recording.raw_series(line, value, home=home, register=source.register, length_s=length_s)
+            raw.extend(*cells)
             if column.fixed is None:
-                written.name, written.kind, written.fault = name, source.kind, written.fault or fault
-                written.subject = f"rows {source.register}" if source.kind else column.subject
-                written.alternates = any(family != "phase" for family, _ in name.register)
+                raw.name, raw.kind, raw.fault = name, source.kind, raw.fault or fault
+                raw.subject = f"rows {source.register}" if source.kind else column.subject
+                raw.alternates = any(family != "phase" for family, _ in name.register)

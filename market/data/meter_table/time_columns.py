@@ -11,7 +11,7 @@ import numpy as np
 from market.data.columns import Label
 from market.data.curves.recording import NO_OFFSET, Recording
 from market.data.meter_table.header import TIME, Header
-from market.data.meter_table.layouts import Role
+from market.data.meter_table.layouts import ColumnRole
 from market.data.meter_table.words import fold
 from market.data.tables.moments import has_time, is_clock, is_day_number, is_moment, is_unix_time, split_range
 from market.data.tables.table import NoReadings
@@ -27,7 +27,7 @@ MIDNIGHT = re.compile(r"[ T]00:00(:00)?$")
 """The time that a spreadsheet appends to a plain date."""
 MOST_INTERVALS = {25: 3600, 50: 1800, 100: 900}
 """Interval length in seconds, by the number of intervals in a 25-hour day."""
-LABELS = {Role.TIME: None, Role.START: Label.START, Role.END: Label.END}
+LABELS = {ColumnRole.TIME: None, ColumnRole.START: Label.START, ColumnRole.END: Label.END}
 
 Samples = Sequence[Sequence[str]]
 """For each column the different cells of the first rows, without blanks."""
@@ -51,7 +51,7 @@ class TimeColumns(NamedTuple):
 
 
 def find_time_columns(
-    recording: Recording, header: Header, samples: Samples, roles: Mapping[int, Role]
+    recording: Recording, header: Header, samples: Samples, roles: Mapping[int, ColumnRole]
 ) -> TimeColumns:
     """Return the time columns, preferring start times to end times; raise `NoReadings` if there are none."""
     free = [at for at, role in roles.items() if role in LABELS and samples[at]]

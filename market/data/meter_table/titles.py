@@ -7,11 +7,11 @@ import re
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
-from market.data.account import Account
 from market.data.columns import Channel
+from market.data.findings import FileFindings
+from market.data.meter_table.factors_and_zones import check_factors
 from market.data.meter_table.header import Header
 from market.data.meter_table.part_names import ALSO_OF_FILES, FULL_METER_ID, PartName, suggested
-from market.data.meter_table.statements import check_factors
 from market.data.meter_table.words import (
     KINDS,
     NOT_ELECTRICITY,
@@ -41,22 +41,24 @@ class Titles:
     """
 
     def __init__(
-        self, header: Header, account: Account, *, sheet: str, named: PartName, zones: Mapping[int, str]
+        self, header: Header, findings: FileFindings, *, sheet: str, named: PartName, zones: Mapping[int, str]
     ) -> None:
         self.whole, self.home, self.unclear, self.hint_generation = Name(), "", "", False
         self.above, self.homes = [Name()] * len(header.names), [""] * len(header.names)
         self._rank = 99
         self.described, self.whole = named.described, Name(directions=named.directions)
         self.hints = dict.fromkeys(named.hint, "the name of its sheet or file")
-        check_factors(account, f"line {header.line}", [name for name in header.names if read_name(name).unit])
+        check_factors(
+            findings, f"line {header.line}", [name for name in header.names if read_name(name).unit]
+        )
         if sheet and (said := self._fact("", sheet)):
-            account.understood(f"sheet name {sheet}", said)
+            findings.understood(f"sheet name {sheet}", said)
         keys: Sequence[str] = ()
         for place, (line, cells) in enumerate(header.titles):
             filled = [cell for cell in cells if cell]
             below = header.titles[place + 1][1] if place + 1 < len(header.titles) else ()
             reason = self._hint(filled)
-            if check_factors(account, f"line {line}", cells, below):
+            if check_factors(findings, f"line {line}", cells, below):
                 reason = "a factor, which is not applied"
             if keys:
                 meanings, keys = [self._fact(*pair) for pair in zip(keys, cells, strict=False)], ()
@@ -72,9 +74,9 @@ class Titles:
             meanings = [zones.get(line, ""), *meanings]
             subject = f"title line {line}: {' '.join('; '.join(filled).split())[:40]}"
             if said := "; ".join(list(dict.fromkeys(filter(None, meanings)))[:4]):
-                account.understood(subject, said)
+                findings.understood(subject, said)
             else:
-                account.ignored(subject, reason or "not used for home, direction or unit")
+                findings.ignored(subject, reason or "not used for home, direction or unit")
         self.hint_generation |= Channel.PV in self.hints
 
     def _hint(self, cells: Sequence[str]) -> str:

@@ -59,7 +59,7 @@ class Name:
 
 USE, GENERATION = frozenset({Channel.LOAD}), frozenset({Channel.PV})
 NOT_ELECTRICITY, NO_ENERGY = "not electricity", "another quantity than energy"
-SHARE = Name(other="a share of the energy, which the whole already holds")
+SHARE = Name(other="a share of the energy, which the total includes")
 REACTIVE = Name(other="reactive or apparent, not active energy")
 
 

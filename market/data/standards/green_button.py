@@ -26,7 +26,7 @@ from market.data.standards.green_button_feed import (
     Resource,
     read_feed,
 )
-from market.data.standards.green_button_series import WH, Grid, Readings, W, grown, readings_of
+from market.data.standards.green_button_series import WH, Readings, TimeGrid, W, grown, readings_of
 from market.data.tables.moments import Moment
 from market.data.tables.table import DataError
 from wattloom import DAY_S
@@ -82,17 +82,17 @@ def record_green_button(recording: Recording, text: str) -> None:
     ------
     DataError : broken XML, readings without a type, or no intervals of electric energy
     """
-    resources, account = read_feed(recording, text), recording.account
+    resources, findings = read_feed(recording, text), recording.findings
     if not any(each.kind == BLOCK and each.cells for each in resources):
         problem = "has no interval readings" if resources else "is XML, but not Green Button"
         raise recording.fail(None, None, problem, "download the interval data as Green Button XML or as CSV")
-    account.layout = account.layout or NAME
+    findings.layout = findings.layout or NAME
     recording.zone = recording.zone or _zone(resources)
     for kind in {each.kind for each in resources}.intersection(SUMMARIES):
-        account.ignored(kind, "totals of a billing period")
+        findings.ignored(kind, "totals of a billing period")
     points = _by_point(recording, resources)
     for point in [each for each in points if each is not None and each.fields.get("kind", "0") != "0"]:
-        account.ignored(f"usage point in line {point.line}", "not electricity")
+        findings.ignored(f"usage point in line {point.line}", "not electricity")
         del points[point]
     if not points:
         raise recording.fail(None, None, "has gas, water or heat only", "download the data of electricity")
@@ -151,14 +151,14 @@ def _one(
     has_links = any(each.address for each in links.all) and bool((linked or block).links)
     if len(links.all) == 1:
         if has_links:
-            recording.account.warn(
+            recording.findings.warn(
                 f"some blocks link to no {kind} of the file; the only one is taken for them"
             )
         return links.all[0]
     if kind == TYPE and named and all(each.fields == named[0].fields for each in named):
         return named[0]
     if before is not None and (before in named or not has_links) and links.take_turns:
-        recording.account.warn(
+        recording.findings.warn(
             f"links do not say to which {kind} some blocks belong; the one before is taken"
         )
         return before
@@ -195,7 +195,7 @@ def _record_home(recording: Recording, home: str, blocks: Blocks) -> None:
     series = _counting(recording, home, usable)
     if not series:
         return
-    grid = Grid(recording, home, Readings.together([each.readings for each in series]))
+    grid = TimeGrid(recording, home, Readings.together([each.readings for each in series]))
     flows: dict[Channel | None, Flow] = {}
     for channel in dict.fromkeys(each.channel for each in usable):
         shares: dict[tuple[str, ...], list[Readings]] = {}
@@ -212,7 +212,7 @@ def _record_home(recording: Recording, home: str, blocks: Blocks) -> None:
         before = (starts_s < since_s) & directed[Channel.LOAD].known & ~directed[Channel.PV].known
         if before.any():
             text = f"{home}: generation begins later than use, and is estimated as 0 until then"
-            recording.account.warn(text, home=home)
+            recording.findings.warn(text, home=home)
             directed[Channel.PV] = directed[Channel.PV].zeroed(before, Quality.ESTIMATED)
     known = np.flatnonzero(np.any([each.known for each in directed.values()], axis=0))
     if not known.size:
@@ -220,7 +220,7 @@ def _record_home(recording: Recording, home: str, blocks: Blocks) -> None:
     cut = slice(known[0], known[-1] + 1)
     directed = {channel: Flow._make(each[cut] for each in flow) for channel, flow in directed.items()}
     if lacking := max(int((~each.known).sum()) for each in directed.values()):
-        recording.account.warn(f"{home}: lacks the readings of {lacking} of its intervals", home=home)
+        recording.findings.warn(f"{home}: lacks the readings of {lacking} of its intervals", home=home)
     record_flows(
         recording, home, directed, starts_s=starts_s[cut], step_s=grid.step_s, column="value", unit=Unit.WH
     )
@@ -231,7 +231,7 @@ def _series(recording: Recording, home: str, kind: Resource, blocks: Sequence[Re
     said, subject = kind.fields, f"readings of {home} from line {blocks[0].line} on"
     unit, flow = said.get("uom", ""), said.get("flowDirection", "0")
     if reason := _other_than_energy(said):
-        recording.account.ignored(subject, reason)
+        recording.findings.ignored(subject, reason)
         return reason
     if unit not in (WH, W):
         problem = f"readings have the unit {unit[:20] or 'of none'}"
@@ -243,12 +243,12 @@ def _series(recording: Recording, home: str, kind: Resource, blocks: Sequence[Re
     is_total = unit == WH and said.get("accumulationBehaviour") in RUNNING_TOTALS
     if not readings.is_regular.any() and not (is_total and (readings.length_s == 0).all()):
         reason = _too_long(int(np.median(readings.length_s)))
-        recording.account.ignored(subject, reason)
+        recording.findings.ignored(subject, reason)
         return reason
     if flow == "0":
-        recording.account.warn(f"{home}: readings have no flowDirection, and are read as use", home=home)
+        recording.findings.warn(f"{home}: readings have no flowDirection, and are read as use", home=home)
     if channel is Channel.PV and (readings.kwh < 0).any() and not (readings.kwh > 0).any():
-        recording.account.warn(f"{home}: reverse energy is negative, and read as generation", home=home)
+        recording.findings.warn(f"{home}: reverse energy is negative, and read as generation", home=home)
         readings = readings._replace(kwh=-readings.kwh)
     phase = said.get("phase", "") if said.get("phase") in SINGLE_PHASES else "0"
     share = (phase, *(said.get(name, "0") for name in ("tou", "cpp", "consumptionTier")))
@@ -281,12 +281,12 @@ def _counting(recording: Recording, home: str, series: Sequence[_Series]) -> lis
             other.readings for other in series if other.channel is each.channel and other.rank < each.rank
         ]
         if any(other.start_s.min() <= last_s and first_s <= other.start_s.max() for other in better):
-            recording.account.ignored(each.subject, "other readings count the same energy")
+            recording.findings.ignored(each.subject, "other readings count the same energy")
             continue
         form = ("", ", from a running total", ", from mean power")[each.rank // 2]
         if each.channel is None and any(other.channel for other in series):
             form += "; it counts only where a forward or reverse reading is lacking"
-        recording.account.understood(each.subject, MEANINGS[each.channel] + form)
+        recording.findings.understood(each.subject, MEANINGS[each.channel] + form)
         readings = grown(recording, home, each.readings) if each.rank // 2 == TOTALS else each.readings
         if not readings.is_regular.any():
             problem = f"the running total of {home} is not read every hour or more often"
@@ -314,7 +314,7 @@ def _directed(recording: Recording, home: str, flows: Mapping[Channel | None, Fl
     load, pv = (flows.get(channel, Flow.blank(net.kwh.size)) for channel in (Channel.LOAD, Channel.PV))
     if (np.abs(load.kwh - pv.kwh - net.kwh) > ROUNDING_KWH).any():
         text = f"{home}: net readings differ from forward less reverse ones, which count"
-        recording.account.warn(text, home=home)
+        recording.findings.warn(text, home=home)
     parts = net.split()
     found = {
         Channel.LOAD: load.replaced(~load.known, parts[Channel.LOAD].replaced(pv.known, pv.plus(net))),

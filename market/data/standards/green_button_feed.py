@@ -173,5 +173,5 @@ class _Parser:
             if text and not is_number:
                 block.flaw = block.flaw or (self._line, name, text)
             block.cells.append(float(text) if is_number else math.nan)
-        told = (GREEN_BUTTON.get(each, Quality.PROVISIONAL) for each in self._qualities)
-        block.cells.extend((min(told, default=math.nan), self._line))
+        qualities = (GREEN_BUTTON.get(each, Quality.PROVISIONAL) for each in self._qualities)
+        block.cells.extend((min(qualities, default=math.nan), self._line))

@@ -79,7 +79,7 @@ def _cells(recording: Recording, home: str, kind: Resource, block: Resource) -> 
         raise recording.fail(int(cells[wrong.argmax(), 4]), "timePeriod", problem, AGAIN)
     if span_s - length_s.sum() >= max(length_s.min(), 60):
         text = f"{home}: the readings of some blocks cover less time than the blocks state"
-        recording.account.warn(text, home=home)
+        recording.findings.warn(text, home=home)
     return cells
 
 
@@ -102,7 +102,7 @@ def grown(recording: Recording, home: str, totals: Readings) -> Readings:
     return Readings(at_s[:-1], np.diff(at_s), kwh, qualities, totals.lines[1:])
 
 
-class Grid:
+class TimeGrid:
     """A time grid that spans all readings of a home, in steps that divide every regular interval.
 
     Attributes
@@ -186,7 +186,7 @@ class Grid:
         )
 
     def _warn(self, text: str) -> None:
-        self._recording.account.warn(f"{self._home}: {text}", home=self._home)
+        self._recording.findings.warn(f"{self._home}: {text}", home=self._home)
 
 
 def _utc(at_s: int) -> str:

@@ -76,7 +76,7 @@ class Nem12:
     """Reads one file or several, of which later ones may revise days of earlier ones."""
 
     def __init__(self, recording: Recording) -> None:
-        self._recording, self._account = recording, recording.account
+        self._recording, self._findings = recording, recording.findings
         self._meters: dict[str, list[Day]] = {}
         self._spans: dict[str, dict[str, range]] = {}
         self._ignored: dict[str, None] = {}
@@ -84,7 +84,7 @@ class Nem12:
         self._nmi = ""
         self._stream: Stream | None = None
         self._day: Day | None = None
-        self._flag, self._told = "", np.zeros(0, dtype=bool)
+        self._flag, self._has_quality = "", np.zeros(0, dtype=bool)
         self._skips, self._dates = False, Counter[str]()
 
     def read(self, lines: Iterable[Line]) -> None:
@@ -99,7 +99,7 @@ class Nem12:
                 self._frame(line, cells, was_open=is_open)
                 is_open = kind == "100"
             elif not self._meters and kind not in ("200", "300", "400", "500"):
-                self._account.ignored(f"line {line}", "a title before the first meter")
+                self._findings.ignored(f"line {line}", "a title before the first meter")
             else:
                 try:
                     self._take(line, cells)
@@ -110,16 +110,16 @@ class Nem12:
                     self._stream, self._day, self._skips = None, None, True
         self._close_day()
         if is_open:
-            self._account.warn("the file has no end (record 900) and may be cut off; see that it is whole")
+            self._findings.warn("the file has no end (record 900) and may be cut off; see that it is whole")
 
     def finish(self) -> None:
         """Record all meters; raise `DataError`."""
         recording = self._recording
-        self._account.layout = self._account.layout or NAME
+        self._findings.layout = self._findings.layout or NAME
         if self._counts["500"]:
-            self._account.ignored("records 500", "service orders and index reads, no interval data")
+            self._findings.ignored("records 500", "service orders and index reads, no interval data")
         if self._counts["400"]:
-            self._account.understood("records 400", "quality of some intervals of a day")
+            self._findings.understood("records 400", "quality of some intervals of a day")
         if not self._counts["energy"] and not recording.faults:
             has = f"only {' and '.join(self._ignored)}" if self._ignored else "no record 300"
             remedy = "ask for the data streams E and B, in kWh"
@@ -136,11 +136,10 @@ class Nem12:
                     recording.leave_out(nmi, fault)
 
     def _offset_s(self) -> int:
-        """Return the file's UTC offset; a zone given by the user overrides it if it has no daylight saving.
-        """
+        """Return the file's UTC offset; the user's zone overrides it if that has no daylight saving."""
         recording = self._recording
         if recording.zone is None and any(map(WESTERN.match, self._meters)):
-            self._account.warn("times are read as UTC+10; for Western Australia say --time-zone +08:00")
+            self._findings.warn("times are read as UTC+10; for Western Australia say --time-zone +08:00")
         recording.zone = recording.zone or MARKET_ZONE
         offsets = {datetime(2025, month, 1, tzinfo=time_zone(recording.zone)).utcoffset() for month in (1, 7)}
         offset = offsets.pop()
@@ -154,7 +153,7 @@ class Nem12:
             kind = "NEM13, with totals between two readings" if version == "NEM13" else repr(version)
             raise self._recording.fail(line, None, f"is {kind}", "ask for NEM12, which has intervals")
         if was_open:
-            self._account.warn(f"line {line}: the part before has no end (record 900) and may be cut off")
+            self._findings.warn(f"line {line}: the part before has no end (record 900) and may be cut off")
 
     def _take(self, line: int, cells: Sequence[str]) -> None:
         kind = cells[0]
@@ -176,8 +175,10 @@ class Nem12:
         """Warn about the first repeated day in a block: it may belong to another register or meter."""
         self._dates[text] += 1
         if self._dates[text] == 2 and self._dates.total() == len(self._dates) + 1:
-            told = f"line {line}: repeats a day of {self._nmi}; unless it is a revision, a record 200 is lost"
-            self._account.warn(told)
+            warning = (
+                f"line {line}: repeats a day of {self._nmi}; unless it is a revision, a record 200 is lost"
+            )
+            self._findings.warn(warning)
 
     def _begin_stream(self, line: int, cells: Sequence[str]) -> None:
         self._dates.clear()
@@ -189,7 +190,7 @@ class Nem12:
         self._meters.setdefault(self._nmi, [])
         stream = stream_of(recording, line, cells)
         if isinstance(stream, str):
-            self._account.ignored(f"register {cells[4]} of {self._nmi}", stream)
+            self._findings.ignored(f"register {cells[4]} of {self._nmi}", stream)
             self._ignored[stream], self._stream, self._skips = None, None, True
         elif cells[8].lstrip("0") not in MINUTES:
             problem = f"intervals of {cells[8][:20] or 'no'} minutes"
@@ -221,7 +222,7 @@ class Nem12:
         updated = "".join(cells[end + 3 : end + 4])
         flow = Flow(kwh, np.full(count, quality.value, np.int8), np.full(count, line, np.int32))
         self._day = Day(stream, number, updated.ljust(14, "0") if UPDATE.fullmatch(updated) else "", flow)
-        self._flag, self._told = flag, np.zeros(count, dtype=bool)
+        self._flag, self._has_quality = flag, np.zeros(count, dtype=bool)
 
     def _day_number(self, line: int, text: str) -> int:
         """Return how many days after 1 January 1970 a date is."""
@@ -264,7 +265,7 @@ class Nem12:
             subject = f"quality flag {flag[:20]!r} of {self._nmi}"
             if not self._counts[subject]:
                 text = f"line {line}: {subject} is unknown; its values count as provisional"
-                self._account.warn(text, home=self._nmi)
+                self._findings.warn(text, home=self._nmi)
             self._counts[subject] += 1
         return QUALITIES.get(flag[:1], Quality.PROVISIONAL)
 
@@ -273,28 +274,32 @@ class Nem12:
         if self._day is None:
             raise self._recording.fail(line, None, "this record 400 follows no record 300", AGAIN)
         first, last, flag = [*cells[1:4], "", "", ""][:3]
-        count, qualities = self._told.size, self._day.flow.qualities
+        count, qualities = self._has_quality.size, self._day.flow.qualities
         is_range = all(re.fullmatch("[0-9]{1,4}", each) for each in (first, last))
         if not is_range or not 1 <= int(first) <= int(last) <= count:
             problem = f"intervals {first[:20]} to {last[:20]} are not within 1 to {count}"
             raise self._recording.fail(line, "StartInterval", problem, AGAIN)
         places, quality = slice(int(first) - 1, int(last)), self._quality(line, flag.upper())
-        if (self._flag != VARIABLE or self._told[places].any()) and (qualities[places] != quality).any():
+        if (self._flag != VARIABLE or self._has_quality[places].any()) and (
+            qualities[places] != quality
+        ).any():
             text = f"line {line}: {self._nmi} has two qualities for the same intervals; the worse one counts"
-            self._account.warn(text, home=self._nmi)
+            self._findings.warn(text, home=self._nmi)
             qualities[places] = np.minimum(qualities[places], quality)
         else:
             qualities[places] = quality
-        self._told[places] = True
+        self._has_quality[places] = True
 
     def _close_day(self) -> None:
         day, self._day = self._day, None
         if day is None:
             return
         kwh, qualities, lines = day.flow
-        if self._flag == VARIABLE and not self._told.all():
-            lacking = f"no record 400 gives the quality of {(~self._told).sum()} intervals of {self._nmi}"
-            self._account.warn(f"line {lines[0]}: {lacking}; they count as provisional", home=self._nmi)
+        if self._flag == VARIABLE and not self._has_quality.all():
+            lacking = (
+                f"no record 400 gives the quality of {(~self._has_quality).sum()} intervals of {self._nmi}"
+            )
+            self._findings.warn(f"line {lines[0]}: {lacking}; they count as provisional", home=self._nmi)
         kwh[qualities == Quality.MISSING.value] = np.nan
         qualities[np.isnan(kwh)] = Quality.MISSING.value
         self._meters[self._nmi].append(day)

@@ -117,19 +117,19 @@ def _counting(recording: Recording, nmi: str, days: Sequence[Day], spans: Mappin
     for suffix in dict.fromkeys(day.stream.suffix for day in days):
         subject, meaning = f"register {suffix} of {nmi}", MEANINGS[CHANNELS[suffix[0]]]
         if suffix not in used:
-            recording.account.ignored(
+            recording.findings.ignored(
                 subject, "check meter, average or net of energy that is counted already"
             )
             continue
-        recording.account.understood(subject, meaning)
+        recording.findings.understood(subject, meaning)
         if suffix[0] in "CF":
-            recording.account.warn(
+            recording.findings.warn(
                 f"{nmi}: the check meter {suffix} stands in for its master meter", home=nmi
             )
     listed = frozenset().union(*(day.stream.listed for day in days))
     if absent := sorted(each for each in listed - set(spans) if each[0] in "EB"):
         text = f"{nmi}: its configuration lists {', '.join(absent)}, of which the file has no values"
-        recording.account.warn(text, home=nmi)
+        recording.findings.warn(text, home=nmi)
     return kept
 
 
@@ -146,7 +146,7 @@ class _Meter:
         if len(lengths_s) > 1:
             minutes = " and ".join(str(each // 60) for each in sorted(lengths_s))
             text = f"intervals of {minutes} minutes, added up to {self.step_s // 60}"
-            recording.account.understood(f"interval length of {nmi}", text)
+            recording.findings.understood(f"interval length of {nmi}", text)
         self._per_day = DAY_S // self.step_s
         versions: dict[str, dict[int, list[Day]]] = {each: {} for each in spans if each[0] in "EB"}
         for day in days:
@@ -178,9 +178,9 @@ class _Meter:
         blank, revised = Flow.blank(self._per_day), list[int]()
         flows = []
         for number in self.numbers:
-            told = versions.get(number, ())
-            flows.append(reduce(self._newer, told).flow if told else blank)
-            if len(told) > 1 and len({each.flow.kwh.tobytes() for each in told}) > 1:
+            same_day = versions.get(number, ())
+            flows.append(reduce(self._newer, same_day).flow if same_day else blank)
+            if len(same_day) > 1 and len({each.flow.kwh.tobytes() for each in same_day}) > 1:
                 revised.append(number)
         if revised:
             self._warn(
@@ -274,7 +274,7 @@ class _Meter:
         return np.repeat(np.fromiter(marks, dtype=bool), self._per_day)
 
     def _warn(self, text: str) -> None:
-        self._recording.account.warn(f"{self._nmi}: {text}", home=self._nmi)
+        self._recording.findings.warn(f"{self._nmi}: {text}", home=self._nmi)
 
 
 def _any(marks: Iterable[Bools], size: int) -> Bools:

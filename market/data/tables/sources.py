@@ -22,7 +22,7 @@ MAX_SHEET_CELLS = 20_000_000
 """Rows times columns of a sheet, which is in memory as a whole."""
 
 
-class Part(NamedTuple):
+class FilePart(NamedTuple):
     """One text or sheet.
 
     Attributes
@@ -41,12 +41,12 @@ class Part(NamedTuple):
     beside_use: bool = False
 
 
-def parts_of(file: Path) -> Iterator[Part]:
+def parts_of(file: Path) -> Iterator[FilePart]:
     """Yield the parts of a file; each can be read until the next is asked for. Call it within `reading`."""
     return _parts(file, table.opener(file), "", file.name.split(".")[0])
 
 
-def _parts(file: Path, content: Opener, name: str, home: str) -> Iterator[Part]:
+def _parts(file: Path, content: Opener, name: str, home: str) -> Iterator[FilePart]:
     with content() as stream:
         start = stream.read(4)
     if start == OLD_WORKBOOK:
@@ -68,7 +68,7 @@ def _parts(file: Path, content: Opener, name: str, home: str) -> Iterator[Part]:
         try:
             text = open_text(file, content)
         except NoReadings as reason:
-            yield Part(
+            yield FilePart(
                 name, home, NoReadings(file=file, part=name, problem=reason.problem, remedy=reason.remedy)
             )
             return
@@ -77,16 +77,16 @@ def _parts(file: Path, content: Opener, name: str, home: str) -> Iterator[Part]:
             start_text = "".join(head)
             if re.match(r"\s*<(!doctype )?html", start_text, re.IGNORECASE):
                 remedy = "download the readings as CSV or as a workbook"
-                yield Part(
+                yield FilePart(
                     name, home, NoReadings(file=file, part=name, problem="is a web page", remedy=remedy)
                 )
             elif start_text.lstrip().startswith("<"):
-                yield Part(name, home, start_text + text.read())
+                yield FilePart(name, home, start_text + text.read())
             else:
-                yield Part(name, home, read_blocks(file, chain(head, text)))
+                yield FilePart(name, home, read_blocks(file, chain(head, text)))
 
 
-def _members(file: Path, archive: zipfile.ZipFile) -> Iterator[Part]:
+def _members(file: Path, archive: zipfile.ZipFile) -> Iterator[FilePart]:
     """Yield the parts of each member; nothing is unpacked to the disk."""
     members = sorted(
         (each for each in archive.infolist() if not each.is_dir()), key=lambda each: each.filename
@@ -122,7 +122,7 @@ def _require_small_sheets(file: Path, archive: zipfile.ZipFile) -> None:
                 raise DataError(file=file, problem=problem, remedy="save that sheet as CSV")
 
 
-def _sheets(file: Path, content: Opener, name: str, home: str) -> Iterator[Part]:
+def _sheets(file: Path, content: Opener, name: str, home: str) -> Iterator[FilePart]:
     from python_calamine import CalamineError, CalamineWorkbook
 
     try:
@@ -132,7 +132,7 @@ def _sheets(file: Path, content: Opener, name: str, home: str) -> Iterator[Part]
         for sheet in workbook.sheet_names:
             cells = workbook.get_sheet_by_name(sheet)
             rows = cells.iter_rows() if cells.height else iter(())
-            yield Part(
+            yield FilePart(
                 f"{name}/{sheet}" if name else sheet, home, _blocks(rows, cells.width), sheet, sheet in pairs
             )
     except CalamineError as failure:

@@ -23,7 +23,7 @@ from itertools import chain, islice, repeat
 from pathlib import Path
 from typing import IO, NamedTuple, cast
 
-from market.data.account import Account
+from market.data.findings import FileFindings
 from wattloom.errors import WattloomError
 
 
@@ -64,9 +64,9 @@ class NotMeasured(DataError):
 
 
 class Unclear(DataError):
-    """The file may be correct, but only a person can say what it means; `account` is what is known so far."""
+    """The file is ambiguous and the user must answer a question; `findings` has what is known so far."""
 
-    account: Account | None = None
+    findings: FileFindings | None = None
 
 
 class NoReadings(DataError):
@@ -92,7 +92,7 @@ Opener = Callable[[], IO[bytes]]
 """A function that opens the content again from its start."""
 
 
-class Grid(Sequence[list[str]]):
+class FlatRows(Sequence[list[str]]):
     """Rows of equal width, stored in one flat list so that columns can be sliced cheaply."""
 
     def __init__(self, cells: list[str], width: int) -> None:
@@ -118,7 +118,7 @@ class Block(NamedTuple):
 
     def columns(self, width: int) -> list[Sequence[str]]:
         """Return `width` columns; short rows are padded with blanks."""
-        if isinstance(self.rows, Grid) and self.rows.width == width:
+        if isinstance(self.rows, FlatRows) and self.rows.width == width:
             return self.rows.columns()
         return (
             list(
@@ -132,7 +132,7 @@ class Block(NamedTuple):
 
     def misfits(self, width: int) -> list[int]:
         """Return the places of the rows of another width."""
-        if isinstance(self.rows, Grid) and self.rows.width == width:
+        if isinstance(self.rows, FlatRows) and self.rows.width == width:
             return []
         return [place for place, row in enumerate(self.rows) if len(row) != width]
 
@@ -237,7 +237,7 @@ def read_blocks(file: Path, text: Iterable[str]) -> Iterator[Block]:
         joined, counts = "".join(some).replace("\r\n", "\n"), set(map(str.count, some, repeat(sign)))
         if len(counts) == 1 and '"' not in joined and "\r" not in joined:
             cells = joined.removesuffix("\n").replace("\n", sign).split(sign)
-            block = Block(range(before + 1, before + 1 + len(some)), Grid(cells, counts.pop() + 1))
+            block = Block(range(before + 1, before + 1 + len(some)), FlatRows(cells, counts.pop() + 1))
         else:
             block = _quoted(file, chain(some, lines), sign, before=before, least=len(some))
         before = block.lines[-1]

@@ -21,9 +21,9 @@ from market.billing.invoicing.other_days import TariffDay
 from market.endpoint import LedgerClient
 from market.local_time import Ints
 from market.tariffs.errors import NoPrice
-from market.tariffs.kept import DayPrices, KeptPrices, Origin
 from market.tariffs.sources import PriceSource
 from market.tariffs.spot import QUARTER_S, block_means
+from market.tariffs.stored_prices import DayPrices, Origin, StoredPrices
 from market.tariffs.tariff import Tariff
 from market.town.folder import Town
 from market.town.readings.day_readings import readings_of
@@ -64,7 +64,7 @@ class Office:
 class MorePrices:
     """The `SpotPrices` that a town keeps, and those that were `fetched` for days which it never opened."""
 
-    kept: KeptPrices
+    kept: StoredPrices
     fetched: dict[date, DayPrices] = field(default_factory=dict)
 
     def of_day(self, day: date, /) -> Ints | None:

@@ -27,7 +27,7 @@ from market.office.invoice_runs.report import (
     keep_run,
     last_change,
 )
-from market.tariffs.kept import Stage
+from market.tariffs.stored_prices import Stage
 from market.town.agenda import INCOMPLETE, Duty, Event, outcome_of
 from market.town.folder import Town
 from market.town.records import Records

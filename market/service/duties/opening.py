@@ -20,10 +20,10 @@ from market.agents.household import Household
 from market.billing.bills.key import BillingError, make_period
 from market.service.duties.settlement_mode import change_over, with_community_price
 from market.service.market import Market, in_turns, submit_once
-from market.tariffs.kept import DayPrices, Origin, Stage
 from market.tariffs.marketable import require_marketable, require_rules
 from market.tariffs.sealed import digest_of
 from market.tariffs.spot import quarters_of
+from market.tariffs.stored_prices import DayPrices, Origin, Stage
 from market.tariffs.tariff import Tariff, TariffError
 from market.town.folder import KEY_DAYS
 from market.town.proofs import read_lineage, sealed_tariff

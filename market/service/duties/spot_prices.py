@@ -16,10 +16,10 @@ from market.billing.bills.key import BillingError, SharingKey, make_period
 from market.service.duties.opening import set_book_prices
 from market.service.market import Market
 from market.tariffs.errors import NoPrice, TariffError
-from market.tariffs.kept import DayPrices, Origin, Stage
 from market.tariffs.sealed import digest_of
 from market.tariffs.sources import PriceSource
 from market.tariffs.spot import QUARTER_S, IfMissing, Spot, block_means
+from market.tariffs.stored_prices import DayPrices, Origin, Stage
 from market.tariffs.tariff import Tariff
 from market.town.agenda import moment_s
 from market.town.proofs import sealed_tariff

@@ -117,10 +117,10 @@ def take_file(
     except DataError as fault:
         raise _advised(town, fault, by_meter) from None
     taken, told = Taken(found.understood), dict[int, dict[str, Reading]]()
-    taken.layout = found.account.layout
+    taken.layout = found.findings.layout
     taken.warnings = [
         f"{file}: {each.text}"
-        for each in found.account.warnings
+        for each in found.findings.warnings
         if not each.home or (each.home in by_meter and each.home not in found.faults)
     ]
     ours = [each for each in found.homes if each.home_id in by_meter]

@@ -16,8 +16,8 @@ from market.agents.household import HomeBattery
 from market.agents.pairing import HomeModel, KnownBills, MarketFacts, NewBills, Nothing, Welcome
 from market.portal.home import moving
 from market.portal.people.accounts import Role
-from market.tariffs.kept import DayPrices, Origin, Stage
 from market.tariffs.spot import Spot
+from market.tariffs.stored_prices import DayPrices, Origin, Stage
 from network.client import Client as LedgerClient
 from network.client import Refused
 from tests.market.portal.conftest import hidden_fields

@@ -8,13 +8,13 @@ import pytest
 from msgspec.structs import replace
 
 from market.billing.bills.key import SharingKey, make_period
-from market.tariffs.charges import Part, Rate
+from market.tariffs.charges import ChargePart, Rate
 from market.tariffs.errors import NoPrice, TariffError
 from market.tariffs.files import read_tariff
 from market.tariffs.invoice_lines import Delivered, make_invoice
-from market.tariffs.kept import DayPrices, KeptPrices, Origin, Stage
 from market.tariffs.marketable import require_rules
 from market.tariffs.spot import quarters_of
+from market.tariffs.stored_prices import DayPrices, Origin, Stage, StoredPrices
 from tests.chaincode.auction.neighbourhood import UTILITY, Neighbourhood
 from tests.market.commands.test_tariff import call
 from tests.market.service.town import make_town
@@ -144,13 +144,13 @@ def test_check_tries_a_tariff_on_a_town(write, tmp_path, old, new, told):
     ],
 )
 def test_a_previous_days_prices_stand_at_the_same_clock_times(tmp_path, known, day, hours):
-    kept, by_hour = KeptPrices(tmp_path, VIENNA), np.arange(len(quarters_of(known, VIENNA))) // 4
+    kept, by_hour = StoredPrices(tmp_path, VIENNA), np.arange(len(quarters_of(known, VIENNA))) // 4
     kept.finish(known, DayPrices(by_hour, Origin.EXCHANGE))
     assert kept.previous(day).nano_per_wh.tolist() == np.repeat(hours, 4).tolist()
 
 
 def test_only_the_exchanges_prices_of_the_last_week_take_a_days_place(tmp_path):
-    kept = KeptPrices(tmp_path, VIENNA)
+    kept = StoredPrices(tmp_path, VIENNA)
     kept.finish(JUNE, DayPrices(np.full(96, -1), Origin.EXCHANGE))
     kept.finish(date(2026, 6, 8), kept.previous(date(2026, 6, 8)))
     assert kept.previous(date(2026, 6, 9)) is None
@@ -158,7 +158,7 @@ def test_only_the_exchanges_prices_of_the_last_week_take_a_days_place(tmp_path):
 
 @pytest.mark.parametrize("cut", [0, 60, -44])
 def test_a_damaged_day_is_named(tmp_path, cut):
-    kept, file = KeptPrices(tmp_path, VIENNA), tmp_path / "2026-06-01.csv"
+    kept, file = StoredPrices(tmp_path, VIENNA), tmp_path / "2026-06-01.csv"
     kept.write(JUNE, Stage.FINAL, DayPrices(np.full(96, 123_456), Origin.EXCHANGE))
     file.write_text(file.read_text()[:cut])
     with pytest.raises(TariffError, match=r"2026-06-01.csv: .*restore it from a backup"):
@@ -192,7 +192,7 @@ def test_rules_1_take_a_negative_feed_in_price_but_no_spot_tariff(write):
     with pytest.raises(TariffError, match="need rules 2"):
         require_rules(spot, 1)
     require_rules(spot, 2)
-    fixed = replace(spot, spot=None, charges=(replace(spot.charges[1], part=Part.ENERGY),), feed_in=())
+    fixed = replace(spot, spot=None, charges=(replace(spot.charges[1], part=ChargePart.ENERGY),), feed_in=())
     require_rules(replace(fixed, feed_in=(Rate(cents_per_kwh=Decimal(-1)),)), 1)
     with pytest.raises(TariffError, match="need rules 2"):
         require_rules(replace(fixed, feed_in=(Rate(cents_per_kwh=Decimal(8)),)), 1)

@@ -11,7 +11,7 @@ from market.billing.bank.files import write_bank_files
 from market.billing.customers import Language
 from market.billing.invoicing.documents import write_invoice
 from market.billing.invoicing.self_billing import vat_status
-from market.tariffs.invoice_lines import SERVICES, Line, make_invoice, with_producer_vat
+from market.tariffs.invoice_lines import SERVICES, InvoiceLine, make_invoice, with_producer_vat
 from tests.market.billing.hamlet import CUSTOMERS, FIRST, HOMES, TODAY, Hamlet
 from tests.market.billing.papers import issued_for, march, printed
 
@@ -90,9 +90,9 @@ def test_months_before_a_change_of_status_have_the_other_one(owes_vat):
 
 def test_services_bear_the_producers_vat_and_penalties_and_reversals_do_not(tmp_path):
     more = [
-        Line(SERVICES, "Demand response", Decimal(3), "kWh", None, -3_120_000_000),
-        Line(SERVICES, "Promised to the grid and not delivered", Decimal(0), "", None, 10**9),
-        Line("trades", "Private trades reversed", Decimal(0), "", None, -(10**9)),
+        InvoiceLine(SERVICES, "Demand response", Decimal(3), "kWh", None, -3_120_000_000),
+        InvoiceLine(SERVICES, "Promised to the grid and not delivered", Decimal(0), "", None, 10**9),
+        InvoiceLine("trades", "Private trades reversed", Decimal(0), "", None, -(10**9)),
     ]
     invoice = with_producer_vat(make_invoice(*march(tmp_path), more))
     for language, parts in {

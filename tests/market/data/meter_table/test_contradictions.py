@@ -31,7 +31,7 @@ def archive(tmp_path, column, names, *meanings):
 
 
 def told(found):
-    return " ".join(each.text for each in found.account.warnings)
+    return " ".join(each.text for each in found.findings.warnings)
 
 
 @pytest.mark.parametrize(
@@ -72,10 +72,11 @@ def test_a_member_that_may_be_a_home_is_not_dropped_in_silence(tmp_path):
 
 def test_the_account_tells_sheets_apart(tmp_path):
     file = workbook(tmp_path / "ann.xlsx", Bezug=sheet(0.25), Einspeisung=sheet(0.5), Gas=sheet(0.75))
-    account = {each.subject: each.detail for each in read_meter_file(file, VIENNA).account.entries}
-    assert account["part Gas"] == "not electricity"
+    findings = {each.subject: each.detail for each in read_meter_file(file, VIENNA).findings.entries}
+    assert findings["part Gas"] == "not electricity"
     assert (
-        account["column kWh"] == "use, kWh per interval in Bezug; generation, kWh per interval in Einspeisung"
+        findings["column kWh"]
+        == "use, kWh per interval in Bezug; generation, kWh per interval in Einspeisung"
     )
 
 

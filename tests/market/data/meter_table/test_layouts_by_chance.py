@@ -54,9 +54,9 @@ def test_a_community_reads_back_to_the_interval(tmp_path, form, seeds):
     for seed in seeds:
         homes = community(form, chance_for(form, seed))
         found = read(write_community(tmp_path, form, homes), form)
-        assert found.account.layout == form.layout
+        assert found.findings.layout == form.layout
         assert is_same(found, homes), seed
-        assert (found.account.warnings, coverage_warnings(found)) == ([], []), seed
+        assert (found.findings.warnings, coverage_warnings(found)) == ([], []), seed
 
 
 def rows_dropped(head, rows, chance):
@@ -129,7 +129,7 @@ def test_damage_never_gives_other_figures_without_a_warning(tmp_path, form, seed
             except DataError as refusal:
                 assert refusal.remedy  # noqa: PT017 - a refusal is one of the right outcomes
                 continue
-            is_warned = found.account.warnings or coverage_warnings(found)
+            is_warned = found.findings.warnings or coverage_warnings(found)
             assert is_warned or sums(found.homes) == pytest.approx(written(homes)), (seed, damage.__name__)
 
 

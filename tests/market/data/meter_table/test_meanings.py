@@ -64,7 +64,7 @@ def sums(found):
 def test_what_a_table_says_is_read_without_options(tmp_path, head, rows, use, generation):
     found = read(tmp_path, table(head, *rows))
     assert sums(found) == {"ann": (use, generation)}
-    assert found.account.warnings == []
+    assert found.findings.warnings == []
 
 
 @pytest.mark.parametrize(
@@ -75,7 +75,7 @@ def test_what_a_table_says_is_read_without_options(tmp_path, head, rows, use, ge
         ("Start;Verbrauch kWh;Type", ["0,25;Отдача"], "'Отдача' may be use", ["Отдача=generation"], {"ann": (None, 6)}),
         ("Start;Verbrauch kWh;Zork kWh", ["0,25;0,5"], "column Zork kWh", ["Zork kWh=generation"], {"ann": (6, 12)}),
         ("Start;Verbrauch kWh;Verbrauch Garage kWh", ["0,5;0,25"], "Garage", ["Verbrauch Garage kWh=ignore"], {"ann": (12, None)}),
-        ("Start;Verbrauch kWh;Verbrauch NT kWh", ["0,5;0,25"], "on top of it", ["Verbrauch*=use"], {"ann": (18, None)}),
+        ("Start;Verbrauch kWh;Verbrauch NT kWh", ["0,5;0,25"], "additional to it", ["Verbrauch*=use"], {"ann": (18, None)}),
         ("Start;Import kWh;Battery export kWh", ["0,5;0,25"], "one appliance", ["Battery*=ignore"], {"ann": (12, None)}),
         ("Start;Consumption kWh;Import kWh", ["0,5;0,25"], "same direction and times", ["Consumption kWh=ignore"], {"ann": (6, None)}),
         ("Start;heatpump_load_kwh;kitchen_load_kwh", ["0,5;0,25"], "a part", ["*_load_kwh=use"], {"ann": (18, None)}),
@@ -94,7 +94,7 @@ def test_what_is_not_clear_is_asked_and_can_be_answered(tmp_path, head, rows, as
 
 def test_the_account_has_every_title_column_and_kind(tmp_path):
     lines = table("Our report\nUnit;kWh\nStart;EAN;Type;Value;Cost;Note", "7;Import;0,25;1;x", "7;Gas;1;1;x")
-    assert [tuple(each) for each in read(tmp_path, lines).account.entries] == [
+    assert [tuple(each) for each in read(tmp_path, lines).findings.entries] == [
         ("title line 1: Our report", "ignored", "not used for home, direction or unit"),
         ("title line 2: Unit; kWh", "understood", "kWh"),
         ("column Start", "understood", "start of the interval"),
@@ -111,7 +111,7 @@ def test_the_account_has_every_title_column_and_kind(tmp_path):
 def test_numbers_of_unknown_meaning_do_not_count_and_are_warned_of(tmp_path):
     found = read(tmp_path, table("Start;load_kwh;Zork", "0,25;0,5"))
     assert sums(found) == {"ann": (6, None)}
-    assert "column Zork holds numbers of unknown meaning" in found.account.warnings[0].text
+    assert "column Zork holds numbers of unknown meaning" in found.findings.warnings[0].text
 
 
 def test_a_direction_from_a_layout_is_doubted_where_the_energy_follows_the_sun(tmp_path):
@@ -133,7 +133,7 @@ def test_a_blank_is_zero_only_if_its_status_says_so(tmp_path, status, use, missi
 def test_a_register_that_ends_leaves_the_others_whole_and_is_warned_of(tmp_path):
     found = read(tmp_path, table("Start;OBIS;kWh", "1.8.1;0,25", "1.8.2;0,5")[:-12])
     assert sums(found) == {"ann": (12, None)}
-    assert "register 1.8.2 covers only a part" in found.account.warnings[0].text
+    assert "register 1.8.2 covers only a part" in found.findings.warnings[0].text
 
 
 def quarters(first, count):
@@ -200,7 +200,7 @@ def test_a_line_that_is_no_row_is_refused_with_its_number(tmp_path, place, text,
 
 def test_sums_and_remarks_below_a_table_do_not_count(tmp_path):
     found = read(tmp_path, [*table("Start;load_kwh", "0,25"), "Summe;6", "", "Printed by us"])
-    assert (sums(found), found.account.warnings) == ({"ann": (6, None)}, [])
+    assert (sums(found), found.findings.warnings) == ({"ann": (6, None)}, [])
 
 
 @pytest.mark.parametrize("row", ["2025-06-16Tnoon;bob;0,5", f"{TIMES[0]};bob;0;5"])
@@ -212,4 +212,4 @@ def test_a_broken_row_holds_up_its_own_home_only(tmp_path, row):
 
 def test_a_blank_register_is_warned_of(tmp_path):
     found = read(tmp_path, table("Start;Bezug HT kWh;Bezug NT kWh", "0,25;"))
-    assert [each.text for each in found.account.warnings] == ["ann: column Bezug NT kWh has no values"]
+    assert [each.text for each in found.findings.warnings] == ["ann: column Bezug NT kWh has no values"]

@@ -95,8 +95,8 @@ def totals(found):
 
 
 def warnings(found):
-    return "\n".join(each.text for each in found.account.warnings)
+    return "\n".join(each.text for each in found.findings.warnings)
 
 
-def account(found):
-    return {each.subject: f"{each.verdict}: {each.detail}" for each in found.account.entries}
+def findings(found):
+    return {each.subject: f"{each.verdict}: {each.detail}" for each in found.findings.entries}

@@ -10,10 +10,10 @@ from market.data.tables.table import DataError
 from tests.market.data.standards.samples import (
     DAY,
     START_S,
-    account,
     elements,
     entry,
     feed,
+    findings,
     read,
     reading,
     series,
@@ -67,7 +67,7 @@ def test_net_energy_gives_only_what_is_lacking(tmp_path, entries, kwh):
 def test_other_series_are_ignored_for_a_stated_reason(tmp_path, other, reason):
     found = read(tmp_path, feed(*other, *FORWARD))
     assert totals(found) == {"ann": (12, 0)}
-    assert any(each.startswith("ignored") and reason in each for each in account(found).values())
+    assert any(each.startswith("ignored") and reason in each for each in findings(found).values())
 
 
 @pytest.mark.parametrize(

@@ -14,8 +14,8 @@ from tests.market.data.standards.samples import (
     END,
     HEADER,
     START_S,
-    account,
     day,
+    findings,
     nem12,
     read,
     stream,
@@ -44,9 +44,9 @@ def test_elements_are_added_and_the_suffix_gives_the_direction(tmp_path):
     found = read(tmp_path, text)
     assert totals(found) == {NMI: (36, 48)}
     assert use(found).start_s == START_S - 10 * 3600
-    assert account(found)[f"register B1 of {NMI}"] == "understood: generation"
-    assert account(found)[f"register Q1 of {NMI}"] == "ignored: reactive energy"
-    assert account(found)["records 500"].startswith("ignored")
+    assert findings(found)[f"register B1 of {NMI}"] == "understood: generation"
+    assert findings(found)[f"register Q1 of {NMI}"] == "ignored: reactive energy"
+    assert findings(found)["records 500"].startswith("ignored")
     assert not warnings(found)
 
 
@@ -54,7 +54,7 @@ def test_check_meters_averages_and_net_streams_are_not_counted_twice(tmp_path):
     again = [line for suffix in ("F1", "D1", "C1", "A1", "N1") for line in (stream(suffix), day(0.4))]
     found = read(tmp_path, nem12(*again, stream("E1"), day(0.5), stream("B1"), day(0.25)))
     assert totals(found) == {NMI: (24, 12)}
-    assert account(found)[f"register F1 of {NMI}"].startswith("ignored")
+    assert findings(found)[f"register F1 of {NMI}"].startswith("ignored")
 
 
 def test_a_check_meter_stands_in_on_a_day_that_its_master_lacks(tmp_path):

@@ -85,7 +85,7 @@ def test_the_energy_of_each_interval_comes_back(tmp_path, community, start_s, se
         found = read(tmp_path, "\n".join(lines))
         got = {(home.home_id, kind): getattr(home, kind) for home in found.homes for kind in ("load", "pv")}
         assert {key for key, each in got.items() if each is not None} == set(truth), seed
-        assert (found.faults, found.account.warnings) == ({}, []), seed
+        assert (found.faults, found.findings.warnings) == ({}, []), seed
         for key, wh in truth.items():
             assert got[key].start_s == start_s, seed
             assert np.allclose(got[key].values.reshape(wh.size, -1).sum(axis=1) * 1000, wh), seed
@@ -180,7 +180,7 @@ def test_damage_never_gives_other_figures_without_a_word(tmp_path, community, se
                 continue
             if totals(found) == totals(whole):
                 outcomes["same"] += 1
-            elif found.faults or found.account.warnings:
+            elif found.faults or found.findings.warnings:
                 outcomes["told"] += 1
             else:  # a home's first or last day is gone: what remains is a whole file of fewer days
                 assert is_shorter(found, whole), (seed, number)

@@ -50,7 +50,7 @@ def test_the_report_of_an_austrian_community_is_read_with_its_quality_columns(tm
     found = read_meter_file(workbook(tmp_path / "report.xlsx", Übersicht=overview, Energiedaten=energy))
     assert sums(found) == {"AT001": (118.464, None), "AT002": (None, 48)}
     assert found.homes[0].load.qualities[19:21].tolist() == [Quality.MEASURED, Quality.ESTIMATED]
-    assert ("part Übersicht", "ignored", "has days without times") in found.account.entries
+    assert ("part Übersicht", "ignored", "has days without times") in found.findings.entries
 
 
 def sheet(kwh):
@@ -78,7 +78,7 @@ def test_a_zip_file_has_a_home_in_each_table_and_says_what_else_it_holds(tmp_pat
     members = {"ann_csv": ann, "terms_pdf": b"%PDF\0\1", "days_csv": "a,b\n1,2"}
     found = read_meter_file(zipped(tmp_path / "all.zip", **members), VIENNA)
     assert sums(found) == {"ann": (48, None)}
-    assert [each.text.partition(":")[0] for each in found.account.warnings] == ["days.csv does not count"]
+    assert [each.text.partition(":")[0] for each in found.findings.warnings] == ["days.csv does not count"]
     assert sums(read_meter_file(zipped(tmp_path / "all.zip", ann_csv=ann, bob_xlsx=bob), VIENNA)) == {
         "ann": (48, None),
         "bob": (24, None),

@@ -14,7 +14,7 @@ from market.commands.market.main import app
 from market.service.duties.opening import usual_mandate
 from market.service.duties.spot_prices import set_prices
 from market.service.run import run
-from market.tariffs.kept import KeptPrices, Origin
+from market.tariffs.stored_prices import Origin, StoredPrices
 from market.town.agenda import WAITS, Duty
 from network.client import Refused
 from tests.market.service.duties.test_monthly_invoices import invoices_of
@@ -143,7 +143,7 @@ async def test_a_stop_while_prices_are_set_leaves_town_and_ledger_with_the_same(
         publish(town, FIRST)
         await market.clock.wait_until(at(OPENS, 13))
         with monkeypatch.context() as patch:
-            patch.setattr(type(market.utility) if step == "submit" else KeptPrices, step, stop)
+            patch.setattr(type(market.utility) if step == "submit" else StoredPrices, step, stop)
             with pytest.raises(InterruptedError):
                 await set_prices(market)
     publish(town, FIRST, prices=[1] * 24)

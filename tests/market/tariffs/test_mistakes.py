@@ -13,7 +13,7 @@ from market.local_time import day_start_s
 from market.tariffs.files import read_tariff
 from market.tariffs.history import TariffHistory
 from market.tariffs.invoice_lines import Delivered, make_invoice
-from market.tariffs.slips import doubts
+from market.tariffs.mistakes import doubts
 from market.tariffs.tariff import TariffError
 from tests.market.commands.test_tariff import call
 from tests.market.tariffs.samples import ENERGY, tariff

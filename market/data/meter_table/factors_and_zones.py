@@ -5,8 +5,8 @@ from collections.abc import Iterator, Sequence
 from datetime import datetime, timedelta, tzinfo
 from itertools import takewhile
 
-from market.data.account import Account
 from market.data.curves.recording import Recording
+from market.data.findings import FileFindings
 from market.data.meter_table.header import Header
 from market.data.meter_table.words import fold
 from market.local_time import UnknownTimeZone, time_zone
@@ -39,18 +39,20 @@ def names_factor(text: str) -> bool:
     return bool(FACTOR.search(text)) and not OTHER_FACTOR.search(fold(text))
 
 
-def warn_of_factors(account: Account, place: str, name: str, values: Sequence[str]) -> bool:
+def warn_of_factors(findings: FileFindings, place: str, name: str, values: Sequence[str]) -> bool:
     """Warn if a stated factor is not 1; return whether a warning was given."""
     numbers = (found[0] for value in values if (found := NUMBER.search(value)))
     if factor := next((number for number in numbers if not ONE.fullmatch(number)), ""):
-        account.warn(
+        findings.warn(
             f"{place} states a factor of {factor} ({name[:40]}), which is not applied; "
             "unless the values include it, multiply them by it first"
         )
     return bool(factor)
 
 
-def check_factors(account: Account, place: str, cells: Sequence[str], below: Sequence[str] = ()) -> bool:
+def check_factors(
+    findings: FileFindings, place: str, cells: Sequence[str], below: Sequence[str] = ()
+) -> bool:
     """Warn of each factor other than 1 in a line, or below its name; tell whether there is one."""
     found = False
     for at, cell in enumerate(cells):
@@ -61,7 +63,7 @@ def check_factors(account: Account, place: str, cells: Sequence[str], below: Seq
             within = [each for each in (after, cell) if NUMBER.search(each)][:1]
             beside = list(takewhile(NUMBER.match, numbers))
             values += within or beside or list(below[at : at + 1] if len(cells) > 1 else ())
-        found |= warn_of_factors(account, place, cell, values)
+        found |= warn_of_factors(findings, place, cell, values)
     return found
 
 
@@ -74,28 +76,28 @@ def follow_stated_zone(recording: Recording, header: Header) -> dict[int, str]:
     """
     for line, text in _zone_titles(header):
         name, is_whole = _zone_in(text)
-        told, given = recording.zone, recording.given.time_zone
+        assumed, given = recording.zone, recording.given.time_zone
         if name is None:
-            if told and not LOCAL.search(fold(text)):
-                recording.account.warn(
-                    f"line {line}: time zone {text!r} is unknown; times are read in {told}"
+            if assumed and not LOCAL.search(fold(text)):
+                recording.findings.warn(
+                    f"line {line}: time zone {text!r} is unknown; times are read in {assumed}"
                 )
             continue
         stated = _offsets(time_zone(name))
-        offsets = _offsets(time_zone(told)) if told else stated
+        offsets = _offsets(time_zone(assumed)) if assumed else stated
         if not (offsets == stated if is_whole else min(offsets) == min(stated)):
             if given or not is_whole:
-                problem = f"states the time zone {text}, which is not {told}"
+                problem = f"states the time zone {text}, which is not {assumed}"
                 remedy = (
                     "leave out --time-zone, or correct this line" if is_whole else "give it with --time-zone"
                 )
                 raise recording.fail(line, None, problem, remedy)
-            recording.account.warn(
-                f"line {line}: times are read in {name} as stated, not in the layout's {told}"
+            recording.findings.warn(
+                f"line {line}: times are read in {name} as stated, not in the layout's {assumed}"
             )
-            told = None
+            assumed = None
         if is_whole:
-            recording.zone = told or name
+            recording.zone = assumed or name
         return {
             line: f"time zone {name}" if is_whole else "the time zone, but not whether it has summer time"
         }

@@ -56,7 +56,7 @@ class DayPrices:
     expected = of_day
 
 
-class KeptPrices:
+class StoredPrices:
     """A folder of days' prices, which are `SpotPrices`; readers raise `TariffError` for a damaged file."""
 
     def __init__(self, path: Path, zone: tzinfo) -> None:

@@ -5,7 +5,7 @@ from enum import StrEnum
 from typing import NamedTuple
 
 
-class Verdict(StrEnum):
+class Treatment(StrEnum):
     """How the reader treated a column, a kind of row, a register or a title line."""
 
     UNDERSTOOD = "understood"
@@ -13,15 +13,15 @@ class Verdict(StrEnum):
     ASKED = "asked"
 
 
-class Entry(NamedTuple):
+class Finding(NamedTuple):
     """One finding, such as: `column Gas`, ignored, `not electricity`."""
 
     subject: str
-    verdict: Verdict
+    verdict: Treatment
     detail: str
 
 
-class Notice(NamedTuple):
+class FileWarning(NamedTuple):
     """A warning about values that were accepted; `home` is empty if it concerns the whole file."""
 
     text: str
@@ -29,7 +29,7 @@ class Notice(NamedTuple):
 
 
 @dataclass(slots=True)
-class Account:
+class FileFindings:
     """All findings about one file; a later finding about the same subject replaces the earlier one.
 
     Attributes
@@ -40,31 +40,31 @@ class Account:
 
     layout: str = ""
     draft: dict[str, object] = field(default_factory=dict)
-    _entries: dict[str, Entry] = field(default_factory=dict)
-    _warnings: dict[Notice, None] = field(default_factory=dict)
+    _entries: dict[str, Finding] = field(default_factory=dict)
+    _warnings: dict[FileWarning, None] = field(default_factory=dict)
 
     @property
-    def entries(self) -> list[Entry]:
+    def entries(self) -> list[Finding]:
         """All entries, in the order of their first mention."""
         return list(self._entries.values())
 
     @property
-    def warnings(self) -> list[Notice]:
+    def warnings(self) -> list[FileWarning]:
         """All warnings, each once."""
         return list(self._warnings)
 
     def understood(self, subject: str, meaning: str) -> None:
         """Record the meaning of an item."""
-        self._entries[subject] = Entry(subject, Verdict.UNDERSTOOD, meaning)
+        self._entries[subject] = Finding(subject, Treatment.UNDERSTOOD, meaning)
 
     def ignored(self, subject: str, reason: str) -> None:
         """Record why an item is ignored."""
-        self._entries[subject] = Entry(subject, Verdict.IGNORED, reason)
+        self._entries[subject] = Finding(subject, Treatment.IGNORED, reason)
 
     def asked(self, subject: str, question: str) -> None:
         """Record a question that the user must answer."""
-        self._entries[subject] = Entry(subject, Verdict.ASKED, question)
+        self._entries[subject] = Finding(subject, Treatment.ASKED, question)
 
     def warn(self, text: str, *, home: str = "") -> None:
         """Add a warning; `text` is a whole sentence that names its home itself."""
-        self._warnings[Notice(text, home)] = None
+        self._warnings[FileWarning(text, home)] = None

@@ -11,16 +11,16 @@ from itertools import combinations
 
 import numpy as np
 
-from market.tariffs.charges import CENT_PER_KWH, Charge, Part, Source
+from market.tariffs.charges import CENT_PER_KWH, Charge, ChargePart, EnergyFrom
 from market.tariffs.tariff import Tariff
-from market.tariffs.times import EXAMPLES, Span, first_time
+from market.tariffs.times import EXAMPLES, Validity, first_time
 from wattloom.form import WrongField
 
 USUAL_SPOT_CENTS = dict.fromkeys(("EUR", "GBP", "CHF", "USD", "CAD", "AUD", "NZD"), 10.0)
 """Typical spot price, cents per kWh. For other currencies the tariff's fallback price is used."""
 
 
-def refuse_slips(tariff: Tariff) -> None:
+def refuse_mistakes(tariff: Tariff) -> None:
     """Raise `WrongField` for the first entry that is certainly a mistake."""
     if tariff.vat_percent < 0 or 0 < tariff.vat_percent < 1:
         raise WrongField("vat_percent", f"is {tariff.vat_percent}; write percent, such as 20 for 20 %")
@@ -105,7 +105,7 @@ def _added_windows(tariff: Tariff) -> Iterator[str]:
 
 
 def _whole_currency(tariff: Tariff) -> Iterator[str]:
-    prices = [charge.cents_per_kwh for charge in tariff.charges if charge.part is Part.ENERGY]
+    prices = [charge.cents_per_kwh for charge in tariff.charges if charge.part is ChargePart.ENERGY]
     if tariff.spot is None and 0 < (highest := max(prices)) < 1:
         yield (
             f"energy costs at most {highest} hundredths of {tariff.currency} per kWh; "
@@ -136,13 +136,13 @@ def _spot_doubts(tariff: Tariff) -> Iterator[str]:
 def _both_due(tariff: Tariff, one: Charge, other: Charge) -> bool:
     """Tell whether two charges can apply to the same kWh."""
     return (
-        {one.energy_from, other.energy_from} != {Source.UTILITY, Source.NEIGHBOURS}
+        {one.energy_from, other.energy_from} != {EnergyFrom.UTILITY, EnergyFrom.NEIGHBOURS}
         and _first_common_day(tariff, one, other) is not None
         and bool(np.any(one.week() & other.week()))
     )
 
 
-def _first_common_day(*spans: Span) -> date | None:
+def _first_common_day(*spans: Validity) -> date | None:
     first = max(span.first for span in spans)
     return date.fromordinal(first) if first < min(span.end for span in spans) else None
 

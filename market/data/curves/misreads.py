@@ -5,7 +5,7 @@ from collections.abc import Sequence
 import numpy as np
 
 from market.data.columns import Channel, FlowDirection
-from market.data.curves.recording import Recording, Written, reads
+from market.data.curves.recording import RawSeries, Recording, read_options
 from market.data.meter_table.part_names import other_medium, suggested
 from market.data.meter_table.words import read_name
 
@@ -14,7 +14,7 @@ NIGHT_SHARE = 0.002
 """A series looks like solar output if its night energy is below this share of its noon energy."""
 
 
-def doubt_use(recording: Recording, series: Sequence[Written]) -> None:
+def doubt_use(recording: Recording, series: Sequence[RawSeries]) -> None:
     """Warn if a home's use looks like solar output; ask if there is a second sign of generation."""
     use = [each for each in series if each.channel is Channel.LOAD and each.name and not each.name.net]
     names = [each.name for each in use if each.name]
@@ -30,10 +30,10 @@ def doubt_use(recording: Recording, series: Sequence[Written]) -> None:
         problem += ", but does not say that it is generation"
         options = ["--direction generation", "--direction use"]
     elif is_meant and len(use) == len(series) and first.home == recording.default_home:
-        problem, options = f"{problem}, but is named as use", reads(text, "generation", "use")
+        problem, options = f"{problem}, but is named as use", read_options(text, "generation", "use")
     else:
-        remedy = f"if it is generation, give {reads(text, 'generation')[0]}"
-        recording.account.warn(
+        remedy = f"if it is generation, give {read_options(text, 'generation')[0]}"
+        recording.findings.warn(
             f"{first.home}: {first.subject} is read as use, but {problem}; {remedy}", home=first.home
         )
         return
@@ -41,7 +41,7 @@ def doubt_use(recording: Recording, series: Sequence[Written]) -> None:
     recording.question(first.subject, first.lines[0], first.column, problem, options)
 
 
-def _follows_the_sun(series: Sequence[Written]) -> bool:
+def _follows_the_sun(series: Sequence[RawSeries]) -> bool:
     sums, counts = np.zeros(24), np.zeros(24)
     for each in series:
         hours, values = np.asarray(each.clock_s) // 3600 % 24, np.asarray(each.values)
@@ -55,7 +55,7 @@ def _follows_the_sun(series: Sequence[Written]) -> bool:
 
 def doubt_file(recording: Recording) -> None:
     """Warn about options without effect, and about a file name that contradicts the content."""
-    given, warn, name = recording.given, recording.account.warn, recording.file.name
+    given, warn, name = recording.given, recording.findings.warn, recording.file.name
     if unused := [each for each in recording.meanings if each not in recording.used_meanings]:
         warn(f"--read {unused[0]}: no column, kind of row or part has this name")
     series = [each for each in recording.series.values() if each.channel in (Channel.LOAD, Channel.PV)]
@@ -68,7 +68,7 @@ def doubt_file(recording: Recording) -> None:
     )
     if given.direction and not recording.used_direction and channels != {wanted}:
         other = next(each for each in series if each.channel is not wanted)
-        option = reads(other.kind or other.column, given.direction)[0]
+        option = read_options(other.kind or other.column, given.direction)[0]
         warn(
             f"--direction {given.direction} has no effect, because the file states its directions"
             + f"; to overrule it, give {option}" * bool(other.name)
@@ -77,7 +77,8 @@ def doubt_file(recording: Recording) -> None:
         role = "use" if first.channel is Channel.LOAD else "generation"
         warn(
             f"--unit {given.unit} has no effect, because the file states {first.unit}"
-            + f"; to overrule it, give {reads(first.column, f'{role}, {given.unit}')[0]}" * bool(first.name)
+            + f"; to overrule it, give {read_options(first.column, f'{role}, {given.unit}')[0]}"
+            * bool(first.name)
         )
     counters = {each.column for each in series if each.counter}
     for column in (each for each in given.counter if each not in counters):
@@ -87,7 +88,7 @@ def doubt_file(recording: Recording) -> None:
     if medium := other_medium(name)[0]:
         warn(f"the file's name says {medium}, but it is read as electricity; if it is that, rename it")
     elif suggested(name) == {Channel.PV} and channels == {Channel.LOAD} and not given.direction:
-        option = reads(text, "generation")[0]
+        option = read_options(text, "generation")[0]
         warn(
             f"the file's name speaks of generation, but it is read as use; if it is generation, give {option}"
         )
