@@ -14,7 +14,8 @@ from tests.releases.shell import RELEASES, unpack
 
 @pytest.fixture(scope="module", params=RELEASES)
 def stored(request, tmp_path_factory):
-    return unpack(f"{request.param}/stored.tar.xz", tmp_path_factory.mktemp("rules"), "rules") / "rules"
+    folder = tmp_path_factory.mktemp("rules")
+    return unpack(f"{request.param}/stored.tar.xz", folder, "rules", "dropped") / "rules"
 
 
 @pytest.fixture(scope="module")
@@ -22,14 +23,21 @@ def released(stored):
     return json.loads((stored / "rules.json").read_text())
 
 
+def reachable(released):
+    """Return the transactions and timers that a ledger which began under a release's rules can call."""
+    of_rules_1 = {"metering:reconcile"}  # only they set this timer; the record of 861bf0a has it
+    return released["functions"].keys() - (of_rules_1 if released["version"] > 1 else set())
+
+
 def test_stored_ledgers_verify_and_call_every_transaction_and_timer(stored, released):
     version, called = released["version"], set()
     watched = {name: contract.under(version) for name, contract in RULES[version].items()}
     for contract in watched.values():
         contract.after(lambda ctx, function, _: called.add(f"{ctx.contract}:{function}"))
-    for name in ("conformance", "seats"):
-        verify_ledger(LedgerFolder(stored / name), rules=RuleBook({version: watched}))
-    assert called == released["functions"].keys()
+    archiving = stored.parent.glob("dropped/town/ledger")  # from rules 2 on
+    for path in (stored / "conformance", stored / "seats", *archiving):
+        verify_ledger(LedgerFolder(path), rules=RuleBook({**RULES, version: watched}))
+    assert called == reachable(released)
 
 
 def test_stored_calls_have_the_same_results_events_and_writes(stored, released):
@@ -40,7 +48,7 @@ def test_stored_calls_have_the_same_results_events_and_writes(stored, released):
         if (found := vectors.outcome_of(each, released["version"])) != (each.ends, each.digest)
     ]
     assert changed == []
-    assert {each.function for each in calls if each.ends == "OK"} == released["functions"].keys()
+    assert {each.function for each in calls if each.ends == "OK"} == reachable(released)
 
 
 def test_released_rules_take_neither_more_nor_less(released):
