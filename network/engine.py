@@ -185,6 +185,10 @@ class Engine(ABC):
     def notice_time(self) -> None:  # noqa: B027
         """Make blocks up to the present soon, although there is no work."""
 
+    def wake_for(self, reader: bytes) -> None:  # noqa: ARG002 - for nodes that must ask others
+        """Make blocks soon for the member who signed `reader`, and waits for a height."""
+        self.notice_time()
+
     def node(self) -> gateway_pb2.Node:
         """Describe this node to a member."""
         total, _, free = shutil.disk_usage(self._store.path)

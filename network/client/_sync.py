@@ -175,6 +175,7 @@ class Client:
     ) -> Iterator[Event]:
         """Stream events, up to a height or indefinitely; height 0 starts after the first `next`.
 
+        A ledger at rest makes the blocks up to `to_height`, about one a second. Without an end, it may rest.
         A broken stream resumes where it stopped. Raises `Refused` if a height has been pruned, and
         `NotAnswered` once no gateway has answered for `patience_s`.
         """

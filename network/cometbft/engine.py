@@ -189,6 +189,10 @@ class CometEngine(Engine):
         """Make blocks up to the present soon, if this node is a validator."""
         self.rest.want_present()
 
+    def wake_for(self, reader: bytes) -> None:
+        """Make blocks soon; an observer asks the validators in the member's name."""
+        self.rest.want_present(reader)
+
     def check(self, raw: bytes) -> SignedTransaction:
         """Judge a transaction.
 

@@ -5,7 +5,8 @@ marker into its mempool. A marker names the last height and is no transaction: n
 check after the next block removes it. A node admits it only while it wants that block itself, so strangers
 cannot make blocks with it.
 
-A validator that is awake alone soon votes for nothing. The others see this signed vote, and wake too.
+A validator that is awake alone soon votes for nothing. The others see this signed vote, and wake too. An
+observer has no vote. It adds a waiting member's signed request to the marker, which every node then admits.
 """
 
 import threading
@@ -13,9 +14,11 @@ import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from math import inf
+from typing import Final
 
 import msgspec
 
+from chaincode.api.errors import ChaincodeError
 from network.application.application import Application
 from network.cometbft.arrivals import EARLY_S, Arrivals
 from network.cometbft.rpc import RpcClient, RpcError
@@ -36,10 +39,13 @@ WAITING_STEP = 2
 NO_VOTE = "nil-Vote"
 """How the engine lists a validator that has not voted."""
 
+FOR: Final = b" for "
+"""In a marker, a member's signed request to read follows."""
 
-def marker(height: int) -> bytes:
+
+def marker(height: int, reader: bytes = b"") -> bytes:
     """Return what asks for the block after a height; no Protobuf message begins with a zero."""
-    return b"\0wake after %d" % height
+    return b"\0wake after %d" % height + (FOR + reader if reader else b"")
 
 
 def is_marker(raw: bytes) -> bool:
@@ -73,6 +79,7 @@ class Rest:
         self._connected: set[str] | None = None  # None until the engine takes part in consensus
         self._signs = False
         self._looked_at_height = self._wanted_height = 0
+        self._relayed = b""  # an observer's marker, until it is offered
         self._owed_since_s: float | None = 0.0  # nothing is known of the time before the start
         self._turn = threading.Lock()
         self._news, self._stopped = threading.Event(), threading.Event()
@@ -96,14 +103,22 @@ class Rest:
         return int(min(each for each in times_s if each is not None) - EARLY_S)
 
     def admits(self, raw: bytes) -> bool:
-        """Tell whether a marker asks for the next block, and this node wants that too."""
-        height = self._height()
+        """Tell whether a marker asks for the next block, and this node or a member wants that too."""
+        height, (asking, _, reader) = self._height(), raw.partition(FOR)
+        if reader:  # it stays for two blocks, and its observer may have committed one more than this node
+            return asking in map(marker, range(height, height + 3)) and self._is_member(reader)
         return raw == marker(height) and self._wants_block_after(height)
 
-    def want_present(self) -> None:
-        """Ask for two blocks: the second has the time of the first one's votes. Only a validator is heard."""
+    def want_present(self, reader: bytes = b"") -> None:
+        """Ask for two blocks: the second has the time of the first one's votes.
+
+        An observer is heard only with a member's signed request to read.
+        """
         if self._signs:
             self._want(self._height() + 2)
+        elif reader:
+            self._relayed = marker(self._height() + 1, reader)
+            self._news.set()
 
     def note_commit(self) -> None:
         """Take in that the owed block has come."""
@@ -133,11 +148,11 @@ class Rest:
                 self._owed_since_s = self._clock()
 
     def wake(self) -> None:
-        """Offer a marker if this node wants a block."""
-        height = self._height()
-        if self._wants_block_after(height):
+        """Offer a marker if this node or a member at its gateway wants a block."""
+        height, relayed, self._relayed = self._height(), self._relayed, b""
+        if relayed or self._wants_block_after(height):
             with suppress(RpcError):  # it has the marker already, or is not ready: the next look repeats it
-                self._rpc.raw("broadcast_tx_async", tx=marker(height))
+                self._rpc.raw("broadcast_tx_async", tx=relayed or marker(height))
 
     def _run(self) -> None:
         look_s = time.monotonic()
@@ -185,6 +200,13 @@ class Rest:
 
     def _wants_block_after(self, height: int) -> bool:
         return height < self._wanted_height or self._due_s() <= self._clock()
+
+    def _is_member(self, reader: bytes) -> bool:
+        try:
+            self._application.identify_reader(reader)
+        except ChaincodeError:
+            return False
+        return True
 
     def _due_s(self) -> float:
         due_s = self._application.due_s()

@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import AsyncIterator, Callable, Iterator
 from importlib.metadata import version
+from math import inf
 from time import perf_counter
 
 import msgspec
@@ -21,7 +22,33 @@ from wattloom.rpc.border import Receive, Send
 from wattloom.rpc.calls import CALL, AnswerUnread, Turns
 
 AWAITED_S = 1.0
-"""After so long a ledger at rest makes the block that a member waits for."""
+"""A stream waits this long before it wakes the ledger. It is also the least time between two wake-ups."""
+
+
+class Waker:
+    """Wakes a resting ledger for members, at most once in `AWAITED_S` for all of them together."""
+
+    def __init__(self, engine: Engine) -> None:
+        self._engine = engine
+        self._loop = asyncio.get_running_loop()
+        self._pausing: asyncio.TimerHandle | None = None
+        self._waiting = b""
+
+    def wake(self, reader: bytes) -> None:
+        """Wake the ledger for the member who signed `reader`, now or after the pause; not for a stranger."""
+        self._waiting = reader or self._waiting
+        if self._pausing is None:
+            self._wake_now()
+
+    def stop(self) -> None:
+        """Drop the wake-up that waits for its turn."""
+        self._waiting = b""
+
+    def _wake_now(self) -> None:
+        reader, self._waiting, self._pausing = self._waiting, b"", None
+        if reader:
+            self._pausing = self._loop.call_later(AWAITED_S, self._wake_now)
+            self._engine.wake_for(reader)
 
 
 class BlockFeed:
@@ -42,6 +69,7 @@ class BlockFeed:
         self._changed = asyncio.Event()
         self._stopping = False
         self._on_stop = on_stop
+        self.waker = Waker(engine)
         self._end = engine.follow(self._hand_over, self._hand_over_stop)
         self.height, _ = engine.latest()
 
@@ -53,19 +81,21 @@ class BlockFeed:
     def stop(self) -> None:
         """Follow no more."""
         self._end()
+        self.waker.stop()
 
     async def blocks(
-        self, from_height: int, to_height: int, turns: Turns, *, wakes: bool = False
+        self, from_height: int, to_height: int, turns: Turns, *, wakes_for: bytes = b""
     ) -> AsyncIterator[tuple[int, BlockRecord]]:
         """Yield heights and blocks with their commits; from 0 is the next block, to 0 is without end.
 
-        What comes from storage is read in the caller's `turns`. With `wakes`, waiting ends the ledger's rest.
+        What comes from storage is read in the caller's `turns`. Waiting ends the ledger's rest if `wakes_for`
+        is a member's signed request to read.
 
         Raises
         ------
         BadRequest, HeightNotKept, Stopping
         """
-        async for height in self._heights(from_height, to_height, wakes=wakes):
+        async for height in self._heights(from_height, to_height, wakes_for, wakes_until=inf):
             record = self._in_hand(height)
             if record is None or not record.commit:
                 async with turns.next():
@@ -75,10 +105,15 @@ class BlockFeed:
             yield height, record
 
     async def results(
-        self, from_height: int, to_height: int, turns: Turns
+        self, from_height: int, to_height: int, turns: Turns, *, wakes_for: bytes = b""
     ) -> AsyncIterator[tuple[int, BlockRecord]]:
-        """Yield heights and what execution made of their blocks; otherwise as `blocks`."""
-        async for height in self._heights(from_height, to_height):
+        """Yield heights and what execution made of their blocks; otherwise as `blocks`.
+
+        An empty block has no events. So a stream without end wakes the ledger only until its first block is
+        the next one.
+        """
+        last = to_height or from_height - 1
+        async for height in self._heights(from_height, to_height, wakes_for, wakes_until=last):
             record = self._in_hand(height)
             if record is None:
                 async with turns.next():
@@ -87,8 +122,10 @@ class BlockFeed:
                 raise HeightNotKept(height=height)
             yield height, record
 
-    async def _heights(self, from_height: int, to_height: int, *, wakes: bool = False) -> AsyncIterator[int]:
-        """Yield heights, each once its block is durable."""
+    async def _heights(
+        self, from_height: int, to_height: int, reader: bytes, *, wakes_until: float
+    ) -> AsyncIterator[int]:
+        """Yield heights, each once its block is durable; wake the ledger until it has `wakes_until`."""
         if from_height < 0 or (to_height and to_height < from_height):
             raise BadRequest(field="from_height", reason="is negative, or above to_height")
         height = from_height or self._engine.latest()[0] + 1
@@ -97,10 +134,10 @@ class BlockFeed:
                 if self._stopping:
                     raise Stopping
                 try:
-                    async with asyncio.timeout(AWAITED_S if wakes else None):
+                    async with asyncio.timeout(AWAITED_S if reader and self.height < wakes_until else None):
                         await self._changed.wait()
                 except TimeoutError:
-                    self._engine.notice_time()
+                    self.waker.wake(reader)
             yield height
             height += 1
 
@@ -194,7 +231,8 @@ class GatewayService:
         """Send the events of every block of a range of heights."""
         reader = self._count_stream(request.reader)
         turns = reader.caller.turns
-        async for height, record in self.feed.results(request.from_height, request.to_height, turns):
+        results = self.feed.results(request.from_height, request.to_height, turns, wakes_for=request.reader)
+        async for height, record in results:
             reader.check()
             for event in _events(height, record, request):
                 await self._send(send, event, height)
@@ -202,8 +240,8 @@ class GatewayService:
     async def Blocks(self, request: wire.BlocksRequest, send: Send) -> None:  # noqa: N802
         """Send every block of a range of heights."""
         reader = self._count_stream(request.reader)
-        turns, wakes = reader.caller.turns, bool(request.reader) and not request.lets_rest
-        blocks = self.feed.blocks(request.from_height, request.to_height, turns, wakes=wakes)
+        turns, wakes_for = reader.caller.turns, b"" if request.lets_rest else request.reader
+        blocks = self.feed.blocks(request.from_height, request.to_height, turns, wakes_for=wakes_for)
         async for height, record in blocks:
             reader.check()
             await self._send(send, _block(height, record), height)
@@ -214,8 +252,8 @@ class GatewayService:
             raise BadRequest(field="height", reason="is negative")
         caller = self._reader(request.reader).caller
         self._count_question(caller)
-        if request.reader and request.height >= self._engine.latest()[0]:
-            self._engine.notice_time()  # the next header holds this height's root: asking again succeeds
+        if request.height >= self._engine.latest()[0]:  # the next header holds this height's root
+            self.feed.waker.wake(request.reader)
         async with caller.turns.next():
             return await asyncio.to_thread(self._engine.prove, request.contract, request.key, request.height)
 
@@ -225,6 +263,8 @@ class GatewayService:
             raise BadRequest(field="height", reason="is negative")
         caller = self._reader(request.reader).caller
         self._count_question(caller)
+        if request.height > self._engine.latest()[0]:
+            self.feed.waker.wake(request.reader)
         async with caller.turns.next():
             return await asyncio.to_thread(self._engine.signers, request.height)
 
@@ -233,8 +273,8 @@ class GatewayService:
         if request.reader:
             self._count_question(self._reader(request.reader).caller)
         time_s, (height, newest_s) = self._engine.time_s(), self._engine.latest()
-        if request.reader and request.wake and newest_s < time_s - 1:
-            self._engine.notice_time()
+        if request.wake and newest_s < time_s - 1:
+            self.feed.waker.wake(request.reader)
         clock, (rules, known) = self._engine.market_clock(), self._engine.rules()
         shown = int if clock is None else clock.market_s
         return wire.DescribeResponse(

@@ -8,6 +8,7 @@ from network.abci import abci_pb2 as wire
 from network.cometbft.adapter import LedgerApplication
 from network.cometbft.rest import PROBING_BLOCKS, Rest, marker
 from network.cometbft.rpc import RpcUnavailable
+from network.transactions import READING
 from tests.network.application.bench import Bench
 from tests.network.application.trials import Alarm, Note
 from tests.network.community import Community
@@ -171,6 +172,27 @@ def test_an_observer_asks_for_no_block_that_nobody_would_make(starting):
     starting.rest.look()
     starting.rest.want_present()
     assert (starting.wanted_blocks(), starting.lag_after(30)) == (0, 1)
+
+
+def test_an_observer_asks_for_two_blocks_in_the_name_of_a_member_who_waits(starting):
+    node, until_s = starting, int(starting.now_s) + 200
+    node.power = 0
+    node.rest.look()
+    reader = node.bench.sign("ann", READING, None, valid_until_s=until_s).raw
+    node.rest.want_present(reader)
+    node.rest.wake()
+    node.rest.wake()
+    [asking] = node.offered
+    assert node.proposes(asking, time_s=node.now_s) == []
+    for _ in range(2):
+        assert node.admits(asking)
+        node.block()
+    assert not node.admits(asking)
+    assert node.admits(marker(node.height + 2, reader))
+    assert not node.admits(marker(node.height + 3, reader))
+    assert not any(node.admits(marker(node.height, each)) for each in (b"junk", reader[:-1], node.sign()))
+    assert node.lag_after(300) == 1
+    assert not node.admits(marker(node.height, reader))
 
 
 def test_a_transaction_waits_for_a_block_of_its_own_time_however_slow_blocks_are(node):

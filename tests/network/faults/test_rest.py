@@ -57,6 +57,12 @@ def test_a_transaction_and_a_timer_wake_a_network_that_a_strangers_marker_does_n
     assert network.status().alarms == []
 
 
+def test_events_up_to_a_height_to_come_wake_the_network(home):
+    height = home.describe().height + 3
+    assert list(home.events(to_height=height, contract="nobody")) == []
+    assert home.describe().height >= height
+
+
 def test_a_lost_quorum_shows_without_a_transaction_and_one_lost_validator_is_no_stall(network, home):
     height = network.height()
     network.nodes[3].kill()

@@ -1,6 +1,7 @@
 """A solo ledger makes blocks only for work, and its time goes on in between."""
 
 import time
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 
 import pytest
@@ -161,3 +162,58 @@ def test_a_member_who_waits_for_the_next_block_gets_one_unless_it_lets_the_ledge
         ledger.pass_time(1)
     assert next(client.blocks()).height == ledger.height + 1
     quiet.close()
+
+
+@pytest.fixture
+def wakes(ledger, monkeypatch):
+    """The height at each wake-up, by a gateway that waits 50 ms in place of a second."""
+    monkeypatch.setattr("network.gateway.service.AWAITED_S", 0.05)
+    seen, wake_for = [], ledger.engine.wake_for
+
+    def note(reader):
+        seen.append(ledger.engine.latest()[0])
+        wake_for(reader)
+
+    monkeypatch.setattr(ledger.engine, "wake_for", note)
+    return seen
+
+
+def test_events_up_to_a_height_to_come_end_there(ledger, client, wakes):
+    with ThreadPoolExecutor() as pool, client:
+        assert pool.submit(list, client.events(to_height=ledger.height + 3)).result(30) == []
+    assert ledger.engine.latest()[0] >= ledger.height + 3
+
+
+def test_a_follower_of_events_wakes_the_ledger_only_until_its_start(ledger, client, wakes):
+    start = ledger.height + 4
+    with ThreadPoolExecutor() as pool, client:
+        first = pool.submit(next, client.events(start))
+        ledger.follower.block_where(lambda block: block.height == start - 1)
+        for _ in range(50):  # many times as long as a stream waits
+            ledger.pass_time(1)
+        assert len([height for height in wakes if height >= start - 1]) <= 2  # those under way by then
+        done = submit(ledger.engine, ledger.note())
+        assert first.result(30).height == done.height
+
+
+def test_all_who_ask_for_a_far_height_share_one_rate_of_wake_ups(ledger, client, wakes):
+    far, validators = ledger.height + 10**9, ledger.folder.genesis().validator_set
+    began_s = time.monotonic()
+    with ThreadPoolExecutor(8) as pool, client:
+        for _ in range(4):
+            pool.submit(list, client.events(to_height=far))
+            pool.submit(list, client.blocks(far))
+        for _ in range(50):
+            with pytest.raises(Refused):
+                client.prove("trials", key("n"), height=far, validators=validators)
+        ledger.follower.block_where(lambda block: block.height > ledger.height + 2)
+        made, woken = ledger.engine.latest()[0] - ledger.height, len(wakes)
+        assert made <= 2 * woken
+        assert woken <= 2 + (time.monotonic() - began_s) / 0.05
+
+
+def test_the_votes_for_a_block_to_come_bring_it(ledger, client):
+    with pytest.raises(Refused):
+        client.commit(ledger.height + 1)
+    ledger.follower.block_where(lambda block: block.height > ledger.height)
+    assert client.commit(ledger.height + 1).height == ledger.height + 1
