@@ -13,6 +13,7 @@ from chaincode.api.context import MarketClock
 from chaincode.api.errors import ChaincodeError
 from chaincode.api.execution import Status
 from chaincode.governance.records import Rules
+from chaincode.registry.records import Client
 from network import block_records
 from network.application.application import Application, Question
 from network.application.execution import BlockResult
@@ -219,9 +220,9 @@ class Engine(ABC):
         """Return a member's signed request to read blocks, events and proofs; raise its refusal."""
         return self._application.identify_reader(raw)
 
-    def require_member(self, reader: SignedTransaction) -> None:
-        """Raise a `MembershipRefusal` if who signed is no member any more."""
-        self._application.require_member(reader)
+    def require_member(self, reader: SignedTransaction) -> Client:
+        """Return the member who signed; raise a `MembershipRefusal` if it is no member any more."""
+        return self._application.require_member(reader)
 
     def anybody_may_read(self) -> bool:
         """Tell whether the consortium lets everybody follow the ledger."""

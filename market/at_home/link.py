@@ -46,6 +46,7 @@ class MarketLink:
             not_before_s=self.store.note("confirmed_s", int) or 0,
         )
         self.client = self._connect()
+        self.rules_version = 0  # the ledger's, once it has answered
 
     async def close(self) -> None:
         """Close the connection to the ledger."""
@@ -81,6 +82,7 @@ class MarketLink:
             self.clock.fast = found.market_clock
             self.store.put_note("fast_clock", found.market_clock)
         self.clock.see_block(found.block_time_s)
+        self.rules_version = found.rules_version
         return found.height
 
     async def follow_ledger(self) -> None:

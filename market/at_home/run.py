@@ -37,6 +37,7 @@ from market.devices.statistics import SettledSlot
 from market.grid.baselines import Baseline
 from market.homes.community_solver import CommunitySolver
 from market.units import NANO, WH_PER_KWH
+from network.client.release import UPGRADE, find_too_old, newer_rules
 from wattloom.errors import WattloomError
 from wattloom.logs import log
 
@@ -193,6 +194,8 @@ class HomeProcess:
             log.info(doing)
         self._logged_faults, self._doing = status.faults, doing
         newest = next(reversed(status.sessions), None)
+        newer = newer_rules(self._link.rules_version)
+        too_old = find_too_old(status.faults, has_newer_rules=newer is not None)
         last = LastStep(
             at_s=self._link.clock.now_s(),
             written_s=int(time.time()),
@@ -206,6 +209,8 @@ class HomeProcess:
             standing=newest.standing.value if newest else "",
             standing_sentence=newest.standing.sentence if newest else "",
             balance=status.balance,
+            release=too_old or (f"{newer}; when you can, {UPGRADE}" if newer else ""),
+            is_too_old=too_old is not None,
         )
         file = self._link.folder.status_file
         file.with_suffix(".new").write_bytes(msgspec.json.encode(last))  # not synced: that wears memory cards

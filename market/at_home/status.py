@@ -30,6 +30,7 @@ class LastStep(msgspec.Struct, frozen=True, kw_only=True):
     at_s, written_s : by the market's clock, and by this machine's
     doing : the set points, in words
     session, standing : the newest session's day and how it has ended, as a word and as a sentence
+    release : says if the ledger has newer rules than this release knows; `is_too_old` if that stops a job
     """
 
     at_s: int
@@ -44,6 +45,8 @@ class LastStep(msgspec.Struct, frozen=True, kw_only=True):
     standing: str = ""
     standing_sentence: str = ""
     balance: BalanceStatus = BalanceStatus.OFF
+    release: str = ""
+    is_too_old: bool = False
 
 
 class DayCost(msgspec.Struct, frozen=True, kw_only=True):
@@ -113,7 +116,10 @@ def in_words(status: HomeStatus, folder: HomeFolder) -> dict[str, str]:
     lines["agent"] = "runs" if status.is_running else "does not run"
     if (step := status.last_step) is not None:
         shown = f"{local_time(step.at_s, folder.facts().calendar.zone):%Y-%m-%d %H:%M}"
-        lines["agent"] = f"runs{', as a dry run' * step.dry_run}; last step at {shown}"
+        how = ", as a dry run" * step.dry_run + ", but is too old for its market" * step.is_too_old
+        lines["agent"] = f"runs{how}; last step at {shown}"
+        if step.release:
+            lines["release"] = step.release
         lines["page"], lines["devices"] = step.page_url, step.doing
         if step.telemetry is not None:
             lines["power"] = _power(step.telemetry)

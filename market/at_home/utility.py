@@ -16,7 +16,9 @@ from identity.credentials import SigningKey
 from market.agents import pairing
 from market.at_home.settings import HomeError
 from market.tariffs.spot import is_loopback
+from network.client.release import UPGRADE
 from wattloom.errors import WattloomError
+from wattloom.unknown_fields import known_part
 
 RecordT = TypeVar("RecordT", bound=msgspec.Struct)
 
@@ -74,7 +76,12 @@ class PortalClient:
     def call(
         self, path: str, record: msgspec.Struct, result_type: type[RecordT], *, timeout_s: float = TIMEOUT_S
     ) -> RecordT:
-        """Send a signed request, and return its answer; raise `PortalAway` or `PortalRefuses`."""
+        """Send a signed request, and return what this release knows of its answer.
+
+        Raises
+        ------
+        PortalAway, PortalRefuses
+        """
         body, at_s = msgspec.json.encode(record), int(time.time())
         headers = {
             "Content-Type": "application/json",
@@ -91,11 +98,14 @@ class PortalClient:
             raise PortalAway(f"the portal at {self.url} cannot be reached ({reason})") from None
         try:
             if status == HTTPStatus.OK:
-                return msgspec.json.decode(data, type=result_type)
+                return msgspec.json.decode(known_part(data, result_type).data, type=result_type)
             problem = msgspec.json.decode(data, type=pairing.Problem)
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
             what = f"({error})" if isinstance(error, msgspec.ValidationError) else f"(HTTP status {status})"
-            raise PortalAway(f"{self.url} does not answer as a portal of this release does {what}") from None
+            sentence = f"{self.url} does not answer as a portal of this release does {what}"
+            if status == HTTPStatus.OK and isinstance(error, msgspec.ValidationError):
+                sentence += f"; if your utility has upgraded it, {UPGRADE}"
+            raise PortalAway(sentence) from None
         raise self._refusal(status, problem)
 
     def _refusal(self, status: int, problem: pairing.Problem) -> WattloomError:

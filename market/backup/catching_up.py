@@ -30,7 +30,7 @@ from market.tariffs.stored_prices import DayPrices, Origin, Stage
 from market.tariffs.tariff import Tariff, TariffError
 from market.town.folder import Town
 from market.town.records import Records
-from network.client import AsyncClient, Refused, list_all_async
+from network.client import AsyncClient, Refused, list_all_async, whole
 
 REFERENCE: Final = re.compile(r"invoices?(?:-\d+)?-(\d+)")
 """Of a payment on the ledger; it ends in the highest number of its invoices."""
@@ -89,7 +89,7 @@ async def catch_up(town: Town, endpoint: Endpoint, facts: Facts, *, last_invoice
             await _match_homes(town, records, renewal, missed)
             utility = renewal.registrar.acting_as(town.member("utility"))
             asked = PageOfPeriods(organisation=town.settings.organisation, limit=20)
-            async for period in list_all_async(utility, "metering:list_periods", asked, Period):
+            async for period in list_all_async(utility, "metering:list_periods", asked, whole(Period)):
                 if period.closes_s > missed.now_s:
                     await _match_day(town, records, utility, period, missed)
             missed.dropped_days = await copy_again(town, records, utility)
@@ -102,7 +102,7 @@ async def _seen_number(town: Town, client: AsyncClient, since: int, until: int) 
     with suppress(Refused):
         for name in ("minted", "burned"):
             async for event in client.events(max(since, 1), to_height=until, contract="accounts", name=name):
-                paid = event.read(Amount)
+                paid = event.read(whole(Amount))
                 if paid.party_id.startswith(town.party("")) and (
                     found := REFERENCE.fullmatch(paid.reference)
                 ):
@@ -113,7 +113,7 @@ async def _seen_number(town: Town, client: AsyncClient, since: int, until: int) 
 async def _match_homes(town: Town, records: Records, renewal: Renewal, missed: Missed) -> None:
     """Find the homes that have come, gone or changed their key; one that has gone gets its last day."""
     asked = PageOfHomes(organisation=town.settings.organisation, limit=1_000)
-    listed = list_all_async(renewal.registrar, "registry:list_homes", asked, Home)
+    listed = list_all_async(renewal.registrar, "registry:list_homes", asked, whole(Home))
     homes = {each.home: each for each in homes_with_keys(town, records)}
     missed.new_homes = sorted({each.party_id.partition(".")[2] async for each in listed} - homes.keys())
     refused = [name for name in homes if not await renewal.is_accepted(name)]
@@ -138,7 +138,8 @@ async def _match_day(
     if period.end_s <= missed.now_s:
         asked = PageOfPeriod(organisation=period.organisation, slot_start_s=period.slot_start_s, limit=1_000)
         billed = {
-            each.digest async for each in list_all_async(utility, "metering:list_bills", asked, HomeBill)
+            each.digest
+            async for each in list_all_async(utility, "metering:list_bills", asked, whole(HomeBill))
         }
         if billed - {
             each.digest for each in records.statements(period.slot_start_s, period.slot_start_s + 1)

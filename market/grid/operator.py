@@ -25,7 +25,7 @@ from chaincode.services.messages import (
 from chaincode.services.records import Board, EventRef, GridEvent, Programme, Promise, Terms
 from market.endpoint import LedgerClient
 from market.units import NANO
-from network.client import Refused, list_all_async
+from network.client import Refused, list_all_async, whole
 from wattloom.errors import WattloomError
 
 MISSING: Final = {
@@ -168,7 +168,7 @@ async def read_board(client: LedgerClient, organisation: str) -> Board:
 
 async def read_event(client: LedgerClient, ref: EventRef) -> GridEvent:
     """Return an event."""
-    return await client.evaluate("services:read_event", ref, GridEvent)
+    return await client.evaluate("services:read_event", ref, whole(GridEvent))
 
 
 async def list_events(
@@ -177,7 +177,7 @@ async def list_events(
     """Yield the events that begin at a time or later, in order; under rules 1 there are none."""
     asked = PageOfEvents(organisation=organisation, from_s=max(from_s, 0))
     try:
-        async for each in list_all_async(client, "services:list_events", asked, GridEvent):
+        async for each in list_all_async(client, "services:list_events", asked, whole(GridEvent)):
             yield each
     except Refused as refusal:
         if refusal.code != UnknownFunction.code:
@@ -186,7 +186,7 @@ async def list_events(
 
 async def list_promises(client: LedgerClient, ref: EventRef) -> list[Promise]:
     """Return an event's promises; as its organisation's grid operator or utility, or as an auditor."""
-    listed = list_all_async(client, "services:list_promises", PageOfPromises(event=ref), Promise)
+    listed = list_all_async(client, "services:list_promises", PageOfPromises(event=ref), whole(Promise))
     return [each async for each in listed]
 
 

@@ -32,7 +32,7 @@ from market.holds.errors import DeclarationRefused, HoldError
 from market.holds.ledger import LedgerViews
 from market.holds.nodes import NodeConnection
 from market.holds.statements import sales_statement
-from network.client import Refused
+from network.client import Refused, whole
 from wattloom import DAY_S
 from wattloom.logs import log
 
@@ -84,7 +84,9 @@ class Agreements:
         """
         if trade.energy_wh >= 0 or trade.partner == self._organisation:
             return
-        home = await self._ledger.client.evaluate("registry:read_home", HomeId(party_id=trade.party_id), Home)
+        home = await self._ledger.client.evaluate(
+            "registry:read_home", HomeId(party_id=trade.party_id), whole(Home)
+        )
         sold_wh = await asyncio.to_thread(self._trades.sold_during_wh, trade) - trade.energy_wh
         most_wh = home.limit_wh * (trade.ends_at_s - trade.starts_at_s) // HOUR_S
         if sold_wh > most_wh:
@@ -169,5 +171,5 @@ class Agreements:
 
     async def _owed_wh(self, term: int, *, seller: str, buyer: str) -> int:
         reference = EnergyOwedRef(term=term, seller=seller, buyer=buyer)
-        owed = await self._ledger.client.evaluate("escrow:read_energy_owed", reference, EnergyOwed)
+        owed = await self._ledger.client.evaluate("escrow:read_energy_owed", reference, whole(EnergyOwed))
         return owed.energy_wh

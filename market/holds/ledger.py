@@ -22,7 +22,7 @@ from chaincode.escrow.records import (
     TermRef,
 )
 from chaincode.escrow.statements import verify_opening
-from network.client import AsyncClient, Refused
+from network.client import AsyncClient, Refused, whole
 
 MAX_PURSES: Final = 10_000
 """Purses of which a node remembers what the ledger said; it asks again for one that it has forgotten."""
@@ -44,7 +44,9 @@ class LedgerViews:
     async def term(self, number: int) -> Term:
         """Return a term; raise `Refused` if there is none, or `NotAnswered`."""
         if number not in self._terms:
-            self._terms[number] = await self.client.evaluate("escrow:read_term", TermRef(number=number), Term)
+            self._terms[number] = await self.client.evaluate(
+                "escrow:read_term", TermRef(number=number), whole(Term)
+            )
         return self._terms[number]
 
     async def purse(self, commitment: Commitment, opening: Opening | None) -> PurseView:
@@ -70,7 +72,9 @@ class LedgerViews:
 
     async def ask(self, purse: str, term: int) -> PurseView:
         """Return what the ledger says of a purse now, and remember it."""
-        view = await self.client.evaluate("escrow:read_purse", PurseRef(purse=purse, term=term), PurseView)
+        view = await self.client.evaluate(
+            "escrow:read_purse", PurseRef(purse=purse, term=term), whole(PurseView)
+        )
         _remember(self._views, purse, view)
         return view
 
@@ -79,7 +83,7 @@ class LedgerViews:
             return
         named = SeriesRef(organisation=organisation_of(purse), term=term, amount_nano=opening.amount_nano)
         if named not in self._series:
-            self._series[named] = await self.client.evaluate("escrow:read_series", named, Series)
+            self._series[named] = await self.client.evaluate("escrow:read_series", named, whole(Series))
         verify_opening(self._chain_id, purse, opening, self._series[named])
         _remember(self._opened, purse, opening)
 
@@ -95,7 +99,7 @@ async def read_root(client: AsyncClient, organisation: str) -> HoldRoot | None:
     """Return the root that an organisation's node has recorded last, if there is one."""
     try:
         found = await client.evaluate(
-            "escrow:read_hold_root", OrganisationRef(organisation=organisation), HoldRootAt
+            "escrow:read_hold_root", OrganisationRef(organisation=organisation), whole(HoldRootAt)
         )
     except Refused as refusal:
         if refusal.code == NotFound.code:

@@ -36,7 +36,7 @@ from market.holds.ledger import LedgerViews
 from market.holds.roots import HoldTree
 from market.holds.rule import Conflict, Holder, Lacking
 from market.holds.statements import verify_recovery
-from network.client import ClientError, Refused
+from network.client import ClientError, Refused, whole
 from wattloom.rpc.border import FAILED, error_status
 from wattloom.rpc.rates import RateLimiter
 
@@ -138,7 +138,7 @@ class HoldService:
             return wire.RelayResponse(result=(await client.submit(function, argument)).data)
         if request.function in ASKED:
             asked, answer = ASKED[request.function]
-            found = await client.evaluate(function, decode(request.arguments, asked), answer)
+            found = await client.evaluate(function, decode(request.arguments, asked), whole(answer))
             return wire.RelayResponse(result=encode(found))
         raise NotRelayed
 

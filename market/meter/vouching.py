@@ -35,7 +35,7 @@ from identity.signatures import VerifyingKey
 from identity.wire import identity_pb2 as wire
 from market.meter.errors import NotVouched
 from market.meter.meter import BlindQuestion, Meter
-from network.client import Client, Event, Refused
+from network.client import Client, Event, Refused, whole
 from wattloom.formats import SqliteFormat
 
 R = TypeVar("R")
@@ -46,12 +46,12 @@ PUBLISHED, RECEIVED = "tree_published", "received"
 
 def newest_epoch(client: Client) -> Epoch:
     """Return the epoch that was opened last; raise `Refused` if there is none."""
-    return client.evaluate("existence:newest_epoch", None, Epoch)
+    return client.evaluate("existence:newest_epoch", None, whole(Epoch))
 
 
 def read_epoch(client: Client, number: int) -> Epoch:
     """Return an epoch; raise `Refused` if there is none."""
-    return client.evaluate("existence:read_epoch", EpochRef(number=number), Epoch)
+    return client.evaluate("existence:read_epoch", EpochRef(number=number), whole(Epoch))
 
 
 def read_requested_trees(client: Client, number: int, lfdi: str) -> TreeRequestView:
@@ -71,11 +71,11 @@ def waiting_key(client: Client, lfdi: str) -> bytes | None:
 
 def published_roots(client: Client, of: Epoch) -> list[str]:
     """Return the roots of all trees of an epoch that the ledger has taken so far."""
-    tally = client.evaluate("existence:read_tally", EpochRef(number=of.number), Tally)
+    tally = client.evaluate("existence:read_tally", EpochRef(number=of.number), whole(Tally))
     if not tally.published:
         return []
     events = client.events(of.drawn_height, contract=CONTRACT, name=PUBLISHED)
-    trees = (event.read(VouchedTree) for event in events)
+    trees = (event.read(whole(VouchedTree)) for event in events)
     try:
         ours = (tree.root for tree in trees if tree.epoch == of.number)
         return list(islice(ours, tally.published))

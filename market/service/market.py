@@ -28,7 +28,7 @@ from market.service.pace import SLOTS_JUDGED, Stopwatch, judge_slots
 from market.town.clock import Clock
 from market.town.folder import Town
 from market.town.records import Records
-from network.client import AsyncClient, Refused
+from network.client import AsyncClient, Refused, whole
 from wattloom.supervision import Supervisor
 
 T = TypeVar("T")
@@ -154,11 +154,16 @@ class Market:
         rows = [plans.get(each.home, nothing) for each in (self.homes if homes is None else homes)]
         return np.array(rows, dtype=np.int64).reshape(len(rows), len(slots))
 
-    async def period(self, day: date) -> Period | None:
-        """Return the metering period of a day; None if it began before anybody opened it."""
+    async def period(self, day: date, *, to_bill: bool = False) -> Period | None:
+        """Return the metering period of a day; None if it began before anybody opened it.
+
+        Plans can do without a field that this release does not know. `to_bill` raises `ReleaseTooOld` for it.
+        """
         ref = PeriodRef(organisation=self.settings.organisation, slot_start_s=self.slots_of(day).start)
         try:
-            return await self.reader.evaluate("metering:read_period", ref, Period)
+            return await self.reader.evaluate(
+                "metering:read_period", ref, whole(Period) if to_bill else Period
+            )
         except Refused as refusal:
             if refusal.code != "NOT_FOUND":
                 raise

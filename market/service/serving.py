@@ -4,6 +4,7 @@ import asyncio
 import gc
 from collections.abc import Callable
 from contextlib import AsyncExitStack, closing
+from functools import partial
 from typing import Final
 
 from prometheus_client import CollectorRegistry
@@ -11,6 +12,7 @@ from prometheus_client.process_collector import ProcessCollector
 
 from market.office.invoice_runs.process import Invoicing
 from market.service.health.checks import Health
+from market.service.health.release import DECLARE_EVERY_S, DECLARING, declare_release
 from market.service.hosting import Houses
 from market.service.live_balance import open_transformer
 from market.service.market import Market
@@ -76,6 +78,11 @@ async def serve_market(
             await asyncio.sleep(LOOK_S)
             await tasks.repeat(WATCHING, lambda: asyncio.to_thread(health.checks), every_s=LOOK_S)
 
+        async def declare() -> None:
+            if town.settings.ledger.gateways:  # its own ledger is of its own release
+                step = partial(asyncio.to_thread, declare_release, town, endpoint, "service", tasks)
+                await tasks.repeat(DECLARING["service"], step, every_s=DECLARE_EVERY_S)
+
         started_s = int(clock.seconds())  # else a first duty that a fault interrupts would be passed over
-        async with running(market.hosting.keep_ticking(market.homes), watch()):
+        async with running(market.hosting.keep_ticking(market.homes), watch(), declare()):
             await tasks.keep(AGENDA, lambda: run(market, from_s=started_s))

@@ -4,10 +4,12 @@ Such records are never changed after their event, so it makes no difference when
 """
 
 from collections.abc import AsyncGenerator, Sequence
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, cast
+
+from msgspec import Raw
 
 from chaincode.metering.errors import Archived
-from chaincode.metering.records import Summed, Sums, SumsRef
+from chaincode.metering.records import Summed, SumsRef
 from chaincode.transactive.messages import Settled
 from market.endpoint import LedgerClient
 from market.store.dropped_bills import session_bills
@@ -46,13 +48,13 @@ async def with_records(client: AsyncClient, event: Event, archive: LedgerClient 
     return Told(event)
 
 
-async def _sums(client: LedgerClient, stated: Summed) -> list[Sums]:
-    """Return the sums that were stated; none if they are dropped, and the utility has no copy."""
+async def _sums(client: LedgerClient, stated: Summed) -> list[bytes]:
+    """Return the stated sums as JSON; none if they are dropped, and the utility has no copy."""
     wanted = SumsRef(
         organisation=stated.organisation, slot_start_s=stated.slot_start_s, version=stated.version
     )
     try:
-        return [await client.evaluate("metering:read_sums", wanted, Sums)]
+        return [bytes(await client.evaluate("metering:read_sums", wanted, cast("Any", Raw)))]
     except Refused as refusal:
         if refusal.code != Archived.code:
             raise

@@ -25,7 +25,6 @@ from sqlalchemy import (
 )
 
 from chaincode.api import Int64Array, Record
-from chaincode.api.records import decode
 from chaincode.metering import records as metering
 from chaincode.metering.firm_trades import days_of, flows
 from chaincode.metering.records import Period, Sums
@@ -46,6 +45,7 @@ from market.store.records import (
     Trades,
 )
 from market.store.search import Search
+from network.client import ReleaseTooOld, read_result, whole
 
 R = TypeVar("R", bound=Record)
 Values = Mapping[str, Any]
@@ -124,9 +124,15 @@ def _fact(row: Values, name: str) -> Values | None:
 
 
 @lru_cache(64)
-def _basis(period: bytes, sums: bytes) -> Basis:
-    """Read a day's records, which are the same for all homes."""
-    return Basis(decode(zlib.decompress(period), Period), decode(zlib.decompress(sums), Sums))
+def _basis(period: bytes, sums: bytes) -> Basis | None:
+    """Read a day's records, which are the same for all homes; no bill is computed from a part of them."""
+    try:
+        return Basis(
+            read_result(zlib.decompress(period), whole(Period)),
+            read_result(zlib.decompress(sums), whole(Sums)),
+        )
+    except ReleaseTooOld:
+        return None
 
 
 class Views:
@@ -210,14 +216,14 @@ class Views:
         return self._all(Bill, _BILLS, party_id=party_id, from_s=slot_start_s, until_s=slot_start_s + 1)
 
     def basis(self, bill: Bill) -> Basis | None:
-        """Return what a bill was computed from; None while the view is built anew."""
+        """Return what a bill was computed from; None during a rebuild, or if this release is too old."""
         found = self._ask(_BASIS, slot_start_s=bill.slot_start_s, version=bill.sums)
         return _basis(*(row["record"] for row in found)) if len(found) == 2 else None
 
     def period(self, slot_start_s: int) -> Period | None:
         """Return the metering period that begins then."""
         found = self._ask(_BASIS, slot_start_s=slot_start_s, version=0)
-        return decode(zlib.decompress(found[0]["record"]), Period) if found else None
+        return read_result(zlib.decompress(found[0]["record"]), Period) if found else None
 
     def balance_nano(self, party_id: str) -> int:
         """Return what the movements of a home's account come to; negative: what it owes its utility."""

@@ -8,11 +8,10 @@ from typing import Final
 from sqlalchemy import Connection
 
 from chaincode.accounts.records import CreditLimit
-from chaincode.api import Record
-from chaincode.api.records import encode, organisation_of
+from chaincode.api.records import organisation_of
 from chaincode.auction.messages import BookCleared, BookSettled, RequestClosed
 from chaincode.auction.records import Market
-from chaincode.metering.records import HomeBill, Period, PeriodRef, Reconciled, Summed
+from chaincode.metering.records import HomeBill, Period, PeriodRef, Reconciled, Summed, Sums
 from chaincode.metering.sharing import NANO_KWH_PER_WH
 from chaincode.registry.records import Client, ClientId, Home, HomeId
 from chaincode.transactive.messages import DualsUpdated, Opened, Proposed, Settled, Started, Voided
@@ -31,7 +30,7 @@ from market.store.trades import (
     prepaid_in_book,
     prepaid_in_request,
 )
-from network.client import Event
+from network.client import Event, read_result
 
 
 class Writer:
@@ -257,20 +256,20 @@ def _periods(writer: Writer, told: Sequence[Told]) -> None:
         for event, period in own
     ]
     writer.rows.put(tables.periods, rows)
-    for row, (_, period) in zip(rows, own, strict=True):
-        _put_basis(writer, row["slot_start_s"], 0, period)
+    for event, period in own:
+        _put_basis(writer, period.slot_start_s, 0, event.payload)
 
 
 def _periods_changed(writer: Writer, told: Sequence[Told]) -> None:
     for event, _ in told:
         period = event.read(Period)
         if period.organisation == writer.organisation:
-            _put_basis(writer, period.slot_start_s, 0, period)
+            _put_basis(writer, period.slot_start_s, 0, event.payload)
 
 
-def _put_basis(writer: Writer, slot_start_s: int, version: int, record: Record) -> None:
-    """Keep what bills are computed from; see `Views.basis`."""
-    row = {"slot_start_s": slot_start_s, "version": version, "record": zlib.compress(encode(record))}
+def _put_basis(writer: Writer, slot_start_s: int, version: int, record: bytes) -> None:
+    """Keep what bills are computed from as the ledger has it, unknown fields too; see `Views.basis`."""
+    row = {"slot_start_s": slot_start_s, "version": version, "record": zlib.compress(record)}
     writer.rows.put(tables.bases, [row])
 
 
@@ -283,8 +282,8 @@ def _periods_cancelled(writer: Writer, told: Sequence[Told]) -> None:
 
 
 def _sums(writer: Writer, told: Sequence[Told]) -> None:
-    for event, sums in ((event, sums) for event, found in told for sums in found):
-        stated = event.read(Summed)
+    for event, record in ((event, record) for event, found in told for record in found):
+        stated, sums = event.read(Summed), read_result(record, Sums)
         if stated.organisation != writer.organisation:
             continue
         shared_nano_kwh = sum(sum(each.given_nano_kwh) for each in sums.rounds)
@@ -295,7 +294,7 @@ def _sums(writer: Writer, told: Sequence[Told]) -> None:
             "shared_wh": shared_nano_kwh // NANO_KWH_PER_WH,
         }
         writer.rows.change(tables.periods, [row], by=["slot_start_s"])
-        _put_basis(writer, stated.slot_start_s, stated.version, sums)
+        _put_basis(writer, stated.slot_start_s, stated.version, record)
 
 
 def _bills(writer: Writer, told: Sequence[Told]) -> None:

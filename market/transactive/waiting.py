@@ -13,7 +13,7 @@ from chaincode.metering.records import Period, PeriodRef
 from chaincode.transactive.masked_records import MaskedRound, MaskedView
 from chaincode.transactive.messages import SessionId
 from chaincode.transactive.records import Phase
-from network.client import AsyncClient, ClientError, Event, Refused
+from network.client import AsyncClient, ClientError, Event, Refused, whole
 
 ENDED: Final = {Phase.SETTLED, Phase.VOID}
 
@@ -47,7 +47,9 @@ async def await_session(client: AsyncClient, party_id: str, slot_start_s: int) -
 
 async def read_masked(client: AsyncClient, session_id: str) -> MaskedView:
     """Return a masked session as it stands."""
-    return await client.evaluate("transactive:read_masked", SessionId(session_id=session_id), MaskedView)
+    return await client.evaluate(
+        "transactive:read_masked", SessionId(session_id=session_id), whole(MaskedView)
+    )
 
 
 async def steps(
@@ -87,7 +89,7 @@ async def steps(
 async def _read_again(client: AsyncClient, session_id: str, known: MaskedView | None) -> MaskedView:
     if known is not None:
         present = await client.evaluate(
-            "transactive:read_round", SessionId(session_id=session_id), MaskedRound
+            "transactive:read_round", SessionId(session_id=session_id), whole(MaskedRound)
         )
         if present.progress.phase is known.progress.phase:
             return replace(known, **asdict(present))

@@ -369,10 +369,10 @@ class Application:
             self._judge_question(overlay, tx)
         return tx
 
-    def require_member(self, tx: SignedTransaction) -> None:
-        """Raise a `MembershipRefusal` if who signed is no member any more."""
+    def require_member(self, tx: SignedTransaction) -> Client:
+        """Return the member who signed; raise a `MembershipRefusal` if it is no member any more."""
         with self._committed() as overlay:
-            admit(overlay, tx.creator, tx.certificates, at_s=self.time_s())
+            return admit(overlay, tx.creator, tx.certificates, at_s=self.time_s())
 
     def prove(self, contract: str, key: str, *, height: int) -> StateProof:
         """Return a value of the state at a height with its proof up to that height's root."""

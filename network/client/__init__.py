@@ -6,11 +6,13 @@ from network.client._answers import (
     Event,
     LedgerBlock,
     NodeDescription,
+    Program,
     ProvenValue,
     Receipt,
     State,
     TransactionResult,
     TransactionStatus,
+    read_result,
 )
 from network.client._pages import list_all, list_all_async
 from network.client._steps import Clock, sign_offline
@@ -23,8 +25,10 @@ from network.client.errors import (
     NotSubmitted,
     ProofRefused,
     Refused,
+    ReleaseTooOld,
     UnexpectedAnswer,
 )
+from wattloom.unknown_fields import whole
 
 __all__ = [
     "AsyncClient",
@@ -38,10 +42,12 @@ __all__ = [
     "NodeDescription",
     "NotAnswered",
     "NotSubmitted",
+    "Program",
     "ProofRefused",
     "ProvenValue",
     "Receipt",
     "Refused",
+    "ReleaseTooOld",
     "State",
     "StreamingClient",
     "TransactionResult",
@@ -51,5 +57,7 @@ __all__ = [
     "connect_async",
     "list_all",
     "list_all_async",
+    "read_result",
     "sign_offline",
+    "whole",
 ]

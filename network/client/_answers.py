@@ -1,6 +1,7 @@
 """What the client returns: receipts, statuses, events, blocks and proven values, read from messages."""
 
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from enum import StrEnum
 from typing import Any, Generic, TypeVar
@@ -12,10 +13,11 @@ from network.chain.errors import ChainError
 from network.chain.header import Header
 from network.chain.validators import Commit, ValidatorSet
 from network.chain.verify import verify_commit
-from network.client.errors import ProofRefused, Refused, UnexpectedAnswer
+from network.client.errors import ProofRefused, Refused, ReleaseTooOld, UnexpectedAnswer
 from network.state.buckets import verify_state_proof
 from network.wire import cometbft_pb2
 from network.wire import gateway_pb2 as wire
+from wattloom.unknown_fields import known_part
 
 T = TypeVar("T")
 
@@ -88,7 +90,7 @@ class Event:
     is_last: bool = False
 
     def read(self, kind: type[T]) -> T:
-        """Return the payload as a record; raise `UnexpectedAnswer`."""
+        """Return the payload as a record, as `Client.evaluate` reads one; raise `UnexpectedAnswer`."""
         return read_result(self.payload, kind, tx_id=self.tx_id)
 
 
@@ -144,6 +146,16 @@ class Description:
     newest_block_s: int = 0
 
 
+@dataclass(frozen=True, slots=True, order=True)
+class Program:
+    """A utility's `service` or `portal`, as it has declared itself at a gateway in the last five minutes."""
+
+    organisation: str
+    name: str
+    newest_rules: int
+    release: str
+
+
 @dataclass(frozen=True, slots=True)
 class NodeDescription:
     """The node behind a gateway, and the disk that holds its state; a solo ledger has no name."""
@@ -151,12 +163,18 @@ class NodeDescription:
     name: str
     disk_free_bytes: int
     disk_total_bytes: int
+    programs: tuple[Program, ...] = ()
 
 
 def read_result(data: bytes, kind: type[T], *, tx_id: str = "") -> T:
-    """Read a result; raise `UnexpectedAnswer`."""
-    try:
+    """Read a result, passing over unknown fields unless it is needed `whole`; raise `UnexpectedAnswer`."""
+    with suppress(MalformedRecord):
         return decode(data, kind)
+    known, needed = known_part(data, kind)
+    if needed:
+        raise ReleaseTooOld(needed, data=data, tx_id=tx_id)
+    try:
+        return decode(known, kind)
     except MalformedRecord as error:
         raise UnexpectedAnswer(str(error), data=data, tx_id=tx_id) from error
 

@@ -8,11 +8,13 @@ import time
 from collections.abc import Callable, Generator, Mapping
 from dataclasses import dataclass, replace
 from functools import partial
+from importlib.metadata import version
 from typing import Any, TypeAlias, TypeVar
 
 from google.protobuf.message import Message
 
 from chaincode.api.records import Record, encode
+from chaincode.api.versions import NEWEST_RULES
 from chaincode.registry.errors import UnknownCreator
 from network.client import _answers as records
 from network.client._answers import Description, Receipt, TransactionStatus
@@ -292,9 +294,19 @@ class ClientSteps:
         found = yield from self.read("Describe", wire.DescribeRequest, wire.DescribeResponse)
         if not found.HasField("node"):
             return None
-        return records.NodeDescription(
-            found.node.name, found.node.disk_free_bytes, found.node.disk_total_bytes
+        programs = tuple(
+            records.Program(each.organisation, each.name, each.newest_rules, each.release)
+            for each in found.programs
         )
+        return records.NodeDescription(
+            found.node.name, found.node.disk_free_bytes, found.node.disk_total_bytes, programs
+        )
+
+    def declare(self, name: str) -> Steps[Description]:
+        """Tell the gateway which release a utility's program runs."""
+        program = wire.Program(name=name, release=version("wattloom"), newest_rules=NEWEST_RULES)
+        request = partial(wire.DescribeRequest, program=program)
+        return records.read_description((yield from self.read("Describe", request, wire.DescribeResponse)))
 
     def prove(self, contract: str, key: str, height: int) -> Steps[wire.ProveResponse]:
         """Ask for a value with its proof."""

@@ -103,7 +103,11 @@ class Client:
         return self._run(self._steps.send(raw, result_type))
 
     def evaluate(self, function: str, arguments: Arguments, result_type: type[T]) -> T:
-        """Run a query on committed state; raise `Refused`, `NotAnswered` or `UnexpectedAnswer`."""
+        """Run a query on committed state; raise `Refused`, `NotAnswered` or `UnexpectedAnswer`.
+
+        Fields that `result_type` does not know are passed over. With `whole(result_type)` they raise
+        `ReleaseTooOld`: ask so for all that you hash, sign, bill or prove.
+        """
         return self._run(self._steps.evaluate(function, arguments, result_type))
 
     def status(self, tx_id: str, *, wait_s: float = 0.0) -> TransactionStatus:
@@ -132,6 +136,10 @@ class Client:
     def describe_node(self) -> _answers.NodeDescription | None:
         """Describe the gateway's node; None without an identity, or if its release does not tell."""
         return self._run(self._steps.describe_node())
+
+    def declare(self, program: str) -> Description:
+        """As a utility, declare the release of its `service` or `portal`, and describe the ledger."""
+        return self._run(self._steps.declare(program))
 
     def prove(self, contract: str, key: str, *, validators: ValidatorSet, height: int = 0) -> ProvenValue:
         """Return a value of the state, verified up to the signatures of trusted validators.

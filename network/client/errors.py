@@ -6,11 +6,13 @@ ClientError
 |-- Refused            final: the ledger or a contract said no, and `code` says why
 |-- NotAnswered        a query, a status, a proof or a stream got no answer: asking again is safe
 |-- UnexpectedAnswer   the ledger answered with something else than the result type that was asked for
+|   +-- ReleaseTooOld  a record that is needed `whole` has a field of a later release
 +-- ProofRefused       a gateway's proof does not lead to the trusted validators' signatures
 """
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
+from network.client.release import UNEXPECTED, too_old
 from wattloom.errors import WattloomError
 
 
@@ -81,9 +83,18 @@ class UnexpectedAnswer(ClientError):
     """
 
     def __init__(self, reason: str, *, data: bytes, tx_id: str = "") -> None:
-        super().__init__(f"the answer is not of the expected type: {reason}")
+        super().__init__(f"{UNEXPECTED}: {reason}")
         self.data = data
         self.tx_id = tx_id
+
+
+class ReleaseTooOld(UnexpectedAnswer):
+    """A record that was asked for `whole` has `fields` that this release does not know."""
+
+    def __init__(self, fields: Sequence[str], *, data: bytes, tx_id: str = "") -> None:
+        super().__init__("", data=data, tx_id=tx_id)
+        self.fields = sorted(set(fields))
+        self.args = (too_old(f"the ledger's field {self.fields[0][:100]!a}, which it must not pass over"),)
 
 
 class ProofRefused(ClientError):

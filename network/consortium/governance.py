@@ -23,7 +23,7 @@ from chaincode.governance.messages import (
 from chaincode.registry.errors import UnknownOrganisation
 from identity import files
 from identity.credentials import ClientIdentity
-from network.client import Client, Refused, list_all
+from network.client import Client, Refused, list_all, whole
 from network.consortium.create import ANYWHERE
 from network.consortium.errors import FolderError, ProposalMalformed
 from network.consortium.layout import NetworkFolder, NodeFolder
@@ -168,7 +168,7 @@ def all_proposals(client: Client) -> list[ProposalView]:
 
 def view_proposal(client: Client, number: int) -> ProposalView:
     """Return a proposal with its votes, as they count now."""
-    return client.evaluate("governance:read_proposal", ProposalNumber(number=number), ProposalView)
+    return client.evaluate("governance:read_proposal", ProposalNumber(number=number), whole(ProposalView))
 
 
 def proposal_row(view: ProposalView) -> tuple[str, ...]:

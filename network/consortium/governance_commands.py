@@ -51,10 +51,11 @@ def readiness_command(
     ] = False,
     as_json: AsJson = False,
 ) -> None:
-    """Check which versions of the rules each node supports, before an upgrade.
+    """Check which versions of the rules each node and each member's market supports, before an upgrade.
 
-    The exit code is 1 unless every validator in this folder is ready.
+    The exit code is 1 unless every validator in this folder is ready. Markets only cause warnings.
     """
+    from network.consortium.markets import market_row, market_warnings
     from network.consortium.readiness import declare_software, network_readiness, readiness_row
 
     with _answered():
@@ -79,6 +80,11 @@ def readiness_command(
         if found.support:
             votes = f"{found.support.votes} of {found.support.needed} votes needed"
             typer.echo(f"declared by {', '.join(found.support.organisations) or 'nobody'}: {votes}")
+        if found.markets:
+            columns = ("market", "program", "software", "newest rules", f"ready for {found.rules}")
+            show_table(columns, map(market_row, found.markets))
+    for sentence in market_warnings(found.markets, found.rules):
+        warn(sentence)
     for name in found.elsewhere:
         tell(f"note: {name} was not asked, its folder is not in {network}")
     if not any(node.validator for node in found.nodes):

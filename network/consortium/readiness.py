@@ -17,6 +17,7 @@ from network.consortium.governance import (
     gateway_client,
 )
 from network.consortium.layout import NetworkFolder, NodeFolder, NodeKind
+from network.consortium.markets import MarketReadiness, ask_markets
 from network.consortium.processes import why_stopped
 
 PATIENCE_S = 3.0
@@ -59,6 +60,7 @@ class Readiness(msgspec.Struct, frozen=True, kw_only=True):
     support : which organisations have declared that they have its contracts
     elsewhere : validators whose folders are not here, so that they were not asked
     is_ready : whether a validator was asked, and all that were are ready
+    markets : the programs of members' markets, which `is_ready` leaves out; None if they could not be asked
     """
 
     rules: int
@@ -68,6 +70,7 @@ class Readiness(msgspec.Struct, frozen=True, kw_only=True):
     nodes: list[NodeReadiness]
     elsewhere: list[str]
     is_ready: bool
+    markets: list[MarketReadiness] | None = None
 
 
 def network_readiness(network: NetworkFolder, rules: int | None = None) -> Readiness:
@@ -90,7 +93,8 @@ def network_readiness(network: NetworkFolder, rules: int | None = None) -> Readi
     clients = [gateway_client(network, [node], patience_s=PATIENCE_S) for node in folders]
     with ThreadPoolExecutor(max_workers=16) as pool:
         answers = dict(zip(folders, pool.map(_describe, clients), strict=True))
-    upgrade, seated = _ask_ledger(network, [node for node, answer in answers.items() if answer])
+    answering = [node for node, answer in answers.items() if answer]
+    upgrade, seated = _ask_ledger(network, answering)
     described = [answer for answer in answers.values() if answer]
     planned = upgrade.planned if upgrade else None
     wanted = rules or (planned.version if planned else _newest(described))
@@ -108,6 +112,7 @@ def network_readiness(network: NetworkFolder, rules: int | None = None) -> Readi
         nodes=nodes,
         elsewhere=sorted((seated or set()) - {node.name for node in folders}),
         is_ready=bool(validators) and all(node.ready for node in validators),
+        markets=None if seated is None else ask_markets(network, answering, wanted, patience_s=PATIENCE_S),
     )
 
 

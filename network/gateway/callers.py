@@ -6,6 +6,7 @@ from time import monotonic
 from typing import Final
 from weakref import WeakValueDictionary
 
+from chaincode.registry.records import Client
 from network.engine import Engine
 from network.gateway.errors import ReaderUnknown, TooManyQuestions, TooManyStreams
 from network.gateway.load import Limits
@@ -96,6 +97,12 @@ class Reader:
         else:
             self.caller = callers.member(self._request.creator)
         self._check_at_s = monotonic() + CHECK_AGAIN_S
+
+    def member(self) -> Client:
+        """Return the member who has signed; raise `ReaderUnknown` if nobody has."""
+        if self._request is None:
+            raise ReaderUnknown
+        return self._engine.require_member(self._request)
 
     def check(self) -> None:
         """Raise as at first, once a minute, if who reads a stream may read no more."""

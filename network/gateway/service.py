@@ -15,6 +15,7 @@ from network.engine import Engine, NewBlock
 from network.gateway.callers import Caller, Callers, Reader
 from network.gateway.errors import BadRequest, FollowerTooSlow, HeightNotKept, Stopping
 from network.gateway.load import MAX_WAIT_MS, Limits, Metrics
+from network.gateway.programs import Programs
 from network.gateway.submissions import Submissions, SubmissionStream
 from network.wire import gateway_pb2 as wire
 from network.wire.ledger_pb2 import BlockRecord
@@ -168,6 +169,7 @@ class GatewayService:
         self._limits = limits
         self._open_reading = open_reading
         self._callers, self._refusals = Callers(limits), Turns()
+        self._programs = Programs()
         self._submissions = Submissions(engine, limits)
         self.feed = BlockFeed(engine, self._submissions.settle, self._engine_stopped)
         self.engine_stopped = asyncio.Event()
@@ -269,9 +271,12 @@ class GatewayService:
             return await asyncio.to_thread(self._engine.signers, request.height)
 
     async def Describe(self, request: wire.DescribeRequest) -> wire.DescribeResponse:  # noqa: N802
-        """Describe the ledger; to a member who signs, also the node."""
-        if request.reader:
-            self._count_question(self._reader(request.reader).caller)
+        """Describe the ledger; to a member who signs, also the node and the utilities' programs."""
+        if request.reader or request.HasField("program"):
+            reader = self._reader(request.reader)
+            self._count_question(reader.caller)
+            if request.HasField("program"):
+                self._programs.declare(reader.member(), request.program)
         time_s, (height, newest_s) = self._engine.time_s(), self._engine.latest()
         if request.wake and newest_s < time_s - 1:
             self.feed.waker.wake(request.reader)
@@ -294,6 +299,7 @@ class GatewayService:
             ],
             market_clock=None if clock is None else wire.MarketClock(**msgspec.structs.asdict(clock)),
             node=self._engine.node() if request.reader else None,
+            programs=self._programs.recent() if request.reader else (),
         )
 
     def _contracts(self, rules: Rules, known: RuleBook) -> bytes:

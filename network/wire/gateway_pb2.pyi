@@ -624,19 +624,25 @@ class DescribeRequest(_message.Message):
 
     READER_FIELD_NUMBER: _builtins.int
     WAKE_FIELD_NUMBER: _builtins.int
+    PROGRAM_FIELD_NUMBER: _builtins.int
     reader: _builtins.bytes
     """optional; a member who signs, as for blocks, is told of the node too"""
     wake: _builtins.bool
     """with a reader: a ledger at rest is to make a block of the present soon"""
+    @_builtins.property
+    def program(self) -> Global___Program:
+        """with a utility's reader: what the caller runs; the gateway keeps it for five minutes"""
+
     def __init__(
         self,
         *,
         reader: _builtins.bytes = ...,
         wake: _builtins.bool = ...,
+        program: Global___Program | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["program", b"program"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["reader", b"reader", "wake", b"wake"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["program", b"program", "reader", b"reader", "wake", b"wake"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -659,6 +665,7 @@ class DescribeResponse(_message.Message):
     MARKET_CLOCK_FIELD_NUMBER: _builtins.int
     NODE_FIELD_NUMBER: _builtins.int
     NEWEST_BLOCK_S_FIELD_NUMBER: _builtins.int
+    PROGRAMS_FIELD_NUMBER: _builtins.int
     chain_id: _builtins.str
     height: _builtins.int
     block_time_s: _builtins.int
@@ -691,6 +698,10 @@ class DescribeResponse(_message.Message):
     def node(self) -> Global___Node:
         """only for a member who has signed the request"""
 
+    @_builtins.property
+    def programs(self) -> _containers.RepeatedCompositeFieldContainer[Global___Program]:
+        """only for a member who has signed: what utilities have declared at this gateway"""
+
     def __init__(
         self,
         *,
@@ -707,14 +718,49 @@ class DescribeResponse(_message.Message):
         market_clock: Global___MarketClock | None = ...,
         node: Global___Node | None = ...,
         newest_block_s: _builtins.int = ...,
+        programs: _abc.Iterable[Global___Program] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["market_clock", b"market_clock", "node", b"node"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["block_time_s", b"block_time_s", "chain_id", b"chain_id", "contracts_json", b"contracts_json", "engine", b"engine", "genesis_hash", b"genesis_hash", "height", b"height", "known_rules", b"known_rules", "market_clock", b"market_clock", "newest_block_s", b"newest_block_s", "node", b"node", "plugins", b"plugins", "rules_version", b"rules_version", "version", b"version"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["block_time_s", b"block_time_s", "chain_id", b"chain_id", "contracts_json", b"contracts_json", "engine", b"engine", "genesis_hash", b"genesis_hash", "height", b"height", "known_rules", b"known_rules", "market_clock", b"market_clock", "newest_block_s", b"newest_block_s", "node", b"node", "plugins", b"plugins", "programs", b"programs", "rules_version", b"rules_version", "version", b"version"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___DescribeResponse: _TypeAlias = DescribeResponse  # noqa: Y015
+
+@_typing.final
+class Program(_message.Message):
+    """A running program of a utility, by its own word. It is not on the ledger."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    NAME_FIELD_NUMBER: _builtins.int
+    RELEASE_FIELD_NUMBER: _builtins.int
+    NEWEST_RULES_FIELD_NUMBER: _builtins.int
+    ORGANISATION_FIELD_NUMBER: _builtins.int
+    name: _builtins.str
+    """service or portal"""
+    release: _builtins.str
+    """such as 0.3.0; at most 32 letters, digits and .+!-"""
+    newest_rules: _builtins.int
+    """the newest version of the rules that it knows"""
+    organisation: _builtins.str
+    """in answers, from the caller's certificate"""
+    def __init__(
+        self,
+        *,
+        name: _builtins.str = ...,
+        release: _builtins.str = ...,
+        newest_rules: _builtins.int = ...,
+        organisation: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["name", b"name", "newest_rules", b"newest_rules", "organisation", b"organisation", "release", b"release"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___Program: _TypeAlias = Program  # noqa: Y015
 
 @_typing.final
 class Node(_message.Message):

@@ -29,6 +29,9 @@ class GatewayStub:
     """Blocks, events and proofs are for members. Requests for them have a `reader`: an encoded wattloom.v1.Transaction
     with the function `ledger:read`, no arguments, and the certificate chain, signed by a member. It is never ordered,
     and may be used again until its validity ends. Where the consortium lets everybody follow the ledger, it may be empty.
+    A member who waits for a height wakes a ledger at rest: Events until `to_height`, or else until `from_height` is the
+    next block; Blocks unless it says `lets_rest`; Prove and Signers when they refuse a height that is still to come.
+    A gateway wakes its ledger at most once a second for all callers together, each time for one or two empty blocks.
     """
 
     def __init__(self, channel):
@@ -88,6 +91,9 @@ class GatewayServicer:
     """Blocks, events and proofs are for members. Requests for them have a `reader`: an encoded wattloom.v1.Transaction
     with the function `ledger:read`, no arguments, and the certificate chain, signed by a member. It is never ordered,
     and may be used again until its validity ends. Where the consortium lets everybody follow the ledger, it may be empty.
+    A member who waits for a height wakes a ledger at rest: Events until `to_height`, or else until `from_height` is the
+    next block; Blocks unless it says `lets_rest`; Prove and Signers when they refuse a height that is still to come.
+    A gateway wakes its ledger at most once a second for all callers together, each time for one or two empty blocks.
     """
 
     def Evaluate(self, request, context):
@@ -213,6 +219,9 @@ class Gateway:
     """Blocks, events and proofs are for members. Requests for them have a `reader`: an encoded wattloom.v1.Transaction
     with the function `ledger:read`, no arguments, and the certificate chain, signed by a member. It is never ordered,
     and may be used again until its validity ends. Where the consortium lets everybody follow the ledger, it may be empty.
+    A member who waits for a height wakes a ledger at rest: Events until `to_height`, or else until `from_height` is the
+    next block; Blocks unless it says `lets_rest`; Prove and Signers when they refuse a height that is still to come.
+    A gateway wakes its ledger at most once a second for all callers together, each time for one or two empty blocks.
     """
 
     @staticmethod

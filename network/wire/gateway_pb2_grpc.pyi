@@ -30,6 +30,9 @@ class GatewayStub:
     """Blocks, events and proofs are for members. Requests for them have a `reader`: an encoded wattloom.v1.Transaction
     with the function `ledger:read`, no arguments, and the certificate chain, signed by a member. It is never ordered,
     and may be used again until its validity ends. Where the consortium lets everybody follow the ledger, it may be empty.
+    A member who waits for a height wakes a ledger at rest: Events until `to_height`, or else until `from_height` is the
+    next block; Blocks unless it says `lets_rest`; Prove and Signers when they refuse a height that is still to come.
+    A gateway wakes its ledger at most once a second for all callers together, each time for one or two empty blocks.
     """
 
     @_typing.overload
@@ -60,6 +63,9 @@ class GatewayAsyncStub(GatewayStub):
     """Blocks, events and proofs are for members. Requests for them have a `reader`: an encoded wattloom.v1.Transaction
     with the function `ledger:read`, no arguments, and the certificate chain, signed by a member. It is never ordered,
     and may be used again until its validity ends. Where the consortium lets everybody follow the ledger, it may be empty.
+    A member who waits for a height wakes a ledger at rest: Events until `to_height`, or else until `from_height` is the
+    next block; Blocks unless it says `lets_rest`; Prove and Signers when they refuse a height that is still to come.
+    A gateway wakes its ledger at most once a second for all callers together, each time for one or two empty blocks.
     """
 
     def __init__(self, channel: _aio.Channel) -> None: ...
@@ -86,6 +92,9 @@ class GatewayServicer(metaclass=_abc_1.ABCMeta):
     """Blocks, events and proofs are for members. Requests for them have a `reader`: an encoded wattloom.v1.Transaction
     with the function `ledger:read`, no arguments, and the certificate chain, signed by a member. It is never ordered,
     and may be used again until its validity ends. Where the consortium lets everybody follow the ledger, it may be empty.
+    A member who waits for a height wakes a ledger at rest: Events until `to_height`, or else until `from_height` is the
+    next block; Blocks unless it says `lets_rest`; Prove and Signers when they refuse a height that is still to come.
+    A gateway wakes its ledger at most once a second for all callers together, each time for one or two empty blocks.
     """
 
     @_abc_1.abstractmethod

@@ -11,7 +11,7 @@ from chaincode.api.errors import UnknownFunction
 from chaincode.api.records import PartyId, PositiveAmountNano, decode
 from market.billing.invoicing.issued import IssuedInvoice
 from market.endpoint import LedgerClient
-from network.client import AsyncClient, Refused
+from network.client import AsyncClient, Refused, whole
 
 PAGE_PAYMENTS = 1_000
 
@@ -70,7 +70,7 @@ async def find_payments(client: LedgerClient, asked: Sequence[PaymentRef]) -> li
     try:
         for start in range(0, len(asked), PAGE_PAYMENTS):
             page = PaymentRefs(payments=list(asked[start : start + PAGE_PAYMENTS]))
-            found += (await client.evaluate("accounts:find_payments", page, Payments)).payments
+            found += (await client.evaluate("accounts:find_payments", page, whole(Payments))).payments
     except Refused as refusal:
         if refusal.code != UnknownFunction.code or not isinstance(client, AsyncClient):
             raise
@@ -83,7 +83,8 @@ async def find_payments(client: LedgerClient, asked: Sequence[PaymentRef]) -> li
 async def read_accounts(client: LedgerClient, homes: Iterable[str]) -> dict[str, Account]:
     """Return homes' accounts; as their organisation's settlement agent, or as an auditor."""
     return {
-        home: await client.evaluate("accounts:statement", Party(party_id=home), Account) for home in homes
+        home: await client.evaluate("accounts:statement", Party(party_id=home), whole(Account))
+        for home in homes
     }
 
 

@@ -27,7 +27,7 @@ from market.billing.invoicing.numbering import BANK, state_format
 from market.endpoint import LedgerClient
 from market.tariffs.invoice_lines import to_cents
 from market.units import money
-from network.client import Refused
+from network.client import Refused, whole
 
 COUNTED: Final = "counted.json"
 """Stands beside `bank/`, not in it: a later copy of that folder must not speak for a restored ledger."""
@@ -168,7 +168,9 @@ async def _count(client: LedgerClient, debt: Debt) -> str:
         if (more_nano := wanted_nano - debt.tally.counted_nano) > 0:
             await _pay(client, "accounts:mint", debt, more_nano)
         elif more_nano < 0:
-            account = await client.evaluate("accounts:statement", Party(party_id=debt.party_id), Account)
+            account = await client.evaluate(
+                "accounts:statement", Party(party_id=debt.party_id), whole(Account)
+            )
             try:
                 await _pay(client, "accounts:take_back", debt, max(more_nano, -account.free_nano))
             except Refused as refusal:

@@ -25,7 +25,7 @@ from chaincode.metering.records import HomeBill, PageOfPeriod, PeriodRef
 from chaincode.services.contract import services
 from market.endpoint import LedgerClient
 from network.chain import merkle
-from network.client import Event, Receipt, Refused, list_all_async
+from network.client import Event, Receipt, Refused, list_all_async, whole
 
 T = TypeVar("T", bound=Record)
 
@@ -85,7 +85,7 @@ async def copy_period(client: LedgerClient, ref: PeriodRef) -> PeriodCopy:
     """Read all rows of a closed period; as its utility, or as an auditor."""
     asked = PageOfRows(organisation=ref.organisation, slot_start_s=ref.slot_start_s)
     hashes, leaves = list[bytes](), defaultdict[str, list[Leaf]](list)
-    async for row in list_all_async(client, "metering:list_rows", asked, Row):
+    async for row in list_all_async(client, "metering:list_rows", asked, whole(Row)):
         leaves[_home_of(row)].append(Leaf(index=len(hashes), row=row))
         hashes.append(merkle.leaf_hash(encode(row)))
     return PeriodCopy(hashes, leaves)
@@ -160,7 +160,7 @@ class WithArchive:
             raise not_copied(refusal) from refusal
         if is_whole:
             asked = PageOfPeriod(organisation=organisation, slot_start_s=start_s, limit=MAX_PAGE)
-            async for bill in list_all_async(self._client, "metering:list_unpaid", asked, HomeBill):
+            async for bill in list_all_async(self._client, "metering:list_unpaid", asked, whole(HomeBill)):
                 state.apply({"metering": {keys.bill(bill.party_id, start_s): encode(bill)}})
             self._loaded = ref, state
         return state

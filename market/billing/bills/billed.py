@@ -21,7 +21,7 @@ from chaincode.metering.records import (
 from market.billing.bills.services import Served, read_served
 from market.billing.bills.statement import Statement
 from market.endpoint import LedgerClient
-from network.client import Refused, list_all_async
+from network.client import Refused, list_all_async, whole
 
 PAGE_HOMES, PAGE_SLOTS = 1_000, 24_000
 """The most homes in one answer of the ledger, and slots of their trades."""
@@ -63,11 +63,11 @@ async def read_billed(client: LedgerClient, statements: Iterable[Statement]) -> 
 
 
 async def read_traded(client: LedgerClient, ref: PeriodRef, slots: int) -> dict[str, Trades]:
-    """Return the firm trades of a period by party id; homes that have none may be left out.
+    """Return the firm trades of a period by party id, for plans; homes that have none may be left out.
 
     Under rules 1, so are homes that have moved out. Raises `Refused` if there is no such period.
     """
-    return (await _list_trades(client, ref, slots))[0]
+    return (await _list_trades(client, ref, slots, HomeTrades))[0]
 
 
 async def read_trades(client: LedgerClient, period: Period, told: Sequence[Statement]) -> dict[str, Trades]:
@@ -78,23 +78,25 @@ async def read_trades(client: LedgerClient, period: Period, told: Sequence[State
 async def read_trades_of(client: LedgerClient, period: Period, parties: Sequence[str]) -> dict[str, Trades]:
     """Return the firm trades of a period by party id, at least those of some parties."""
     ref = PeriodRef(organisation=period.organisation, slot_start_s=period.slot_start_s)
-    trades, is_whole = await _list_trades(client, ref, period.slots)
+    trades, is_whole = await _list_trades(client, ref, period.slots, whole(HomeTrades))
     none = Trades(energy_wh=Int64Array.zeros(period.slots), paid_nano=Int64Array.zeros(period.slots))
     for party_id in (each for each in parties if each not in trades):
         own = HomePeriod(party_id=party_id, slot_start_s=period.slot_start_s)
-        trades[party_id] = none if is_whole else await client.evaluate("metering:read_trades", own, Trades)
+        trades[party_id] = (
+            none if is_whole else await client.evaluate("metering:read_trades", own, whole(Trades))
+        )
     return trades
 
 
-async def _list_trades(client: LedgerClient, ref: PeriodRef, slots: int) -> tuple[dict[str, Trades], bool]:
+async def _list_trades(
+    client: LedgerClient, ref: PeriodRef, slots: int, kind: type[HomeTrades]
+) -> tuple[dict[str, Trades], bool]:
     """Return trades by party id, and whether homes that have moved out are among them."""
     limit = min(PAGE_SLOTS // slots, PAGE_HOMES)
     page = PageOfPeriod(organisation=ref.organisation, slot_start_s=ref.slot_start_s, limit=limit)
 
     async def listed(function: str) -> dict[str, Trades]:
-        return {
-            each.party_id: each.trades async for each in list_all_async(client, function, page, HomeTrades)
-        }
+        return {each.party_id: each.trades async for each in list_all_async(client, function, page, kind)}
 
     try:
         return await listed("metering:list_traded"), True
@@ -106,21 +108,22 @@ async def _list_trades(client: LedgerClient, ref: PeriodRef, slots: int) -> tupl
 
 async def _read_period(client: LedgerClient, ref: PeriodRef, told: Sequence[Statement]) -> list[BilledPeriod]:
     try:
-        period = await client.evaluate("metering:read_period", ref, Period)
+        period = await client.evaluate("metering:read_period", ref, whole(Period))
     except Refused as refusal:
         if refusal.code != "NOT_FOUND":
             raise
         return []
     page = PageOfPeriod(organisation=ref.organisation, slot_start_s=ref.slot_start_s, limit=PAGE_HOMES)
     bills = {
-        each.party_id: each async for each in list_all_async(client, "metering:list_bills", page, HomeBill)
+        each.party_id: each
+        async for each in list_all_async(client, "metering:list_bills", page, whole(HomeBill))
     }
     trades = await read_trades(client, period, [each for each in told if each.party_id in bills])
     sums = {
         version: await client.evaluate(
             "metering:read_sums",
             SumsRef(organisation=ref.organisation, slot_start_s=ref.slot_start_s, version=version),
-            Sums,
+            whole(Sums),
         )
         for version in {each.sums for each in bills.values()}
     }

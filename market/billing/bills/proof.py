@@ -38,7 +38,7 @@ from market.tariffs.tariff import Tariff
 from market.units import NANO
 from network.chain import merkle
 from network.chain.errors import ChainError, ProofRejected
-from network.client import Client, NotAnswered, Refused, list_all
+from network.client import Client, NotAnswered, Refused, list_all, whole
 from network.proofs import Lineage, StateProof, verify_state
 from wattloom.errors import WattloomError
 
@@ -191,8 +191,8 @@ class _Wanted:
     def add(self, client: Client, told: Statement, copies: Copies | None) -> Period:
         """Add what proves a statement's bill, and return its period."""
         try:
-            period = client.evaluate("metering:read_period", told.period, Period)
-            bill = client.evaluate("metering:read_bill", told.home_period, HomeBill)
+            period = client.evaluate("metering:read_period", told.period, whole(Period))
+            bill = client.evaluate("metering:read_bill", told.home_period, whole(HomeBill))
         except Refused as refusal:
             if refusal.code != Archived.code or copies is None:
                 raise
@@ -249,13 +249,13 @@ def _served(client: Client, statements: Sequence[Statement]) -> Iterator[str]:
         return
     home, starts = statements[0].party_id, {each.slot_start_s for each in statements}
     asked = PageOfEvents(organisation=statements[0].period.organisation, from_s=min(starts))
-    for event in list_all(client, "services:list_events", asked, GridEvent):
+    for event in list_all(client, "services:list_events", asked, whole(GridEvent)):
         if event.period_start_s > max(starts):
             return
         if event.period_start_s in starts and event.phase is Phase.SETTLED:
             try:
                 own = client.evaluate(
-                    "services:read_promise", HomeEvent(party_id=home, event=event.ref), Promise
+                    "services:read_promise", HomeEvent(party_id=home, event=event.ref), whole(Promise)
                 )
             except Refused as refusal:
                 if refusal.code != NotFound.code:

@@ -21,6 +21,7 @@ from market.billing.bills.billed import read_trades
 from market.billing.bills.statement import Statement, compute_sums
 from market.endpoint import LedgerClient
 from market.local_time import Ints
+from network.client import whole
 
 SALT_BYTES = 16
 
@@ -76,12 +77,12 @@ async def settle(client: LedgerClient, statements: Sequence[Statement]) -> dict[
     Refused : see `metering:state_sums` and `metering:bill_homes`
     """
     ref = statements[0].period
-    period = await client.evaluate("metering:read_period", ref, Period)
+    period = await client.evaluate("metering:read_period", ref, whole(Period))
     trades = await read_trades(client, period, statements)
     energy = [each.energy(trades[each.party_id]) for each in statements]
     sums = await compute_sums(client, period, energy)
     request = StateSums(slot_start_s=ref.slot_start_s, sums=sums)
-    stated = (await client.submit("metering:state_sums", request, Summed)).result
+    stated = (await client.submit("metering:state_sums", request, whole(Summed))).result
     bills = await asyncio.to_thread(_amounts, Billing(period, sums), statements, energy)
     for some in _batches(bills):
         batch = BillHomes(slot_start_s=ref.slot_start_s, sums=stated.version, bills=some)

@@ -28,7 +28,7 @@ from chaincode.metering.records import (
 )
 from identity.existence.receipts import reading_digest
 from market.endpoint import LedgerClient
-from network.client import Refused
+from network.client import Refused, whole
 
 Salt = Annotated[str, Meta(pattern=r"\A([0-9a-f]{2}){16,32}\Z", description="16 to 32 bytes, hexadecimal")]
 
@@ -106,7 +106,7 @@ class Statement(Record, frozen=True, kw_only=True):
 
 async def read_energy(client: LedgerClient, statement: Statement) -> HomeEnergy:
     """Return a home's energy with the firm trades that the ledger has of it."""
-    trades = await client.evaluate("metering:read_trades", statement.home_period, Trades)
+    trades = await client.evaluate("metering:read_trades", statement.home_period, whole(Trades))
     return statement.energy(trades)
 
 
@@ -135,16 +135,16 @@ async def check_bill(client: LedgerClient, statement: Statement) -> Check:
     Refused : there is no such period, or the caller may not see the bill
     """
     try:
-        bill = await client.evaluate("metering:read_bill", statement.home_period, HomeBill)
+        bill = await client.evaluate("metering:read_bill", statement.home_period, whole(HomeBill))
     except Refused as refusal:
         if refusal.code != "NOT_FOUND":
             raise
         return Check(statement.party_id, None, (), ["the ledger has no bill of this home and period"])
-    period = await client.evaluate("metering:read_period", statement.period, Period)
+    period = await client.evaluate("metering:read_period", statement.period, whole(Period))
     version = SumsRef(organisation=period.organisation, slot_start_s=period.slot_start_s, version=bill.sums)
-    sums = await client.evaluate("metering:read_sums", version, Sums)
-    vouched = await client.evaluate("metering:read_commitments", statement.home_period, Commitments)
-    trades = await client.evaluate("metering:read_trades", statement.home_period, Trades)
+    sums = await client.evaluate("metering:read_sums", version, whole(Sums))
+    vouched = await client.evaluate("metering:read_commitments", statement.home_period, whole(Commitments))
+    trades = await client.evaluate("metering:read_trades", statement.home_period, whole(Trades))
     return compare(statement, bill, period, sums, trades, signed=vouched.signed)
 
 
@@ -178,7 +178,7 @@ async def compute_sums(client: LedgerClient, period: Period, homes: Sequence[Hom
     if not sums.across:
         return sums
     ref = PeriodRef(organisation=period.organisation, slot_start_s=period.slot_start_s)
-    others = await client.evaluate("metering:read_missed", ref, Missed)
+    others = await client.evaluate("metering:read_missed", ref, whole(Missed))
     return await asyncio.to_thread(sums_of, period, homes, others)
 
 
@@ -189,14 +189,14 @@ async def audit(client: LedgerClient, statements: Sequence[Statement]) -> list[C
     home that was billed by them.
     """
     checks = [await check_bill(client, each) for each in statements]
-    period = await client.evaluate("metering:read_period", statements[0].period, Period)
+    period = await client.evaluate("metering:read_period", statements[0].period, whole(Period))
     if not all(each.fits(period) for each in statements):
         return checks  # no sums follow from these
     energy = [await read_energy(client, each) for each in statements]
     recomputed = await compute_sums(client, period, energy)
     for version in sorted({check.bill.sums for check in checks if check.bill is not None}):
         ref = SumsRef(organisation=period.organisation, slot_start_s=period.slot_start_s, version=version)
-        stated = await client.evaluate("metering:read_sums", ref, Sums)
+        stated = await client.evaluate("metering:read_sums", ref, whole(Sums))
         if stated != recomputed:
             reason = "the community's sums do not follow from its readings"
             if stated.across and stated == sums_of(period, energy, counted_as_missed(stated)):

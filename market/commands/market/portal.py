@@ -266,6 +266,7 @@ def _server(
     from market.portal.people.accounts import Accounts
     from market.portal.proxies import THIS_MACHINE, pin_origin
     from market.portal.server import serve
+    from market.service.health.release import DECLARE_EVERY_S, DECLARING, declare_release
     from market.service.views import open_views
     from market.store.views import Views
     from market.town.heartbeat import beating
@@ -302,6 +303,12 @@ def _server(
     elif ledger is None:  # not the demo, which answers by any name; a tunnel may bring it to any port
         app.config["TRUSTED_HOSTS"] = ["localhost", "127.0.0.1"]
     keep_indexing(pages)
+    if town.settings.ledger.gateways and not town.is_simulated:
+        pages.tasks.repeat_in_thread(
+            DECLARING["portal"],
+            lambda: declare_release(town, pages.ledger(), "portal", pages.tasks),
+            every_s=DECLARE_EVERY_S,
+        )
     if town.settings.mail is not None:
         keep_sending(app, pages, town.settings.mail, url)
     ProcessCollector(registry=(registry := CollectorRegistry()))

@@ -81,10 +81,13 @@ def _facts(town: Town, checks: Mapping[str, Check]) -> dict[str, Any]:
     """Return what there is to say beside the checks; None for what a database that is away would tell."""
     from sqlalchemy.exc import SQLAlchemyError
 
-    customers = checks.get("market.customers")
+    from market.service.health.release import RUNS_TOO_OLD
+
+    customers, release = checks.get("market.customers"), checks.get("market.release")
+    runs = RUNS_TOO_OLD if release is not None and release.state is State.FAILING else "runs"
     facts: dict[str, Any] = {
         "organisation": town.settings.organisation,
-        "service": "runs" if town.is_served() else f"stopped; start it: {_start(town)}",
+        "service": runs if town.is_served() else f"stopped; start it: {_start(town)}",
         "network": _network(town, checks.get("ledger.gateways")),
         "homes": None,
         "tariff": _tariff(town),

@@ -28,7 +28,7 @@ from market.tariffs.tariff import Tariff
 from market.town.folder import Town
 from market.town.readings.day_readings import readings_of
 from market.town.records import Records
-from network.client import Refused
+from network.client import Refused, whole
 
 NO_READINGS: Final = "readings are missing; import them"
 
@@ -153,7 +153,7 @@ def _tariff_of(town: Town, first: date) -> Tariff:
 
 async def _period(office: Office, day: date) -> Period | None:
     try:
-        return await office.archive.evaluate("metering:read_period", _ref(office.town, day), Period)
+        return await office.archive.evaluate("metering:read_period", _ref(office.town, day), whole(Period))
     except Refused as refusal:
         if refusal.code != "NOT_FOUND":
             raise

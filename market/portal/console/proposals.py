@@ -15,7 +15,7 @@ from market.portal.console.ledger import read_ledger, unanswered
 from market.portal.console.words import cents
 from market.portal.context import the_portal
 from market.portal.language import gettext
-from network.client import Client, ClientError, list_all
+from network.client import Client, ClientError, list_all, whole
 from network.consortium.governance import view_proposal
 
 bp = Blueprint("proposals", __name__)
@@ -119,7 +119,7 @@ def awaiting_vote(client: Client) -> list[ShownProposal]:
 
 
 def _all(client: Client) -> list[Proposal]:
-    return list(list_all(client, "governance:list_proposals", PageRequest(limit=50), Proposal))[::-1]
+    return list(list_all(client, "governance:list_proposals", PageRequest(limit=50), whole(Proposal)))[::-1]
 
 
 def _shown(client: Client, listed: Proposal) -> ShownProposal:

@@ -16,7 +16,7 @@ from market.service.market import Market, submit_once
 from market.town.agenda import Incomplete
 from market.town.folder import Town
 from market.town.records import Records
-from network.client import Refused, list_all_async
+from network.client import Refused, list_all_async, whole
 
 PERIODS_PAGE = 50
 
@@ -25,7 +25,9 @@ async def list_archives(client: LedgerClient, organisation: str) -> list[Archive
     """Return what the ledger keeps of an organisation's archived periods; None under rules 1."""
     asked = PageOfPeriods(organisation=organisation, limit=MAX_PAGE)
     try:
-        return [each async for each in list_all_async(client, "metering:list_archives", asked, Archive)]
+        return [
+            each async for each in list_all_async(client, "metering:list_archives", asked, whole(Archive))
+        ]
     except Refused as refusal:
         if refusal.code != UnknownFunction.code:
             raise
@@ -40,7 +42,7 @@ async def archive_days(market: Market) -> list[str]:
     await copy_again(market.town, market.records, market.utility)  # records may be restored by hand
     stated, now_s = {each.slot_start_s for each in archives}, market.clock.seconds()
     asked = PageOfPeriods(organisation=organisation, limit=PERIODS_PAGE)
-    async for period in list_all_async(market.utility, "metering:list_periods", asked, Period):
+    async for period in list_all_async(market.utility, "metering:list_periods", asked, whole(Period)):
         start_s, is_own = period.slot_start_s, period.utility == market.town.party("utility")
         if is_own and period.by_meter and start_s not in stated and final_s(period) < now_s:
             try:  # the copy comes first, so that a stop between the two loses nothing

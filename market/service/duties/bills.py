@@ -37,7 +37,7 @@ from market.town.readings.day_readings import readings_of
 from market.town.readings.estimates import estimate_day, estimated_on
 from market.town.readings.inbox import take_inbox
 from market.units import NANO
-from network.client import Refused, list_all_async
+from network.client import Refused, list_all_async, whole
 from wattloom import DAY_S
 from wattloom.errors import WattloomError
 from wattloom.logs import log
@@ -97,7 +97,7 @@ async def _find_let_down(market: Market, yesterday: date) -> None:
         if period is None or not period.by_meter:
             continue
         ref = PeriodRef(organisation=period.organisation, slot_start_s=period.slot_start_s)
-        if (await market.utility.evaluate("metering:read_missed", ref, Missed)).changes_bills:
+        if (await market.utility.evaluate("metering:read_missed", ref, whole(Missed))).changes_bills:
             market.records.make_due(period.slot_start_s)
 
 
@@ -126,7 +126,7 @@ async def _bills_of(market: Market, day: date) -> dict[str, HomeBill]:
     """Return the bills that the ledger has of a day, by party id."""
     start_s = market.slots_of(day).start
     asked = PageOfPeriod(organisation=market.settings.organisation, slot_start_s=start_s, limit=1_000)
-    listed = list_all_async(market.utility, "metering:list_bills", asked, HomeBill)
+    listed = list_all_async(market.utility, "metering:list_bills", asked, whole(HomeBill))
     return {each.party_id: each async for each in listed}
 
 
@@ -150,7 +150,7 @@ async def bill_day(market: Market, day_start_s: int, private: Sequence[PrivateTr
     """Bill all homes of a day of which enough is known, or correct their bills; return what came of it."""
     day = market.day(day_start_s)
     try:
-        slots, period = market.slots_of(day), await market.period(day)
+        slots, period = market.slots_of(day), await market.period(day, to_bill=True)
     except Refused as refusal:
         if refusal.code != Archived.code:
             raise

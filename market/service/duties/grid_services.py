@@ -20,7 +20,7 @@ from market.billing.bills.billed import read_billed
 from market.data.curves.quality import Quality
 from market.endpoint import LedgerClient
 from market.grid.baselines import OLDEST_DAYS, Baseline, digest_of, make_baseline
-from market.grid.operator import GridError, list_events, list_promises, read_board
+from market.grid.operator import GridError, list_events, list_promises, read_board, read_event
 from market.grid.proofs import make_proof
 from market.local_time import local_time
 from market.service.market import Market
@@ -162,6 +162,7 @@ async def audit_event(
 async def _prove(market: Market, event: GridEvent) -> str:
     named = f"{event.programme_id} of {local_time(event.start_s, market.settings.zone):%Y-%m-%d %H:%M}"
     try:
+        event = await read_event(market.utility, event.ref)  # whole, unlike those of the board
         proof = await proof_of(market.utility, market.records, market.settings, event)
         done = (await market.utility.submit("services:prove", proof, GridEvent)).result
     except (GridError, Refused) as error:

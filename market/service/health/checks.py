@@ -11,7 +11,7 @@ import msgspec
 from sqlalchemy.exc import SQLAlchemyError
 
 from market.service.duties.private_trades import declared_trades
-from market.service.health import bank, files, ledger, payments, servers, work
+from market.service.health import bank, files, ledger, payments, release, servers, work
 from market.service.health.moment import Moment
 from market.service.views import open_views
 from market.store.views import Views
@@ -113,7 +113,7 @@ def _look(town: Town, open_records: Callable[[], Records], open_model: Callable[
         found += _guarded(name, partial(probe, moment))
     if records is not None:
         found += _guarded("work", partial(_work, moment, records, views))
-    order = list(Part)
+    found, order = release.with_too_old(found), list(Part)
     return sorted(_dated(moment, found), key=lambda each: (-each.state.level, order.index(each.part)))
 
 

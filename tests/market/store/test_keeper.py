@@ -3,6 +3,7 @@
 import asyncio
 import subprocess
 import sys
+import zlib
 from contextlib import contextmanager
 
 import pytest
@@ -18,6 +19,7 @@ from market.store.views import Views
 from market.studies.day.ledgers import BlockClock
 from network.client import Refused
 from tests.market.store.town import ORGANISATION, SESSION, Town, keeping, party
+from tests.network.later import FIELD, widen_answers, widen_events
 
 
 def contents(database):
@@ -45,6 +47,22 @@ async def test_a_view_that_is_built_again_is_the_same(town, kept):
         await building
     assert contents(kept) == before
     assert views.standing().rebuilt_height is None
+
+
+async def test_unknown_fields_and_events_are_passed_over_but_no_bill_is_computed_without_them(
+    town, kept, make_database, monkeypatch
+):
+    widen_answers(monkeypatch)
+    widen_events(monkeypatch)
+    database = make_database()
+    async with keeping(town, database) as keeper:
+        await keeper.reached(town.height)
+    found, known, views = contents(database), contents(kept), Views(database)
+    assert found | {"bases": []} == known | {"bases": []}
+    assert all(FIELD.encode() in zlib.decompress(row.record) for row in found["bases"])  # for the upgrade
+    [bill] = views.bills(party("ann"), town.day_s, town.end_s)
+    assert views.period(town.day_s) == Views(kept).basis(bill).period
+    assert views.basis(bill) is None
 
 
 @pytest.mark.long

@@ -4,8 +4,9 @@ import pytest
 
 from chaincode.governance.messages import UpgradeView
 from chaincode.governance.records import Rules
-from network.client import Description
+from network.client import Description, Program
 from network.consortium import readiness
+from network.consortium.markets import judge_markets, market_row, market_warnings
 from network.consortium.readiness import network_readiness
 
 BOARD, OTHER = "aa" * 32, "bb" * 32
@@ -63,3 +64,24 @@ def test_a_planned_upgrade_asks_for_its_own_contracts_alone(obstacles):
     more = describe(board_1=BOARD, board_2=OTHER, meters_1=OTHER)
     assert obstacles([describe(board_1=BOARD)] * 3 + [more], planned) == [""] * 4
     assert obstacles([describe()] * 4, planned) == ["board 1 is not installed"] * 4
+
+
+def test_markets_that_are_too_old_or_have_not_said_are_warned_of():
+    declared = [
+        Program("north", "service", 4, "0.4.0"),
+        Program("south", "service", 3, "0.3.0"),  # at another gateway, such as a second copy
+        Program("south", "service", 4, "0.4.0"),
+        Program("west", "portal", 4, "0.4.0"),
+    ]
+    markets = judge_markets(["north", "south", "west"], declared, 4)
+    assert list(map(market_row, markets)) == [
+        ("north", "service", "0.4.0", "4", "yes"),
+        ("south", "service", "0.3.0", "3", "NO"),
+        ("west", "portal", "0.4.0", "4", "yes"),
+        ("west", "service", "has not said", "", "unknown"),
+    ]
+    too_old, silent = market_warnings(markets, 4)
+    assert "service of south is too old for rules 4" in too_old
+    assert "no release is known of the market of west" in silent
+    assert list(market_warnings(markets[:1], 4)) == []
+    assert "not asked" in next(market_warnings(None, 4))

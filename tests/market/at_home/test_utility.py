@@ -1,0 +1,38 @@
+"""An agent and a portal of a later release."""
+
+import threading
+from http.server import BaseHTTPRequestHandler, HTTPServer
+
+import msgspec
+import pytest
+
+from identity.credentials import SigningKey
+from market.agents import pairing
+from market.agents.household import HomeBattery
+from market.at_home.utility import PortalAway, Utility
+
+MODEL = pairing.HomeModel(battery=HomeBattery(capacity_kwh=8, power_kw=3))
+
+
+def answered(tree):
+    class Portal(BaseHTTPRequestHandler):
+        def do_POST(self):
+            self.rfile.read(int(self.headers["Content-Length"]))
+            self.send_response(200)
+            self.end_headers()
+            self.wfile.write(msgspec.json.encode(tree))
+
+    with HTTPServer(("127.0.0.1", 0), Portal) as server:
+        threading.Thread(target=server.handle_request, daemon=True).start()
+        utility = Utility(f"http://127.0.0.1:{server.server_port}", SigningKey.generate())
+        return utility.call(pairing.PAIR, pairing.Nothing(), pairing.HomeModel)
+
+
+def test_unknown_fields_are_passed_over_also_in_records_that_a_file_must_spell_right():
+    tree = msgspec.to_builtins(MODEL)
+    assert answered(tree | {"boiler": {}, "battery": tree["battery"] | {"age_years": 2}}) == MODEL
+
+
+def test_an_answer_that_cannot_be_read_names_its_field_and_the_remedy():
+    with pytest.raises(PortalAway, match=r"boldness.*install the newest release"):
+        answered({"boldness": "reckless"})
