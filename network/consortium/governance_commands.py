@@ -81,8 +81,8 @@ def readiness_command(
             votes = f"{found.support.votes} of {found.support.needed} votes needed"
             typer.echo(f"declared by {', '.join(found.support.organisations) or 'nobody'}: {votes}")
         if found.markets:
-            columns = ("market", "program", "software", "newest rules", f"ready for {found.rules}")
-            show_table(columns, map(market_row, found.markets))
+            heads = ("market", "program", "software", "newest rules", f"ready for {found.rules}")
+            show_table(heads, map(market_row, found.markets))
     for sentence in market_warnings(found.markets, found.rules):
         warn(sentence)
     for name in found.elsewhere:
