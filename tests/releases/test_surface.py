@@ -21,7 +21,13 @@ NOT_RUN = {
 }
 """Commands that print JSON and are in no scenario."""
 
-NEW_NAMES: set[str] = set()
+NEW_NAMES: set[str] = {
+    "network.client.errors:ReleaseTooOld",
+    "network.client:Program",
+    "network.client:ReleaseTooOld",
+    "network.client:read_result",
+    "network.client:whole",
+}
 """Python names that were made public on purpose since the last release."""
 
 
