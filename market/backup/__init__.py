@@ -1,1 +1,1 @@
-"""A town in one file: taken while the market runs, verified, and restored on another machine."""
+"""Back up a running market into one file, verify it, and restore it on another machine."""

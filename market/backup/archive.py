@@ -56,7 +56,7 @@ class Member(msgspec.Struct, frozen=True):
 
 
 class Facts(msgspec.Struct, frozen=True, kw_only=True):
-    """What a backup says of its market.
+    """The description of the market that a backup contains.
 
     Attributes
     ----------
@@ -80,7 +80,7 @@ class Facts(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Manifest(msgspec.Struct, frozen=True, kw_only=True):
-    """What a backup holds; names are relative to the town's folder."""
+    """The list of a backup's files; names are relative to the town's folder."""
 
     format: int = FORMAT
     facts: Facts
@@ -107,7 +107,7 @@ def pack(folder: Path, facts: Facts, out: Path) -> None:
 
 
 def read_manifest(file: Path) -> Manifest:
-    """Return what a backup says that it holds; raise `BackupDamaged` or `FormatRefused`."""
+    """Return a backup's manifest; raise `BackupDamaged` or `FormatRefused`."""
     with _opened(file) as (_, archive):
         return _manifest(archive, file)
 
@@ -141,7 +141,7 @@ def unpack(file: Path, folder: Path) -> Manifest:
 
 
 def require_room(folder: Path, needed_bytes: int) -> None:
-    """Raise `BackupError` unless a folder's disk has so much room: to fill it could stop a market."""
+    """Raise `BackupError` unless a folder's disk has `needed_bytes` free: a full disk could stop a market."""
     free_bytes = shutil.disk_usage(folder).free
     if free_bytes < needed_bytes:
         raise BackupError(
@@ -184,7 +184,7 @@ def _manifest(archive: tarfile.TarFile, file: Path) -> Manifest:
 
 
 def _spelled(name: str) -> str:
-    """Return a name as JSON can hold it: meter files come with names in any encoding."""
+    """Escape a file name for JSON: meter files come with names in any encoding."""
     return quote(os.fsencode(name), safe="/ ")
 
 

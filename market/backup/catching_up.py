@@ -1,7 +1,7 @@
-"""A restored town on a network: it takes the old machine's place, and learns what that has done since.
+"""Bring a restored town on a network up to date with the ledger, and lock the old machine out.
 
-The service itself makes up for duties, and its read model follows the blocks. This is what it could not know:
-keys, homes, prices and bills of which the ledger has newer ones than the backup.
+The service catches up on duties itself, and the read model follows the blocks. This module handles the rest:
+keys, homes, prices and bills that are newer on the ledger than in the backup.
 """
 
 import re
@@ -33,12 +33,12 @@ from market.town.records import Records
 from network.client import AsyncClient, Refused, list_all_async, whole
 
 REFERENCE: Final = re.compile(r"invoices?(?:-\d+)?-(\d+)")
-"""Of a payment on the ledger; it ends in the highest number of its invoices."""
+"""Matches a payment's reference on the ledger, which ends in its highest invoice number."""
 
 
 @dataclass(slots=True)
 class Missed:
-    """What a network has that a backup lacks.
+    """The changes on a network since a backup was taken.
 
     Attributes
     ----------
@@ -148,7 +148,7 @@ async def _match_day(
 
 
 def _keep_prices(town: Town, day: date, period: Period) -> bool:
-    """Keep what the old machine kept when it opened a day; tell whether the town has that day's tariff.
+    """Store the tariff and prices of a day that the old machine opened; tell whether the tariff is known.
 
     Spot prices become provisional again, so the service asks their source once more.
     """

@@ -26,10 +26,10 @@ MIGRATIONS: Final = {
     "accounts": accounts.MIGRATIONS,
     "records": records.MIGRATIONS,
 }
-"""In the order in which they are read: an account names a home, so the records must not be older."""
+"""In the order of their snapshots: an account names a home, so the records must not be older."""
 
 ROWS: Final = 2_000
-"""So many are copied at a time."""
+"""Number of rows copied at a time."""
 
 
 def urls_of(town: Town) -> dict[str, str]:
@@ -168,7 +168,7 @@ def _copy(reader: Connection, target: Database, writer: Connection) -> None:
 
 
 def _count_on(writer: Connection, table: Table) -> None:
-    """Let PostgreSQL number new rows after the copied ones."""
+    """Advance PostgreSQL's sequences past the copied rows."""
     if writer.dialect.name == "postgresql" and (column := table.autoincrement_column) is not None:
         sequence = func.pg_get_serial_sequence(table.name, column.name)
         writer.execute(select(func.setval(sequence, func.max(column))))

@@ -1,4 +1,4 @@
-"""Invoices between a backup and the loss of its machine: hold them, then go on after the last one."""
+"""Invoices after a restore: hold them until the operator names the last number sent, then resume."""
 
 from collections.abc import Iterator
 from contextlib import closing
@@ -25,9 +25,9 @@ from market.town.folder import Town
 
 
 class Resumed(NamedTuple):
-    """How invoices go on: `copied` came back from a copy, and the `lost` numbers stay unused.
+    """The result of `resume`: `copied` invoices were recovered from a copy, `lost` numbers stay unused.
 
-    The `unbanked` ones are there, and get no bank file.
+    The `unbanked` invoices exist, and get no bank file.
     """
 
     next_number: int
@@ -38,7 +38,7 @@ class Resumed(NamedTuple):
 
 
 def hold(town: Town, *, made_at_s: int, now_s: int, seen_number: int = 0) -> Gap:
-    """Let a restored town write no invoice until `resume`; times are the market's, Unix seconds."""
+    """Put a restored town's invoices on hold until `resume`; times are the market's, Unix seconds."""
     folder = town.invoices
     before = numbering.read_gap(folder)
     days = [local_time(at_s, town.settings.zone).date() for at_s in _runs(town, made_at_s, now_s)]
@@ -53,7 +53,7 @@ def hold(town: Town, *, made_at_s: int, now_s: int, seen_number: int = 0) -> Gap
 
 
 def resume(town: Town, last_invoice: int, *, copy: Path | None = None) -> Resumed:
-    """Let invoices go on after the last one that was sent; a later `copy` of their folder brings them back.
+    """Resume invoicing after the last number sent; a later `copy` of the folder recovers lost invoices.
 
     Raises
     ------
@@ -90,7 +90,7 @@ def resume(town: Town, last_invoice: int, *, copy: Path | None = None) -> Resume
 
 
 def _runs(town: Town, made_at_s: int, now_s: int) -> Iterator[int]:
-    """Yield when invoices were due that the backup has not seen to their end."""
+    """Yield the due times of invoice runs that were not complete when the backup was taken."""
     with closing(town.records()) as records:
         last, waiting = records.last_entry(), records.entries(WAITS)
         newest = records.last_of(Duty.INVOICES)
@@ -123,7 +123,7 @@ def require_at_least(last_invoice: int, number: int, source: str) -> None:
 
 
 def _invoices_in(copy: Path, town: Town, *, after: int) -> list[IssuedInvoice]:
-    """Return the new invoices of a copy; raise unless it goes on from the folder's, whole."""
+    """Return a copy's new invoices; raise unless they continue the folder's without a gap."""
     folder = town.invoices
     found = [each for each in read_issued(copy) if each.number > after]
     remedy = "name a whole copy of this market's folder invoices, or leave --copy out"

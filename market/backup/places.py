@@ -1,4 +1,4 @@
-"""Change in `market.toml` where databases and gateways are, and leave every other line as it is."""
+"""Edit the database URLs and gateways in `market.toml`, leaving all other lines unchanged."""
 
 import json
 import re

@@ -1,4 +1,4 @@
-"""Restore a town into a new folder, which holds the whole market afterwards, or nothing."""
+"""Restore a town into a new folder, completely or not at all."""
 
 import asyncio
 import os
@@ -30,15 +30,15 @@ from network.client import Client, Clock
 from wattloom.errors import WattloomError
 
 SCRATCH: Final = ".restoring"
-"""Inside the new folder, which may be a disk of its own, in a place that the market's user cannot write."""
+"""Inside the new folder, which may be a mount point whose parent the market's user cannot write."""
 
 PATIENCE_S: Final = 2.0
-"""So long the old ledger's address is asked whether it still answers."""
+"""Timeout of the check whether the old ledger still answers, s."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Wishes:
-    """How a restored town differs from its backup.
+    """The options of a restore.
 
     Attributes
     ----------
@@ -56,7 +56,7 @@ class Wishes:
 
 
 class Restored(NamedTuple):
-    """What came of a restore; `missed` is None on a solo ledger, `invoices` a `Gap` while held."""
+    """The result of a restore; `missed` is None on a solo ledger, and `invoices` is a `Gap` while held."""
 
     facts: Facts
     missed: Missed | None
@@ -104,7 +104,7 @@ def restore(
         if wishes.last_invoice is not None:
             invoices = lost_invoices.resume(town, wishes.last_invoice)
         notes += _erase(town, wishes.erased, local_time(market_s, town.settings.zone).date())
-        # Else sessions that were ended since would be good again.
+        # Otherwise sessions that ended after the backup would be valid again.
         (town.keys / "portal.key").unlink(missing_ok=True)
         note_backup(town, made_at_s=facts.made_at_s, last_invoice=facts.last_invoice)
         places.set_databases(scratch / SETTINGS, urls)
@@ -115,7 +115,7 @@ def restore(
 
 @contextmanager
 def _filling(folder: Path) -> Iterator[Path]:
-    """Give a private folder whose contents become those of `folder`, the settings last; or vanish."""
+    """Yield a private folder; on success move its contents into `folder`, the settings last."""
     is_new = not folder.exists()
     if not is_new and (
         not folder.is_dir() or {each.name for each in folder.iterdir()} - {SCRATCH, "lost+found"}
@@ -185,7 +185,7 @@ def _require_gone(town: Town, facts: Facts) -> None:
 
 
 def _erase(town: Town, asked: Sequence[str], today: date) -> list[str]:
-    """Erase again what the old machine has erased since, as far as it is known; say what came of it."""
+    """Repeat the erasures that are known to have been made since the backup; return their messages."""
     with closing(town.records()) as records:
         for home in filter(None, map(records.household, asked)):
             ask_for_erasure(records, home, today)

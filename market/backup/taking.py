@@ -35,17 +35,19 @@ LEFT_OUT: Final = re.compile(
     rf"(run|health-[^/]*|ledger/data|{re.escape(LAST_BACKUP)}|lost\+found)"
     r"|(?!readings/).*\.(lock|new|db-wal|db-shm|db-journal|db\.format-.*)"
 )
-"""What belongs to a running process, or is copied in another way. The copy from before a migration may hold
-homes that were erased since."""
+"""Files that belong to a running process, or are copied in another way.
+
+A copy from before a migration is left out too: it may hold homes that were erased since.
+"""
 
 COUPLED: Final = re.compile(r"(keys|invoices|tariffs|readings|layouts)/.*|[^/]*\.(yaml|toml)")
-"""Files that the databases' rows count on, or the other way round."""
+"""Files that must be consistent with the databases."""
 
 PATIENCE_S, LOOK_AGAIN_S = 900, 0.25
-"""So long a backup waits for a moment of rest, as while invoices are written."""
+"""Timeout and polling interval of the wait for files to stop changing, s."""
 
 BEING_WRITTEN_S: Final = 5
-"""A key or invoice that is empty and so new is about to get its content."""
+"""An empty key or invoice file younger than this is still being written, s."""
 
 Tell = Callable[[str], None]
 Listing = dict[str, tuple[int, int, int] | None]
@@ -53,7 +55,7 @@ Listing = dict[str, tuple[int, int, int] | None]
 
 
 class Taken(NamedTuple):
-    """A new backup; `problems` says what of the market was damaged already."""
+    """A new backup; `problems` lists damage that the market already had."""
 
     file: Path
     facts: Facts
@@ -92,7 +94,7 @@ def prune(newest: Taken, keep: int) -> list[Path]:
     """Delete all but the newest backups that were named like this one, of its market; return those."""
     own = []
     for file in newest.file.parent.glob(f"{newest.facts.organisation}-????????T??????Z{SUFFIX}"):
-        with suppress(WattloomError, OSError):  # what cannot be read is not known to be ours
+        with suppress(WattloomError, OSError):  # an unreadable file may not be our backup
             if file != newest.file and archive.read_manifest(file).facts.market == newest.facts.market:
                 own.append(file)
     old = sorted(own, reverse=True)[keep - 1 :]
@@ -176,7 +178,7 @@ def _scratch(town: Town, folder: Path) -> Iterator[Path]:
 
 
 def _copy_at_one_moment(town: Town, copy: Path) -> int:
-    """Copy files and databases; return when they were as in the copy, Unix seconds."""
+    """Copy files and databases consistently; return the time of the snapshot, Unix seconds."""
     own = [databases.file_of(url) for url in databases.urls_of(town).values()]
     apart = {file for file in own if file is not None}
     apart |= {town.path.resolve() / f"{name}.db" for name in databases.MIGRATIONS}
@@ -201,7 +203,7 @@ def _copy_at_one_moment(town: Town, copy: Path) -> int:
 
 
 def _used_bytes(file: Path) -> int:
-    """Return the room that a file takes; a ledger's has holes."""
+    """Return a file's disk usage; a ledger's file is sparse."""
     return file.stat().st_blocks * 512 if file.exists() else 0
 
 
@@ -228,7 +230,7 @@ def _list(root: Path, apart: set[Path]) -> Listing:
 
 
 def _bring_up_to_date(root: Path, copy: Path, listed: Listing, copied: Listing) -> None:
-    """Copy what has changed, and remove what has gone; `copied` says what the copy has."""
+    """Copy changed files and remove deleted ones; `copied` is the listing of the copy."""
     for name in reversed([name for name in copied if listed.get(name, ()) != copied[name]]):
         if copied.pop(name) is None:
             shutil.rmtree(copy / name, ignore_errors=True)

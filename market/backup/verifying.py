@@ -1,4 +1,4 @@
-"""Verify a backup without restoring it: its bytes, and whether a market could run from what it holds."""
+"""Verify a backup without restoring it: its checksums, and whether a market could run from it."""
 
 from collections.abc import Callable
 from pathlib import Path
@@ -20,7 +20,7 @@ from wattloom.errors import WattloomError
 
 
 def verify(file: Path, *, replay: bool = False, tell: Callable[[str], None] = lambda _: None) -> Facts:
-    """Unpack a backup into a temporary folder, check it, and return what it is of.
+    """Unpack a backup into a temporary folder, check it, and return its description.
 
     With `replay` a solo ledger's blocks are executed again.
 
@@ -45,7 +45,7 @@ def verify(file: Path, *, replay: bool = False, tell: Callable[[str], None] = la
 
 
 def problems_of(folder: Path) -> list[str]:
-    """Say what of an unpacked backup cannot be used; no database but those in the folder is touched."""
+    """Return the problems of an unpacked backup; only the databases in the folder are opened."""
     found = []
     for check in (databases.require_sound, _check_keys, _check_ledger, _check_tariffs, _check_invoices):
         try:

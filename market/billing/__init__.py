@@ -1,1 +1,1 @@
-"""Bills of a community: a utility settles a period from readings, homes and auditors check it."""
+"""Billing: period bills (`bills`), monthly invoices (`invoicing`, `pdf`) and payments (`bank`)."""

@@ -1,4 +1,4 @@
-"""Who is on an invoice: the utility that writes it, and its homes with their banks and languages."""
+"""The parties of an invoice: the utility, and its customers with their bank details and languages."""
 
 from datetime import date
 from enum import StrEnum
@@ -158,7 +158,7 @@ def read_customers(file: Path) -> Customers:
 
 
 def _refuse_slips(customers: Customers) -> None:
-    """Refuse what would lose an invoice without a word. Invoices that were issued may hold it."""
+    """Refuse entries that would silently lose an invoice. Invoices already issued are not checked."""
     spelled: dict[str, str] = {}
     for home, customer in customers.homes.items():
         if (other := spelled.setdefault(home.strip().casefold(), home)) != home:

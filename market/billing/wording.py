@@ -41,7 +41,7 @@ NAMES: Final = frozenset(
         later("days"),
     }
 )
-"""What the program itself calls lines and units."""
+"""The built-in names of lines and units, marked for translation."""
 
 PLAINER: Final = {"Trades not kept": "Traded, not used or delivered"}
 """Stored names of lines that customers read in other words."""
@@ -59,7 +59,7 @@ class Wording:
         return translate(BILLING, self.language.value, sentence, **values)
 
     def name(self, given: str) -> str:
-        """Return what a line or unit of an invoice is called; the tariff's own names stay as they are."""
+        """Translate the name of an invoice line or unit; the tariff's own names stay as they are."""
         parts = (PLAINER.get(part, part) for part in given.split(", "))
         return ", ".join(self.say(part) if part in NAMES else part for part in parts)
 

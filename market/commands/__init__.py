@@ -1,1 +1,1 @@
-"""`wattloom market`: the commands that put service, portal and replay together."""
+"""The command-line interface of `market`: one module or folder for each group of commands."""

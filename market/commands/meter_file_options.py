@@ -118,7 +118,7 @@ def answers_of(
     part: str | None = None,
     layouts: list[Path] | None = None,
 ) -> Answers:
-    """Return what the options above say."""
+    """Collect the options above into `Answers`."""
     return Answers(
         time_zone=time_zone,
         label=label,

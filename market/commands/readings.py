@@ -36,11 +36,11 @@ from wattloom.terminal import AsJson, Commands, fail, require_file, show_facts, 
 app = Commands(help="Check meter files, and convert them.")
 
 FORMULA = ("=", "+", "-", "@")
-"""A spreadsheet computes a cell that begins so; such a name is written as `="NAME"`, which is read back."""
+"""Spreadsheets treat a cell that begins with one of these as a formula; it is written as `="NAME"`."""
 MOST_DRAWN = 200
 """More homes are listed as plain lines: drawing a table of 1,000 takes a second."""
 MOST_SHOWN = 40
-"""Lines of the account, and warnings, that are printed as text; JSON has all."""
+"""Most findings, and most warnings, printed as text; JSON has all."""
 
 
 @app.command()
@@ -150,7 +150,7 @@ def _findings_facts(findings: FileFindings) -> dict[str, Any]:
 
 
 def _show_findings(findings: FileFindings) -> None:
-    """Print what became of each column; of a long account, questions and ignored things first."""
+    """Print how each column was read; in a long list, questions and ignored items come first."""
     entries = findings.entries
     if findings.layout:
         typer.echo(f"layout: {findings.layout}")

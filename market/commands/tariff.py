@@ -135,7 +135,7 @@ def _check_spot(tariff: Tariff) -> tuple[str, list[str]]:
 
 
 def _read_earlier(name_or_file: str) -> Tariff:
-    """Read the tariff to be replaced, also if the new one mends a slip for which it is refused."""
+    """Read the tariff to be replaced, even if it has a mistake for which a new file is refused."""
     try:
         return read_tariff(name_or_file)
     except TariffError:
@@ -271,7 +271,7 @@ def _price(line: InvoiceLine) -> str:
 
 
 def as_facts(invoice: Invoice) -> dict[str, Any]:
-    """Return an invoice for programs; amounts are whole cents."""
+    """Return an invoice as JSON fields; amounts are whole cents."""
     lines = [
         {
             "part": line.part,

@@ -1,4 +1,4 @@
-"""Whether a town would take a tariff: `wattloom tariff check --town` opens a year of its days on paper."""
+"""`wattloom tariff check --town`: test a tariff against a town, in a dry run of a year of days."""
 
 from datetime import date, timedelta
 from typing import Final

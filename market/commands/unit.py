@@ -89,7 +89,7 @@ def unit(
 
 
 def _parse(context: Any, command: list[str]) -> Any:  # noqa: ANN401 - typer keeps click's types to itself
-    """Return the context of the service's own command, which so refuses what it would refuse at its start."""
+    """Parse the service's own command line, so that invalid options are refused now rather than at start."""
     root = context.find_root()
     found = root.command.commands[command[0]].load().commands[command[1]]
     return found.make_context(" ".join(command[:2]), command[2:], parent=root)

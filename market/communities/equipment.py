@@ -41,7 +41,7 @@ DIGEST_RANGE = 2**64
 
 
 def seeded_uniform(low: float, high: float, *name: object) -> float:
-    """Return a number from `low` up to `high`, always the same one for the same name."""
+    """Return a uniform random number from `low` to `high`, seeded by `name`."""
     digest = hashlib.sha256("/".join(map(str, name)).encode()).digest()
     return low + (high - low) * int.from_bytes(digest[:8], "big") / DIGEST_RANGE
 
@@ -196,11 +196,11 @@ def prices_by_slot(windows: Sequence[PriceWindow], hours: Ints) -> FloatArray:
 
 
 def drawn(spread: Spread, *name: object) -> float:
-    """Return the number, or the one that this name draws from the range."""
+    """Return a fixed value as it is, or draw one from the range, seeded by `name`."""
     return seeded_uniform(*spread, *name) if isinstance(spread, tuple) else spread
 
 
 def owners(kind: str, share: float, characters: Sequence[str]) -> frozenset[str]:
-    """Return this share of the characters, rounded up, in the order of a number drawn from each."""
+    """Return the characters that own a device: this share of them, rounded up, picked by a seeded draw."""
     ranked = sorted(characters, key=lambda character: seeded_uniform(0.0, 1.0, character, kind))
     return frozenset(ranked[: int(np.ceil(share * len(ranked)))])

@@ -1,4 +1,4 @@
-"""A folder of data becomes a community: which files, homes and days, in slots of which length."""
+"""Build a community from a data folder: choose its files, homes, days and slot length."""
 
 from collections.abc import Sequence
 from dataclasses import replace
@@ -25,7 +25,7 @@ from market.tariffs.times import Calendar
 
 
 def in_longer_slots(measured: MeasuredDays, *, slot_s: int) -> MeasuredDays:
-    """Return the same days in slots of `slot_s`, adding up what each is made of.
+    """Return the same days summed into slots of `slot_s`.
 
     Raises
     ------

@@ -1,7 +1,6 @@
-"""Measured or generated series become homes, with devices, comfort and tariff from an `Equipment` record.
+"""Build homes from measured or generated series, with the devices and tariff of an `Equipment` record.
 
-Where the record has a range, each home's value is drawn from its character: the same home always gets the
-same.
+Where the record has a range, the value is drawn with the home's seed, called its character.
 """
 
 from collections.abc import Sequence
@@ -121,7 +120,7 @@ def draw_flexible_load(
 
 
 def usual_draw_kwh(net_load_kwh: FloatArray, unit: Hvac | None, *, slot_h: float) -> FloatArray:
-    """Return what a home takes from the grid, (T,), if it uses its comfort and its hours to the full.
+    """Return a home's grid import, (T,), at its preferred temperature and times of use.
 
     That is its load at the preferred times less its own generation, and what its heat pump takes to hold the
     preferred temperature; its battery rests. It serves as the fixed baseline of demand response: it follows
@@ -180,7 +179,7 @@ class HomeBuilder:
         return np.asarray(drawn(self.equipment.pv.rating_kw, character, "pv_kw") * yield_per_kw)
 
     def home(self, home_id: str, character: str, *, load_kwh: FloatArray, pv_kwh: FloatArray) -> Home:
-        """Return the home that its load and generation, (T,) each, and its character describe."""
+        """Build a home from its load and generation, (T,) each, and its character."""
         unit, flexible = self._heat_pump(character), self._flexible(character, load_kwh)
         renewables = self._renewables(character, pv_kwh)
         must_run_kwh = load_kwh if flexible is None else load_kwh - np.asarray(flexible.preferred_kwh)

@@ -59,7 +59,7 @@ class MeasuredDays:
 
     @property
     def notes(self) -> list[str]:
-        """In sentences, which homes were left out and why, and the first warnings of the others."""
+        """Sentences on the homes that were left out, and the first warnings about the others."""
         told = [f"{self.file}: {each.text}" for each in self.warnings if each.home not in self.faults]
         if len(told) > MOST_WARNINGS:
             more = f"{len(told) - MOST_WARNINGS} more warnings: see wattloom readings check {self.file}"
@@ -165,7 +165,7 @@ def _days_of(found: MeterFile) -> Iterator[date]:
 
 
 def _first_day(found: MeterFile, days: int) -> date:
-    """Return the first day from which on all homes are complete; if none is, the first that any has whole."""
+    """Return the first day from which all homes are complete; failing that, from which any home is."""
     candidates = list(_days_of(found))
     for day in candidates:
         span = _Span(found, day, days)
@@ -207,7 +207,7 @@ class _Span:
         return not any(np.isnan(self._between(series).values).any() for series in home.series)
 
     def cut(self, series: TimeSeries) -> FloatArray:
-        """Return the energy of each interval on these days, short gaps filled."""
+        """Return the energy of each interval on these days, with short gaps filled."""
         return bridged(self._between(series).values, most=MOST_BRIDGED_S // series.step_s)
 
     def measured(self, home: MeteredHome) -> MeasuredHome:

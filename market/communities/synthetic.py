@@ -103,7 +103,7 @@ def _load_kwh(hour: SlotArray, slot_s: int, home: str) -> FloatArray:
 
 
 class _Sky:
-    """The weather of one seed over some slots: what falls on all homes alike."""
+    """The weather of one seed, shared by all homes."""
 
     def __init__(self, seed: int, slot: SlotArray, slot_s: int) -> None:
         self.slot_h = slot_s / HOUR_S

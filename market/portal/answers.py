@@ -1,4 +1,4 @@
-"""Answers: each page's figures are one record, shown as HTML, or as JSON if the address ends with .json."""
+"""Responses: each page's data is one record, rendered as HTML, or as JSON if the URL ends with .json."""
 
 from typing import Generic, TypeVar
 
@@ -9,13 +9,13 @@ Figures = TypeVar("Figures", bound=msgspec.Struct)
 
 
 class Answer(Response, Generic[Figures]):
-    """A page made of a record. The view's signature names it, and `/openapi.json` has it from there."""
+    """A response built from a record. `/openapi.json` takes the record's type from the view's signature."""
 
 
 def show(template: str, figures: Figures, **words: object) -> Answer[Figures]:
-    """Return a page made of `figures`, or the figures themselves.
+    """Render a template with `figures`, or return them as JSON.
 
-    Its template sees them under this name, and `words`: what else it needs to show them to people.
+    The template gets `figures`, and `words` as further variables.
     """
     if request.path.endswith(".json"):
         return Answer(msgspec.json.encode(figures), mimetype="application/json")
@@ -23,5 +23,5 @@ def show(template: str, figures: Figures, **words: object) -> Answer[Figures]:
 
 
 def download(data: bytes, name: str, kind: str) -> Response:
-    """Return a file to keep."""
+    """Return a file as a download."""
     return Response(data, mimetype=kind, headers={"Content-Disposition": f'attachment; filename="{name}"'})

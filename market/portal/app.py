@@ -76,7 +76,7 @@ NAVIGATION: Final = (
     ("home.show", "Home", "home"),
     ("account.show", "Account", "person"),
 )
-"""Endpoint, name and icon of the pages that each page leads to: five at most, for phones."""
+"""Endpoint, name and icon of each entry in the navigation bar: five at most, for phones."""
 
 LONGEST_FORM: Final = 64 * 1024
 SESSION_DAYS: Final = 30
@@ -124,9 +124,11 @@ def _secret(town: Town) -> bytes:
 
 
 def _explain(error: HTTPException) -> ResponseReturnValue:
-    """Say what is wrong in the form that was asked for."""
+    """Return an error as HTML or JSON, as requested."""
     code = error.code or 500
-    if isinstance(error, SecurityError):  # a page has links, and under a foreign name there are none
+    if isinstance(
+        error, SecurityError
+    ):  # an HTML page needs links, which cannot be built for an untrusted host
         return "This portal has another name: see its --url.\n", code, {"Content-Type": "text/plain"}
     if request.path.endswith(".json"):
         return jsonify(error=HTTPStatus(code).phrase), code

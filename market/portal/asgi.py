@@ -1,4 +1,4 @@
-"""A Flask application behind an ASGI server: whole requests go to threads, and whole answers come back."""
+"""Run a Flask application under an ASGI server, with buffered requests and responses."""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -15,16 +15,16 @@ Receive = Callable[[], Awaitable[Message]]
 Send = Callable[[Message], Awaitable[None]]
 
 FORM_S: Final = 10.0
-"""So long a browser may take to send a form."""
+"""Timeout for receiving a form, s."""
 UPLOAD_S: Final = 300.0
 
 
 async def show_page(
     app: Flask, threads: Executor, scope: Message, receive: Receive, send: Send, *, upload_bytes: int = 0
 ) -> None:
-    """Answer with a page, once the whole request is here: slow senders would keep all threads.
+    """Receive the whole request, then run the page in a thread; slow senders thus hold no thread.
 
-    With `upload_bytes` the request may be so long, and take longer than a form.
+    `upload_bytes` raises the size limit, and allows more time than for a form.
     """
     try:
         async with asyncio.timeout(UPLOAD_S if upload_bytes else FORM_S):
@@ -37,7 +37,7 @@ async def show_page(
 
 
 def _answer(app: Flask, scope: Message, form: bytes) -> tuple[Message, Message]:
-    """Return a whole answer: to stream it would change threads for each part."""
+    """Return the whole response: streaming it would switch threads for each part."""
     environ = build_environ(cast("Any", scope), cast("Any", BytesIO(form)))
     parts, status, headers = run_wsgi_app(app, dict(environ), buffered=True)
     lines = [(name.lower().encode("latin-1"), value.encode("latin-1")) for name, value in headers]
@@ -46,7 +46,7 @@ def _answer(app: Flask, scope: Message, form: bytes) -> tuple[Message, Message]:
 
 
 async def _whole(receive: Receive, longest: int) -> bytes:
-    """Return a request's body; of one that is too long, enough for it to be refused."""
+    """Read a request's body, stopping just past the size limit."""
     body, is_more = bytearray(), True
     while is_more and len(body) <= longest:
         message = await receive()
@@ -56,6 +56,6 @@ async def _whole(receive: Receive, longest: int) -> bytes:
 
 
 async def refuse(send: Send, status: int) -> None:
-    """Answer without a page."""
+    """Send an HTTP status without a page."""
     await send({"type": "http.response.start", "status": status, "headers": [], "trailers": False})
     await send({"type": "http.response.body", "body": b"", "more_body": False})

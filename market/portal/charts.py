@@ -12,7 +12,7 @@ HEIGHT: Final = 240
 
 
 def top_of(*rows: Sequence[int], least: int = 1) -> int:
-    """Return a round number that no value passes: 1, 2 or 5 with zeros."""
+    """Return a round upper bound of the values: 1, 2 or 5 times a power of ten."""
     highest = max([least, *(max(row) for row in rows if row)])
     unit = int("1" + "0" * (len(str(highest)) - 1))
     return next(factor * unit for factor in (1, 2, 3, 4, 5, 6, 8, 10) if factor * unit >= highest)
@@ -61,19 +61,19 @@ def steps(
 
 
 def below(path: str) -> str:
-    """Return the surface below a line."""
+    """Return the path of the area under a line."""
     return f"{path} V{HEIGHT} H{path[1 : path.index(',')]} Z" if path else ""
 
 
 def line(row: Sequence[int], *, slots: int, top: int, first: int = 0, without: Sequence[int] = ()) -> str:
-    """Return the path that joins what holds at the end of each slot."""
+    """Return the path that joins the values at the end of each slot."""
     known = ((place, value) for place, value in enumerate(row, start=first) if place not in without)
     points = [f"{_x(place + 1, slots)},{_y(value, top)}" for place, value in known]
     return f"M{' L'.join(points)}" if points else ""
 
 
 def place_of(slot: int, slots: int) -> str:
-    """Return where a slot begins, from the left."""
+    """Return the horizontal position at which a slot begins."""
     return _x(slot, slots)
 
 

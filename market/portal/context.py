@@ -1,4 +1,4 @@
-"""What all pages share: the town and its databases, the time, and who asks."""
+"""The context that all pages share: the town, its databases, the time, and the signed-in account."""
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -56,12 +56,12 @@ class Portal:
 
     @cached_property
     def tariff(self) -> Tariff:
-        """What energy costs."""
+        """The market's tariff."""
         return self.town.tariff()
 
     @cached_property
     def prices(self) -> Callable[[range], SlotPrices]:
-        """Return what energy costs in slots, of which all homes ask for the same."""
+        """Return a function that gives the prices of slots; all homes ask for the same ones."""
         return lru_cache(64)(self.tariff.prices)
 
     def tariff_name(self) -> str:
@@ -71,23 +71,23 @@ class Portal:
         return (self.town.tariff(before=tomorrow) if will_change else self.tariff).name
 
     def read_tariff(self) -> None:
-        """Take over new prices; raise `TariffError`, and keep the old ones, if their file is wrong."""
+        """Reload the tariff; if its file is invalid, raise `TariffError` and keep the old one."""
         vars(self)["tariff"] = self.town.tariff()
         vars(self).pop("prices", None)
 
     @cached_property
     def links(self) -> Throttle:
-        """How often a home has links sent that confirm an address."""
+        """The rate limit on a home's confirmation e-mails."""
         return Throttle(most=5, within_s=3_600)
 
     @cached_property
     def reports(self) -> Throttle:
-        """How often an agent at home reports to the live balance."""
+        """The rate limit on a home agent's reports to the live balance."""
         return Throttle(most=12, within_s=60)
 
     @cached_property
     def live_reports(self) -> LiveReports:
-        """The way to the service's live balance."""
+        """The channel to the service's live balance."""
         return LiveReports(self.records)
 
     @cached_property
@@ -113,7 +113,7 @@ class Portal:
         return self.town.settings.slots_of(day)
 
     def attach(self, app: Flask) -> None:
-        """Let the views of an application find it."""
+        """Register this portal with a Flask application, for `the_portal`."""
         app.extensions[EXTENSION] = self
 
 
@@ -123,11 +123,11 @@ def the_portal() -> Portal:
 
 
 def the_account() -> Account:
-    """Return who asks; pages that are not `public` always have somebody."""
+    """Return the signed-in account; every page that is not `public` has one."""
     return cast("Account", g.account)
 
 
 def own_household() -> Household:
-    """Return the household of who asks; accounts without a home find nothing here."""
+    """Return the signed-in account's household; an account without a home gets a 404."""
     household = the_portal().records.household(the_account().home)
     return household if household is not None else abort(404)

@@ -30,8 +30,8 @@ accounts = Table(
     Column("role", String(16), nullable=False),
     Column("home", String(64), nullable=False),  # empty for the utility's own people
     Column("password", String(200), nullable=False),
-    Column("sessions", Integer, nullable=False),  # raised to end all sessions
-    Column("code_key", LargeBinary, nullable=True),  # of codes from a phone; null: none are asked for
+    Column("sessions", Integer, nullable=False),  # incremented to end all sessions
+    Column("code_key", LargeBinary, nullable=True),  # TOTP secret; null: no code is required
     Column("code_step", BigInteger, nullable=False, server_default="0"),  # of the last code used
 )
 subscriptions = Table(
@@ -44,7 +44,7 @@ subscriptions = Table(
     Column("language", String(8), nullable=False),
     Column("topics", String(100), nullable=False),
     Column("since_s", BigInteger, nullable=False),
-    Column("digest", String(64), nullable=True),  # of the code that confirms the address; null: it has
+    Column("digest", String(64), nullable=True),  # of the confirmation code; null: the address is confirmed
     Column("until_s", BigInteger, nullable=False),  # until when that code works
 )
 sent_notices = Table(

@@ -1,4 +1,4 @@
-"""The portal's figures, described for programs in OpenAPI 3.1: all comes from the views and their records."""
+"""The OpenAPI 3.1 description of the portal's JSON pages, derived from the views and their records."""
 
 import inspect
 import re
@@ -58,7 +58,7 @@ def describe(app: Flask) -> dict[str, Any]:
 
 
 def _rules_with_figures(app: Flask) -> Iterator[tuple[Rule, Callable[..., Any], type[msgspec.Struct]]]:
-    """Yield the JSON addresses of views that say which record they show."""
+    """Yield the JSON routes of the views that declare their record type."""
     for rule in app.url_map.iter_rules():
         view = app.view_functions[rule.endpoint]
         shown = inspect.signature(view).return_annotation

@@ -1,4 +1,4 @@
-"""Numbers and times for people, in their language. A page shows many, and most of them again and again."""
+"""Localised formatting of numbers and times, with caches because pages repeat most values."""
 
 from datetime import date, tzinfo
 from decimal import Decimal
@@ -18,7 +18,10 @@ EXTENSION: Final = "portal"
 
 
 class Place(Protocol):
-    """Where pages are read: a town's portal, or one home; an application keeps it under `EXTENSION`."""
+    """The site that serves pages: a town's portal, or one home.
+
+    An application stores it under `EXTENSION`.
+    """
 
     @property
     def zone(self) -> tzinfo:
@@ -40,12 +43,12 @@ def money(nano: int) -> str:
 
 
 def amount(nano: int) -> str:
-    """Return what a home pays, or in words what it gets: no page shows money with a minus."""
+    """Format an amount that a home pays or, in words, receives: no page shows money with a minus sign."""
     return gettext("you get %(amount)s", amount=money(-nano)) if is_income(nano) else money(nano)
 
 
 def is_income(nano: int) -> bool:
-    """Tell whether an amount comes to the home, once it is rounded to cents."""
+    """Tell whether the home receives an amount, after rounding to cents."""
     return round(nano / NANO, 2) < 0
 
 
@@ -134,7 +137,7 @@ WORDS: Final = (
     day_of,
     weekday,
 )
-"""What templates see."""
+"""The functions available to templates."""
 
 
 @lru_cache(CACHED)

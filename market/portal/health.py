@@ -1,4 +1,4 @@
-"""`/healthz` for load balancers and uptime monitors, and what pages say while a database is away."""
+"""`/healthz` for load balancers and uptime monitors, and the error page for a database outage."""
 
 from flask import Blueprint, abort, current_app, jsonify, request
 from flask.typing import ResponseReturnValue

@@ -21,7 +21,7 @@ def language() -> str:
 
 
 def locale() -> str:
-    """Return whose numbers and times the request gets."""
+    """Return the locale of the request, for numbers and times."""
     return LOCALES[language()]
 
 
@@ -31,5 +31,5 @@ def gettext(sentence: str, **values: object) -> str:
 
 
 def catalogue(of: str) -> dict[str, str]:
-    """Return a language's sentences by the English ones."""
+    """Return a language's translations, keyed by the English sentence."""
     return read_catalogue(PORTAL, of)

@@ -1,4 +1,4 @@
-"""Other sites can neither send our forms, nor frame our pages, nor run scripts in them.
+"""Protection against cross-site requests, framing and script injection.
 
 Forms need no tokens. A browser tells from where a request comes, and what other sites send is refused.
 Source: OWASP, Cross-Site Request Forgery Prevention, "Fetch Metadata headers"; the session's cookie is
@@ -25,7 +25,7 @@ HEADERS: Final = {
 
 
 def keep_other_sites_out(app: Flask) -> None:
-    """Check where each change comes from, and add headers to each answer."""
+    """Check the origin of each changing request, and add security headers to each response."""
     app.before_request(_refuse_other_sites)
     app.after_request(_add_headers)
 

@@ -1,4 +1,4 @@
-"""The portal behind a reverse proxy: its origin is the operator's word, never a request's.
+"""The portal behind a reverse proxy: its origin comes from the settings, never from a request.
 
 Passkeys, links and the check of forms all read the origin from the request, so it is set there, once.
 """

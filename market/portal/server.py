@@ -1,4 +1,4 @@
-"""Serves the portal: pages by threads, and open pages' news by one task for all of them."""
+"""The portal's server: threads render pages, and one task pushes update events to all open pages."""
 
 import asyncio
 import socket
@@ -29,11 +29,11 @@ OFFICE_PAGES: Final = "/office/"
 MOST_LISTENERS: Final = 5_000
 LOOK_S: Final = 1.0
 TOLD_PER_S: Final = 20
-"""Each page that hears of news loads itself again; all at once would keep everybody waiting."""
+"""Open pages notified per second: each reloads itself, and all at once would overload the portal."""
 CLOSING_S: Final = 10
-"""So long a server that ends waits for pages that are being drawn."""
+"""Time that a stopping server waits for pages being rendered, s."""
 BEAT_S: Final = 25.0
-"""Proxies close streams that are silent for longer."""
+"""Interval of keep-alive messages, s: proxies close streams that are silent for too long."""
 
 NEWS: Final = Task(
     Part.PORTAL,
@@ -56,7 +56,7 @@ class Server:
     def __init__(self, app: Flask, news: Callable[[], int]) -> None:
         self._app, self._news = app, news
         self._threads = ThreadPoolExecutor(THREADS)
-        # Today only computes. Threads would fight over the interpreter, or wait behind calls to the ledger.
+        # The Today page is CPU-bound. Threads would contend for the GIL, or wait behind ledger calls.
         self._today_thread = ThreadPoolExecutor(1)
         self._listeners: dict[asyncio.Queue[int], asyncio.Future[None]] = {}
         self._untold: dict[asyncio.Queue[int], None] = {}
@@ -82,7 +82,7 @@ class Server:
         return account is not None and account.role is Role.STAFF
 
     def end_streams(self) -> None:
-        """Let all open pages go: they never end their streams by themselves."""
+        """Close the event streams of all open pages, which never close by themselves."""
         self._is_ending = True
         for gone in self._listeners.values():
             gone.cancel()
@@ -124,7 +124,7 @@ class Server:
             return current_account()
 
     async def _look(self) -> None:
-        """Tell listeners of news one by one, the longest waiting first."""
+        """Notify listeners of updates one by one, the longest waiting first."""
         tasks = cast("Portal", self._app.extensions[EXTENSION]).tasks
         while True:
             try:

@@ -1,4 +1,4 @@
-"""Forms that end on the ledger: the portal signs them, or the browser that keeps the home's key.
+"""Forms that submit a transaction, signed by the portal or by the browser that holds the home's key.
 
 A page that asks for confirmation fixes the nonce and the validity of its transaction. So a form that is sent
 twice is one transaction, and the portal can rebuild the bytes that a browser has signed.
@@ -62,7 +62,7 @@ class BrowserKey:
 
 
 class Ticket(NamedTuple):
-    """What a page needs to have a call confirmed; a browser with `public_key` signs `body`. Hexadecimal."""
+    """The data with which a page confirms a call; a browser with `public_key` signs `body`. Hexadecimal."""
 
     nonce: str
     valid_until_s: int
@@ -134,7 +134,7 @@ def signed_by_browser(call: Call, key: BrowserKey) -> SignedTransaction:
 
 
 def problem_of(error: ClientError | FormRefused) -> str:
-    """Say in words why a form has not done what it should."""
+    """Return the user's message for a form that failed."""
     if isinstance(error, FormRefused):
         return str(error)
     if isinstance(error, CommitUnknown):

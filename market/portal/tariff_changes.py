@@ -1,4 +1,4 @@
-"""The tariff changes, ends or is missing: pages follow the service, or say what is wrong."""
+"""Keep pages in step with the service's tariff, and show an error if it has ended or is missing."""
 
 from flask import Flask, jsonify, render_template, request
 from flask.typing import ResponseReturnValue

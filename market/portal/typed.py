@@ -1,4 +1,4 @@
-"""Times and numbers as people type them: with a point or a comma, and with or without the field's unit."""
+"""Parse times and numbers in forms: with a decimal point or comma, and with or without a unit."""
 
 import math
 import re
@@ -13,7 +13,7 @@ from market.portal.formats import the_place
 from market.portal.language import gettext, locale
 
 Units = Mapping[str, int]
-"""The units that a field takes, in lower case, and how many of each make one of the field's own."""
+"""The units that a field accepts, in lower case, and how many of each equal the field's own unit."""
 
 KWH: Final[Units] = {"kwh": 1, "wh": 1_000}
 KW: Final[Units] = {"kw": 1, "w": 1_000}
@@ -24,11 +24,11 @@ NUMBER: Final = re.compile(r"(?P<sign>[-+]?)(?P<before>[^\d.]*)(?P<digits>[\d.]+
 
 
 class FormError(Exception):
-    """A field cannot be used; the sentence is for who typed it."""
+    """A form field is invalid; the message is meant for the user."""
 
 
 def read_number(name: str, units: Units) -> float | None:
-    """Read a number of the form in the field's unit; None if it is none, or has a foreign unit."""
+    """Read a number from the form, in the field's unit; None if it is invalid or has an unknown unit."""
     text = request.form.get(name, "").strip().casefold().replace(",", ".").replace("\N{MINUS SIGN}", "-")
     found = NUMBER.fullmatch(text)
     if found is None:

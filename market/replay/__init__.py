@@ -1,1 +1,1 @@
-"""Measured days as a living town: the market runs on them as it does in life."""
+"""Replay: run the real market service on measured days."""

@@ -1,4 +1,4 @@
-"""Answers that a replay keeps: each slot asks the ledger the same, and most slots pass without a block."""
+"""A query cache for replays: each slot repeats the same queries, and most slots have no new block."""
 
 from collections.abc import AsyncIterator, Callable
 from typing import Any, TypeVar
@@ -33,10 +33,10 @@ class KeptAnswers:
         return self._client.events(from_height, contract=contract, name=name)
 
     async def evaluate(self, function: str, arguments: Record, result_type: type[T], /) -> T:
-        """Return the answer to a query; of all errors, only `NOT_FOUND` is kept."""
+        """Return the answer to a query; `NOT_FOUND` is the only error that is cached."""
         if (height := self._height()) != self._kept_height:
             self._kept_height, self._kept = height, {}
-        kept = self._kept  # an answer that a block overtakes must not count for that block
+        kept = self._kept  # an answer that arrives after a new block must not be cached for that block
         key = (function, encode(arguments), result_type)
         if key not in kept:
             try:

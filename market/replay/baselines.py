@@ -1,4 +1,4 @@
-"""What a town's result is compared with: the same homes and days under other controls, or other bills."""
+"""Baselines for a town's result: the same homes and days under other control or billing methods."""
 
 import math
 from collections.abc import Mapping, Sequence
@@ -28,13 +28,13 @@ from market.tariffs.tariff import Tariff
 from market.units import NANO, WH_PER_KWH
 
 ONE_PROBLEM_HOMES: Final = 200
-"""So many homes are planned as one problem; its time and memory grow faster than the homes."""
+"""Most homes planned as one problem; time and memory grow faster than the number of homes."""
 
 GROUP_HOMES: Final = 40
 
 
 class Cost(NamedTuple):
-    """What homes pay without VAT and fixed charges, and their batteries' wear, in the currency."""
+    """Homes' energy cost without VAT and fixed charges, and their battery wear, in the currency."""
 
     paid: float = 0.0
     wear: float = 0.0
@@ -52,7 +52,7 @@ class Cost(NamedTuple):
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Situation:
-    """A home over some days: what nobody steers, and its devices at the start."""
+    """A home over some days: its uncontrolled load and generation, and its devices' initial state."""
 
     household: Household
     around: Surroundings
@@ -98,7 +98,7 @@ def by_one_planner(tariff: Tariff, homes: Sequence[Situation]) -> tuple[Cost, bo
 
 
 def like_groups(tariff: Tariff, homes: Sequence[Situation], size: int = GROUP_HOMES) -> list[list[Situation]]:
-    """Deal homes into groups of at most `size`, by their devices and their need, as one deals sorted cards.
+    """Split homes into similar groups of at most `size`: sort by devices and demand, then deal in turn.
 
     Where costs are linear, homes with nothing to steer are added up, and each group gets an equal part.
     """
@@ -121,7 +121,7 @@ def _kind(home: Situation) -> tuple[bool, bool, float, int]:
 
 
 def _part_of(fixed: Sequence[Situation], parts: int) -> list[Situation]:
-    """Return a part of what homes lack as one home, and of what they spare as another: only one pays fees."""
+    """Return a share of the deficit as one home and of the surplus as another: only one pays fees."""
     net_wh = np.array([np.subtract(each.around.load_wh, each.around.sun_wh) for each in fixed])
     lack_wh, spare_wh = (np.maximum(sign * net_wh, 0).sum(axis=0) / parts for sign in (1, -1))
     connection_kw = sum(each.household.connection_kw for each in fixed) / parts
@@ -166,7 +166,7 @@ def _schedules(homes: Sequence[Home]) -> Sequence[Schedule]:
 
 
 def _with_battery_feed_in(home: Home) -> Home:
-    """Let a battery feed in where that can pay: a meter is paid for any export, a plan for sun alone.
+    """Let the planner export from the battery: a meter is paid for any export, a plan only for PV.
 
     Load and sun both grow by the battery's power, which leaves the balance as it is.
     """

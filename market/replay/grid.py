@@ -31,7 +31,7 @@ class HomePromise(NamedTuple):
 
 
 class Step(NamedTuple):
-    """What is done at the end of the first slot that ends at `at_s` or later, before agents plan."""
+    """An action at the end of the first slot that ends at or after `at_s`, before agents plan."""
 
     at_s: int
     action: OpenProgramme | Announce | CallReserve | HomeOptIn | HomePromise | SetGroup | StateLimits
@@ -39,7 +39,7 @@ class Step(NamedTuple):
 
 @dataclass
 class GridScript:
-    """What the grid operator pays in, and what it and the homes do.
+    """The grid operator's deposit, and a timed list of its and the homes' actions.
 
     A replay that goes on after a stop repeats the steps of its last slot, which changes nothing if each call
     names its start.

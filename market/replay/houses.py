@@ -1,4 +1,4 @@
-"""Houses that use and generate what was measured once, with simulated devices and meters."""
+"""Houses that replay measured use and generation, with simulated devices and meters."""
 
 from collections.abc import Sequence
 
@@ -33,7 +33,7 @@ class MeasuredHouses:
         return made
 
     async def counted_wh(self, homes: Sequence[Household], start_s: int, /) -> dict[str, int]:
-        """Return what each meter has counted in a slot; use less sun where no devices were run."""
+        """Return each meter's energy in a slot; use less generation where no devices were run."""
         place, found = self._starts.index(start_s), {}
         for home in homes:
             devices = self._devices.get(home.home)

@@ -12,11 +12,11 @@ from market.service.market import Market
 from market.units import WH_PER_KWH
 
 ROUNDING_WH: Final = 1
-"""Of each meter in a slot."""
+"""Rounding tolerance for each meter in a slot."""
 
 
 class KeptLimits(NamedTuple):
-    """Slots that had a limit, counted for each group; those of them in which it was passed; by how much."""
+    """Number of group slots with a limit, number in which it was exceeded, and by how much."""
 
     slots: int = 0
     passed: int = 0
@@ -24,7 +24,7 @@ class KeptLimits(NamedTuple):
 
     @property
     def sentence(self) -> str:
-        """The same in words."""
+        """The result as a sentence."""
         kept = f"the grid's limits were kept in {self.slots - self.passed} of {self.slots} slots"
         return f"{kept}, and passed by {self.most_kw:.2f} kW at most" if self.passed else kept
 

@@ -1,4 +1,4 @@
-"""A network of four validators on this machine, whose contracts live through measured days."""
+"""A local network of four validators whose contract time follows the replayed days."""
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -20,7 +20,7 @@ SLOT_TAKES_S: Final = 12
 """Time to plan and order in a slot: block after block, while four validators share a machine."""
 
 HOMES_IN_A_SECOND: Final = 25
-"""By so many homes a slot takes a second longer."""
+"""A slot takes one second longer for every this many homes."""
 
 
 def fitting_speed(slot_s: int, homes: int) -> int:

@@ -96,7 +96,7 @@ class _Home:
         self._store.put_session_memory(state)
 
     async def live(self, start_s: int) -> int:
-        """Live through a slot; return what the meter has counted in it."""
+        """Simulate a slot; return its metered energy."""
         async with self._in_session:  # the service may be quicker to see that a session has ended
             self._ledger.tariff = self._market.tariff
             await self._hosting.end_slot(self._store.households(), start_s)

@@ -1,4 +1,4 @@
-"""What a replayed town was invoiced, beside what its homes would have paid without the community."""
+"""A replayed town's invoices, compared with its homes' costs without the community."""
 
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
@@ -76,12 +76,12 @@ class TownResult:
 
     @property
     def saved(self) -> FloatArray:
-        """What each home is better off than alone, after wear, (N,)."""
+        """Each home's saving compared with being alone, after wear, (N,)."""
         return self.alone + self.alone_wear - self.paid - self.wear
 
     @property
     def ways(self) -> dict[str, Cost]:
-        """The cost of all homes in each way, from no control to the best."""
+        """The cost of all homes under each method, from no control to the best."""
         return {
             "inverter": self.inverter,
             "alone": Cost(float(self.alone.sum()), float(np.sum(self.alone_wear))),
@@ -92,7 +92,7 @@ class TownResult:
 
     @property
     def is_bounded(self) -> bool:
-        """Whether no way can cost less than the planner; only then does `kept` mean something."""
+        """Whether the planner's cost is a true lower bound; only then is `kept` meaningful."""
         ways = self.ways
         least = min(cost.total for cost in ways.values())
         return self.perfect_is_least and ways["perfect"].total <= least + LEAST_SAVING
@@ -159,7 +159,7 @@ def by_month(first: date, days: int) -> Iterator[list[date]]:
 
 
 class _Day(NamedTuple):
-    """A home's day as it was lived, its meter alone, and its battery's wear in both cases."""
+    """A home's day as replayed, its meter had it been alone, and its battery wear in both cases."""
 
     lived: Reading
     alone_wh: Ints
@@ -216,7 +216,7 @@ def month_result(
 
 
 def _day(home: Household, store: Store, slots: range, bill: BilledPeriod | None) -> _Day:
-    """Return a day; where devices have not told all of it, the meter's import is use and its export sun."""
+    """Return a day; if telemetry is incomplete, the meter's import counts as use and its export as PV."""
     metered_wh: Ints = np.array(bill.statement.metered_wh.values if bill else [0] * len(slots))
     lived, alone = (day_of(home, store, slots, source) for source in (Source.LIVE, Source.ALONE))
     if bill is None or lived is None:
@@ -247,7 +247,7 @@ def _by_sharing(
     bills: Sequence[dict[int, BilledPeriod]],
     rows: Sequence[Sequence[_Day]],
 ) -> float:
-    """Return what all homes pay if their meters are those of their days alone, and the contract shares."""
+    """Return the total cost if homes plan alone and the contract then shares their energy."""
     by_home = defaultdict[str, list[BilledPeriod]](list)
     for at, span in enumerate(spans):
         there = [

@@ -1,4 +1,4 @@
-"""Replay: the market's own service lives through measured days, as fast as it can or at a speed."""
+"""Run the market service through measured days, as fast as possible or at a set speed."""
 
 from collections.abc import AsyncIterator, Callable
 from contextlib import AsyncExitStack, asynccontextmanager, closing
@@ -24,7 +24,7 @@ from market.town.ledger import HEARTBEAT_S, clock_of, running_ledger
 
 @dataclass(frozen=True, slots=True)
 class Simulation:
-    """The service of a simulated town, which does its duties when it is told to."""
+    """The service of a simulated town, which runs its duties on request."""
 
     market: Market
     endpoint: Endpoint
@@ -84,7 +84,7 @@ async def replay(
 ) -> TownResult:
     """Run a town from its first day, or from where it was stopped, to its last bill; see `ReplayClock`.
 
-    `reached` is told where the ledger is; `grid` is what a grid operator does meanwhile.
+    `reached` is called with the ledger's endpoint; `grid` is the grid operator's script.
     """
     # Catching up takes two blocks, so these are as many as a live ledger's heartbeats. At a speed, agents
     # at home may follow, and they take their time from the blocks.

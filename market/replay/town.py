@@ -1,4 +1,4 @@
-"""A town made of measured homes: what they did before its first day is known, and nothing after."""
+"""Build a town from measured homes. Its agents know the history before the first day, and nothing after."""
 
 import math
 import time
@@ -42,7 +42,7 @@ EXAMPLE_TARIFF: Final = Path(__file__).parent / "example_tariff.yaml"
 """With three prices a day, and a grid fee on neighbours' energy."""
 
 BATTERY: Final = HomeBattery(capacity_kwh=5.0, power_kw=2.5)
-"""What homes with sun get: measured data name no batteries."""
+"""The battery given to homes with PV: measured data name no batteries."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -163,7 +163,7 @@ def _household(name: str, home: MeasuredHome, slot_s: int) -> Household:
 
 @contextmanager
 def whole_folder(path: Path) -> Iterator[Path]:
-    """Give the folder to fill. A new one gets its name last, so that a kill leaves no half of a town."""
+    """Yield a folder to fill. A new one is renamed last, so that a kill leaves no partial town."""
     if path.exists():
         yield path
         return
@@ -179,7 +179,7 @@ def weather_beside(homes: Path) -> Path:
 
 
 def _outdoor_c(measured: MeasuredDays) -> FloatArray | None:
-    """Return how warm each slot was, (T,); None if no file tells, which only heat pumps mind."""
+    """Return each slot's outdoor temperature, (T,); None without a weather file."""
     plain = weather_beside(measured.file)
     for file in filter(Path.is_file, (plain, plain.with_suffix(".csv.gz"))):
         try:
@@ -192,7 +192,7 @@ def _outdoor_c(measured: MeasuredDays) -> FloatArray | None:
 
 
 def _reopen(path: Path, measured: MeasuredDays) -> Town:
-    """Return the town of an earlier replay; never another market, where people live."""
+    """Return the town of an earlier replay; refuse any other market."""
     town = Town(path)
     records = town.records()
     meters = {each.meter for each in records.households()}
@@ -219,14 +219,14 @@ def _make(path: Path, measured: MeasuredDays, tariff: str, first: date, place: M
         address="127.0.0.1:7460",
     )
     opens_s = day_start_s(first - timedelta(days=1), measured.zone) + START_HOUR * 3600
-    now_s = opens_s if place is None else int(time.time())  # by which certificates go
+    now_s = opens_s if place is None else int(time.time())  # certificates are checked against this time
     town = Town.create(path, settings, now_s=now_s, membership=place)
     assume_tariff(tariff, path / "tariff.yaml", first, town.settings.time_zone)
     return town
 
 
 def assume_tariff(name: str, to: Path, first: date, time_zone: str) -> None:
-    """Copy a tariff, and let it hold where and when homes were measured."""
+    """Copy a tariff, and make it valid for the time and place of the measurements."""
     lines = yaml.safe_load(tariff_file(name).read_text(encoding="utf-8"))
     if lines["valid_from"] > first - timedelta(days=2):
         lines["valid_from"] = first - timedelta(days=2)

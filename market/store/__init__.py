@@ -1,1 +1,1 @@
-"""The read model: what pages show of the ledger, in a database that may be deleted at any time."""
+"""The read model: a database of ledger data for pages. It can be deleted and rebuilt at any time."""

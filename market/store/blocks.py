@@ -22,12 +22,12 @@ from network.wire import cometbft_pb2
 NOT_KEPT: Final = "HEIGHT_NOT_KEPT"
 
 MOST_BYTES: Final = 8 << 20
-"""One reading ends with the block that passes this size."""
+"""A read stops after the block that exceeds this size."""
 
 UNSIGNED: Final = frozenset(
     each.code for kind in (LedgerRefusal, MembershipRefusal) for each in kind.__subclasses__()
 ) - {INTERNAL}
-"""Refusals that come before a signature is found right: anybody may have written such a transaction."""
+"""Refusal codes raised before the signature is verified: anybody may have sent such a transaction."""
 
 
 class Call(NamedTuple):
@@ -76,7 +76,7 @@ class ReadBlock(NamedTuple):
 
     @property
     def height(self) -> int:
-        """Its height."""
+        """The block's height."""
         return self.block.header.height
 
 

@@ -1,4 +1,4 @@
-"""The bills of a session of firm trades that has left the ledger's state, from the events of that block."""
+"""Read the bills of a firm-trade session, from block events if the state has dropped the session."""
 
 from collections.abc import AsyncGenerator
 from contextlib import aclosing

@@ -1,4 +1,4 @@
-"""Generations of the read model's rows: one is served, and another may be on its way to take its place."""
+"""Generations of the read model's rows: one is served, while its replacement may be being built."""
 
 from typing import Final
 
@@ -8,7 +8,7 @@ from market.store.database import VIEWS, ViewDatabase, generations
 from wattloom.errors import WattloomError
 
 FORM: Final = 2
-"""Raise it when the same events make other rows: the view is then built anew while the old one serves."""
+"""Version of the mapping from events to rows. Raising it rebuilds the view while the old one is served."""
 
 
 class OtherLedger(WattloomError):
@@ -21,7 +21,7 @@ class OtherLedger(WattloomError):
 
 
 def unfinished(connection: Connection, ledger: str) -> list[int]:
-    """Return the generations to go on with; begin one if there is none, or none of this software's form.
+    """Return the generations to update; start one if there is none of the current `FORM`.
 
     Raises
     ------
@@ -66,7 +66,7 @@ def served(connection: Connection) -> tuple[int, int]:
 
 
 def advance(connection: Connection, number: int, *, height: int, time_s: int) -> None:
-    """Write how far a generation is; once it has caught up with the one that is served, it is served."""
+    """Store a generation's progress; once it has caught up with the served one, it replaces that."""
     this = generations.c.number == number
     connection.execute(update(generations).where(this).values(height=height, time_s=time_s))
     before, reached = served(connection)

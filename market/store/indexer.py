@@ -104,7 +104,7 @@ class Indexer:
 
 
 def introduced_in(block: ReadBlock) -> Iterator[tuple[str, str]]:
-    """Yield the keys that a block tells the party of: by a certificate, or as a home's agent."""
+    """Yield the keys whose party a block reveals: by a certificate, or as a home's agent."""
     for call in block.calls:
         if party_id := call.introduced():
             yield call.client_id, party_id

@@ -17,10 +17,10 @@ from market.store.writing import Writer
 from network.client import AsyncClient
 
 LINGER_S: Final = 0.01
-"""How long a keeper waits for more blocks before it writes what it has."""
+"""Time to wait for more blocks before writing, s."""
 
 MOST_EVENTS: Final = 5_000
-"""Events after which it writes in any case."""
+"""Number of buffered events that forces a write."""
 
 
 class Keeper:
@@ -70,7 +70,7 @@ class Keeper:
             raise failures.exceptions[0] from None
 
     async def rebuild(self) -> None:
-        """Build the view anew from the ledger's first block while `run` runs; return once readers see it."""
+        """Rebuild the view from the first block, alongside `run`; return once it is served."""
         await self.reached(0)
         number = await asyncio.to_thread(self._begin)
         self._tasks.create_task(self._follow(number))
@@ -78,12 +78,12 @@ class Keeper:
             await self._applied.wait_for(lambda: self._served[0] >= number)
 
     async def reached(self, height: int) -> None:
-        """Return once readers see a block, which has to be one with events."""
+        """Wait until readers see the block at `height`, which must have events."""
         async with self._applied:
             await self._applied.wait_for(lambda: self._served[1] >= height)
 
     async def caught_up(self) -> None:
-        """Return once readers see all that the ledger has told so far."""
+        """Wait until readers see all events that the ledger has emitted so far."""
         await self.reached(0)
         latest, first = (await self._client.describe()).height, self._served[1] + 1
         if first <= latest:
@@ -132,13 +132,13 @@ class Keeper:
             return generations.height_of(connection, number) or 0
 
     async def _tell(self, served: tuple[int, int]) -> None:
-        """Tell those who wait of a generation and height that are committed."""
+        """Notify waiters of the committed generation and height."""
         self._served = max(self._served, served)
         async with self._applied:
             self._applied.notify_all()
 
     def _apply(self, number: int, told: Sequence[Told]) -> tuple[int, int] | None:
-        """Write what was told with its height; return what is served now, None if this was replaced."""
+        """Write events and their height; return the served generation and height, or None if replaced."""
         with self._database.writing() as connection:
             height = generations.height_of(connection, number)
             if height is None:

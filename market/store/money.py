@@ -1,4 +1,4 @@
-"""Money that moves, as events tell it: what came into whose account, and why."""
+"""Account movements, derived from ledger events."""
 
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
@@ -28,7 +28,7 @@ class Moved(NamedTuple):
 
 
 def moved_by(event: Event) -> Iterator[Moved]:
-    """Yield what an event tells by itself; most events move nothing."""
+    """Yield the movements that an event states itself; most events have none."""
     match event.contract, event.name:
         case "accounts", "minted":
             paid_in = event.read(Amount)
@@ -74,7 +74,7 @@ def moved_by(event: Event) -> Iterator[Moved]:
 
 
 def write_movements(rows: Rows, organisation: str, told: Iterable[tuple[Event, Moved]]) -> None:
-    """Write what moved in accounts of an organisation's members."""
+    """Write the movements of the accounts of an organisation's members."""
     rows.put(
         tables.movements,
         [
@@ -96,7 +96,7 @@ def write_movements(rows: Rows, organisation: str, told: Iterable[tuple[Event, M
 
 
 def write_orders(rows: Rows, event: Event, market_id: str, trades: Iterable[HomeTrade]) -> None:
-    """Write what homes have paid for trades of a market; those of one day (UTC) make one movement."""
+    """Write homes' payments for a market's trades, as one movement per day (UTC)."""
     fixed = {"place": f"orders/{market_id}", "kind": Kind.ORDERS.value, "subject": market_id}
     fixed |= fact("moved", event)
     moved = [

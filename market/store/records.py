@@ -1,4 +1,4 @@
-"""What the read model tells: frozen records in whole watt-hours and 1e-9 of the currency (nano).
+"""The read model's records, in whole watt-hours and 1e-9 of the currency (nano).
 
 Positive energy is bought, a positive amount paid; in `Movement` a positive amount comes into the account.
 """
@@ -11,7 +11,7 @@ from chaincode.metering.records import Period, Sums
 
 
 class Fact(Record, frozen=True, kw_only=True):
-    """Where something stands on the ledger; `tx_id` is empty where the ledger itself acted (a timer)."""
+    """A position on the ledger; `tx_id` is empty if a timer acted."""
 
     height: int
     at_s: int
@@ -19,9 +19,9 @@ class Fact(Record, frozen=True, kw_only=True):
 
 
 class Standing(Record, frozen=True, kw_only=True):
-    """How far the view is: the last block that told something, and its time.
+    """The read model's progress: the last block with events, and its time.
 
-    `rebuilt_height` is how far its successor is; None where none is being built.
+    `rebuilt_height` is the progress of a rebuild; None if none is running.
     """
 
     height: int
@@ -83,7 +83,7 @@ class Source(StrEnum):
 
 
 class Trades(Record, frozen=True, kw_only=True):
-    """A home's firm trades in each slot asked for, and what it has paid for them."""
+    """A home's firm trades in each requested slot, and its payments for them."""
 
     energy_wh: tuple[int, ...]
     paid_nano: tuple[int, ...]
@@ -121,14 +121,14 @@ class Bill(Record, frozen=True, kw_only=True):
 
 
 class Basis(NamedTuple):
-    """What the ledger has to compute a period's bills from, beside a home's trades and readings."""
+    """The ledger records from which a period's bills are computed, besides a home's trades and readings."""
 
     period: Period
     sums: Sums
 
 
 class Kind(StrEnum):
-    """Why money moved."""
+    """The reason for an account movement."""
 
     PAID_IN = "paid-in"
     PAID_OUT = "paid-out"

@@ -12,12 +12,12 @@ Values = Mapping[str, Any]
 
 
 def _insert(connection: Connection, table: Table) -> sqlite.Insert | postgresql.Insert:
-    """Return an insertion that can also change what is there, which each database says in its own way."""
+    """Return an upsert statement in the connection's SQL dialect."""
     return sqlite.insert(table) if connection.dialect.name == "sqlite" else postgresql.insert(table)
 
 
 def fact(name: str, event: Event) -> dict[str, Any]:
-    """Return the columns that tell where an event stands on the ledger."""
+    """Return the columns of an event's position on the ledger."""
     return {f"{name}_height": event.height, f"{name}_s": event.block_time_s, f"{name}_tx": event.tx_id}
 
 
@@ -29,7 +29,7 @@ class Rows:
         self._generation = generation
 
     def put(self, table: Table, rows: Sequence[Values], *, adds: str = "") -> None:
-        """Insert rows, or change those that are there; the column `adds` is added to what it was."""
+        """Insert or update rows; the column `adds` is added to its old value."""
         if not rows:
             return
         statement = _insert(self._connection, table)

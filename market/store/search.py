@@ -72,7 +72,7 @@ def head_of(tx_id: bytes) -> int:
 
 
 def term_of(party_id: str, *, refused: bool) -> str:
-    """Return the term under which such entries are listed; empty: all entries are meant."""
+    """Return the search term for a party's or for refused entries; empty for all entries."""
     return f"{REFUSED} {party_id}".strip() if refused else party_id
 
 

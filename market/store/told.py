@@ -1,6 +1,6 @@
-"""What the ledger tells: events block by block, with the records that an event only names.
+"""Ledger events block by block, with the records to which they refer.
 
-Such records are never changed after their event, so it makes no difference when they are read.
+Those records never change after their event, so they can be read at any later time.
 """
 
 from collections.abc import AsyncGenerator, Sequence

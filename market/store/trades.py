@@ -17,7 +17,7 @@ from market.store.rows import Rows
 
 
 class HomeTrade(NamedTuple):
-    """What a home has bought (negative: sold) in slots, whose step is their length in s, and paid for it."""
+    """A home's purchases (negative: sales) and payments in slots; the range's step is the slot length, s."""
 
     party_id: str
     slots: range
@@ -35,7 +35,7 @@ def of_session(bills: Iterable[Bill]) -> Iterator[HomeTrade]:
 
 
 def of_book(slot: range, homes: Iterable[HomeResult]) -> Iterator[HomeTrade]:
-    """Yield what homes have traded in a slot's order book; a forfeit is paid for nothing."""
+    """Yield homes' trades in a slot's order book; a forfeit is a payment without energy."""
     return (HomeTrade(home.party_id, slot, [home.bought_wh], [home.paid_nano]) for home in homes)
 
 
@@ -53,13 +53,13 @@ def prepaid_in_book(slot: range, homes: Iterable[HomeResult]) -> Iterator[HomeTr
 
 
 def prepaid_in_request(asked: Request, offers: Iterable[Offer]) -> HomeTrade:
-    """Return what the grid has sold at a request, and what it has got for that and in fees."""
+    """Return the energy that the grid sold at a request, and its revenue including fees."""
     to_utility_nano = asked.amount_nano - sum(offer.amount_nano for offer in offers)
     return HomeTrade(asked.party_id, asked.flow, [asked.grid_wh], [to_utility_nano])
 
 
 class NewTrades:
-    """Trades that are added to the rows of a generation all together, so that each row is written once."""
+    """Buffers new trades, so that each row of a generation is written once."""
 
     def __init__(self) -> None:
         self._added: dict[tuple[int, Source], dict[str, tuple[list[int], list[int]]]] = {}

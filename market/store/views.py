@@ -1,6 +1,6 @@
-"""The reading side: what pages and commands ask of the read model, each in one short query.
+"""Queries on the read model, for pages and commands.
 
-Times are Unix seconds; `until_s` is left out. Records and their units: `market.store.records`.
+Times are Unix seconds; `until_s` is exclusive. Records and their units: `market.store.records`.
 """
 
 import zlib
@@ -54,7 +54,7 @@ _SERVED: Final = select(generations.c.number).where(generations.c.is_served).sca
 
 
 def _rows(table: Table, *where: ColumnElement[bool], start: Column[int] | None = None) -> Select[Any]:
-    """Return a question for rows that are served; with `start` for those that begin in a time range."""
+    """Return a query of the served rows; with `start`, of those that begin in a time range."""
     within = () if start is None else (start >= bindparam("from_s"), start < bindparam("until_s"))
     return select(table).where(table.c.generation == _SERVED, *where, *within).order_by(*table.primary_key)
 

@@ -1,4 +1,4 @@
-"""Writing: what the ledger's events mean for the rows of one generation."""
+"""Apply ledger events to the rows of one generation."""
 
 import zlib
 from collections.abc import Callable, Iterable, Sequence
@@ -34,7 +34,7 @@ from network.client import Event, read_result
 
 
 class Writer:
-    """Writes what the ledger tells of one organisation's homes into one generation, in one transaction."""
+    """Applies the events of one organisation's homes to one generation, in one transaction."""
 
     def __init__(self, connection: Connection, generation: int, organisation: str) -> None:
         self.rows = Rows(connection, generation)
@@ -42,7 +42,7 @@ class Writer:
         self.organisation = organisation
 
     def apply(self, told: Iterable[Told]) -> None:
-        """Write events in their order; those of one name that follow each other go together."""
+        """Apply events in order; consecutive events of one name are handled as a batch."""
         for name, group in groupby(told, key=lambda each: (each.event.contract, each.event.name)):
             events = list(group)
             if name in _WRITE:
@@ -364,4 +364,4 @@ _WRITE: Final[dict[tuple[str, str], Callable[[Writer, Sequence[Told]], None]]] =
     ("metering", "billed"): _bills,
     ("metering", "reconciled"): _bills_paid,
 }
-"""What each event means; the others change nothing, or only money (see `money`)."""
+"""The handler of each event; other events change nothing, or only money (see `money`)."""

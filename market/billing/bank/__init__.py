@@ -1,1 +1,1 @@
-"""The utility's bank: the files that it gets, and the statements that it sends back."""
+"""Payments through the utility's bank: SEPA files, bank statements, and open items."""

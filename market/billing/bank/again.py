@@ -1,4 +1,4 @@
-"""Later orders for an invoice: collecting a failed direct debit again, and refunding what a home is owed."""
+"""Follow-up orders for an invoice: retry a failed direct debit, or refund a credit."""
 
 from collections.abc import Sequence
 from datetime import date
@@ -34,9 +34,9 @@ class LaterFile(NamedTuple):
 def plan_file(
     books: Books, numbers: Sequence[int], customers: Customers, today: date, *, is_debit: bool, anyway: bool
 ) -> LaterFile:
-    """Return the file that collects, or refunds, what is open of invoices, by today's accounts and mandates.
+    """Return a file that collects or refunds the open amounts of invoices, using current bank details.
 
-    A debit is dated after the notice. With `anyway` the clerk has cleared what speaks against another try.
+    A debit is dated after the notice period. With `anyway` the clerk overrides the warnings against a retry.
 
     Raises
     ------
@@ -70,7 +70,7 @@ def plan_file(
 
 
 def _hindrance(claim: Claim, today: date, *, is_debit: bool) -> str:
-    """Say why an order would be wrong."""
+    """Return the reason why no order may be made for an invoice, if any."""
     item, awaited = claim.item(), claim.awaited
     if is_debit and claim.unpaid_cents <= 0:
         return "nothing is left to collect"
@@ -83,7 +83,7 @@ def _hindrance(claim: Claim, today: date, *, is_debit: bool) -> str:
 
 
 def _warning(claim: Claim, it: pain.Instruction, *, is_in_doubt: bool) -> str:
-    """Say what the clerk should clear first."""
+    """Return a warning that the clerk must clear before the order is made, if any."""
     item, last = claim.item(), claim.orders[-1] if claim.orders else None
     if is_in_doubt:
         return "a movement in doubt may belong to it; assign that or set it aside"
@@ -106,7 +106,7 @@ def _warning(claim: Claim, it: pain.Instruction, *, is_in_doubt: bool) -> str:
 
 
 async def write_file(books: Books, file: LaterFile, client: LedgerClient) -> None:
-    """Write a later file; as the settlement agent, under the folder's lock.
+    """Write a follow-up file; as the settlement agent, holding the folder's lock.
 
     Earnings that a refund pays leave the ledger first, unless they did so for an earlier order.
 

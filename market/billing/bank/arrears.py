@@ -1,4 +1,4 @@
-"""What needs the clerk: overdue invoices with their age, refunds that are due, and movements in doubt."""
+"""The clerk's to-do list: overdue invoices by age, refunds due, and unmatched bank movements."""
 
 from datetime import date, timedelta
 from typing import Final
@@ -10,10 +10,10 @@ from market.billing.bank.items import Books, Claim, OpenItem, State
 from market.billing.bank.journal import Decision, Doubt, Movement, Summary
 
 STATEMENT_DAYS: Final = 7
-"""So long after its day a direct debit may be without a statement; banks return one within five of theirs."""
+"""Days after a direct debit by which a statement should show it; returns take up to five banking days."""
 
 AGES: Final = (30, 60, 90)
-"""The last day overdue of each class of age but the oldest."""
+"""Upper limits of the age classes, in days overdue; the last class has none."""
 
 
 class Arrear(msgspec.Struct, frozen=True, kw_only=True):
@@ -42,7 +42,7 @@ class Line(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Arrears(msgspec.Struct, frozen=True, kw_only=True):
-    """Where a utility's invoices stand on a day.
+    """The state of a utility's receivables on a day.
 
     Fields
     ------
@@ -91,13 +91,13 @@ def lines_of(books: Books) -> list[Line]:
 
 
 def is_unanswered(item: OpenItem, today: date) -> bool:
-    """Tell whether a statement should have shown an invoice's direct debit by now."""
+    """Tell whether an invoice's direct debit is still missing from the statements after `STATEMENT_DAYS`."""
     is_late = (item.expected_on or today) + timedelta(days=STATEMENT_DAYS) < today
     return item.state is State.COLLECTING and is_late
 
 
 def find_arrears(books: Books, today: date) -> Arrears:
-    """Return what is overdue, the oldest first, and what else waits for the clerk."""
+    """Return the overdue invoices, oldest first, and the other items that need the clerk."""
     overdue, refunds, by_age_cents, expected_cents = [], [], [0] * (len(AGES) + 1), 0
     for claim in sorted(books.claims.values(), key=lambda each: each.head.due_on):
         item = claim.item()

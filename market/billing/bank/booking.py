@@ -1,4 +1,4 @@
-"""Steps for the bank journal: what statements add to it, and what the clerk decides. Nothing here writes."""
+"""Build bank journal steps from statements and from the clerk's decisions. Nothing here writes."""
 
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
@@ -18,7 +18,7 @@ from market.billing.bills.key import BillingError
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """What statements add to the journal.
+    """The additions that bank statements would make to the journal.
 
     Attributes
     ----------
@@ -32,7 +32,7 @@ class Plan:
 
 
 def plan_statements(books: Books, statements: Sequence[Statement], today: date) -> Plan:
-    """Return what statements add, and leave the books as they would be then."""
+    """Return the journal step for some statements, and apply it to `books` in memory."""
     before, repeats, batches = books.journal, Repeats(books.journal), _batches(books)
     new, twins, lumps, known = dict[Movement, list[Movement]](), dict[str, str](), set[str](), 0
     for movement in (each for statement in statements for each in identified(statement, batches)):
@@ -88,7 +88,7 @@ def _decide(books: Books, movements: Sequence[Movement], unsure: set[str]) -> It
 
 
 def plan_setting_aside(books: Books, movement_ids: Sequence[str], today: date) -> Step:
-    """Return the step after which movements belong to no invoice; raise `BillingError` for an unknown one."""
+    """Return a step that detaches movements from all invoices; raise `BillingError` for an unknown one."""
     if not movement_ids:
         raise BillingError("choose at least one movement")
     if unknown := [each for each in movement_ids if each not in books.journal.movements]:
@@ -99,7 +99,7 @@ def plan_setting_aside(books: Books, movement_ids: Sequence[str], today: date) -
 
 
 def plan_assignment(books: Books, movement_id: str, numbers: Sequence[int], today: date) -> Step:
-    """Return the step that lets a movement pay invoices, whatever it has paid before.
+    """Return a step that assigns a movement to invoices, replacing its earlier assignment.
 
     Raises
     ------

@@ -1,6 +1,6 @@
-"""A month for the bookkeeper: the invoices that were written in it, the bank's movements, and control sums.
+"""The monthly accounting export: invoices issued, bank movements, and control sums.
 
-Amounts are cents; positive ones are the homes' to pay, or came in. Each control adds up its items, and
+Amounts are cents; positive ones are owed by homes, or were received. Each control adds up its items, and
 compares them with a total from another source.
 """
 
@@ -23,7 +23,7 @@ DIFFERENCE: Final = "difference"
 
 
 class InvoiceRow(msgspec.Struct, frozen=True, kw_only=True):
-    """What a document adds to the books for one month of delivery; a correction adds its difference.
+    """An accounting row of one invoice for one month of delivery; a correction has only its difference.
 
     Fields
     ------
@@ -86,7 +86,7 @@ class Sum(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class OnLedger(NamedTuple):
-    """The ledger's part of what homes have paid and of payouts, by the books; and what it has counted."""
+    """The ledger's share of payments and payouts according to the books, and the ledger's own total."""
 
     received_nano: int
     paid_out_nano: int
@@ -106,7 +106,7 @@ class Export(msgspec.Struct, frozen=True, kw_only=True):
 def make_export(
     first: date, issued: Sequence[IssuedInvoice], books: Books, ledger: OnLedger | None
 ) -> Export:
-    """Return the month that begins on a day, from all invoices; without `ledger`, that control is missing."""
+    """Return the export of the month that begins on a day; without `ledger`, its control sum is omitted."""
     month, changes = f"{first:%Y-%m}", changes_of(issued)
     written = [each for each in issued if f"{each.issued_on:%Y-%m}" == month]
     invoices = [row for each in written for row in _invoice_rows(each, changes[each.number])]
@@ -130,7 +130,7 @@ def make_export(
 
 
 def _gaps(month: str, journal: Journal) -> Iterator[str]:
-    """Say where a statement with days of the month is missing; no sum could show that."""
+    """Yield a message for each missing bank statement of the month; control sums cannot detect that."""
     days = [each.last_day for each in journal.statements if each.last_day]
     for day in (each.last_day for each in journal.after_gaps() if each.last_day):
         before = max((each for each in days if each < day), default=day)

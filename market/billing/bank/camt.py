@@ -36,7 +36,7 @@ class Statement:
 
 @dataclass(slots=True)
 class Delivery:
-    """The statements of the utility's accounts in some files, and the other accounts that these have."""
+    """The statements of the utility's accounts found in some files, and the other accounts in them."""
 
     statements: list[Statement] = field(default_factory=list)
     other_accounts: set[str] = field(default_factory=set)
@@ -89,7 +89,7 @@ def _currency(statement: Element) -> str:
 
 
 def _text(element: Element, *paths: str) -> str:
-    """Return the first of some texts that is there."""
+    """Return the text of the first path that exists."""
     return next(filter(None, (printable(element.findtext(path, "")[:LONGEST_TEXT]) for path in paths)), "")
 
 
@@ -100,7 +100,7 @@ def _reference(element: Element, *paths: str) -> str:
 
 @dataclass(slots=True)
 class _Reader:
-    """Reads one statement; `place` tells errors where they are, and `made` dates an undated entry."""
+    """Reads one statement; `place` locates errors, and `made` is the date of entries that have none."""
 
     name: str
     source: Source
@@ -143,7 +143,7 @@ class _Reader:
             )
 
     def _movements(self, entry: Element) -> list[Movement]:
-        """Return an entry's payments, which add up to it; else the entry as a lump."""
+        """Return an entry's single payments if they add up to it; otherwise the entry as one lump sum."""
         cents, details = self._signed(entry), entry.findall("NtryDtls/TxDtls")
         whole = Movement(
             source=self.source,

@@ -1,4 +1,4 @@
-"""What a bank would refuse in a utility's or a customer's data, by field and with the remedy."""
+"""Validate the utility's and customers' bank details; each fault names a field and a remedy."""
 
 import re
 from collections.abc import Iterator, Mapping
@@ -13,7 +13,7 @@ from market.billing.customers import Customer, Mandate, Utility
 
 
 class Fault(NamedTuple):
-    """A field as customers.yaml names it, and what is wrong with it, followed by the remedy."""
+    """An invalid field, named as in customers.yaml, with the problem and its remedy."""
 
     field: str
     what: str
@@ -38,7 +38,7 @@ def country_of(iban: str) -> str:
 
 
 def holder_of(customer: Customer) -> str:
-    """Return the name that a customer's bank gets; empty if none can be spelled."""
+    """Return the account holder's name in SEPA characters; empty if it cannot be transliterated."""
     return sepa_text(customer.account_holder or customer.name, 70)
 
 
@@ -59,7 +59,7 @@ def postal_address(party: Utility | Customer) -> PostalAddress | None:
         postcode, town, lines = last[1], sepa_text(last[2], 35), lines[:-1]
     if not (town and lines):
         return None
-    if len(lines) > 1:  # nothing tells which of them is the street
+    if len(lines) > 1:  # the street cannot be told from the other lines
         return PostalAddress(postcode, town, lines=(sepa_text(", ".join(lines[:-1]), 70), lines[-1]))
     numbered = re.fullmatch(r"(\D+) (\d\S{0,15})", lines[0])
     return PostalAddress(postcode, town, *((numbered[1], numbered[2]) if numbered else (lines[0], "")))
@@ -71,7 +71,7 @@ def needs_address(utility: Utility | None, customer: Customer) -> bool:
 
 
 def check_utility(utility: Utility, *, is_debit: bool = True) -> list[Fault]:
-    """Return what keeps all of a utility's debits, or all of its payouts, out of bank files."""
+    """Return the faults in the utility's data that block all direct debits, or all payouts."""
     faults = list(_account_faults(utility))
     if not sepa_text(utility.name, 70):
         faults.append(Fault("name", "has no letter that banks can spell; write it in Latin letters"))
@@ -86,7 +86,7 @@ def check_utility(utility: Utility, *, is_debit: bool = True) -> list[Fault]:
 def check_customer(
     customer: Customer, *, today: date, utility: Utility | None = None, last_used_on: date | None = None
 ) -> list[Fault]:
-    """Return what would keep a customer's payments out of bank files; nothing if it has no account.
+    """Return the faults that block a customer's payments; none if the customer has no bank account.
 
     Parameters
     ----------
@@ -99,7 +99,7 @@ def check_customer(
 
 
 def check_account(customer: Customer, utility: Utility | None) -> list[Fault]:
-    """Return what is wrong with a customer's account, its holder, and the addresses that it needs."""
+    """Return the faults in a customer's account, account holder and required addresses."""
     if not customer.iban:
         return []
     faults = list(_account_faults(customer))
@@ -117,7 +117,7 @@ def check_account(customer: Customer, utility: Utility | None) -> list[Fault]:
 
 
 def check_mandate(mandate: Mandate, *, today: date, day: date, last_used_on: date | None) -> list[Fault]:
-    """Return why a file of today cannot collect on a day under a mandate."""
+    """Return the faults that prevent a file written today from collecting under a mandate on `day`."""
     faults = []
     if "//" in f"/{mandate.reference}/":
         what = "banks refuse a '/' at its start or end, and two in a row; agree on another reference"

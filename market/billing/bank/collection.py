@@ -1,4 +1,4 @@
-"""The monthly collection: what homes owe their utility is collected from their banks, and counted once."""
+"""The monthly collection: record bank payments and payouts on the ledger, each exactly once."""
 
 import secrets
 from collections.abc import Iterable, Sequence
@@ -17,23 +17,23 @@ PAGE_PAYMENTS = 1_000
 
 
 class Collection(Record, frozen=True, kw_only=True):
-    """What to collect from homes, as it stood once; the reference names this collection on the ledger."""
+    """A snapshot of the amounts to collect from homes; the reference identifies it on the ledger."""
 
     reference: Reference
     owed_nano: dict[PartyId, PositiveAmountNano]
 
 
 async def make_collection(client: LedgerClient, homes: Iterable[str]) -> Collection:
-    """Return what those of the homes owe whose balance is negative; as a settlement agent."""
+    """Return the debts of those homes whose balance is negative; as a settlement agent."""
     accounts = await read_accounts(client, homes)
     owed_nano = {home: -each.balance_nano for home, each in accounts.items() if each.balance_nano < 0}
     return Collection(reference=secrets.token_hex(16), owed_nano=owed_nano)
 
 
 async def record_received(client: LedgerClient, collected: Collection) -> list[str]:
-    """Count what banks have collected towards the homes' balances; return the homes that were new.
+    """Credit collected amounts to the homes' ledger accounts; return the homes that were newly credited.
 
-    What a home has come to owe since is not touched. Running this again counts nothing twice.
+    Debts incurred since are not touched. Running this again credits nothing twice.
     """
     return [
         home
@@ -43,7 +43,7 @@ async def record_received(client: LedgerClient, collected: Collection) -> list[s
 
 
 async def take_out(client: LedgerClient, invoices: Iterable[IssuedInvoice]) -> list[IssuedInvoice]:
-    """Take what invoices pay out from the homes' accounts, once; return those whose home had the money.
+    """Debit invoice payouts from the homes' ledger accounts, once; return the invoices that were covered.
 
     Do this before the bank pays, so that no home spends the money meanwhile.
     """
@@ -56,7 +56,7 @@ async def take_out(client: LedgerClient, invoices: Iterable[IssuedInvoice]) -> l
         except Refused as refusal:
             if refusal.code != InsufficientFunds.code:
                 raise
-            # `burn` looks at the money first, so it also refuses what it took out before a crash.
+            # `burn` checks the balance first, so it may refuse a payout that it made before a crash.
             if await find_payments(client, [PaymentRef(party_id=each.party_id, reference=each.reference)]):
                 paid.append(each)
         else:
@@ -65,7 +65,7 @@ async def take_out(client: LedgerClient, invoices: Iterable[IssuedInvoice]) -> l
 
 
 async def find_payments(client: LedgerClient, asked: Sequence[PaymentRef]) -> list[Amount]:
-    """Return those of some payments that the ledger has counted; as their parties' settlement agent."""
+    """Return the given payments that the ledger has recorded; as their parties' settlement agent."""
     found: list[Amount] = []
     try:
         for start in range(0, len(asked), PAGE_PAYMENTS):
@@ -91,7 +91,7 @@ async def read_accounts(client: LedgerClient, homes: Iterable[str]) -> dict[str,
 async def _count_once(
     client: LedgerClient, function: str, home: str, amount_nano: int, reference: str
 ) -> bool:
-    """Count a payment; return False if it has been counted before."""
+    """Record a payment on the ledger; return False if it is there already."""
     payment = Amount(party_id=home, amount_nano=amount_nano, reference=reference)
     try:
         await client.submit(function, payment, Account)

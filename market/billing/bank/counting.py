@@ -1,4 +1,4 @@
-"""Keeps the ledger in step with the bank journal: what homes have paid counts there, once.
+"""Post the bank journal's payments to the ledger, each exactly once.
 
 A home's invoices in one `owed-A-B.json` are a **debt**. Its payments on the ledger are numbered. The first
 has that file's reference, like the one of `wattloom bill received`, so the ledger refuses whichever comes
@@ -30,13 +30,13 @@ from market.units import money
 from network.client import Refused, whole
 
 COUNTED: Final = "counted.json"
-"""Stands beside `bank/`, not in it: a later copy of that folder must not speak for a restored ledger."""
+"""Kept outside `bank/`, so that a later copy of that folder cannot overwrite it after a restore."""
 
 AT_ONCE: Final = 16
 
 
 class Tally(msgspec.Struct, array_like=True):
-    """A debt on the ledger.
+    """The payments of one debt that the ledger has recorded.
 
     Fields
     ------
@@ -62,17 +62,17 @@ class Debt:
 
     @property
     def whole_nano(self) -> int:
-        """What the ledger counts when all is paid."""
+        """The amount that the ledger records once the debt is fully paid."""
         return sum(each.head.payment.ledger_nano for each in self.claims)
 
     @property
     def wanted_nano(self) -> int:
-        """What it should have counted by now: of each invoice the part that is paid."""
+        """The amount that the ledger should have recorded by now: the paid part of each invoice."""
         return _wanted_nano(self.claims)
 
     @property
     def is_due(self) -> bool:
-        """Whether the journal has news for the ledger."""
+        """Whether the journal has changes that are not yet posted to the ledger."""
         return self.wanted_nano != self.tally.wanted_nano
 
     @property
@@ -81,7 +81,7 @@ class Debt:
         return (self.is_due or self.tally.is_taken_back) and any(each.returned for each in self.claims)
 
     def next_payment(self, *, is_back: bool) -> PaymentRef:
-        """Return the name of its next payment."""
+        """Return the ledger reference of the debt's next payment."""
         number = self.tally.payments + 1
         prefix = f"back-{number}-" if is_back else f"paid-{number}-" if number > 1 else ""
         return PaymentRef(party_id=self.party_id, reference=prefix + self.reference)
@@ -94,7 +94,7 @@ class Debt:
 
 
 def _wanted_nano(claims: Sequence[Claim]) -> int:
-    """Return nothing before the first payment: a set-off alone would use up `bill received`'s reference."""
+    """Return the amount to post; 0 before the first payment, to keep `bill received`'s reference unused."""
     asked = [each for each in claims if each.head.payment.due_cents > 0]
     return 0 if asked and all(each.paid_cents <= 0 for each in asked) else sum(map(_paid_nano, claims))
 
@@ -107,7 +107,7 @@ def _paid_nano(claim: Claim) -> int:
 
 
 async def learn(books: Books, client: LedgerClient, today: date) -> None:
-    """Note in the journal what the ledger has counted without it; as the settlement agent, under the lock."""
+    """Add to the journal the payments that only the ledger knows; as the settlement agent, under the lock."""
     tallies = _read_tallies(books.folder)
     debts = list(_debts(books, tallies))
     asked = [each for each in debts if each.is_due or each.tally.counted_nano < each.whole_nano]
@@ -121,20 +121,20 @@ async def learn(books: Books, client: LedgerClient, today: date) -> None:
         books.follow(books.journal.after(step))
     for debt in changed:
         debt.tally.wanted_nano = debt.tally.counted_nano
-    for debt in quiet:  # the ledger may know more than a restored journal: leave it until that has news
+    for debt in quiet:  # the ledger may be ahead of a restored journal: wait until the journal changes
         debt.tally.wanted_nano = _wanted_nano([books.claims[each.head.number] for each in debt.claims])
     if changed:
         _write_tallies(books.folder, tallies)
 
 
 async def count(books: Books, client: LedgerClient) -> list[str]:
-    """Count the journal's news on the ledger, after `learn`; say what the ledger does not take yet."""
+    """Post new journal payments to the ledger, after `learn`; return a message for each refusal."""
     tallies = _read_tallies(books.folder)
     due = [each for each in _debts(books, tallies) if each.is_due]
     if not due:
         return []
     await _read_ledger(client, due)
-    due.sort(key=lambda each: each.tally.counted_nano - each.wanted_nano)  # money comes before it goes
+    due.sort(key=lambda each: each.tally.counted_nano - each.wanted_nano)  # post payments before reversals
     waiting: list[str] = []
     try:
         for start in range(0, len(due), AT_ONCE):
@@ -155,14 +155,14 @@ def uncounted(books: Books) -> list[int]:
 
 
 async def debts_on_ledger(books: Books, client: LedgerClient) -> list[Debt]:
-    """Return all debts with what the ledger itself says that it has counted of each; for a control sum."""
+    """Return all debts with the amounts that the ledger has recorded for them; for a control sum."""
     debts = list(_debts(books, {}))
     await _read_ledger(client, debts)
     return debts
 
 
 async def _count(client: LedgerClient, debt: Debt) -> str:
-    """Bring a debt to what is wanted; say why not, if the ledger refuses."""
+    """Post a debt's outstanding difference to the ledger; return the reason if the ledger refuses."""
     wanted_nano, why = debt.wanted_nano, "the account has no more free; the service tries again each day"
     try:
         if (more_nano := wanted_nano - debt.tally.counted_nano) > 0:
@@ -197,7 +197,7 @@ async def _pay(client: LedgerClient, function: str, debt: Debt, amount_nano: int
 
 
 async def _read_ledger(client: LedgerClient, debts: Sequence[Debt]) -> list[Debt]:
-    """Note the payments that the tallies lack; return the debts that had some."""
+    """Add the ledger's payments that the tallies lack; return the debts that changed."""
     changed: dict[int, Debt] = {}
     while debts:
         asked = {
@@ -214,7 +214,7 @@ async def _read_ledger(client: LedgerClient, debts: Sequence[Debt]) -> list[Debt
 
 
 def _received(debt: Debt) -> Iterator[Received]:
-    """Yield what the ledger has counted beyond the journal, unless a return waits to be taken back."""
+    """Yield payments that the ledger has and the journal lacks, unless a return is still to be reversed."""
     counted_nano = min(debt.tally.counted_nano, debt.whole_nano)
     if counted_nano > debt.wanted_nano and not debt.is_returning:
         for claim in debt.claims:
@@ -260,7 +260,7 @@ def _read_tallies(folder: Path) -> dict[str, Tally]:
     try:
         return msgspec.json.decode((folder / COUNTED).read_bytes(), type=dict[str, Tally])
     except (FileNotFoundError, msgspec.MsgspecError):
-        return {}  # the ledger tells it again
+        return {}  # it is rebuilt from the ledger
 
 
 def _write_tallies(folder: Path, tallies: dict[str, Tally]) -> None:

@@ -12,7 +12,7 @@ from xml.parsers import expat
 from market.billing.bills.key import BillingError
 
 MOST_BYTES: Final = 64 << 20
-"""Of a file, and of all that an archive unpacks to: some 50,000 payments with their details."""
+"""Size limit of a file, and of an unpacked archive: about 50,000 payments with details."""
 
 MOST_FILES, MOST_ELEMENTS, MOST_DEPTH = 2_000, 2_000_000, 40
 
@@ -27,7 +27,7 @@ class StatementError(BillingError):
 
 
 def printable(text: str) -> str:
-    """Return a stranger's text as one line without control characters."""
+    """Return untrusted text as one line without control characters."""
     return " ".join((text if text.isprintable() else "".join(map(_shown, text))).split())
 
 
@@ -36,7 +36,7 @@ def _shown(character: str) -> str:
 
 
 def read_file(file: Path) -> bytes:
-    """Return a file's content, of a large one enough to refuse it; raise `StatementError`."""
+    """Read a file, stopping just past the size limit; raise `StatementError`."""
     try:
         with file.open("rb") as content:
             return content.read(MOST_BYTES + 1)

@@ -1,4 +1,4 @@
-"""Accounts and mandates that a return has ended: another order would come back too, and cost a fee."""
+"""Accounts and mandates blocked by a returned payment: another order would bounce too, and cost a fee."""
 
 from collections import defaultdict
 from collections.abc import Sequence
@@ -14,11 +14,11 @@ from market.billing.bank.pain import Instruction
 from market.billing.bank.reasons import ENDS_ACCOUNT, ENDS_MANDATE, reason_in_words
 
 FIELDS: Final = ("iban.returned", "mandate.returned")
-"""Of the faults that the clerk may release."""
+"""The fields of the faults that the clerk may override."""
 
 
 class Ended:
-    """The returns that hold later payments, until a statement shows that such a payment has gone through."""
+    """The returns that block later payments, until a statement shows that such a payment succeeded."""
 
     def __init__(self, folder: Path, orders: Sequence[Order]) -> None:
         journal, by_id = read_journal(folder), {each.end_to_end_id: each for each in orders}
@@ -38,7 +38,7 @@ class Ended:
                 ]
 
     def faults(self, it: Instruction) -> list[Fault]:
-        """Return the last return that speaks against a payment, if there is one."""
+        """Return the latest return that blocks a payment, as a fault, if there is one."""
         mandate = it.customer.mandate.reference if it.customer.mandate and it.cents > 0 else ""
         for order, reason in reversed(self._returns.get(stdnum.iban.compact(it.customer.iban), [])):
             if _stops(order, reason, mandate):
@@ -51,5 +51,5 @@ class Ended:
 
 
 def _stops(returned: Order, reason: str, mandate: str) -> bool:
-    """Tell whether a return concerns another order for its account; a payout has no mandate."""
+    """Tell whether a return blocks another order to the same account; a payout has no mandate."""
     return reason in ENDS_ACCOUNT or (bool(mandate) and mandate.upper() == returned.mandate.upper())

@@ -1,4 +1,4 @@
-"""Writes the bank's files of invoices: direct debits, payouts, and what the ledger counts of them.
+"""Write the bank files for invoices: direct debits, payouts, and the amounts to post to the ledger.
 
 Callers hold the lock `numbering.writing`. Each step can be repeated after a crash: the ledger takes a payout
 once, and a payment that stands in a file goes into no other.
@@ -43,7 +43,7 @@ class BankFiles(NamedTuple):
 async def write_bank_files(
     folder: Path, client: LedgerClient, *, today: date | None = None, customers: Customers | None = None
 ) -> BankFiles:
-    """Write the bank's files for new invoices, and for payments that wait no longer; as the settlement agent.
+    """Write the bank files for new invoices and for released payments; as the settlement agent.
 
     `debits-A-B.xml` and `payouts-A-B.xml` are for the bank, where A to B are the invoices' numbers; a file
     with a payment that has waited has a third number. `owed-A-B.json` is for `wattloom bill received`. A
@@ -67,7 +67,7 @@ async def write_bank_files(
     if refused := [each for each in wanted if each.number not in taken]:
         covered = [each for each in plan.ready if each.invoice.number in taken]
         drawn = await asyncio.to_thread(_draw, covered, checker)
-    # (3) Put the files in place, note what waits, and last that the new invoices have had their turn.
+    # (3) Put the files in place, store the waiting list, and last mark the new invoices as processed.
     done = last_banked(folder)
     new = [each for each in invoices if each.number > done]
     written = [_put(folder, kind, numbers, new, content) for kind, numbers, content in drawn]
@@ -85,7 +85,7 @@ async def write_bank_files(
 
 
 def update_owed(folder: Path, changed: Set[int], waiting: Set[int]) -> None:
-    """Write the `owed` files again that have invoices whose payments begin or cease to wait."""
+    """Rewrite the `owed` files that contain invoices whose payments were put on hold or released."""
     for file in sorted((folder / BANK).glob("owed-*.json")):
         first, last = map(int, file.stem.split("-")[1:3])
         if any(first <= each <= last for each in changed):
@@ -96,7 +96,7 @@ def update_owed(folder: Path, changed: Set[int], waiting: Set[int]) -> None:
 
 
 def _write_owed(folder: Path, span: str, invoices: Sequence[IssuedInvoice], waiting: Set[int]) -> Path:
-    """Write what `wattloom bill received` counts; it must not count a debit that the bank never got."""
+    """Write the input of `wattloom bill received`, without debits that the bank never got."""
     file, asked = (
         folder / BANK / f"owed-{span}.json",
         [each for each in invoices if each.number not in waiting],
@@ -131,7 +131,7 @@ def _put(folder: Path, kind: str, numbers: list[int], new: Sequence[IssuedInvoic
 
 
 async def book_payouts(folder: Path, client: LedgerClient) -> tuple[int, ...]:
-    """Take out what was paid after a restored ledger's backup; return the invoices whose homes lack it."""
+    """Repeat on a restored ledger the payouts made since its backup; return the invoices not covered."""
     gap = read_gap(folder)
     if not gap.unbooked:
         return ()
@@ -142,7 +142,7 @@ async def book_payouts(folder: Path, client: LedgerClient) -> tuple[int, ...]:
 
 
 def collection_of(invoices: Sequence[IssuedInvoice], numbers: str) -> Collection:
-    """Return what the ledger is to count when banks have collected invoices."""
+    """Return the amounts to post to the ledger once banks have collected these invoices."""
     owed_nano: dict[str, int] = {}
     for each in invoices:
         if each.payment.ledger_nano > 0:

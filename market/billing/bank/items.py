@@ -1,4 +1,4 @@
-"""Open items: what each invoice asks for, what the bank has moved of that, and what is left.
+"""Open items: each invoice's amount due, the part that the bank has moved, and the remainder.
 
 They follow from the invoices, our bank files and the bank journal, so reading them needs no ledger.
 """
@@ -20,7 +20,7 @@ from market.billing.invoicing.numbering import INVOICES_FOLDER, ISSUED, issued_n
 
 
 class State(StrEnum):
-    """Where an invoice stands.
+    """The payment status of an invoice.
 
     `COLLECTING` and `PAYING_OUT` are in a bank file, and no statement has shown them yet. For `REFUND_DUE`
     the utility owes money that is in no bank file.
@@ -115,12 +115,12 @@ class Claim:
 
     @property
     def paid_cents(self) -> int:
-        """What the home has paid; negative: what it has got."""
+        """The amount that the home has paid; negative if it was paid."""
         return self.moved_cents + self.vouched_cents
 
     @property
     def unpaid_cents(self) -> int:
-        """What is due and not booked, whether it is in a bank file or not."""
+        """The amount due and not yet booked, whether or not it is in a bank file."""
         return self.head.payment.due_cents - self.paid_cents
 
     @property
@@ -148,7 +148,7 @@ class Claim:
         self.answered[order] = movement.source
 
     def vouch(self, received: Received) -> None:
-        """Take the ledger's word for a payment."""
+        """Accept a payment that only the ledger has recorded."""
         self.vouched_cents = max(received.cents - self.moved_cents, 0)
 
     def _move(self, cents: int) -> None:
@@ -156,7 +156,7 @@ class Claim:
         self.moved_cents += cents
 
     def item(self) -> OpenItem:
-        """Return where the invoice stands."""
+        """Return the invoice's open item."""
         head, awaited, state = self.head, self.awaited, self._state()
         is_awaited = awaited is not None and state in {State.COLLECTING, State.PAYING_OUT}
         return OpenItem(
@@ -199,7 +199,7 @@ class Books:
         self.follow(read_journal(folder))
 
     def follow(self, journal: Journal) -> None:
-        """Make the claims anew from a journal, which may have steps that are not written."""
+        """Rebuild the claims from a journal, which may include unwritten steps."""
         self.journal = journal
         self.claims = {number: Claim(head) for number, head in self.heads.items()}
         for order in self.orders.values():
@@ -211,22 +211,22 @@ class Books:
                 self.claims[event.number].vouch(event)
 
     def book(self, decision: Decision, movement: Movement) -> None:
-        """Count a movement here; the journal is not written."""
+        """Apply a movement to the claims in memory; the journal is not written."""
         for number in filter(self.claims.__contains__, decision.shares):
             self.claims[number].book(decision, movement)
 
     def items(self) -> list[OpenItem]:
-        """Return where each invoice stands, by number."""
+        """Return the open item of each invoice, by number."""
         return [each.item() for each in self.claims.values()]
 
 
 def open_items(folder: Path, home: str | None = None) -> list[OpenItem]:
-    """Return where each invoice of a folder stands, or each of one home, by number; raise `BillingError`."""
+    """Return the open item of each invoice in a folder, or of one home, by number; raise `BillingError`."""
     return Books(folder, home).items()
 
 
 def open_cents(folder: Path) -> dict[str, int]:
-    """Return what each home with an invoice still has to pay; negative: what it is owed."""
+    """Return each invoiced home's open amount; negative if the utility owes it."""
     found: Counter[str] = Counter()
     for each in open_items(folder):
         found[each.home] += each.open_cents

@@ -22,7 +22,7 @@ from wattloom.formats import read_stated
 
 
 class Source(StrEnum):
-    """Where a movement is known from; the clerk enters cash and amounts that are written off."""
+    """The origin of a movement; the clerk enters cash payments and write-offs."""
 
     STATEMENT = "camt.053"
     NOTIFICATION = "camt.054"
@@ -83,7 +83,7 @@ class Doubt(StrEnum):
 
 
 class Decision(Record, frozen=True, kw_only=True, omit_defaults=True):
-    """What a movement pays; without shares and without a doubt it is set aside.
+    """The assignment of a movement to invoices; with no shares and no doubt, it is set aside.
 
     Fields
     ------
@@ -102,14 +102,14 @@ class Decision(Record, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class Received(Record, frozen=True, kw_only=True):
-    """The ledger has counted cents of an invoice without a statement, as by `wattloom bill received`."""
+    """A payment that the ledger has recorded without a bank statement, as by `wattloom bill received`."""
 
     number: int
     cents: int
 
 
 class Summary(Record, frozen=True, kw_only=True):
-    """A statement that was handed in; a notification has no balances."""
+    """The summary of an imported bank statement; a notification has no balances."""
 
     source: Source
     statement_id: str
@@ -166,7 +166,7 @@ class Journal:
         return Journal([*self.steps, step])
 
     def events(self) -> Iterator[Decision | Received]:
-        """Yield what holds, in the order in which it became known."""
+        """Yield the decisions in force and the ledger's receipts, in the order of recording."""
         for step in self.steps:
             yield from step.received
             yield from (each for each in step.decisions if self.decisions[each.movement_id] is each)
@@ -178,7 +178,7 @@ class Journal:
                 yield Booking(movement, decision.shares, decision.fee_cents)
 
     def after_gaps(self) -> list[Summary]:
-        """Return the statements before which one is missing: they open with a balance that no other has."""
+        """Return the statements that follow a gap: their opening balance is no other's closing balance."""
         balanced = [each for each in self.statements if None not in {each.opening_cents, each.closing_cents}]
         seen = {
             (each.iban, each.closing_cents) for each in balanced if each.opening_cents != each.closing_cents
@@ -218,7 +218,7 @@ def append(folder: Path, step: Step) -> None:
 
 @lru_cache(maxsize=4_096)
 def _read_step(file: Path, _changed_ns: int) -> Step:
-    """Read each file once: every home's page Money needs them all."""
+    """Read a step, with a cache: every home's Money page needs all steps."""
     data = file.read_bytes()
     read_stated(data, file, known=1)
     return decode(data, Step)

@@ -1,4 +1,4 @@
-"""Which invoices a movement belongs to. What is not sure is left to the clerk, with a suggestion.
+"""Match bank movements to invoices. Uncertain cases are left to the clerk, with a suggestion.
 
 A direct debit or payout is known by its end-to-end ID. A transfer must name its invoice, and since the
 utility's other business has invoices too, its amount or its payer must fit as well.
@@ -17,7 +17,7 @@ from market.billing.bank.journal import Decision, Doubt, Movement
 from market.billing.bank.orders import Order
 
 MOST_FEE_CENTS: Final = 3_000
-"""A return that differs by more from its order needs the bank's word that this is a fee."""
+"""Largest difference between a return and its order that counts as a fee unless the bank states one."""
 
 _WORD = r"(?:invoices?|inv|rechnung(?:en|s)?|rechn|rg|re)"
 _SIGN = r"(?:[\s.:#-]*(?:number|nummer|nr|no))?[\s.:#-]*"
@@ -35,7 +35,7 @@ def numbers_in(text: str) -> list[int]:
 
 
 class Matcher:
-    """Decides about movements, by the books as they stand at each call."""
+    """Matches movements to invoices, using the current state of the books."""
 
     def __init__(self, books: Books) -> None:
         self._books = books
@@ -46,7 +46,7 @@ class Matcher:
                 self._by_iban[stdnum.iban.compact(head.customer.iban)].append(number)
 
     def decide(self, movement: Movement) -> Decision:
-        """Return what a movement pays, or why that is in doubt."""
+        """Return the invoices that a movement pays, or the reason for doubt."""
         order = self._books.orders.get(movement.end_to_end_id)
         # A customer's transfer may bear the same ID, such as after a returned debit.
         if order is not None and not (movement.is_transfer and order.cents > 0 and not movement.reason):
@@ -93,9 +93,9 @@ class Matcher:
 
 
 def share_out(movement: Movement, claims: Sequence[Claim]) -> Decision:
-    """Let a movement pay invoices in turn; what is left over goes to the last one.
+    """Allocate a movement to invoices in order; any surplus goes to the last one.
 
-    It carries out or undoes an invoice's order if it fits that, as where the bank has dropped our ID.
+    If it fits an invoice's order, it counts as that order or its return: the bank may have dropped our ID.
     """
     if len(claims) == 1 and claims[0].orders:
         order = claims[0].orders[-1]

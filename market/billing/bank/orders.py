@@ -1,4 +1,4 @@
-"""What the utility has ordered from its bank, read back from the files that the bank got."""
+"""The utility's payment orders, read back from the files written for the bank."""
 
 import re
 from collections.abc import Iterator
@@ -14,7 +14,7 @@ from market.billing.invoicing.numbering import BANK
 
 FILE: Final = re.compile(r"(?:debits|payouts)-\d+-\d+(?:-\d+)?|(?:again|refund)-\d+")
 END_TO_END: Final = re.compile(r"invoice-(\d+)(?:-(\d+))?")
-"""The invoice's number, and from the second order for it on, which one this is."""
+"""Matches the invoice number and, from the second order on, the attempt number."""
 
 
 class Order(NamedTuple):
@@ -41,7 +41,7 @@ def read_orders(folder: Path, *, since: date = date.min) -> list[Order]:
 
 
 def end_to_end_id(number: int, attempt: int) -> str:
-    """Return what names an order at the bank, and comes back in its statement."""
+    """Return an order's end-to-end ID, which the bank repeats in its statement."""
     return f"invoice-{number}" if attempt == 1 else f"invoice-{number}-{attempt}"
 
 

@@ -1,4 +1,4 @@
-"""Which payments go into the next bank files, on which day, and why others wait. Nothing here writes."""
+"""Plan the next bank files: their payments and dates, and the reasons for holds. Nothing here writes."""
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -43,7 +43,7 @@ class Waiting(NamedTuple):
 
 @dataclass(slots=True)
 class Plan:
-    """What becomes of the invoices that are new to the bank, or have waited.
+    """The plan for invoices that are new to the bank or have been waiting.
 
     Attributes
     ----------
@@ -60,12 +60,12 @@ class Plan:
 
     @property
     def waiting(self) -> list[Waiting]:
-        """All that the clerk should know of, by number."""
+        """The payments that are held or not covered, by invoice number."""
         return sorted([*self.held, *self.uncovered], key=lambda each: each.invoice.number)
 
 
 class Checker:
-    """Gives payments their day, and finds their faults, by today's customers and all earlier files."""
+    """Dates and validates payments, using the current customers and all earlier bank files."""
 
     def __init__(self, folder: Path, customers: Customers, today: date) -> None:
         self.customers, self.today, self.orders = customers, today, read_orders(folder)
@@ -73,7 +73,7 @@ class Checker:
         self._shared = shared_mandates(customers.homes)
 
     def instruction(self, invoice: IssuedInvoice, cents: int, reference: str) -> Instruction:
-        """Return a payment on the day that its invoice announces, or if that cannot be, on the first one.
+        """Return a payment dated as its invoice announces, or else on the earliest possible day.
 
         A debit on another day, or under another mandate, needs a new notice.
         """
@@ -98,7 +98,7 @@ class Checker:
     def _customer(self, invoice: IssuedInvoice) -> Customer:
         """Return the invoice's customer with today's bank data; never a later tenant of the same home.
 
-        One who is no longer kept has no mandate: it may have been withdrawn since the invoice.
+        A customer who has been removed has no mandate: it may have been withdrawn since the invoice.
         """
         found, then = self.customers.homes.get(invoice.home), invoice.customer
         if found is None or ((found.since or date.min) > invoice.last and found.name != then.name):
@@ -133,7 +133,7 @@ def make_plan(folder: Path, invoices: Iterable[IssuedInvoice], checker: Checker)
         else:
             it = checker.instruction(each, cents, each.reference)
             faults = checker.faults(it)
-            if each.number in waiting.in_doubt:  # one release answers one question
+            if each.number in waiting.in_doubt:  # a release covers only one reason for a hold
                 faults.append(IN_DOUBT)
             elif each.number not in waiting.released:
                 faults += ended.faults(it)

@@ -34,13 +34,13 @@ REASONS: Final = {
 UNKNOWN: Final = "Ask the bank for the reason."
 
 PASSING: Final = {"AM04", "MS03", "AG02", "FF01"}
-"""After these the same order may work another time. German banks report lacking money as MS03."""
+"""Return codes after which a retry may succeed. German banks report insufficient funds as MS03."""
 
 ENDS_ACCOUNT: Final = {"AC01", "AC04", "AC06"}
-"""After these the account takes neither debits nor payouts."""
+"""Return codes after which the account accepts neither debits nor payouts."""
 
 ENDS_MANDATE: Final = {"AC13", "AG01", "MD01", "MD07", "SL01"}
-"""After these every debit under the mandate fails; an objection (MD06, MS02) concerns one payment."""
+"""Return codes that end the mandate; an objection (MD06, MS02) concerns only one payment."""
 
 
 def reason_in_words(code: str) -> str:

@@ -1,4 +1,4 @@
-"""The bank files as a clerk sees them, and new dates for one that the bank never got.
+"""List the bank files, and re-date a file that the bank never got.
 
 The file keeps its name, its message ID and its end-to-end IDs. So the folder never holds a payment twice, and
 a bank that checks for duplicates refuses the file if it has the first version after all.
@@ -62,7 +62,7 @@ class BankFile(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Renewal(NamedTuple):
-    """A file with new dates: its payments, those that must wait, and invoices paid or ordered again since."""
+    """A re-dated file: its payments, those that must wait, and invoices since paid or ordered again."""
 
     name: str
     ready: list[Instruction]
@@ -138,10 +138,10 @@ def plan_renewal(folder: Path, name: str, *, today: date, customers: Customers) 
 
 
 def renew(folder: Path, renewal: Renewal) -> None:
-    """Put a renewal in the place of its file, or remove that if no payment is left; under the lock."""
+    """Replace a file by its re-dated version, or remove it if no payment is left; under the lock."""
     waiting, file = read_waiting(folder), folder / BANK / renewal.name
     numbers = waiting.numbers | {each.invoice.number for each in renewal.waiting}
-    write_waiting(folder, replace(waiting, numbers=numbers))  # counts once the file lacks them
+    write_waiting(folder, replace(waiting, numbers=numbers))  # takes effect once the file lacks them
     update_owed(folder, numbers - waiting.numbers, numbers)
     if renewal.ready:
         files.replace(file, renewal.content, mode=files.PRIVATE)

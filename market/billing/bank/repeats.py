@@ -1,4 +1,4 @@
-"""Tells new movements from known ones: a statement may come twice, and a camt.054 tells what a camt.053 does.
+"""Detect duplicate movements: a statement may come twice, and camt.054 repeats entries of camt.053.
 
 Within one kind of document a movement's id follows from its content, the bank's reference, and how many equal
 ones precede it in its statement. So two equal payments stay two. Between the two kinds each movement has one
@@ -17,11 +17,11 @@ from market.billing.bank.journal import Journal, Movement, Source
 from market.billing.bank.orders import Order
 
 NEAR_DAYS: Final = 3
-"""So far apart the two kinds may date a payment, as over a weekend."""
+"""Largest difference between the dates of one payment in the two kinds of document, days."""
 
 
 def identified(statement: Statement, batches: Mapping[str, Sequence[Order]]) -> Iterator[Movement]:
-    """Yield a statement's movements with their ids; a lump that is one of our batches as its payments."""
+    """Yield a statement's movements with IDs; a lump sum that is one of our batches is split up."""
     summary, seen = statement.summary, Counter[tuple[object, ...]]()
     for movement in (part for each in statement.movements for part in _parts(each, batches)):
         # A statement has whole days, under a new ID at each download. Notifications come one by one.
@@ -45,14 +45,14 @@ def _parts(movement: Movement, batches: Mapping[str, Sequence[Order]]) -> Iterab
 
 
 def _content(movement: Movement) -> tuple[str, ...]:
-    """Return what both kinds of document tell alike."""
+    """Return the fields that both kinds of document state identically."""
     if movement.end_to_end_id:
         return (movement.end_to_end_id,)
     return ("lump",) if movement.is_lump else (movement.iban, "".join(movement.text.casefold().split()))
 
 
 class Repeats:
-    """The known movements, among which new ones look for their twins."""
+    """An index of known movements, for finding the duplicates of new ones."""
 
     def __init__(self, journal: Journal) -> None:
         self._known = journal.movements.keys() | journal.repeats.keys()
@@ -64,18 +64,18 @@ class Repeats:
             self.add(each)
 
     def is_known(self, movement: Movement) -> bool:
-        """Tell whether the same kind of document has shown it."""
+        """Tell whether a movement is already known from the same kind of document."""
         return movement.movement_id in self._known
 
     def add(self, movement: Movement) -> None:
-        """Know a new movement."""
+        """Add a movement to the index."""
         self._known.add(movement.movement_id)
         if movement.source is not Source.CLERK:
             self._by_amount[movement.cents].append(movement)
             self._by_entry[movement.entry_cents].append(movement)
 
     def pair(self, movement: Movement) -> Movement | None:
-        """Return the known movement that this one repeats, and use it up; a lump repeats its details."""
+        """Return the known movement that this one duplicates, and mark it as paired."""
         twin = next((each for each in self._alike(movement) if _are_same(movement, each)), None)
         if twin is None and movement.is_lump:
             twin = next((each for each in self._of_entry(movement) if not each.is_lump), None)
@@ -98,7 +98,7 @@ class Repeats:
         return lump
 
     def lookalikes(self, movement: Movement) -> list[Movement]:
-        """Return the other kind's movements that a new one may repeat, though nothing proves it."""
+        """Return movements from the other kind of document that may be duplicates, without proof."""
         return [each for each in self._alike(movement) if _may_be_same(movement, each)]
 
     def has_twin(self, movement: Movement) -> bool:

@@ -14,7 +14,7 @@ from text_unidecode import unidecode
 from market.billing.customers import Customer, Utility
 
 CURRENCY: Final = "EUR"
-"""SEPA moves no other."""
+"""The only currency of SEPA."""
 
 _EU: Final = "AT BE BG CY CZ DE DK EE ES FI FR GR HR HU IE IT LT LU LV MT NL PL PT RO SE SI SK"
 EEA: Final = frozenset(_EU.split()) | {"IS", "LI", "NO"}
@@ -22,7 +22,7 @@ SEPA: Final = EEA | {"AD", "AL", "CH", "GB", "GI", "MC", "MD", "ME", "MK", "RS",
 """Countries as IBANs name them."""
 
 MAX_CENTS: Final = 99_999_999_999
-"""Of one payment."""
+"""Largest amount of one payment."""
 
 MANDATE_YEARS: Final = 3
 """A mandate lapses after 36 months without a collection."""
@@ -78,7 +78,7 @@ def hand_in_by(day: date, *, is_debit: bool) -> date:
 
 
 def after_notice(utility: Utility, today: date) -> date:
-    """Return the first day on which a debit can be collected of which the home is told today."""
+    """Return the first day on which a debit can be collected if the customer is notified today."""
     return max(banking_day(today + timedelta(days=utility.notice_days)), earliest_day(today, is_debit=True))
 
 

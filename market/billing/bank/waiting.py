@@ -48,7 +48,7 @@ def read_waiting(folder: Path) -> WaitingList:
 
 
 def write_waiting(folder: Path, waiting: WaitingList) -> None:
-    """Keep the list durably; an empty one has no file."""
+    """Write the list durably; an empty list has no file."""
     if waiting == read_waiting(folder):
         return
     if waiting.numbers:
@@ -66,13 +66,13 @@ def waiting_numbers(folder: Path) -> set[int]:
 
 
 def doubt_waiting(folder: Path, copy: Path | None = None) -> None:
-    """After a restore, hold what waits in the folder or in a copy of it, until `release`."""
+    """After a restore, put the waiting payments of the folder, or of a copy, on hold until `release`."""
     numbers = read_waiting(folder).numbers | (read_waiting(copy).numbers if copy else frozenset())
     write_waiting(folder, replace(read_waiting(folder), numbers=numbers, in_doubt=numbers))
 
 
 def release(folder: Path, numbers: set[int], *, returned: Set[int] = frozenset()) -> None:
-    """Take the clerk's word for payments; raise unless a restore holds them, or they are among `returned`."""
+    """Release held payments; raise unless a restore holds them or they are among `returned`."""
     waiting = read_waiting(folder)
     cleared = numbers - waiting.in_doubt
     if others := cleared - returned:

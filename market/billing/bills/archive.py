@@ -30,7 +30,7 @@ from network.client import Event, Receipt, Refused, list_all_async, whole
 T = TypeVar("T", bound=Record)
 
 COMMUNITY: Final = ""
-"""Stands for the home of rows that are no home's: the period and its sums."""
+"""The home name used for rows that belong to no home: the period and its sums."""
 
 OF_COMMUNITY: Final = ("metering:read_period", "metering:read_sums")
 OF_ONE_HOME: Final = (

@@ -1,4 +1,4 @@
-"""What the ledger has billed, beside the statements behind it: what invoices are made from."""
+"""The input of invoices: the ledger's bills, joined with the statements behind them."""
 
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
@@ -24,12 +24,12 @@ from market.endpoint import LedgerClient
 from network.client import Refused, list_all_async, whole
 
 PAGE_HOMES, PAGE_SLOTS = 1_000, 24_000
-"""The most homes in one answer of the ledger, and slots of their trades."""
+"""Page size of ledger queries: homes, and slots of their trades."""
 
 
 @dataclass(frozen=True, slots=True)
 class BilledPeriod:
-    """A home's statement of a period, what the ledger has of both, and what its events have paid."""
+    """A home's statement of a period, with the ledger's period, sums, trades, bill and service payments."""
 
     statement: Statement
     period: Period
@@ -39,7 +39,7 @@ class BilledPeriod:
     served: Sequence[Served] = ()
 
     def mismatch(self) -> str:
-        """Say why no costs follow from the statement; empty if they do."""
+        """Return why costs cannot be computed from the statement; empty if they can."""
         bill, statement = self.bill, self.statement
         if (bill.digest, bill.official_digest) != (statement.digest, statement.official_digest):
             return "the ledger's bill is for other readings than the statement's; settle the day again"
@@ -51,7 +51,7 @@ class BilledPeriod:
 
 
 async def read_billed(client: LedgerClient, statements: Iterable[Statement]) -> list[BilledPeriod]:
-    """Return what the ledger has of statements; those that it has not billed are left out.
+    """Return the ledger's records for statements; those that it has not billed are left out.
 
     Of several statements of a home's period, the one that was billed counts. The caller is the homes'
     utility, or an auditor.

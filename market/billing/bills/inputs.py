@@ -1,4 +1,4 @@
-"""What bills are made of: readings, homes' private trades, and the grid operator's split of shared energy."""
+"""The inputs of bills: readings, private trades, and the grid operator's split of shared energy."""
 
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import date, tzinfo
@@ -77,7 +77,7 @@ def per_slot(trades: Iterable[PrivateTrade], homes: Sequence[str], slots: range)
 
 
 def paid_per_slot(trades: Iterable[PrivateTrade], slots: range) -> dict[str, Ints]:
-    """Return what each home's purses paid in each slot, (T,) nano; none for a home with an unknown price."""
+    """Return each home's purse payments per slot, (T,) nano; homes with an unknown price are omitted."""
     paid_nano: dict[str, Ints] = {}
     unknown = set()
     for trade in trades:
@@ -91,7 +91,7 @@ def paid_per_slot(trades: Iterable[PrivateTrade], slots: range) -> dict[str, Int
 
 
 def read_trades(file: Path) -> list[PrivateTrade]:
-    """Read what `wattloom hold trades` has printed; raise `BillingError`."""
+    """Read the output of `wattloom hold trades`; raise `BillingError`."""
     try:
         return decode(files.read_public(file), list[PrivateTrade])
     except MalformedRecord as error:
@@ -101,7 +101,7 @@ def read_trades(file: Path) -> list[PrivateTrade]:
 def read_split(
     file: Path, measured: MeasuredDays, *, connections_kw: Mapping[str, float] | None = None
 ) -> Ints:
-    """Return what the grid operator says that each home got from neighbours, less what it gave them.
+    """Return the grid operator's figures for each home's net energy from neighbours.
 
     The file is one of readings: `load` is energy from neighbours, `pv` energy to them. Returns (N, T) in
     1e-9 kWh, in the order of the measured homes; raises `BillingError` and `DataError`.
@@ -126,6 +126,6 @@ def read_split(
 
 
 def alone(measured: MeasuredDays, home: MeasuredHome) -> Delivered:
-    """Return what a home drew and fed in: whole Wh that add up to the whole period's."""
+    """Return a home's energy without neighbours, in whole Wh that add up to the period's total."""
     counted_wh = np.rint(1000 * np.cumsum(home.load_kwh - home.pv_kwh)).astype(np.int64)
     return Delivered.alone(measured.slot_start_s, measured.slot_s, np.diff(counted_wh, prepend=0))

@@ -28,7 +28,7 @@ NANO_PER_WH_OF_CENT = 10_000
 """A cent per kWh in nano per Wh."""
 
 WAIT_S, CORRECT_S = 3 * DAY_S, 60 * DAY_S
-"""How long after a period money waits for bills, and bills may be corrected."""
+"""Seconds after a period: how long payment waits for bills, and how long bills may be corrected."""
 
 
 class BillingError(WattloomError):

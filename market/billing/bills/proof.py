@@ -69,7 +69,7 @@ class ProofInvalid(WattloomError):
 
 
 class ProvenPeriod(Record, frozen=True, kw_only=True):
-    """What the utility tells a home of a period beside the ledger; `tariff` is sealed."""
+    """A period's off-ledger data in a proof: the home's statement, and the sealed tariff."""
 
     statement: Statement
     tariff: str
@@ -117,7 +117,7 @@ class ProvenBill(Record, frozen=True, kw_only=True):
 
 
 class Verdict(Record, frozen=True, kw_only=True):
-    """What a valid proof shows.
+    """The result of checking a valid proof.
 
     Fields
     ------
@@ -178,7 +178,7 @@ def make_proof(
 
 @dataclass(slots=True)
 class _Wanted:
-    """What a proof needs: `keys` of the state, the `versions` of bills among them, and `archived` rows.
+    """The contents needed for a proof: state `keys`, the `versions` of bills, and `archived` rows.
 
     `kept` are the statements of periods that the ledger has not dropped.
     """
@@ -189,7 +189,7 @@ class _Wanted:
     archived: list[ProvenRow] = field(default_factory=list)
 
     def add(self, client: Client, told: Statement, copies: Copies | None) -> Period:
-        """Add what proves a statement's bill, and return its period."""
+        """Add the records that prove a statement's bill, and return its period."""
         try:
             period = client.evaluate("metering:read_period", told.period, whole(Period))
             bill = client.evaluate("metering:read_bill", told.home_period, whole(HomeBill))
@@ -317,7 +317,7 @@ class _Findings:
     unproven: dict[str, list[date]] = field(default_factory=dict)
 
     def take_archived(self, proof: BillProof) -> None:
-        """Count the rows of dropped periods as proven, if each leads to a root which was checked."""
+        """Accept the rows of dropped periods, if each has a Merkle path to a verified root."""
         organisation = proof.periods[0].statement.period.organisation
         for each in proof.archived or ():
             archive = self._get(keys.archive(organisation, each.slot_start_s), Archive)
@@ -366,7 +366,7 @@ class _Findings:
         return bill_month(tariff.with_spot(FixedPrices(self.spot)), [self.billed[at] for at in chosen])
 
     def total_cents(self, invoice: Invoiced | None, whole: HomeMonth) -> int | None:
-        """Return what an invoice should ask for, or without one the `whole`; None if no proof can tell."""
+        """Return the expected total of an invoice, or of `whole` without one; None if it cannot be proven."""
         if invoice is None:
             return whole.invoice.total_cents
         if invoice.off_ledger:

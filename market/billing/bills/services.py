@@ -1,4 +1,4 @@
-"""What homes have earned by services to the grid, as lines of their invoices and in their tables of slots."""
+"""Homes' payments for grid services, as invoice lines and as amounts per slot."""
 
 from collections import defaultdict
 from collections.abc import Iterable, Sequence

@@ -1,4 +1,4 @@
-"""Settle a period: a utility states its community's sums, and bills each home by hashed readings."""
+"""Settle a period: the utility submits its community's sums, and bills each home by hashed readings."""
 
 import asyncio
 import secrets

@@ -1,4 +1,4 @@
-"""A home's bill of a period slot by slot, in whole Wh: what invoices, pages and reports are made from."""
+"""A home's bill and rebate for each slot, in whole Wh: the basis of invoices, pages and reports."""
 
 from dataclasses import dataclass, fields
 
@@ -57,7 +57,7 @@ class SlotBills:
 
     @property
     def total_nano(self) -> Ints:
-        """All that the ledger takes."""
+        """The total that the ledger charges."""
         return self.paid_nano + self.cost_nano
 
     @classmethod
@@ -67,7 +67,7 @@ class SlotBills:
 
 
 def slot_bills(period: Period, sums: Sums, home: HomeEnergy) -> SlotBills:
-    """Return a home's bill slot by slot, with the arithmetic of the rules that opened the period."""
+    """Compute a home's bill and rebate per slot, under the rules that opened the period."""
     billing = Billing(period, sums)
     prices = billing.prices
     shortfall, surplus, inside, fee = np.array(prices, dtype=np.int64).T

@@ -1,8 +1,8 @@
-"""Statements: what a utility tells a home beside the ledger, and what the two together prove.
+"""Statements: a home's off-ledger readings, with which its bill on the ledger can be checked.
 
-The ledger has the hash of a home's readings, the community's sums and the home's amount. With its statement
-a home recomputes its amount; with all statements an auditor recomputes the sums too. Whoever finds a bill
-wrong can show it to anybody with the statement alone: the hash binds the utility to the readings in it.
+The ledger has the hash of a home's readings, the community's sums and the home's amount. With its statement a
+home recomputes its amount; with all statements an auditor recomputes the sums too. The statement alone proves
+a wrong bill to anybody: the hash binds the utility to the readings in it.
 """
 
 import asyncio
@@ -57,12 +57,12 @@ class Statement(Record, frozen=True, kw_only=True):
 
     @property
     def period(self) -> PeriodRef:
-        """The period that it is of."""
+        """The statement's period."""
         return PeriodRef(organisation=organisation_of(self.party_id), slot_start_s=self.slot_start_s)
 
     @property
     def home_period(self) -> HomePeriod:
-        """The home and the period that it is of."""
+        """The statement's home and period."""
         return HomePeriod(party_id=self.party_id, slot_start_s=self.slot_start_s)
 
     @property
@@ -96,7 +96,7 @@ class Statement(Record, frozen=True, kw_only=True):
         return {len(row) for row in rows} == {period.slots}
 
     def energy(self, trades: Trades) -> HomeEnergy:
-        """Return it together with the home's firm trades, as bills are computed from it."""
+        """Return the statement's energy with the home's firm trades: the input of its bill."""
         return HomeEnergy.of(self.party_id, self.metered_wh.values, trades)._replace(
             private_wh=self.private_wh.values,
             private_nano=self.private_nano.values if self.private_nano else (),
@@ -112,7 +112,7 @@ async def read_energy(client: LedgerClient, statement: Statement) -> HomeEnergy:
 
 @dataclass(frozen=True, slots=True)
 class Check:
-    """What comparing a home's bill with its statement has found.
+    """The result of comparing a home's bill with its statement.
 
     Attributes
     ----------

@@ -1,4 +1,4 @@
-"""The balance of a community's month: what homes buy from neighbours, others have sold, and money agrees."""
+"""The balance of a community's month: purchases from neighbours must equal sales, in energy and money."""
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -47,7 +47,7 @@ def sum_up(homes: Iterable[Sequence[DayFigures]]) -> Balance:
 def find_imbalances(
     tariff: Tariff, billed: Iterable[BilledPeriod], homes: Mapping[str, Customer]
 ) -> dict[date, list[str]]:
-    """Return what does not add up, by the first day of each period, with the meters that cause it.
+    """Return the imbalances by the first day of each period, with the meters that cause them.
 
     Parameters
     ----------

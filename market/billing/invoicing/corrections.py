@@ -1,7 +1,7 @@
-"""What a home has been asked for a month so far, and what a correction adds to that.
+"""Corrections: the amount invoiced for a month so far, and the difference that new figures make.
 
-It follows from the invoices that were sent, and from nothing else. So a difference is asked for once, whether
-a correction or a later invoice has it, and however many corrections follow.
+Both are derived only from the invoices that were sent. So a difference is charged once, whether by a
+correction or on a later invoice, and however many corrections follow.
 """
 
 from collections import defaultdict
@@ -25,7 +25,7 @@ class Standing:
 
     @property
     def total_cents(self) -> int:
-        """What they come to together."""
+        """The total invoiced for the month so far."""
         return self.latest.invoice.total_cents + sum(each.total_cents for each in self.carried)
 
     @property
@@ -34,7 +34,7 @@ class Standing:
         return self.carried[-1].days if self.carried else self.latest.days
 
     def difference_to(self, now: HomeMonth | IssuedInvoice) -> Difference:
-        """Return what the month's new figures add."""
+        """Return the difference between the month's new figures and those invoiced."""
         totals = {
             name: getattr(now.invoice, name)
             - sum(getattr(each, name) for each in (self.latest.invoice, *self.carried))
@@ -57,7 +57,7 @@ class Standing:
 
 
 def standing_of(sent: Sequence[IssuedInvoice], month: date) -> Standing | None:
-    """Return how a month stands after one home's invoices, which are in order; None if it has none."""
+    """Return a month's state after one home's invoices, given in order; None if it has no invoice."""
     latest = next((each for each in reversed(sent) if each.first.replace(day=1) == month), None)
     if latest is None:
         return None
@@ -67,7 +67,7 @@ def standing_of(sent: Sequence[IssuedInvoice], month: date) -> Standing | None:
 
 
 def changes_of(issued: Iterable[IssuedInvoice]) -> dict[int, list[Difference]]:
-    """Return by number what each document adds to the books: to its own month, then to earlier ones."""
+    """Return each invoice's effect on the books, by number: on its own month, then on earlier ones."""
     sent: dict[str, list[IssuedInvoice]] = defaultdict(list)
     changes = {}
     for each in sorted(issued, key=lambda each: each.number):

@@ -1,4 +1,4 @@
-"""The folder of invoices: `issued/` has each as it was sent, a folder for each month what homes get.
+"""Store invoices: `issued/` has each as JSON, and a folder per month has the PDFs and slot tables.
 
 An invoice counts as sent when its JSON file is there, which is written last: after a crash the same command
 writes what is missing, under the same numbers.
@@ -39,17 +39,20 @@ COLUMNS = (
     "paid_on_ledger",
     "rebate",
 )
-"""Of the table of slots; the price is of one kWh, without charges. Money is without VAT."""
+"""Columns of the slot table; the price is per kWh, without charges. Money is without VAT."""
 
 SPOT_COLUMNS = ("spot_price", "energy_price", "from_utility_price", "to_utility_price")
-"""Follow in a month with spot prices, each of one kWh without VAT: the exchange's price, the tariff's
-lines that follow it, all charges on the utility's energy, and the feed-in price."""
+"""Extra columns for a month with spot prices.
+
+Each is per kWh without VAT: the exchange's price, the tariff lines that follow it, all charges on the
+utility's energy, and the feed-in price.
+"""
 
 SERVICES_COLUMN = "services"
-"""Comes last in a month with services to the grid: what an event cost, in its first slot of delivery."""
+"""Extra column for a month with grid services: each event's cost, in its first slot of delivery."""
 
 TARIFF_COLUMN = "billed_by_tariff"
-"""Follows all these in a month with days that the ledger cannot bill: what their slots cost by the tariff."""
+"""Last extra column, for a month with days billed off the ledger: their slots' cost at the tariff."""
 
 
 def read_issued(folder: Path, *, since: date = date.min) -> list[IssuedInvoice]:

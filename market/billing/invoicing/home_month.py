@@ -22,11 +22,11 @@ from market.tariffs.invoice_lines import NANO_PER_CENT, SERVICES, Delivered, Inv
 from market.tariffs.tariff import Tariff
 
 MOST_ROUNDING_NANO = 2 * NANO_PER_CENT
-"""Charges, VAT and income are each rounded by at most half a cent; energy by far less."""
+"""Largest rounding difference: charges, VAT and income are each rounded by at most half a cent."""
 
 
 class Reconciliation(Record, frozen=True, kw_only=True, omit_defaults=True):
-    """How the ledger's amounts make the invoice's total, in nano of the currency; positive: the home pays.
+    """The steps from the ledger's amounts to the invoice total, in nano; positive: the home pays.
 
     Fields
     ------
@@ -105,7 +105,7 @@ class HomeMonth:
 
     @property
     def rebate_nano(self) -> int:
-        """What sharing has saved and earned beside the tariff, without VAT."""
+        """The month's rebate: the gain from sharing compared with the tariff, without VAT."""
         return sum(day.rebate_nano for day in self.days)
 
 
@@ -151,7 +151,9 @@ def bill_month(tariff: Tariff, billed: Sequence[BilledPeriod]) -> HomeMonth:
     missing = slots.total_nano + on_trades - named
     agreed = slots.agreed_wh + slots.private_wh
     beyond = slots.metered_wh - agreed
-    unkept = ~by_meter & (agreed * beyond < 0) & (missing > prices.utility)  # less is a part of a Wh
+    unkept = (
+        ~by_meter & (agreed * beyond < 0) & (missing > prices.utility)
+    )  # a smaller amount is rounding within one Wh
     unkept_wh = np.where(unkept, np.minimum(np.abs(agreed), np.abs(beyond)), 0)
     delivered = _with_parts_of_wh(_with_losses(plain, missing * ~by_meter, unkept_wh), missing * by_meter)
     served = [each for period in billed for each in period.served]
@@ -196,7 +198,7 @@ def slot_figures(period: Period, sums: Sums, home: HomeEnergy) -> Ints:
 
 
 def _with_parts_of_wh(delivered: Delivered, missing_nano: Ints) -> Delivered:
-    """Add what whole Wh do not explain to neighbours' energy; bought and sold apart, because VAT differs."""
+    """Add the rounding remainder to neighbours' energy; bought and sold separately, because VAT differs."""
     paid_nano = delivered.neighbours_nano.copy()
     for side in (1, -1):
         energy_wh = side * delivered.neighbours_wh
@@ -206,7 +208,7 @@ def _with_parts_of_wh(delivered: Delivered, missing_nano: Ints) -> Delivered:
 
 
 def _with_losses(plain: Delivered, missing_nano: Ints, unkept_wh: Ints) -> Delivered:
-    """Add what prices and whole Wh do not explain to trades that were not kept, or to neighbours' energy.
+    """Assign the unexplained remainder to trades that were not kept, or to neighbours' energy.
 
     Under rules 1 a trade that is not kept earns nothing, so it may cost more than its energy. The rest comes
     from parts of a Wh.
@@ -234,7 +236,7 @@ def reconcile(
     by_tariff_nano: int = 0,
     returned_nano: int = 0,
 ) -> Reconciliation:
-    """Return the way from these amounts to an invoice's total; what stays unexplained is its rounding."""
+    """Return the reconciliation of these amounts with an invoice's total; the remainder is rounding."""
     net_nano = sum(line.amount_nano for line in invoice.charges)
     fixed_nano = sum(line.amount_nano for line in invoice.charges if line.part in ("peak", "fixed"))
     vat_nano = round(Fraction(invoice.vat_percent) * net_nano / 100)
@@ -255,7 +257,7 @@ def reconcile(
 
 
 def _faults(tariff: Tariff, billed: BilledPeriod, slots: SlotBills, expected: Ints) -> Iterator[str]:
-    """Yield what does not fit between a period's bill, its statement and the tariff's prices."""
+    """Yield the inconsistencies between a period's bill, its statement and the tariff's prices."""
     day = f"{local_time(billed.period.slot_start_s, tariff.zone):%Y-%m-%d}"
     cost_nano = int(slots.cost_nano.sum())
     if billed.bill.amount_nano != cost_nano:

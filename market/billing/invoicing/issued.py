@@ -1,4 +1,4 @@
-"""An invoice as it was sent: what `issued/NUMBER.json` holds."""
+"""An invoice as it was sent: the content of `issued/NUMBER.json`."""
 
 from collections.abc import Iterator
 from datetime import date, timedelta
@@ -16,7 +16,7 @@ from market.tariffs.invoice_lines import Invoice
 
 
 class Difference(Record, frozen=True, kw_only=True):
-    """What a correction of an earlier month adds, where that is too little for an invoice of its own.
+    """A correction of an earlier month that is too small for an invoice of its own.
 
     Fields
     ------
@@ -38,7 +38,7 @@ class Difference(Record, frozen=True, kw_only=True):
 
     @property
     def total_cents(self) -> int:
-        """What the home pays for it; negative: is paid."""
+        """The amount that the home pays; negative if it is paid."""
         return self.net_cents + self.vat_cents + self.income_cents + self.income_vat_cents
 
 
@@ -82,7 +82,7 @@ class IssuedInvoice(Record, frozen=True, kw_only=True):
 
     @property
     def asked_cents(self) -> int:
-        """What this document adds to all earlier ones; negative: it is a credit note."""
+        """The amount that this invoice adds to all earlier ones; negative for a credit note."""
         return (
             self.invoice.total_cents - self.before_cents + sum(each.total_cents for each in self.differences)
         )
@@ -104,7 +104,7 @@ class IssuedInvoice(Record, frozen=True, kw_only=True):
 
     @property
     def reference(self) -> str:
-        """Names the invoice's payment at the bank and on the ledger."""
+        """The reference of the invoice's payment, at the bank and on the ledger."""
         return f"invoice-{self.number}"
 
     @property

@@ -1,4 +1,4 @@
-"""Invoices of months: numbered documents, their corrections, and what the bank still has to move.
+"""Issue monthly invoices and corrections: give each its number, and compute its payment.
 
 A number is used once, and none is left out. A correction is a new document with the whole month's figures: it
 asks for the difference to the version before. A small difference waits for the home's next invoice instead.
@@ -58,7 +58,7 @@ class NewInvoice:
 
 @dataclass(frozen=True, slots=True)
 class MonthOfInvoices:
-    """A month's new invoices, and what is still to be done about it.
+    """A month's new invoices, and the problems that remain.
 
     Attributes
     ----------
@@ -74,7 +74,7 @@ class MonthOfInvoices:
 
 
 class _Small(NamedTuple):
-    """A difference that waits, and what a correction for it is made from; None if it is too small for one."""
+    """A small difference to be carried forward, with the figures for a correction (None if too small)."""
 
     difference: Difference
     tariff: Tariff
@@ -142,10 +142,10 @@ class Issuer:
         return MonthOfInvoices(self.new[count:], wrong, imbalances, sum_up(days))
 
     def finish(self, *, last_chance: date) -> dict[str, list[Difference]]:
-        """Correct what no later invoice will carry; return by home the differences that go on waiting.
+        """Issue corrections for differences that cannot be carried forward; return the others by home.
 
-        None will if the home has had its last invoice, or if no later run looks at the month: that is so up
-        to the month that begins on `last_chance`.
+        A difference cannot be carried if the home has had its last invoice, or if no later run covers its
+        month, which holds up to the month that begins on `last_chance`.
         """
         waiting = defaultdict(list)
         for home, small in sorted(self._small.items()):
@@ -184,7 +184,7 @@ class Issuer:
         return vat_status(self._customers.homes[home], first, before.latest.customer if before else None)
 
     def _has_rest(self, home: str, first: date, figures: HomeMonth) -> bool:
-        """Tell whether a home has left by this month, and earnings that stayed in its account can be paid."""
+        """Tell whether a home has left by this month and has remaining earnings that can be paid out."""
         until = self._customers.homes[home].until
         has_left = until is not None and until < months_later(first, 1)
         return has_left and self._payment(home, figures, 0, 0).due_cents < 0
@@ -236,7 +236,9 @@ class Issuer:
         self.sent[home].append(document)
         self.new.append(NewInvoice(document, figures))
         if payment.ledger_nano < 0 and (account := self._accounts.get(figures.party_id)):
-            self._accounts[figures.party_id] = account.give(-payment.ledger_nano)  # no later month has it
+            self._accounts[figures.party_id] = account.give(
+                -payment.ledger_nano
+            )  # so that a later month cannot pay it out again
 
     def _payment(self, home: str, figures: HomeMonth, asked_cents: int, billed_nano: int) -> Payment:
         sent = self.sent[home]

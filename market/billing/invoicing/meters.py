@@ -1,4 +1,4 @@
-"""What an invoice says of a home's meters: their IDs, their times, and what they have counted."""
+"""The meter section of an invoice: meter IDs, their periods of use, and the energy metered."""
 
 from collections.abc import Callable, Iterable
 from datetime import datetime, tzinfo
@@ -29,7 +29,7 @@ class Metered(Record, frozen=True, kw_only=True):
 
 
 def metered_of(home: str, delivered: Delivered, zone: tzinfo, meters_of: MetersOf | None) -> Metered:
-    """Return what a home's meters have counted; without `meters_of`, their IDs are not known."""
+    """Return a home's meters and metered energy; without `meters_of`, the IDs are unknown."""
     energy_wh, starts_s = delivered.metered_wh, delivered.starts_s
     found: Iterable[tuple[str, bool, int, int]] = ()
     if meters_of is not None and starts_s.size:

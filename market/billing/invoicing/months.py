@@ -1,4 +1,4 @@
-"""A month of all homes as invoices need it: each home's figures, or why it has none yet."""
+"""The input of a month's invoices: each home's figures, or the reason why they are incomplete."""
 
 from collections.abc import Container, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -23,7 +23,7 @@ NO_CUSTOMER: Final = "is billed on the ledger, but is not in the file of custome
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Month:
-    """What is known of a month; homes go by their names in readings.
+    """The billing data of one month; homes are keyed by their names in readings.
 
     Attributes
     ----------
@@ -68,7 +68,7 @@ def bill_home(
     periods: Sequence[BilledPeriod],
     before: Standing | None,
 ) -> HomeMonth | list[str]:
-    """Return a home's month from its periods, which are in order; or why there is none, empty if none is due.
+    """Return a home's month from its ordered periods, or the reasons why not (empty if none is due).
 
     Raises
     ------
@@ -132,7 +132,7 @@ def _gaps(month: Month, lacking: Sequence[date]) -> Iterator[str]:
 def _faults(
     month: Month, own: Sequence[BilledPeriod], by_tariff: Sequence[TariffDay], outside: Sequence[BilledPeriod]
 ) -> Iterator[str]:
-    """Yield what makes a day unusable."""
+    """Yield the faults that make a day unusable."""
     slots_s: list[tuple[date, int]] = [
         (month.day(each.period.slot_start_s), each.period.slot_s) for each in own
     ]

@@ -1,4 +1,4 @@
-"""Invoice numbers across a restore: what was sent after the backup must not be sent again.
+"""Keep invoice numbers unique across processes and restores. `issuer` assigns the numbers.
 
 The lost machine may have used numbers, and written bank files, of which the backup knows nothing. No ledger
 has them all. So a restored folder of invoices is held until its operator names the last number that was sent.
@@ -45,7 +45,7 @@ class InvoicesBusy(BillingError):
 
 
 class Gap(Record, frozen=True, kw_only=True):
-    """What restores have left open in a folder of invoices; months are such as 2026-03.
+    """The uncertainty that restores have left in a folder of invoices; months are such as 2026-03.
 
     Fields
     ------
@@ -67,7 +67,7 @@ class Gap(Record, frozen=True, kw_only=True):
 
 @contextmanager
 def writing(folder: Path, *, patience_s: float = 0) -> Iterator[None]:
-    """Be the only writer of a folder of invoices. The lock ends with its process, and does not nest.
+    """Hold the write lock of a folder of invoices. It ends with its process, and is not re-entrant.
 
     Raises
     ------
@@ -99,7 +99,7 @@ def state_format(folder: Path) -> None:
 
 
 def read_gap(folder: Path) -> Gap:
-    """Return what restores have left open; raise `BillingError` if the file is damaged."""
+    """Return the folder's `Gap`; raise `BillingError` if its file is damaged."""
     try:
         return decode((folder / GAP).read_bytes(), Gap)
     except FileNotFoundError:
@@ -109,14 +109,14 @@ def read_gap(folder: Path) -> Gap:
 
 
 def write_gap(folder: Path, gap: Gap) -> None:
-    """Keep what restores have left open, durably."""
+    """Write the folder's `Gap` durably."""
     state_format(folder)
     files.replace(folder / GAP, encode(gap), mode=files.PRIVATE)
     files.sync_folder(folder)
 
 
 def require_resumed(folder: Path) -> Gap:
-    """Return what restores have left open; raise `InvoicesHeld` while no invoice may be written."""
+    """Return the folder's `Gap`; raise `InvoicesHeld` if invoices are on hold after a restore."""
     gap = read_gap(folder)
     if gap.held_since_s is not None:
         raise InvoicesHeld(folder)
@@ -134,6 +134,6 @@ def last_number(folder: Path) -> int:
 
 
 def last_banked(folder: Path) -> int:
-    """Return the highest number that has had its bank files."""
+    """Return the highest invoice number that has been processed for bank files."""
     written = (int(file.stem.split("-")[2]) for file in (folder / BANK).glob("owed-*.json"))
     return max([read_gap(folder).last_number, *written])

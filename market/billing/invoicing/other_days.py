@@ -1,4 +1,4 @@
-"""Days that the ledger and a home's invoice do not have alike.
+"""Days billed off the ledger, and days outside the customer's contract.
 
 The ledger cannot bill a day that it never opened, or whose time for corrections has passed. The invoice bills
 its readings by the tariff, off the ledger like VAT, and without sharing. And after a move the ledger may have

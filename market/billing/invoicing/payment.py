@@ -1,4 +1,4 @@
-"""What the bank moves for an invoice, and what of it stays in the home's account."""
+"""Split an invoice's total into the bank payment and the earnings that stay in the ledger account."""
 
 from chaincode.accounts.records import Account
 from chaincode.api import Record
@@ -6,7 +6,7 @@ from market.tariffs.invoice_lines import NANO_PER_CENT, to_cents
 
 
 class Payment(Record, frozen=True, kw_only=True):
-    """What an invoice moves; positive: the home pays.
+    """The payment of an invoice; positive: the home pays.
 
     Fields
     ------
@@ -25,7 +25,7 @@ class Payment(Record, frozen=True, kw_only=True):
 
     @property
     def credit_cents(self) -> int:
-        """What invoices have credited to the home, and have not paid out yet."""
+        """Earnings that invoices have credited to the home and not yet paid out."""
         return to_cents(self.left_nano) - self.set_off_cents
 
 
@@ -39,7 +39,7 @@ def split_payment(
     set_off_cents: int = 0,
     has_bank: bool = True,
 ) -> Payment:
-    """Return what the bank moves for an invoice, and what the ledger counts of that.
+    """Return an invoice's bank payment, and the part of it that is posted to the ledger.
 
     It is the invoice's total, and the ledger's part of it. Only earnings may differ: what a home has locked
     or spent stays out, and later invoices make up for it as far as the money is there. So over all invoices
@@ -64,7 +64,7 @@ def split_payment(
         lacking_nano = open_nano - account.balance_nano
         ledger_nano = max(min(max(lacking_nano, ledger_nano), billed_nano), ledger_nano, -account.own_nano)
     now_left_nano = left_nano - billed_nano + ledger_nano
-    # Rounding what is left, and not each change of it, lets no cent get lost over many invoices.
+    # Round the balance, not each change of it, so that no cent is lost over many invoices.
     owed_cents = total_cents + set_off_cents + to_cents(now_left_nano) - to_cents(left_nano)
     due_cents = min(owed_cents, max(total_cents, 0))
     return Payment(

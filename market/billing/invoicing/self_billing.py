@@ -27,7 +27,7 @@ def vat_status(customer: Customer, first: date, invoiced_as: Customer | None) ->
 
 
 def self_billed(month: HomeMonth, customer: Customer, utility: Utility) -> HomeMonth | list[str]:
-    """Return a month with the VAT that its home owes, if any; or what self-billing lacks, with the remedy."""
+    """Add the VAT that a producer owes to its month; or return the missing details, with remedies."""
     invoice = with_producer_vat(month.invoice) if customer.owes_vat else month.invoice
     if not invoice.self_billed:
         return month

@@ -33,7 +33,7 @@ CJK_FACES: Final = {"Hira": 0, "Kana": 0, "Hang": 1, "Hani": 2}
 
 
 class Font(NamedTuple):
-    """A font's file, and which of its faces if it is a collection."""
+    """A font file, and the index of the face if the file is a collection."""
 
     file: Path
     face: int = 0
@@ -43,7 +43,7 @@ class Font(NamedTuple):
         return _letters_of(self).issuperset(map(ord, letters))
 
     def cut(self, letters: frozenset[str], *, shaped: bool) -> bytes:
-        """Return a font of these letters alone, which loads many times faster than the whole."""
+        """Return a subset font with only these letters, which loads many times faster."""
         wanted = hb.SubsetInput()
         wanted.unicode_set.update(map(ord, {*letters, " "}))  # shaping puts a space for what is invisible
         for block in {ord(each) & ~0x7F for each in letters if ord(each) in SPLITTING}:

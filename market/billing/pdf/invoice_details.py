@@ -1,4 +1,4 @@
-"""An invoice from its second page on: meters, all lines, self-billing, the ledger, and whom to ask."""
+"""The later pages of an invoice: meters, all lines, self-billing, reconciliation and contacts."""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
@@ -32,7 +32,7 @@ RECONCILED: Final = {
 
 
 def draw_details(paper: Paper, issued: IssuedInvoice, words: Wording, table: str) -> None:
-    """Write the details from where the paper stands; `table` names the file that has the slots."""
+    """Write the details at the current position; `table` is the file name of the slot table."""
     details = _Details(paper, issued, words)
     details.meters()
     details.charges()
@@ -67,7 +67,7 @@ class _Details:
             paper.paragraph(words.say("This includes estimates for %(days)s.", days=days), colour=PALE)
 
     def charges(self) -> None:
-        """Write what the home has bought, with its VAT."""
+        """Write the charges and their VAT."""
         invoice, words = self.issued.invoice, self.words
         self.paper.heading(words.say("What you pay for"))
         self._lines(invoice.charges)
@@ -100,7 +100,7 @@ class _Details:
         self._amount(words.say("Supplies with VAT"), invoice.supplied_cents + invoice.income_vat_cents)
 
     def totals(self) -> None:
-        """Write the lines without VAT, the month's total, and what leads from it to the bank's amount."""
+        """Write the lines without VAT, the month's total, and the steps from it to the bank payment."""
         issued, invoice, words = self.issued, self.issued.invoice, self.words
         for line in invoice.income:
             if not (invoice.self_billed and line.is_supplied):
@@ -131,7 +131,7 @@ class _Details:
         self._total(words.say("Total"), self.issued.invoice.total_cents)
 
     def questions(self, table: str) -> None:
-        """Write how the home checks all this, whom it can ask, and where it can complain."""
+        """Write how to check the invoice, and the contacts for questions and complaints."""
         paper, words, utility = self.paper, self.words, self.issued.utility
         paper.heading(words.say("How to check this invoice"), room=15)
         paper.paragraph(
@@ -151,7 +151,7 @@ class _Details:
             paper.paragraph(words.say("You can complain here: %(place)s", place=utility.complaints))
 
     def _steps(self) -> Iterator[tuple[str, int]]:
-        """Yield what the bank's amount has beside the month's total."""
+        """Yield the items between the month's total and the bank payment."""
         issued, words = self.issued, self.words
         if issued.corrects is not None:
             yield (
@@ -196,7 +196,7 @@ class _Details:
             self._line(line, sign=sign)
 
     def _line(self, line: InvoiceLine, *, sign: int = 1) -> None:
-        """Write a line; a price that changes from slot to slot is told as its mean."""
+        """Write a line; a price that varies by slot is shown as its mean."""
         words = self.words
         price = "" if line.price is None else words.exact(line.price, least_digits=2)
         if line.price is None and line.mean_price is not None:

@@ -73,7 +73,7 @@ class _Invoice(Paper):
         self.put(number, size=7, width=WIDTH - 112, height=3.6, colour=PALE, align="R")
 
     def letterhead(self) -> None:
-        """Write who sends it to whom."""
+        """Write the sender and the recipient."""
         issued, words = self.issued, self.words
         self.set_fill_color(*NEIGHBOURS)
         self.rect(0, 0, 210, 4, style="F")
@@ -125,7 +125,7 @@ class _Invoice(Paper):
         self.set_y(top + height + 4)
 
     def remarks(self) -> None:
-        """Write what a correction has changed, what was saved, and which days are special."""
+        """Write the remarks on corrections, savings and special days."""
         issued, words = self.issued, self.words
         rebate = " ".join(rebate_sentences(issued, words))
         for group in (correction_sentences(issued, words), [rebate], day_sentences(issued, words)):
@@ -150,7 +150,7 @@ class _Invoice(Paper):
         self.set_y(top + 17)
 
     def chart(self) -> None:
-        """Draw each day's energy: what came in upwards, what went out downwards."""
+        """Draw each day's energy: incoming above the axis, outgoing below it."""
         issued, top, left = self.issued, self.y + 8, LEFT + 10
         if self.page > 1 or (height := CHART_END - top) < LOWEST_CHART:
             return

@@ -1,4 +1,4 @@
-"""What an invoice says in sentences: how it is paid, what was saved, and what is special about the month."""
+"""The prose of an invoice: payment terms, savings, special days and corrections."""
 
 from collections.abc import Iterator
 from typing import Final
@@ -9,7 +9,7 @@ from market.billing.wording import Wording
 from market.tariffs.invoice_lines import to_cents
 
 MOST_DAYS: Final = 6
-"""Changed days that a correction names."""
+"""Most changed days that a correction lists."""
 
 
 def title_of(issued: IssuedInvoice, words: Wording) -> str:
@@ -126,5 +126,5 @@ def in_fours(iban: str) -> str:
 
 
 def _whole(text: str) -> str:
-    """Return a text that stays on one line."""
+    """Return a text with non-breaking spaces."""
     return text.replace(" ", "\N{NO-BREAK SPACE}")

@@ -1,4 +1,4 @@
-"""A4 paper with pens: text in any script, in cells, paragraphs and rows. Lengths are in mm."""
+"""An A4 page that takes text in any script, as cells, paragraphs and rows. Lengths are in mm."""
 
 import re
 import string
@@ -15,7 +15,7 @@ from market.billing.pdf.fonts import BOLD, REGULAR, Font, choose_fonts, printabl
 Colour = tuple[int, int, int]
 
 LEFT, RIGHT, WIDTH = 20.0, 190.0, 170.0
-"""The page's text."""
+"""Left edge, right edge and width of the text area."""
 
 INK, PALE, RULE = (33, 43, 54), (100, 110, 120), (214, 220, 226)
 
@@ -23,7 +23,7 @@ OWN_LETTERS: Final = (
     f"{string.ascii_letters}{string.digits}{string.punctuation} "
     "ÄÖÜäöüßø€·…\N{NO-BREAK SPACE}\N{NARROW NO-BREAK SPACE}"
 )
-"""What our own sentences and numbers need in any language."""
+"""The characters that our own sentences and numbers need, in all languages."""
 
 FIRST_SHAPED: Final = "\N{COMBINING GRAVE ACCENT}"
 """Letters before it are Latin, and print without text shaping, which is slow."""
@@ -146,14 +146,14 @@ class Paper(FPDF):
             self.row(cells, widths, aligns, colour=INK if at else PALE, ruled=at > 0)
 
     def heading(self, text: str, *, room: float = 20) -> None:
-        """Write a heading, on a new page unless so much room is left below it."""
+        """Write a heading, on a new page if less than `room` is left."""
         self.ln(4)
         self.make_room(7 + room)
         self.put(text, size=12, bold=True)
         self.ln(7)
 
     def make_room(self, height: float) -> None:
-        """Begin a new page unless this one has so much room left."""
+        """Begin a new page if less than `height` is left."""
         if self.will_page_break(height):
             left = self.x
             self.add_page()

@@ -1,4 +1,4 @@
-"""What invoices lack of the details that the law asks for. They are written all the same.
+"""Warn about legally required details that invoices lack. The invoices are still written.
 
 A market that an earlier release has set up may lack them, and must go on billing. Source: Council Directive
 2006/112/EC, article 226.
@@ -34,7 +34,7 @@ def missing_particulars(invoices: Sequence[IssuedInvoice]) -> list[str]:
 
 
 def text_of(issued: IssuedInvoice) -> str:
-    """Return a text that has every letter which people have written for an invoice."""
+    """Return all user-entered text of an invoice, for choosing fonts."""
     lines = [line.name for line in (*issued.invoice.charges, *issued.invoice.income)]
     written = (issued.utility, issued.customer, issued.tariff, issued.home, issued.metered, lines)
     return msgspec.json.encode(written).decode()

@@ -292,7 +292,7 @@ def _read_statements(folder: Path) -> list[Statement]:
 
 
 def read_record(file: Path, kind: type[T]) -> T:
-    """Return a file's record; end the command if it has none."""
+    """Read a record from a file; exit with an error if that fails."""
     try:
         data = file.read_bytes()
         read_stated(data, file, known=NEWEST_FORMAT if kind is BillProof else 1)

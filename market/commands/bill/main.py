@@ -25,7 +25,7 @@ from network.ledger_options import with_ledger
 from wattloom.terminal import AsJson, Commands, fail, show_table
 
 ORGANISATION = "homes"
-"""Names the homes of a file where no ledger does."""
+"""The organisation name given to a file's homes when there is no ledger."""
 
 COLUMNS = ("home", "from neighbours", "to them", "from utility", "to it", "to pay", "without sharing")
 
@@ -61,7 +61,7 @@ class Bill:
         return *sums, money(self.invoice.total_cents), money(self.alone_cents)
 
     def facts(self) -> dict[str, Any]:
-        """Return the invoice for programs."""
+        """Return the invoice as JSON fields."""
         return as_facts(self.invoice) | {"without_sharing_cents": self.alone_cents}
 
 
@@ -149,7 +149,7 @@ def make(
 
 
 def _key(file: Path | None, homes: Sequence[str]) -> SharingKey:
-    """Return a key whose parts are of these homes."""
+    """Read a sharing key; raise `BillingError` if it gives a part to a home without readings."""
     key = SharingKey() if file is None else read_key(file)
     if unknown := sorted(set(key.parts) - set(homes)):
         raise BillingError(f"{file}, parts.{unknown[0]}: has no readings; there are {', '.join(homes)}")

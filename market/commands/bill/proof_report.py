@@ -95,5 +95,5 @@ def _amount(cents: int, currency: str) -> str:
 
 
 def _printable(text: str) -> str:
-    """Return a text of a stranger's file without the signs that steer a terminal."""
+    """Strip terminal control characters from untrusted text."""
     return "".join(each if each.isprintable() else "?" for each in text)

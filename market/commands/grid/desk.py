@@ -1,4 +1,4 @@
-"""What all commands of `wattloom grid` share: who signs, the market's clock, and refusals in their words."""
+"""Shared parts of the `wattloom grid` commands: the signing member, the market's clock, and errors."""
 
 import asyncio
 import time
@@ -27,7 +27,7 @@ T = TypeVar("T")
 
 LOOK_S: Final = 0.2
 AHEAD_S: Final = 240
-"""A simulation's clock jumps, so commands look at it often, and sign for as far ahead as a ledger takes."""
+"""Seconds by which commands sign ahead of the ledger time, because the clock of a simulation jumps."""
 
 ProgrammeName = Annotated[
     str, typer.Argument(metavar="PROGRAMME", help="Name of the programme, such as evening.")
@@ -47,7 +47,7 @@ class _Clock(msgspec.Struct, frozen=True):
 
 @dataclass(frozen=True)
 class Desk:
-    """A member at a ledger, and the clock of its market."""
+    """A member's access to a ledger, with the clock of its market."""
 
     ledger: LedgerOptions
 
@@ -87,7 +87,7 @@ class Desk:
         return asking.checked(EventRef(organisation=self.organisation, programme_id=name, start_s=start_s))
 
     def run(self, act: Callable[[AsyncClient], Awaitable[T]]) -> T:
-        """Return what a coroutine returns; raise `GridError` for the ledger's refusal."""
+        """Run a coroutine; raise `GridError` if the ledger refuses."""
         try:
             if gateways := self._simulation():
                 return asyncio.run(self._run_simulated(gateways, act))
@@ -102,7 +102,7 @@ class Desk:
             )
 
     def _simulation(self) -> Sequence[str]:
-        """Return where a demo or replay that runs in the folder has its own ledger, on any free port."""
+        """Return the gateways of a demo or replay that is running in the folder."""
         if self._clock.chain_id != SIMULATED or (town := Town(self.ledger.town)).settings.ledger.gateways:
             return ()
         beat = read_heartbeat(town, "service")

@@ -25,7 +25,7 @@ GroupName = Annotated[
 Power = str | None
 
 HIGH_HOME_W: Final = 100_000
-"""A limit above this for each home was more likely meant as watts."""
+"""A limit above this per home was probably meant in watts."""
 
 
 def group(

@@ -22,10 +22,10 @@ USUAL: Final = Terms(service=Service.RESERVE, price_nano_per_wh=0, penalty_nano_
 MOST_MINUTES: Final = 25 * 60
 WEEK_MINUTES: Final = 7 * 24 * 60
 HIGH_PER_KWH, HIGH_PER_KW_H = 5, 1
-"""Prices from here on were more likely meant as cents."""
+"""Prices at or above these were probably meant in cents."""
 
 MOST_HOME_KW: Final = 499
-"""The smallest usual promise is 500 W, so more was meant as watts."""
+"""A larger value was probably meant in watts: the smallest usual promise is 500 W."""
 
 
 def open_programme(

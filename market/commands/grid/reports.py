@@ -1,4 +1,4 @@
-"""`wattloom grid status`, `event` and `audit`: what homes offer, what they delivered, and its check."""
+"""`wattloom grid status`, `event` and `audit`: homes' offers and deliveries, and their verification."""
 
 from contextlib import closing
 from typing import Annotated

@@ -69,7 +69,7 @@ def enrol(
 
 
 def _hand_over(town: Town, name: str, to: Path) -> None:
-    """Write a folder that `--town` takes: the key, the gateways with their root, and the market's slots."""
+    """Write a folder for `--town`: the key, the gateways with their root certificate, and the slot length."""
     key, endpoint = town.certify_grid_operator(name), endpoint_of(town)
     zone, gateways = (
         msgspec.json.encode(each).decode() for each in (town.settings.time_zone, endpoint.addresses)

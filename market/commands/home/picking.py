@@ -34,7 +34,7 @@ MODEL: Final = {
     "heat_pump.high_c": "Highest room temperature, in °C",
     "heat_pump.power_kw": "Most electric power of the heat pump, in kW",
 }
-"""What plans need to know of a device, and the question for each."""
+"""The values that plans need of each device, and the question for each."""
 
 
 class Picker:
@@ -109,7 +109,7 @@ class Picker:
         self._entity("outdoor", "Outdoor temperature", is_optional=True)
 
     def _model(self, device: str, known: object) -> None:
-        """Ask what plans need; what the portal had holds unless it is changed."""
+        """Ask for the values that plans need; the portal's values are the defaults."""
         for name, question in MODEL.items():
             if name.startswith(f"{device}."):
                 before = getattr(known, name.partition(".")[2], None)
@@ -118,7 +118,7 @@ class Picker:
                 self._value(name, question, before)
 
     def _entity(self, name: str, question: str, *, is_optional: bool = False) -> Candidate | None:
-        """Settle an entity, and return it if it is a candidate."""
+        """Determine an entity from options or by asking; return it if it is a candidate."""
         found = {each.entity_id: each for each in self._candidates.get(name, ())}
         if name not in self._answers and not (is_optional and not (self._may_ask and found)):
             shown = list(found.values())[:SHOWN]
@@ -140,7 +140,7 @@ class Picker:
         return found.get(picked)
 
     def _sign(self, entity: str, name: str, choices: Sequence[str]) -> None:
-        """Settle which way a power counts; the energy dashboard may say it."""
+        """Determine the sign convention of a power entity; the energy dashboard may state it."""
         picked = next(each for each in self._candidates[entity] if each.entity_id == self._answers[entity])
         if picked.positive:
             self._answers.setdefault(name, picked.positive)

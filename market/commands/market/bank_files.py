@@ -25,7 +25,7 @@ T = TypeVar("T")
 Folder = Annotated[Path, typer.Argument(help="Folder of the market, such as town.")]
 
 FILES = 12
-"""So many of the latest files are listed; JSON has all."""
+"""Number of recent files listed; JSON has all."""
 
 
 def bank_files(

@@ -29,13 +29,13 @@ from market.town.settings import SettingsError
 from market.units import NANO
 
 DAYS: Final = (14, 7, 4, 2)
-"""As many are traded as the data allow; 14 take five and a half hours at sixty times life's speed."""
+"""Run lengths to try, days; the longest that the data allow is used. 14 take 5.5 hours at speed 60."""
 
 SHOWN_FROM_H: Final = 11
 """By then the first day is billed, and the sun is up."""
 
 NO_BOOKS: Final = '# market = "north"'
-"""Some agents order in each slot's book here, so that people who do find a partner."""
+"""Some agents place orders in each slot's book, so that users' orders find a partner."""
 
 ENOUGH_HOMES: Final = 6
 
@@ -100,7 +100,7 @@ def _equip(example: Replayed) -> None:
 
 
 def _measure_history(example: Replayed, records: Records) -> None:
-    """Let meters have counted the days before the market, so that the first event has baselines."""
+    """Create meter readings for the days before the market, so that the first event has baselines."""
     for midnight, told in records.readings(0, example.start_s, source=Source.LIVE).items():
         counted = {
             home: Reading(net_wh=each.net_wh, quality=[Quality.MEASURED] * len(each.net_wh))
@@ -134,7 +134,7 @@ def _ordering(homes: list[str]) -> list[str]:
 
 
 def _sunny_first(example: Replayed, records: Records) -> list[str]:
-    """Return all homes by the sun that they have to spare: the first has the most to show."""
+    """Return all homes sorted by PV surplus, the largest first."""
     lacks_kwh = {each.home_id: (each.load_kwh - each.pv_kwh).sum() for each in example.measured.homes}
     return [each.home for each in sorted(records.households(), key=lambda each: lacks_kwh[each.meter])]
 

@@ -1,4 +1,4 @@
-"""`wattloom market change-home` and `readings`: homes leave, and files of their meters come."""
+"""`wattloom market change-home` and `readings`: change a home, and import meter files."""
 
 import json
 from datetime import date, datetime, timedelta
@@ -151,7 +151,7 @@ def require_connection(connection_kw: float | None) -> None:
 
 
 def _import(town: Town, records: Records, file: Path, layout: Path | None) -> None:
-    """Take a file and say what came of it; a layout that has described it is kept."""
+    """Import a file and print the result; a layout that was used for it is stored."""
     taken = take_file(town, records, file, layouts=[] if layout is None else [layout])
     typer.echo(f"{file}: {taken.understood}", err=True)
     typer.echo(f"{len(taken.homes)} homes, new readings on {len(taken.days)} days", err=True)
@@ -164,7 +164,7 @@ def _import(town: Town, records: Records, file: Path, layout: Path | None) -> No
 
 
 def _with_next_step(sentence: str) -> str:
-    """Say what to do about an unknown meter: only files in the inbox are taken again by themselves."""
+    """Add the remedy for an unknown meter: only files in the inbox are imported again automatically."""
     return f"{sentence}; then import this file again" if UNKNOWN in sentence else sentence
 
 

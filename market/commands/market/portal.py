@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 ADDRESS: Final = "127.0.0.1:8470"
 URL: Final = "http://localhost:8470"
 LAST_URL: Final = "portal.url"
-"""The file in a town that tells where its portal was served last."""
+"""The file in a town's folder that records the portal's last URL."""
 
 Folder = Annotated[Path, typer.Argument(help="Folder of the market, such as town.")]
 Address = Annotated[
@@ -256,7 +256,7 @@ def _server(
     ledger: "Callable[[], Endpoint] | None" = None,
     metrics_port: int | None = None,
 ) -> Iterator["Server"]:
-    """Give a server of the town's pages, with its tasks and metrics; end the command if its port is taken."""
+    """Yield a portal server with its tasks and metrics; exit with an error if its port is taken."""
     from prometheus_client import CollectorRegistry, ProcessCollector
 
     from market.portal.app import create_app

@@ -1,4 +1,4 @@
-"""`wattloom market replay`: a market lives through measured days."""
+"""`wattloom market replay`: run a market on measured days."""
 
 import asyncio
 import atexit
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from market.replay.result import TownResult
 
 NAMED_HOMES = 20
-"""Of so many homes of a meter file the command tells the new name."""
+"""Most homes of a meter file whose new names the command prints."""
 
 WAYS = {
     "inverter": "alone, by the inverter's rule",
@@ -152,7 +152,7 @@ def replay(
 
 
 def _spare_collector() -> None:
-    """Collect garbage as rarely as the service, already during imports, and not at the exit: 1.5 s of CPU."""
+    """Collect garbage as rarely as the service does, and not at exit; this saves 1.5 s of CPU."""
     from network.gateway.server import YOUNG_OBJECTS
 
     gc.set_threshold(YOUNG_OBJECTS)

@@ -1,4 +1,4 @@
-"""The commands of `wattloom market` that look: what the service did, and what homes pay."""
+"""`wattloom market status` and `bills`: read-only reports on the service and on what homes pay."""
 
 import json
 import textwrap
@@ -42,7 +42,7 @@ SPOT_DAYS = 31
 WIDTH = 100
 
 PATIENCE_S = 3.0
-"""So long `status` waits for a network."""
+"""Timeout of the network query in `status`, s."""
 
 
 def status(folder: Folder, as_json: AsJson = False) -> None:
@@ -78,7 +78,7 @@ def status(folder: Folder, as_json: AsJson = False) -> None:
 
 
 def _facts(town: Town, checks: Mapping[str, Check]) -> dict[str, Any]:
-    """Return what there is to say beside the checks; None for what a database that is away would tell."""
+    """Return the facts shown beside the checks; None for those whose database is unreachable."""
     from sqlalchemy.exc import SQLAlchemyError
 
     from market.service.health.release import RUNS_TOO_OLD
@@ -102,7 +102,7 @@ def _facts(town: Town, checks: Mapping[str, Check]) -> dict[str, Any]:
         "failing": [],
     }
     for read in (_of_records, _of_views):
-        with suppress(SQLAlchemyError, WattloomError):  # a check tells of it
+        with suppress(SQLAlchemyError, WattloomError):  # a check reports it
             facts |= read(town)
     return facts
 
@@ -193,7 +193,7 @@ def _genesis_hash(town: Town) -> str | None:
 
 
 def _printable(text: str) -> str:
-    """Return a text of a stranger's file without the signs that steer a terminal."""
+    """Strip terminal control characters from untrusted text."""
     return "".join(each if each.isprintable() else "?" for each in text)
 
 
@@ -327,7 +327,7 @@ class _Line:
             self.trades_nano += sum(each.paid_nano)
 
     def cells(self) -> tuple[object, ...]:
-        """Return it as it stands in the table."""
+        """Return the line's table cells."""
         money = (self.trades_nano, self.rest_nano, self.trades_nano + self.rest_nano)
         return self.days, f"{self.traded_wh / WH_PER_KWH:.1f}", *(f"{nano / NANO:.2f}" for nano in money)
 

@@ -1,1 +1,1 @@
-"""The console: what staff and auditors see of market, network and ledger. Only `grid` changes anything."""
+"""The console: market, network and ledger pages for staff and auditors. Only `grid` changes anything."""

@@ -24,7 +24,7 @@ bp = Blueprint("explorer", __name__)
 PAGE: Final = 50
 MOST_EXPORTED: Final = 100_000
 BEHIND_S: Final = 300
-"""An index whose last block is older is said to be behind."""
+"""The index counts as behind if its last block is older than this, s."""
 
 HEIGHT: Final = re.compile(r"[0-9]{1,10}")
 ID: Final = re.compile(rf"[0-9a-f]{{{2 * HEAD_BYTES},64}}")
@@ -130,7 +130,7 @@ def _typed() -> Query:
 
 
 def _understood(typed: Query) -> Query:
-    """Tell what the text names; a home's name goes before a height or an id that it looks like."""
+    """Classify the search text; a home's name takes precedence over a height or ID that looks the same."""
     portal, text = the_portal(), typed.text.lower()
     query = replace(typed, day=day_of_text(request.args.get("day", "")))
     if not text:
@@ -173,7 +173,7 @@ def _entries(query: Query, *, most: int) -> list[Entry]:
 
 
 def _only_page(query: Query, entries: list[Entry]) -> str:
-    """Return the page of the one block or transaction that was asked for; empty if a list was."""
+    """Return the URL of the single block or transaction that was searched for; empty for a list."""
     if query.tx_id and len(entries) == 1 and entries[0].tx_id.startswith(query.tx_id):
         return url_for(".transaction", height=entries[0].height, place=entries[0].place)
     return url_for(".block", height=query.height) if query.height and not query.refused else ""

@@ -1,4 +1,4 @@
-"""Tables to download: members' text stays text in a spreadsheet."""
+"""CSV downloads, escaped so that spreadsheets do not run members' text as formulas."""
 
 import csv
 import io
@@ -12,7 +12,7 @@ from market.portal.console.words import plain
 from market.portal.context import the_portal
 
 FORMULA: Final = ("=", "+", "-", "@")
-"""A spreadsheet computes a cell that begins so. Source: OWASP, CSV Injection."""
+"""Spreadsheets treat a cell that begins with one of these as a formula. Source: OWASP, CSV Injection."""
 
 
 def table(name: str, columns: Sequence[str], rows: Iterable[Sequence[str | int | None]]) -> Response:

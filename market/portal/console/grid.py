@@ -1,4 +1,4 @@
-"""The grid operator's page: what the community offers and has delivered, and forms that announce and call.
+"""The grid operator's page: offers and deliveries, and forms to announce events and call reserve.
 
 Only these forms of the console change anything. Staff send them, and only if the market keeps the grid
 operator's key; an operator that keeps its own uses the commands.
@@ -105,7 +105,7 @@ def _run(member: ClientIdentity, act: Callable[[AsyncClient], Awaitable[T]]) -> 
 
 
 def send(done: str, act: Callable[[AsyncClient], Awaitable[object]]) -> ResponseReturnValue:
-    """Do what a form asks for as the grid operator; show the page again, with the form if it is refused."""
+    """Run a form's action as the grid operator; show the page again, with the form if it is refused."""
     if not _can_announce():
         abort(403)
     try:

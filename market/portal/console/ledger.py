@@ -1,4 +1,4 @@
-"""How the console reads the ledger: under the key of the utility's auditor, which can write nothing."""
+"""The console's ledger access, with the read-only key of the utility's auditor."""
 
 from contextlib import suppress
 from typing import Final
@@ -31,7 +31,7 @@ def read_ledger(portal: Portal | None = None) -> Reader:
 
 
 def unanswered(error: ClientError) -> str:
-    """Say why a page lacks what the ledger knows."""
+    """Return the message for a page that could not query the ledger."""
     if isinstance(error, NotAnswered):  # gRPC's own words add nothing to those of the checks
         return gettext("No gateway answers.")
     return gettext("The ledger gives no answer: %(reason)s", reason=str(error))
@@ -44,7 +44,7 @@ def index_blocks(portal: Portal) -> None:
 
 
 def keep_indexing(portal: Portal) -> None:
-    """Begin to do so again and again, for as long as the process lives."""
+    """Start a background task that runs `index_blocks` until the process ends."""
 
     def step() -> None:
         try:

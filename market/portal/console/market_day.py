@@ -23,7 +23,7 @@ from network.client import Client, Refused, list_all
 
 OPEN_BOOKS: Final = 4
 NOTES: Final = 200
-"""So many of the journal's newest entries are searched for why a day has no session."""
+"""Number of recent journal entries searched for the reason why a day has no session."""
 
 
 class Energy(msgspec.Struct, frozen=True, kw_only=True):
@@ -190,7 +190,7 @@ def _energy(portal: Portal, day: date) -> Energy:
 
 
 def _readings(portal: Portal, day: date) -> Iterator[tuple[Reading, Reading]]:
-    """Yield what each home's devices have told of a day, and then what its meters have counted."""
+    """Yield each home's device telemetry of a day, paired with its meter readings."""
     slots = portal.slots_of(day)
     live, drawn, fed_in = (
         portal.records.readings(slots.start, slots.start + 1, source=source).get(slots.start, {})

@@ -33,7 +33,7 @@ bp = Blueprint("network", __name__)
 
 BLOCKS: Final = 100
 SIGNS_AFTER: Final = 2
-"""A seat signs from so many blocks after the one in which it was taken."""
+"""Number of blocks after which a new validator starts signing."""
 
 
 class ValidatorRow(msgspec.Struct, frozen=True, kw_only=True):

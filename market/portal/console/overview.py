@@ -120,7 +120,7 @@ def log_chart(primal: Sequence[int], dual: Sequence[int], tolerances: tuple[int,
 
 
 def _is_ledger_away(checks: Sequence[Check]) -> bool:
-    """Tell whether it is no use to wait for the ledger; a town's own runs inside its service."""
+    """Tell whether the ledger is known to be unreachable; a town's own ledger runs inside its service."""
     states = {each.key: each.state for each in checks}
     if "ledger.gateways" in states:
         return states["ledger.gateways"] is State.FAILING

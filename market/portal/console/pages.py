@@ -24,7 +24,7 @@ for word in words.WORDS:
 
 @bp.app_template_global()
 def console_navigation() -> list[tuple[str, str]]:
-    """Return endpoint and name of the pages that each page of the console leads to."""
+    """Return endpoint and name of each entry in the console's navigation."""
     return [
         ("console.overview.show", gettext("Overview")),
         ("console.network.show", gettext("Network")),
@@ -51,7 +51,7 @@ def _explain(error: Problem) -> ResponseReturnValue:
 
 
 def refusal(problem: str, status: int) -> ResponseReturnValue:
-    """Tell operators what is wrong, in the form that was asked for."""
+    """Return an error for operators, as HTML or JSON."""
     if request.path.endswith(".json"):
         return jsonify(error=problem), status
     return render_template("refusal.html", problem=problem), status

@@ -21,7 +21,7 @@ from network.consortium.governance import view_proposal
 bp = Blueprint("proposals", __name__)
 
 CLOSED: Final = 30
-"""So many of the last closed proposals are shown; the export has all."""
+"""Number of recent closed proposals shown; the export has all."""
 
 
 class Change(msgspec.Struct, frozen=True, kw_only=True):
@@ -148,7 +148,7 @@ def _shown(client: Client, listed: Proposal) -> ShownProposal:
 
 
 def _commands(number: int) -> list[str]:
-    """Return the two commands; a number and the utility's own name are all that goes into them."""
+    """Return the commands to vote yes and no; they contain only the number and the utility's name."""
     settings = the_portal().town.settings
     if settings.ledger.gateways:
         vote = f"wattloom network vote NETWORK {number} --as {settings.organisation}"
@@ -158,7 +158,7 @@ def _commands(number: int) -> list[str]:
 
 
 def _changes(client: Client, action: actions.Action) -> list[Change]:
-    """Return what differs from today; a group is set as a whole, so also fields that nobody meant."""
+    """Return the parameters that would change; a group is set as a whole, so some may be unintended."""
     if isinstance(action, actions.SetIssuingLimit):
         issuers = list_all(client, "accounts:list_issuers", PageOfOrganisations(), Issuer)
         limit_nano = next(
@@ -178,7 +178,7 @@ def _changes(client: Client, action: actions.Action) -> list[Change]:
 
 
 def effect_of(action: actions.Action) -> str:
-    """Say what happens when an action is carried out."""
+    """Describe the effect of an action."""
     fields = {name: getattr(action, name) for name in action.__struct_fields__}
     sentences: dict[type, str] = {
         actions.AddOrganisation: gettext("%(organisation)s becomes a member, and can read the ledger."),

@@ -1,4 +1,4 @@
-"""The console's numbers and times, and the ledger's records as people read them."""
+"""Formatting of numbers, times and ledger records for the console."""
 
 from contextlib import suppress
 from datetime import date
@@ -22,7 +22,7 @@ DEEPEST: Final = 20
 YEARS: Final = range(1971, 2200)
 
 PACKED: Final = (*(end for end, _, _ in SCALES), "weights")
-"""Text in a field whose name ends so is a packed array. Events have no schema that would tell."""
+"""Suffixes of the field names that hold packed arrays; events have no schema that says so."""
 
 
 class Problem(Exception):
@@ -42,7 +42,7 @@ def day_of_text(text: str) -> date | None:
 
 
 def decoded(data: bytes) -> Any:  # noqa: ANN401 - any JSON
-    """Return a record of the ledger with its packed arrays as lists; what is no JSON, as text."""
+    """Decode a ledger record, with packed arrays as lists; data that is not JSON is returned as text."""
     if not data:
         return None
     try:
@@ -65,7 +65,7 @@ def _unpacked(name: str, value: object, depth: int) -> object:
 
 
 def field_text(name: str, value: object) -> str:
-    """Return a field's value in the unit that people use, exactly; its name tells the ledger's unit."""
+    """Format a field's value exactly, in an everyday unit; the field's name gives the ledger's unit."""
     if isinstance(value, str):
         return plain(value)
     if type(value) is not int or value.bit_length() > 64:  # a refused transaction may hold any number
@@ -83,7 +83,7 @@ def field_text(name: str, value: object) -> str:
 
 
 def plain(text: str) -> str:
-    """Return a member's words without characters that hide or reorder what stands around them."""
+    """Strip from a member's text the characters that hide or reorder the text around them."""
     return "".join(
         each if each.isprintable() else " " if each.isspace() else "\N{REPLACEMENT CHARACTER}"
         for each in text
@@ -108,7 +108,7 @@ def per_kwh(nano_per_wh: int) -> str:
 
 
 def count(value: int) -> str:
-    """Return a whole number with its thousands apart."""
+    """Return a whole number with thousands separators."""
     return str(format_decimal(value, locale=locale()))
 
 
@@ -138,4 +138,4 @@ def _currency() -> str:
 
 
 WORDS: Final = (field_text, plain, is_party, cents, per_kwh, count, size, moment)
-"""What templates see."""
+"""The functions available to templates."""

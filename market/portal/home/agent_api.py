@@ -1,4 +1,4 @@
-"""What agents at home ask of the portal: to pair, the market's facts, bills, baselines, and to move back.
+"""The API for agents at home: pairing, market facts, bills, baselines, and moving back.
 
 The records are those of `market.agents.pairing`. No request has a cookie: a pairing code or the agent's
 signature admits it.
@@ -35,7 +35,7 @@ bp = Blueprint("agent_api", __name__)
 RecordT = TypeVar("RecordT", bound=msgspec.Struct)
 
 SPOT_DAYS: Final = range(-1, 8)
-"""From today on: an agent that cannot reach the portal plans by these for a week."""
+"""Days, counted from today, whose spot prices an agent gets: enough to plan offline for a week."""
 
 UNKNOWN_KEY: Final = (
     "this key is not the home's agent: the home has moved back or to another computer, or is not paired"
@@ -165,7 +165,7 @@ def explain(error: ClientError) -> Response:
 
 
 def signed(kind: type[RecordT]) -> tuple[Household, RecordT]:
-    """Return the home whose agent has signed the request, and the request's record; else refuse it."""
+    """Return the home whose agent signed the request, and the request's record; otherwise refuse it."""
     household = _named_home()
     if not _has_signed(household.own_agent):
         _refuse(403, UNKNOWN_KEY)
@@ -184,7 +184,7 @@ def _named_home() -> Household:
 
 
 def _has_signed(public_key: str) -> bool:
-    """Tell whether a key has signed the request; refuse it if that was not just now."""
+    """Tell whether a key signed the request; refuse the request if the signature is not recent."""
     at_s, home = request.headers.get(pairing.TIME_HEADER, 0, type=int), request.headers[pairing.HOME_HEADER]
     signature = request.headers.get(pairing.SIGNATURE_HEADER, b"", type=bytes.fromhex)
     try:

@@ -1,4 +1,4 @@
-"""Consent: a home gives and withdraws it, and people of the utility are held to it."""
+"""Consent: a home grants and withdraws it, and it is enforced for the utility's staff."""
 
 from typing import Final
 
@@ -28,11 +28,11 @@ NEED_NO_CONSENT: Final = frozenset(
         "health",
     }
 )
-"""Blueprints that show bills, or nothing of a home. A new one is closed until it stands here."""
+"""Blueprints that need no consent: they show bills, or nothing of a home. All others need it."""
 
 
 class NoConsent(Forbidden):
-    """The home does not let people of the utility open this page."""
+    """The home has not consented to staff opening this page."""
 
 
 @bp.post("/home/consent")
@@ -46,14 +46,14 @@ def choose() -> ResponseReturnValue:
 
 @bp.app_template_global()
 def consents_of(household: Household) -> list[Consent]:
-    """Return a home's word on every purpose; one that it has never named is refused."""
+    """Return a home's consent for every purpose; one that it never answered counts as refused."""
     known = {each.purpose: each for each in household.consents}
     return [known.get(each, Consent(purpose=each, is_given=False)) for each in Purpose]
 
 
 @bp.app_template_global()
 def lacks_consent() -> bool:
-    """Tell whether somebody of the utility looks at a home that shows them its bills alone."""
+    """Tell whether staff or an auditor is viewing a home that lets them see only its bills."""
     account = g.get("account")
     if account is None or account.role not in OFFICE or not account.home:
         return False

@@ -26,7 +26,7 @@ from wattloom import DAY_S
 LIST_AGENTS: Final = Call("registry:list_agents", PageOfAgents())
 
 KEPT_CERTIFICATES: Final = 5
-"""Of browsers that have begun to take a home's key over."""
+"""Number of certificates kept for browsers that have begun to take over a home's key."""
 
 
 class Custody(NamedTuple):
@@ -140,7 +140,7 @@ def _agents(signer: Signer) -> list[Client]:
 
 
 def _agents_unless_ended(agent: Signer) -> list[Client]:
-    """Return the agents as one of them sees them; none if it has ended."""
+    """Return the home's agents, queried with an agent's key; none if that key has ended."""
     try:
         return _agents(agent)
     except Refused as refusal:
@@ -150,7 +150,7 @@ def _agents_unless_ended(agent: Signer) -> list[Client]:
 
 
 def _agents_as_seen(portal: Portal, household: Household, browser: BrowserKey) -> list[Client]:
-    """Return the keys at home by the read model, since the portal has no key left that may ask the ledger."""
+    """Return the agent keys from the read model, when the portal has no key that may query the ledger."""
     party_id = portal.town.party(household.home)
     return [
         Client(

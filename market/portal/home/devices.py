@@ -1,4 +1,4 @@
-"""Devices and tariff: what people tell their agent, which plans with it from the next slot on."""
+"""Devices and tariff: the home's settings for its agent, which apply from the next slot."""
 
 from collections.abc import Callable
 from itertools import groupby
@@ -118,7 +118,7 @@ READERS: Final[dict[str, Callable[[Household], object]]] = {
     "heat_pump": _heat_pump,
     "boldness": _boldness,
 }
-"""The fields of a household that people change here, and what reads each from its form."""
+"""The household fields that can be changed here, each with the function that reads its form."""
 
 
 def _power_kw() -> float:

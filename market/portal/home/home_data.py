@@ -1,4 +1,4 @@
-"""A home's data: all of it to take along, and erasure of what links it to a person."""
+"""A home's personal data: export and erasure."""
 
 import io
 import zipfile
@@ -29,7 +29,7 @@ from wattloom import DAY_S
 bp = Blueprint("home_data", __name__)
 
 ALWAYS_S: Final = 2**40
-"""Later than any time that anything is about."""
+"""A time later than that of any record."""
 
 
 class Erasure(msgspec.Struct, frozen=True, kw_only=True):

@@ -31,7 +31,7 @@ LIMITS: Final = ("limit_kwh", "highest", "lowest")
 
 
 class Keeper(StrEnum):
-    """Who keeps a home's own key; `unknown` while the ledger does not answer."""
+    """The holder of a home's own key; `unknown` while the ledger does not answer."""
 
     UTILITY = "utility"
     BROWSER = "browser"
@@ -156,7 +156,7 @@ def refuse(error: ClientError | FormRefused) -> ResponseReturnValue:
 
 @bp.app_template_global()
 def limits_of(mandate: Mandate) -> str:
-    """Say what a key may do."""
+    """Describe the limits of a key's mandate."""
     return gettext(
         "It may trade %(energy)s an hour, buy a kWh for at most %(highest)s, "
         "and sell for at least %(lowest)s.",

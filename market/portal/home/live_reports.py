@@ -1,4 +1,4 @@
-"""Reports to the live balance on their way into the records, and the signal on its way back.
+"""Pass agents' reports to the live balance through the records, and its signal back.
 
 A write waits for the disk, and for the service while that writes. With one write for each report, a thousand
 agents would soon hold all of the portal's threads. So one request at a time writes all reports that wait.

@@ -1,4 +1,4 @@
-"""Meter and certificates: what has come from a home's meter, and who vouches for meter and home."""
+"""Meter and certificates: the readings received from a home's meter, and the certificates of both."""
 
 from datetime import date, timedelta
 from typing import Final

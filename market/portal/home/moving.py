@@ -1,4 +1,4 @@
-"""An agent moves home, or back: pairing codes, the mandate of the new key, and the end of the old one.
+"""Move an agent to the home or back: pairing codes, the new key's mandate, and revoking the old key.
 
 A move has three steps, and each may be done again: the new key gets the mandate, the old one is revoked, and
 the household's record says where its agent runs. A browser that keeps the home's key signs the first two.
@@ -25,10 +25,10 @@ from market.portal.signing import Call
 from market.service.duties.opening import usual_mandate
 
 CODE_S: Final = 600
-"""So long a code can be used."""
+"""Lifetime of a pairing code, s."""
 
 SETTING_UP_S: Final = 3_600
-"""So long a key that has used a code may take to pick its devices and start."""
+"""Time that a key has, after using a code, to pick its devices and start, s."""
 
 PAIRING: Final = "pairing.json"
 
@@ -49,14 +49,14 @@ class Pairing(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def begin(portal: Portal, home: str) -> str:
-    """Return a new pairing code, which ends the home's earlier one."""
+    """Return a new pairing code, which invalidates the home's earlier one."""
     code = new_code()
     keep(portal, home, Pairing(code_sha256=_digest(code), until_s=int(time.time()) + CODE_S))
     return code
 
 
 def claim(portal: Portal, code: str, public_key: str) -> str | None:
-    """Use a code up for a key, which may ask again; return its home, or None if the code is not valid."""
+    """Redeem a code for a key (the same key may repeat this); return its home, or None if invalid."""
     with files.lock(portal.town.path / "pairing.lock", wait=True):
         for file in portal.town.keys.glob(f"*/{PAIRING}"):
             home = file.parent.name
@@ -99,7 +99,7 @@ def mandate_for(portal: Portal, household: Household, found: custody.Custody, ow
 
 
 def record_move(portal: Portal, home: str, own_agent: str, model: HomeModel) -> Household:
-    """Note where a home's agent runs, and keep `model` in the place of what was known of its devices."""
+    """Record where a home's agent runs, and replace its device model with `model`."""
     household = portal.records.change_household(home, own_agent=own_agent, car_wish=None, **asdict(model))
     if own_agent:
         portal.records.forget_plan(home)

@@ -1,4 +1,4 @@
-"""My home: what the agent steers and how, who sees which data, and all of it to take along."""
+"""My home: the settings of the agent and devices, consent, and data export."""
 
 from datetime import date, timedelta
 from typing import Final
@@ -84,11 +84,11 @@ def _settings(portal: Portal, household: Household) -> HomeSettings:
 
 
 def _keep(household: Household, **fields: object) -> ResponseReturnValue:
-    """Keep what has changed, which the service reads before its next duty."""
+    """Save the changed fields; the service reads them before its next duty."""
     the_portal().records.change_household(household.home, **fields)
     return redirect(url_for("home.show"), code=303)
 
 
 def _refuse(household: Household, problem: str) -> ResponseReturnValue:
-    """Say what cannot be used; nothing has changed."""
+    """Show the page with an error; nothing has changed."""
     return render_template("home.html", figures=_settings(the_portal(), household), problem=problem), 422

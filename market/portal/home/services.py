@@ -39,7 +39,7 @@ bp = Blueprint("services", __name__)
 
 PAST_S: Final = 31 * DAY_S
 PAST_EVENTS: Final = 20
-"""So many of the newest events are looked up; Money has all payments."""
+"""Number of recent events looked up; the Money page has all payments."""
 
 
 class Offer(msgspec.Struct, frozen=True, kw_only=True):
@@ -120,7 +120,7 @@ def skip() -> ResponseReturnValue:
 
 @bp.app_template_global()
 def outcome_sentence(outcome: Outcome) -> str:
-    """Say what came of an event for the home."""
+    """Describe an event's result for the home."""
     event = outcome.event
     if event.phase is Phase.VOID:
         return gettext("Your utility has not proven it in time, so nothing is paid or charged.")

@@ -15,7 +15,7 @@ from market.portal.people.visits import Visit
 bp = Blueprint("visits", __name__)
 
 SHOW_NO_HOME: Final = frozenset({"homes", "console", "office", "account", "sign_in"})
-"""Blueprints that show nothing of the chosen home. A new one counts as a visit until it stands here."""
+"""Blueprints that show nothing of the chosen home; all others count as a visit."""
 
 LEDGER: Final = "ledger"
 CUSTOMER: Final = "customer"
@@ -52,7 +52,7 @@ def visits_to(home: str, most: int) -> list[SeenVisit]:
 
 @bp.app_template_global()
 def part_name(part: str) -> str:
-    """Return what people call a part of a home's pages."""
+    """Return the display name of a part of a home's pages."""
     names = {
         "today": gettext("Today"),
         "market": gettext("Market"),
@@ -66,12 +66,12 @@ def part_name(part: str) -> str:
 
 
 def note_visit(home: str, part: str) -> None:
-    """Log that who asks has opened something of a home."""
+    """Log that the signed-in account opened a part of a home's pages."""
     note_visits([home], part)
 
 
 def note_visits(homes: Iterable[str], part: str) -> None:
-    """Log the same of many homes at once."""
+    """Log a visit to many homes at once."""
     portal, account = the_portal(), the_account()
     at_s, role = int(portal.now_s()), account.role.value
     portal.accounts.visits.note(
@@ -81,7 +81,7 @@ def note_visits(homes: Iterable[str], part: str) -> None:
 
 @bp.after_app_request
 def _note(response: Response) -> Response:
-    """Log a visit before its page leaves; a page whose visit cannot be logged is not shown."""
+    """Log a visit before its page is sent; if that fails, the page is not shown."""
     account, view = g.get("account"), current_app.view_functions.get(request.endpoint or "")
     if account is None or account.role not in OFFICE or not account.home or response.status_code != 200:
         return response

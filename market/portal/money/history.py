@@ -90,7 +90,7 @@ def history() -> Answer[History]:
 
 @bp.app_template_global()
 def energy_of(lines: Sequence[Line], ways: Sequence[str], bought: bool) -> int:
-    """Return what was bought, or sold, in some ways."""
+    """Return the energy bought, or sold, in the given kinds of trade."""
     return sum(abs(line.energy_wh) for line in lines if line.way in ways and (line.energy_wh > 0) == bought)
 
 

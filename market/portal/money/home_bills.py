@@ -28,14 +28,14 @@ class Way(StrEnum):
     AGREED = "agreed"
     """With neighbours, before delivery."""
     SHARED = "shared"
-    """With neighbours, from what was left over afterwards."""
+    """With neighbours, shared from the surplus after delivery."""
     PRIVATE = "private"
     """With one neighbour; purses have paid for it, so the bill asks only for the fee."""
     UTILITY = "utility"
     UNKEPT = "unkept"
-    """Money alone: what trades cost that did not flow."""
+    """Money only: the cost of trades that were not delivered."""
     REVERSED = "reversed"
-    """Money alone: private trades that did not flow are paid back."""
+    """Money only: the refund of private trades that were not delivered."""
 
 
 class Line(msgspec.Struct, frozen=True, kw_only=True):
@@ -105,7 +105,7 @@ class MonthBill(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def total_nano(self) -> int:
-        """What they come to."""
+        """The total of the month's days."""
         return sum(each.total_nano for each in self.days)
 
 
@@ -120,7 +120,7 @@ class Month(MonthBill, frozen=True, kw_only=True):
 
 
 class _NotKnown(Exception):
-    """A home's statement does not make its bill: one of them is being corrected."""
+    """A home's statement does not match its bill: one of them is being corrected."""
 
 
 def month_end(month: date) -> date:
@@ -161,7 +161,7 @@ def day_bill(portal: Portal, household: Household, day: date) -> DayBill | None:
 
 
 def earned_by_day(portal: Portal, household: Household, first_s: int, end_s: int) -> Counter[date]:
-    """Return what a home has earned by the events that begin within a time, less penalties, by their days."""
+    """Return a home's earnings less penalties from the events that begin in a time range, by day."""
     earned_nano = Counter[date]()
     paid_by_s = end_s + DAY_S + PROOF_S
     for each in portal.views.movements(portal.town.party(household.home), first_s, paid_by_s):
@@ -171,7 +171,7 @@ def earned_by_day(portal: Portal, household: Household, first_s: int, end_s: int
 
 
 def month_bills(portal: Portal, household: Household, first: date, end: date) -> list[MonthBill]:
-    """Return what the billed days cost from a month on until another one, by month."""
+    """Return the costs of the billed days in a range of months, by month."""
     from_s, until_s = (portal.slots_of(day).start for day in (first, end))
     bills = portal.views.bills(portal.town.party(household.home), from_s, until_s)
     if not bills:
@@ -191,7 +191,7 @@ def month_bills(portal: Portal, household: Household, first: date, end: date) ->
 
 
 def _estimated(portal: Portal, household: Household, starts: range) -> set[int]:
-    """Return when the days begin whose bills rest on estimates."""
+    """Return the start times of the days whose bills are based on estimates."""
     told = portal.records.statements(starts.start, starts.stop, home=household.home)
     return {each.slot_start_s for each in told if each.estimated}
 
@@ -222,7 +222,7 @@ def _rebate_nano(portal: Portal, home: str, bill: Bill) -> int:
 
 
 def _figures(portal: Portal, home: str, bill: Bill) -> tuple[SlotBills, bool]:
-    """Compute a bill as its utility and the ledger do, and tell if it goes by the meter; or `_NotKnown`."""
+    """Recompute a bill, and tell whether it is settled by the meter; raise `_NotKnown`."""
     basis, starts = portal.views.basis(bill), portal.slots_of(portal.local(bill.slot_start_s).date())
     statements = portal.records.statements(starts.start, starts.start + 1, home=home)
     if basis is None or not statements or not statements[0].fits(basis.period):
@@ -249,7 +249,7 @@ def _slots(figures: SlotBills, starts: range, *, by_meter: bool) -> list[Slot]:
 
 
 def _ways(slots: SlotBills, *, by_meter: bool) -> dict[Way, tuple[Ints, Ints]]:
-    """Return energy and money of each way; in each slot they add up to the meter, and to what it cost."""
+    """Return energy and money by kind of trade; in each slot they add up to the reading and its cost."""
     fee = slots.fee_nano_per_wh * (slots.metered_wh > 0) * by_meter  # rules 1 leave it to the invoice
     inside = slots.inside_nano_per_wh + slots.fee_nano_per_wh * (slots.shared_wh > 0)
     nothing = np.zeros_like(fee)
@@ -263,14 +263,14 @@ def _ways(slots: SlotBills, *, by_meter: bool) -> dict[Way, tuple[Ints, Ints]]:
     }
     rest_nano = slots.total_nano - sum(nano for _, nano in ways.values())
     for way in (Way.UTILITY, Way.SHARED, Way.AGREED, Way.PRIVATE, Way.UNKEPT):
-        energy_wh, nano = ways[way]  # the first with energy takes the rest, which has the parts of a Wh
+        energy_wh, nano = ways[way]  # the first kind with energy takes the rounding remainder
         taken_nano = rest_nano * ((energy_wh != 0) | (way is Way.UNKEPT))
         ways[way], rest_nano = (energy_wh, nano + taken_nano), rest_nano - taken_nano
     return ways
 
 
 def sum_up(lines: Iterable[Line]) -> list[Line]:
-    """Return one line for each way and direction: what was bought first."""
+    """Return one line for each kind of trade and direction, purchases first."""
     sums: dict[tuple[bool, Way], Sequence[int]] = {}
     for line in lines:
         energy_wh, amount_nano = sums.get((line.energy_wh < 0, line.way), (0, 0))

@@ -41,13 +41,13 @@ from market.units import NANO, WH_PER_KWH
 bp = Blueprint("money", __name__)
 
 SHOWN_DAYS: Final = 400
-"""So far back the first page looks."""
+"""Number of past days that the Money page covers."""
 
 BY_INVOICE: Final = re.compile(r"invoice-\d+|(?:paid-\d+-|(back)-\d+-)?invoices-\d+-\d+")
 """The references under which invoices clear an account."""
 
 COLUMNS: Final = ("slot_start", "with", "kind", "kwh", "price_per_kwh", "amount")
-"""Of tables to download; positive energy is bought, a positive amount paid."""
+"""Columns of the CSV downloads; positive energy is bought, a positive amount paid."""
 
 
 class Invoice(msgspec.Struct, frozen=True, kw_only=True):
@@ -94,7 +94,7 @@ class Money(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def left_nano(self) -> int:
-        """What is left when all bills are taken from the account."""
+        """The balance that remains once all bills are paid from the account."""
         return self.balance_nano - self.due_nano
 
 
@@ -217,7 +217,7 @@ def month_bars(months: Sequence[MonthBill]) -> list[tuple[str, int]]:
 
 @bp.app_template_global()
 def line_name(line: Line) -> str:
-    """Say whom energy came from or went to."""
+    """Return the label of a bill's line: the source or destination of its energy."""
     names = {
         (Way.AGREED, True): gettext("from neighbours, agreed before"),
         (Way.SHARED, True): gettext("from neighbours, shared"),
@@ -246,14 +246,14 @@ def by_hour(slots: Sequence[Slot]) -> list[tuple[int, int, list[Slot]]]:
 
 @bp.app_template_global()
 def exact_energy(wh: int) -> str:
-    """Return an energy as bills have it, without its sign; a few Wh do not look like nothing."""
+    """Format an energy as on bills, unsigned, with enough digits that a few Wh do not show as zero."""
     digits = "0.000" if 0 < abs(wh) < 10 else "#,##0.00"
     return f"{format_decimal(abs(wh) / WH_PER_KWH, digits, locale=locale())} kWh"
 
 
 @bp.app_template_global()
 def payment_name(payment: Movement) -> str:
-    """Say why money came or went.
+    """Return the label of a payment.
 
     An invoice clears its part of the account, and adds VAT and charges. So the bank moves another amount, at
     another time, and may even collect where the account had earnings.
@@ -284,7 +284,7 @@ def payment_nano(payment: Movement) -> int:
 
 @bp.app_template_global()
 def date_of_address(text: str) -> date:
-    """Read a date as addresses have it; anything else is not found."""
+    """Parse a date in a URL; anything else gets a 404."""
     try:
         day = date.fromisoformat(text)
     except ValueError:

@@ -1,4 +1,4 @@
-"""What the community has saved a home, as an estimate; in 1e-9 of the currency, and negative for a loss.
+"""A home's estimated saving from the community, in 1e-9 of the currency; negative for a loss.
 
 VAT, fixed charges and peak charges are left out, as on a day's bill.
 """
@@ -63,7 +63,7 @@ class Savings(Saved, frozen=True, kw_only=True):
 
 
 class _BeingCorrected(Exception):
-    """A bill has no figures now; raised, so that no cache keeps that."""
+    """A bill is being corrected and has no figures; an exception, so that no cache stores the result."""
 
 
 def savings_of(portal: Portal, household: Household, first_s: int, end_s: int) -> Savings | None:
@@ -90,7 +90,7 @@ def savings_of(portal: Portal, household: Household, first_s: int, end_s: int) -
 
 
 def saved_in(portal: Portal, household: Household, first: date, end: date) -> Saved | None:
-    """Return the saving from a day on until another; None unless it is known of all their bills."""
+    """Return the saving over a range of days; None unless it is known for all their bills."""
     found = savings_of(portal, household, portal.slots_of(first).start, portal.slots_of(end).start)
     return None if found is None or found.corrected else found
 

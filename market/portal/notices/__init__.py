@@ -1,1 +1,1 @@
-"""E-mail notices that people choose: the page, what is due, and how it is sent."""
+"""E-mail notices that people subscribe to: the page, finding due notices, and sending them."""

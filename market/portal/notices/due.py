@@ -1,4 +1,4 @@
-"""Which notices are due for a home. They tell no amounts and no readings: those stay behind the sign-in."""
+"""Find the notices that are due for a home. They contain no amounts or readings, which need a sign-in."""
 
 from collections.abc import Callable, Iterator
 from datetime import timedelta
@@ -20,10 +20,10 @@ from market.portal.today.wording import SILENT_S
 from wattloom import DAY_S
 
 FRESH_S: Final = 7 * DAY_S
-"""What is older is no news."""
+"""Maximum age of an event that still causes a notice, s."""
 
 CORRECTED_S: Final = 70 * DAY_S
-"""A fresh bill is of a day at most so long ago."""
+"""Maximum age of the day that a newly made or corrected bill is for, s."""
 
 USUAL_DAYS, FEWEST_DAYS = 14, 5
 UNUSUAL_TIMES, UNUSUAL_WH = 2, 3_000
@@ -34,7 +34,7 @@ METER_SILENT_S: Final = 3 * DAY_S
 
 
 class Notice(NamedTuple):
-    """One message; `key` is the same whenever it is found, and `at_s` is when it became due."""
+    """One message; `key` identifies it across runs, and `at_s` is when it became due."""
 
     key: str
     at_s: int
@@ -44,7 +44,7 @@ class Notice(NamedTuple):
 
 
 def due_notices(portal: Portal, wish: Subscription, now_s: int) -> list[Notice]:
-    """Return the news of somebody's topics, sent or not, in the language of the request."""
+    """Return the notices for a subscription's topics, sent or not, in the language of the request."""
     found = (notice for topic in wish.topics for notice in FINDERS[topic](portal, wish.home, now_s))
     return [each for each in found if each.at_s >= max(wish.since_s, now_s - FRESH_S)]
 
@@ -105,7 +105,7 @@ def _silence(portal: Portal, home: str, now_s: int) -> Iterator[Notice]:
             heard_s = max(days) + len(days[max(days)][home].net_wh) * portal.town.settings.slot_s
             if (
                 plan.from_s >= heard_s + patience_s
-            ):  # the service has listened: its own stop is not the home's
+            ):  # the service was running: its own downtime is not the home's silence
                 text = gettext(
                     "Nothing has come since %(day)s, %(time)s. Check the connection, or tell your utility.",
                     day=weekday(portal.local(heard_s).date()),

@@ -20,24 +20,24 @@ from wattloom.errors import WattloomError
 
 PATIENCE_S: Final = 20.0
 PERMANENT: Final = 500
-"""Replies from here on are final. Source: RFC 5321, 4.2.1."""
+"""SMTP reply codes from this one on are permanent failures. Source: RFC 5321, 4.2.1."""
 
 
 class MailError(WattloomError):
-    """A message was not surely delivered; the sentence holds no recipient's address."""
+    """A message may not have been delivered; the error text contains no recipient's address."""
 
 
 class NotSent(MailError):
-    """It has surely not left, and may be tried again."""
+    """The message was certainly not sent, and may be retried."""
 
 
 class NoMailServer(NotSent):
-    """No message can leave now."""
+    """The mail server cannot be used now."""
 
 
 @contextmanager
 def connected(settings: MailSettings, folder: Path) -> Iterator[smtplib.SMTP]:
-    """Reach the server, whose files are named from a folder; raise `NoMailServer`."""
+    """Connect to the mail server, with file paths relative to `folder`; raise `NoMailServer`."""
     host, port = settings.host, settings.port
     with ExitStack() as stack:
         try:

@@ -1,4 +1,4 @@
-"""Sends each notice at most once: it is noted before it leaves, and tried again only if it has not."""
+"""Send each notice at most once: it is recorded first, and retried only if it was certainly not sent."""
 
 from typing import Final
 

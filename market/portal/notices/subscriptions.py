@@ -1,4 +1,4 @@
-"""Who wants which notices at which address, and which were sent; all of it goes with its account."""
+"""Subscriptions to notices, and the log of sent ones; both are deleted with their account."""
 
 import hashlib
 import secrets
@@ -43,7 +43,7 @@ class Subscriptions:
         self._database = database
 
     def of(self, account: str) -> Subscription | None:
-        """Return what somebody has chosen."""
+        """Return an account's subscription."""
         return next(iter(self._list(subscriptions.c.account == account)), None)
 
     def confirmed(self) -> list[Subscription]:
@@ -51,7 +51,7 @@ class Subscriptions:
         return self._list(subscriptions.c.digest.is_(None))
 
     def choose(self, chosen: Subscription, *, code: str | None, now_s: int) -> None:
-        """Keep a choice; with a `code` from `new_code`, its address counts once that comes back."""
+        """Save a subscription; with a `code` from `new_code`, its address must first be confirmed."""
         row = {name: getattr(chosen, name) for name in ("account", "address", "language", "since_s")}
         row |= {"topics": " ".join(chosen.topics), "digest": code and _digest(code)}
         with self._database.writing() as connection:
@@ -59,7 +59,7 @@ class Subscriptions:
             connection.execute(insert(subscriptions), row | {"until_s": now_s + CONFIRM_WITHIN_S})
 
     def confirm(self, account: str, code: str, *, now_s: int) -> bool:
-        """Tell whether this is the account's newest code, in time; then its address is confirmed."""
+        """Confirm the address if this is the account's newest code and has not expired; return whether so."""
         own = subscriptions.c.account == account, subscriptions.c.digest == _digest(code)
         asked = update(subscriptions).where(*own, subscriptions.c.until_s > now_s).values(digest=None)
         with self._database.writing() as connection:
@@ -77,7 +77,7 @@ class Subscriptions:
             return sorted(connection.execute(asked).scalars())
 
     def claim(self, account: str, notice: str, *, at_s: int) -> bool:
-        """Note that a notice is sent now; tell whether no process has done so before."""
+        """Record that a notice is being sent; return False if a process has done so before."""
         with self._database.writing() as connection:
             if connection.execute(select(sent_notices).where(*_same(account, notice))).first():
                 return False
@@ -85,7 +85,7 @@ class Subscriptions:
         return True
 
     def release(self, account: str, notice: str) -> None:
-        """Let a notice be tried again that has surely not left."""
+        """Allow a retry of a notice that was certainly not sent."""
         with self._database.writing() as connection:
             connection.execute(delete(sent_notices).where(*_same(account, notice)))
 

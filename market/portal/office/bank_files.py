@@ -99,7 +99,7 @@ def _export() -> Export:
 
 
 def _remedies() -> dict[str, str]:
-    """Return what to do about a fault, by its field; the fault's own sentence has the details."""
+    """Return the remedy for each faulty field; the fault's own message has the details."""
     return {
         "iban": gettext("Enter an IBAN in SEPA."),
         "bic": gettext("Enter the BIC: the bank is outside the EEA."),

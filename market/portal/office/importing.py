@@ -1,4 +1,4 @@
-"""Import: staff upload a table of homes, see what it changes, and confirm; and take it out again."""
+"""Import and export of homes: staff upload a table, preview its changes, and confirm."""
 
 from typing import Final
 
@@ -71,7 +71,7 @@ def export() -> Response:
 
 
 def preview_or_apply(table: HomeTable) -> ImportResult:
-    """Return what a table changes; change it if the form confirms a preview."""
+    """Return the changes that a table makes; apply them if the form confirms a preview."""
     portal = the_portal()
     return import_homes(
         portal.town,
@@ -94,13 +94,13 @@ def status_of(result: ImportResult) -> int:
 
 
 def separator() -> str:
-    """Return what the spreadsheet of who asks expects between cells."""
+    """Return the CSV separator that spreadsheets expect in the user's language."""
     return ";" if language() == "de" else ","
 
 
 @bp.app_template_global()
 def column_name(column: str) -> str:
-    """Return what people call a column of the table of homes."""
+    """Return the display name of a column of the table of homes."""
     names = {
         "meter": gettext("Meter ID"),
         "feed_in_meter": gettext("Feed-in meter ID"),

@@ -19,7 +19,7 @@ bp = Blueprint("invitations", __name__)
 bp.before_request(require_staff)
 
 MOST_MAILS: Final = 100
-"""For one click: a proxy waits about a minute for the answer."""
+"""Most e-mails sent in one request: a proxy waits about a minute for the response."""
 
 
 class InvitationsPage(msgspec.Struct, frozen=True, kw_only=True):

@@ -33,7 +33,7 @@ MOST_PACKED: Final = 5_000
 """PDFs in one ZIP file."""
 
 WAIT_S: Final = 2.0
-"""A request waits so long for its job, so that a small market sees no progress bar."""
+"""Time that a request waits for its job, s, so that a small market sees no progress bar."""
 
 
 class InvoicesPage(msgspec.Struct, frozen=True, kw_only=True):

@@ -1,4 +1,4 @@
-"""Files that staff upload. A preview sends its file back in the confirming form, so none is kept."""
+"""Files that staff upload. A preview returns the file in its confirmation form, so none is stored."""
 
 import base64
 import re

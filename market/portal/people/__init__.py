@@ -1,1 +1,1 @@
-"""Who may sign in, how, and what each role may do."""
+"""Accounts, sign-in, roles and access control."""

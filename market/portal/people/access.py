@@ -1,4 +1,4 @@
-"""Who may see and do what: every page needs an account unless it is `public`."""
+"""Access control: every page needs an account unless it is marked `public`."""
 
 import time
 from collections.abc import Callable
@@ -26,7 +26,7 @@ def public(view: View) -> View:
 
 
 def guests_too(view: View) -> View:
-    """Let those who may only look change something that is their own, such as their password."""
+    """Mark a view as open to read-only accounts, for changing their own data such as their password."""
     view.is_for_guests = True  # type: ignore[attr-defined]
     return view
 
@@ -46,7 +46,7 @@ def start_session(account: Account) -> None:
 
 
 def require_office() -> None:
-    """Let only staff and auditors on; for others there is no such page."""
+    """Refuse all but staff and auditors, with a 404."""
     if the_account().role not in OFFICE:
         abort(404)
 
@@ -63,12 +63,12 @@ def first_page(account: Account) -> str:
 
 
 def look_at(home: str) -> None:
-    """Let somebody of the utility see a home's pages from now on."""
+    """Select the home whose pages a staff member or auditor views."""
     session["home"] = home
 
 
 def current_account() -> Account | None:
-    """Return whose session it is; None if nobody is signed in, or the session was ended.
+    """Return the session's account; None if nobody is signed in, or the session was ended.
 
     For people of the utility its `home` is the one that they look at.
     """
@@ -102,12 +102,12 @@ def _require_account() -> ResponseReturnValue | None:
 
 
 def _may_change(account: Account) -> bool:
-    """Tell whether the page is the account's to change: a home's own, or the office for staff."""
+    """Tell whether the account may make changes on this page: a home on its own, staff in the office."""
     return account.role is Role.HOME or (account.role is Role.STAFF and "office" in request.blueprints)
 
 
 def _ask_to_sign_in() -> ResponseReturnValue:
-    """Ask for the password in place of the form's answer; programs still see a refusal."""
+    """Respond to a form with the sign-in page; programs still see an error status."""
     problem = gettext(
         "Your sign-in has ended, so nothing was changed. Sign in, and your input is still there."
     )

@@ -1,4 +1,4 @@
-"""Account: how somebody signs in, and who else sees the home."""
+"""The account page: sign-in methods, and the home's guests."""
 
 import time
 from typing import Final

@@ -1,4 +1,4 @@
-"""Accounts: who may sign in to the portal, and for which home.
+"""Portal accounts, with their roles and homes.
 
 The utility invites, by links that work once. Links and passwords are stored as hashes.
 
@@ -26,11 +26,11 @@ from wattloom.errors import WattloomError
 INVITED_S: Final = 14 * DAY_S
 SHORTEST_PASSWORD, LONGEST_PASSWORD = 10, 200
 SECRETS: Final = frozenset({"password", "sessions", "code_key", "digest", "visitor"})
-"""Columns that no export has; a visitor's name is what staff sign in with."""
+"""Columns left out of every export; `visitor` is a staff member's sign-in name."""
 
 
 class Role(StrEnum):
-    """What an account may do."""
+    """The permissions of an account."""
 
     HOME = "home"
     """See and steer one home."""
@@ -47,7 +47,7 @@ OFFICE: Final = frozenset({Role.STAFF, Role.AUDITOR})
 
 
 class AccountError(WattloomError):
-    """What a person typed cannot be used."""
+    """A user's input is invalid; the message is meant for them."""
 
 
 class Account(msgspec.Struct, frozen=True, kw_only=True):
@@ -87,7 +87,7 @@ class Accounts:
         self.visits: Final = Visits(self._database)
 
     def close(self) -> None:
-        """Let the database go."""
+        """Close the database."""
         self._database.close()
 
     def invite(self, role: Role, home: str, *, now_s: int, account: str = "") -> str:
@@ -129,7 +129,7 @@ class Accounts:
         return {row.home for row in self._database.rows(_HOMES_WITH_ACCOUNTS)}
 
     def invitation(self, code: str, *, now_s: int) -> Invitation | None:
-        """Return what a code is for; None if there is no such code, or it was used or is too old."""
+        """Return the invitation of a code; None if the code is unknown, used or expired."""
         known = invitations.c.digest == _digest(code), invitations.c.until_s > now_s
         with self._database.reading() as connection:
             row = connection.execute(select(invitations).where(*known)).mappings().first()
@@ -193,7 +193,7 @@ class Accounts:
         return self.account(name) or known
 
     def of_home(self, home: str) -> list[Account]:
-        """Return who may sign in for a home."""
+        """Return the accounts of a home."""
         with self._database.reading() as connection:
             rows = connection.execute(
                 select(accounts).where(accounts.c.home == home).order_by(accounts.c.name)
@@ -225,7 +225,7 @@ class Accounts:
                 connection.execute(delete(table).where(own))
 
     def check_code(self, name: str, code: str, *, now_s: int) -> bool:
-        """Tell whether a code is right, and take each only once."""
+        """Tell whether a one-time code is correct; each is accepted only once."""
         with self._database.writing() as connection:
             row = connection.execute(select(accounts).where(accounts.c.name == name)).mappings().first()
             step = None if row is None else codes.step_of(row["code_key"] or b"", code, now_s=now_s)
@@ -235,7 +235,7 @@ class Accounts:
         return True
 
     def ask_for_codes(self, name: str, key: bytes | None) -> None:
-        """Ask for a code of this key at each sign-in with a password from now on; None: ask for none."""
+        """Require a one-time code from this key at each password sign-in; None turns that off."""
         self._change(name, code_key=key)
 
     def end_sessions(self, name: str) -> None:

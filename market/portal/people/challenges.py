@@ -1,4 +1,4 @@
-"""What a browser's passkey has to sign: a new challenge for each attempt, kept in the session for minutes."""
+"""Passkey challenges: a new one for each attempt, kept in the session for a few minutes."""
 
 import time
 from typing import Final
@@ -12,7 +12,7 @@ VALID_S: Final = 300
 
 
 def site() -> Site:
-    """Return where the browser has found the portal; it makes and shows passkeys for that place alone."""
+    """Return the site under which the browser reached the portal; passkeys are bound to it."""
     return Site(name=request.host.partition(":")[0], origin=request.host_url.rstrip("/"))
 
 
@@ -30,5 +30,5 @@ def challenge() -> str | None:
 
 
 def json_text(text: str) -> Response:
-    """Return JSON that is written already."""
+    """Return a response from text that is already JSON."""
     return Response(text, mimetype="application/json")

@@ -1,4 +1,4 @@
-"""Codes of six digits that an authenticator app shows, and that change each half minute. Source: RFC 6238."""
+"""Time-based one-time codes (TOTP): six digits that change every 30 seconds. Source: RFC 6238."""
 
 import secrets
 from base64 import b32encode
@@ -22,13 +22,13 @@ def new_key() -> bytes:
 
 
 def link(key: bytes, account: str) -> str:
-    """Return what an app reads from the picture."""
+    """Return the URI that an authenticator app reads from the QR code."""
     secret = b32encode(key).decode()
     return f"otpauth://totp/Wattloom:{quote(account)}?secret={secret}&issuer=Wattloom"
 
 
 def step_of(key: bytes, code: str, *, now_s: int) -> int | None:
-    """Return the half minute since 1970 whose code this is; None if it is none of these minutes."""
+    """Return the 30-second step to which a code belongs; None if it matches no step near `now_s`."""
     if len(key) != KEY_BYTES:
         return None
     totp = TOTP(key, DIGITS, SHA1(), STEP_S)  # noqa: S303 - what all apps take

@@ -1,7 +1,7 @@
 """Inviting many homes at once: by e-mail where that is possible, else by a file for letters.
 
-An invitation is noted before it leaves, and taken back only if it surely has not. So nobody gets two, unless
-a clerk asks for that; the earlier link then ends.
+An invitation is recorded before it is sent, and withdrawn only if sending certainly failed. So nobody gets
+two, unless a clerk asks for that; the earlier link then ends.
 """
 
 from collections.abc import Callable, Collection
@@ -43,7 +43,7 @@ class Way(StrEnum):
 
 
 class Mailed(msgspec.Struct, frozen=True):
-    """The homes whose e-mail has left, and by home why others' has not; `problem` has stopped the rest."""
+    """The homes whose e-mail was sent, and the reason for each failure; `problem` stopped the rest."""
 
     sent: list[str]
     failed: dict[str, str]
@@ -56,7 +56,7 @@ class Inviting:
     Parameters
     ----------
     url : the portal's public address
-    now_s : life's time, by which links end
+    now_s : the real time, by which links expire
     again_before_s : homes without an account whose invitation is older are invited again
     only : names of homes; empty: all
     """
@@ -96,7 +96,7 @@ class Inviting:
             self.ways[way].append(each.home)
 
     def send_mails(self, *, most: int | None = None, told: Callable[[int], None] = lambda _: None) -> Mailed:
-        """Send the e-mails, or so many of them; `told` hears how many have left."""
+        """Send the e-mails, at most `most`; `progress` is called with the number sent so far."""
         settings, sent, failed = self._town.settings.mail, list[str](), dict[str, str]()
         if settings is None or not self.ways[Way.MAIL]:
             return Mailed(sent, failed)
@@ -104,7 +104,7 @@ class Inviting:
         utility = written.utility.name if written else self._town.settings.organisation
         try:
             for home in self.ways[Way.MAIL][:most]:
-                # A connection for each: once one has broken, nobody can tell which message has left.
+                # One connection per message: after a failure it is unknown which messages were sent.
                 with connected(settings, self._town.path) as server:
                     if (link := self._link(home)) is None:
                         continue
@@ -140,7 +140,7 @@ class Inviting:
         return code and f"{self._url}/welcome/{code}"
 
     def _last_day(self) -> date:
-        """Return the last day on which a link works from morning to night."""
+        """Return the last day on which a link is valid all day."""
         return date.fromordinal(local_time(self._now_s + INVITED_S, self._town.settings.zone).toordinal() - 1)
 
     def _words(self, customer: Customer, utility: str, link: str) -> tuple[str, str]:

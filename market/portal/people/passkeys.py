@@ -29,14 +29,14 @@ CHALLENGE_BYTES: Final = 32
 
 
 class Site(NamedTuple):
-    """Where people reach the portal: passkeys hold for this alone. `name` is the host without its port."""
+    """The site to which passkeys are bound; `name` is the host without its port."""
 
     name: str
     origin: str
 
 
 class Passkey(NamedTuple):
-    """One that an account has."""
+    """A passkey of an account."""
 
     credential_id: str
     device: str
@@ -44,12 +44,12 @@ class Passkey(NamedTuple):
 
 
 def new_challenge() -> str:
-    """Return what the device has to sign, for one attempt."""
+    """Return a new challenge for one attempt."""
     return secrets.token_urlsafe(CHALLENGE_BYTES)
 
 
 def ask(site: Site, challenge: str) -> str:
-    """Return, as JSON, what a browser needs to let someone sign in."""
+    """Return the WebAuthn options for signing in, as JSON."""
     return _text(
         generate_authentication_options(
             rp_id=site.name,
@@ -77,7 +77,7 @@ class Passkeys:
             return [Passkey(*row) for row in connection.execute(asked)]
 
     def offer(self, site: Site, account: str, challenge: str) -> str:
-        """Return, as JSON, what a browser needs to make a passkey."""
+        """Return the WebAuthn options for creating a passkey, as JSON."""
         known = [
             PublicKeyCredentialDescriptor(id=base64url_to_bytes(each.credential_id))
             for each in self.of(account)

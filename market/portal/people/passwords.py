@@ -1,4 +1,4 @@
-"""Passwords: how often they may be tried, and which changes ask for them again.
+"""Rate limits on passwords, and the check of the password before sensitive changes.
 
 A browser that has signed in before has attempts of its own, which no stranger can use up.
 Source: OWASP, "Slow Down Online Guessing Attacks with Device Cookies".

@@ -19,7 +19,7 @@ bp = Blueprint("sign_in", __name__)
 
 WAITS: Final = "waits"
 WAITS_S: Final = 300
-"""How long somebody has for the code after the password."""
+"""Time allowed for entering the one-time code after the password, s."""
 
 
 @bp.get("/sign-in")
@@ -138,7 +138,7 @@ def accept(code: str) -> ResponseReturnValue:
 
 
 def _waiting() -> str | None:
-    """Return whose password was right just now."""
+    """Return the account that has just given its password and still owes its code."""
     name, until_s = session.get(WAITS, (None, 0))
     return name if time.time() < until_s else None
 

@@ -1,4 +1,4 @@
-"""Limits on how often something is tried, such as a password."""
+"""Rate limits, such as on password attempts."""
 
 import time
 from collections import OrderedDict, deque
@@ -6,7 +6,7 @@ from ipaddress import IPv6Address, ip_address
 
 
 class Throttle:
-    """Allows so many attempts within a time, for each key.
+    """Allows `most` attempts per key within `within_s` seconds.
 
     Parameters
     ----------
@@ -30,12 +30,12 @@ class Throttle:
         return True
 
     def forget(self, key: str) -> None:
-        """Let a key begin anew."""
+        """Reset a key's count."""
         self._attempts.pop(key, None)
 
 
 def network_of(address: str) -> str:
-    """Return whose address it is: with IPv6 each subscriber has 2^64 of them. Source: RFC 6177."""
+    """Return the subscriber's network of an address: with IPv6, its /64 prefix. Source: RFC 6177."""
     try:
         found = ip_address(address)
     except ValueError:

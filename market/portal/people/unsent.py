@@ -1,4 +1,4 @@
-"""A form that is sent after its sign-in has ended waits in the cookie, and is offered again after the next.
+"""Keep a form that was sent after its session ended in the cookie, and offer it after the next sign-in.
 
 Nothing is sent without a new click. Passwords and confirmations are not kept.
 """
@@ -36,7 +36,7 @@ NOT_KEPT: Final = frozenset({"name", "password", "confirmed", "nonce", "valid_un
 
 
 def keep_form() -> bool:
-    """Keep the request's form for whoever was signed in; tell whether it is one that can be kept."""
+    """Store the request's form for the account that was signed in; return whether it can be stored."""
     fields = [(name, value) for name, value in request.form.items(multi=True) if name not in NOT_KEPT]
     if request.endpoint not in FORMS or len(request.path + urlencode(fields)) > LONGEST:
         return False
@@ -51,7 +51,7 @@ def keep_form() -> bool:
 
 
 def clear_session() -> None:
-    """Forget all about the browser but a form that waits."""
+    """Clear the session, except for a stored form."""
     form = session.get(UNSENT)
     session.clear()
     if form is not None:

@@ -10,7 +10,7 @@ from wattloom import DAY_S, databases
 
 KEPT_S: Final = 366 * DAY_S
 TOGETHER_S: Final = 900
-"""An open page loads itself again and again; within a quarter hour that is one visit."""
+"""Requests within this time count as one visit, because an open page reloads itself, s."""
 
 
 class Visit(msgspec.Struct, frozen=True, kw_only=True):

@@ -1,4 +1,4 @@
-"""Why a home's battery does what it does, read from its last slot."""
+"""Explain what a home's battery is doing, from its last slot."""
 
 from enum import StrEnum
 from typing import Final
@@ -6,10 +6,10 @@ from typing import Final
 import msgspec
 
 LEAST_W: Final = 50
-"""Less is the battery's own electronics."""
+"""Power below this is the battery's own consumption, W."""
 
 LEAST_SHARE: Final = 0.03
-"""Of the battery's capacity: with less it is empty."""
+"""A battery below this share of its capacity counts as empty."""
 
 
 class Does(StrEnum):

@@ -19,7 +19,7 @@ from wattloom import DAY_S
 LEAST_KWH, MOST_KWH = 0.1, 200
 
 SPARE_S: Final = 2 * 3600
-"""A wish to charge now lapses so long after it should be done: a car that is nearly full charges slowly."""
+"""Time after its expected end at which a "charge now" request lapses: a nearly full car charges slowly."""
 
 
 class Car(msgspec.Struct, frozen=True, kw_only=True):
@@ -81,7 +81,7 @@ def read_wish(car: Car, calendar: SlotCalendar, at_s: int) -> CarWish | None:
 
 
 def _next_s(calendar: SlotCalendar, at_s: int, on_weekdays: time, *, at_weekends: time) -> int:
-    """Return when the clock next shows a time of day."""
+    """Return the next occurrence of a time of day."""
     days = (calendar.day(at_s) + timedelta(days=more) for more in (0, 1))
     times = (
         datetime.combine(day, on_weekdays if day.weekday() < SATURDAY else at_weekends, calendar.zone)

@@ -7,7 +7,7 @@ from market.units import WH_PER_KWH
 def avoided_g(bill: DayBill, *, sun_wh: int, grid_g_per_kwh: int) -> int:
     """Return how many grams of CO2 a billed day has avoided; 0 while the bill is being corrected.
 
-    What left the home counts for who used it.
+    Exported energy counts for the home that used it.
     """
     if not bill.slots:
         return 0

@@ -1,4 +1,4 @@
-"""The day's curves as a table by hour: for those who cannot see the curves, and for a finger on them."""
+"""The day's curves as an hourly table, for screen readers and touch screens."""
 
 from collections.abc import Sequence
 from itertools import zip_longest
@@ -9,7 +9,7 @@ from market.portal.today.figures import Curve, HomeDay
 
 
 class Hour(NamedTuple):
-    """An hour as a table shows it; what does not concern a home is empty, and `use` is the rest of it."""
+    """One row of the table; columns that do not apply to a home are empty, and `use` is the remaining use."""
 
     time: str
     sun: str

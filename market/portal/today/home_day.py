@@ -23,11 +23,11 @@ from market.portal.today.why import why_of
 from market.units import WH_PER_KWH, to_wh
 
 JOINED_S: Final = 2 * 3_600
-"""Within so long the drawn level of a battery goes from the real one over to the planned one."""
+"""Time over which the plotted battery level blends from the measured to the planned one, s."""
 
 
 def live_days(household: Household, store: Store, calendar: SlotCalendar, at_s: int) -> dict[int, Reading]:
-    """Return what a home's devices have told today and in the week before, by midnight."""
+    """Return a home's device telemetry of today and the week before, keyed by each day's midnight."""
     if not (household.allows(Purpose.DEVICES) and household.is_hosted):
         return {}
     day = calendar.day(at_s)

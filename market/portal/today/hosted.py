@@ -49,5 +49,5 @@ def _moment(portal: Portal, household: Household, reading: Reading, heard_s: int
 
 
 def _kept(traded_wh: int, net_wh: int) -> int:
-    """Return what of a trade has flowed through the meter."""
+    """Return the part of a trade that flowed through the meter."""
     return max(min(traded_wh, net_wh), 0) if net_wh > 0 else min(max(traded_wh, net_wh), 0)

@@ -1,7 +1,7 @@
 """A short-lived cache for a busy portal; a quiet one draws every page anew.
 
-Figures change once a slot, so a page of a minute ago is nearly always the same. `server` tells open pages
-that may have missed news, and they ask with `no-cache`.
+Figures change once a slot, so a page of a minute ago is nearly always the same. `server` notifies open pages
+that may have missed an update, and they reload with `no-cache`.
 """
 
 import math
@@ -12,7 +12,7 @@ from typing import Final
 
 KEPT_S: Final = 60
 QUIET_PER_S: Final = 20
-"""A portal is busy while it is asked for more pages."""
+"""The portal counts as busy above this many page requests per second."""
 
 
 class PageCache:

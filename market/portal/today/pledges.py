@@ -12,7 +12,7 @@ from network.client import ClientError, Refused
 
 
 def service_name(terms: Terms) -> str:
-    """Return what people call a service."""
+    """Return the display name of a service."""
     if terms.service is Service.RESERVE:
         return gettext("Keep a reserve ready")
     return gettext("Draw less when asked")
@@ -24,12 +24,12 @@ def event_time(event: GridEvent) -> str:
 
 
 def event_key(event: GridEvent) -> str:
-    """Return what names an event in a form."""
+    """Return the key that identifies an event in a form."""
     return f"{event.programme_id}/{event.start_s}"
 
 
 def named_pledge(pledges: list[Pledge]) -> Pledge:
-    """Return the pledge whose event the request's form names; else there is no such page."""
+    """Return the pledge whose event the request's form names, or else give a 404."""
     named = request.form.get("event")
     return next((each for each in pledges if event_key(each.event) == named), None) or abort(404)
 

@@ -17,7 +17,7 @@ from market.portal.today.figures import Saving
 from market.store.records import Bill
 
 LATEST_BILL_DAYS: Final = 7
-"""A saving that is older is no news."""
+"""Maximum age of the bill whose saving is shown, days."""
 
 
 def saving_of(portal: Portal, household: Household, today: date) -> Saving | None:
@@ -39,7 +39,7 @@ def saving_of(portal: Portal, household: Household, today: date) -> Saving | Non
 
 
 _SAVINGS: Final = WeakKeyDictionary[Portal, dict[str, tuple[object, Saving]]]()
-"""Each home's saving with all that it follows from: it changes once a day, and is half a page's work."""
+"""A cache of each home's saving with its inputs: it changes daily, and is half of a page's work."""
 
 
 def _saving_by(portal: Portal, household: Household, bill: Bill) -> Saving | None:

@@ -13,7 +13,7 @@ from market.portal.formats import clock, degrees, price
 from market.portal.language import gettext
 
 LATE_SLOTS: Final = 3
-"""An agent plans in every slot; after so many without a plan it counts as offline."""
+"""An agent counts as offline after this many slots without a plan."""
 
 
 class Why(msgspec.Struct, frozen=True, kw_only=True):
@@ -40,7 +40,7 @@ class Why(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def why_of(household: Household, plan: Plan | None, *, at_s: int, slot_s: int, is_heard: bool) -> Why:
-    """Return what is still to come of a plan; `is_heard` if the home's devices have told anything lately."""
+    """Return the remaining part of a plan; `is_heard` says whether devices have reported recently."""
     plan = plan or Plan(from_s=at_s, net_wh=[], stored_wh=[])
     unplanned: list[DeviceName] = []
     if household.battery and not is_heard:
@@ -69,7 +69,7 @@ def why_of(household: Household, plan: Plan | None, *, at_s: int, slot_s: int, i
 
 
 def device_name(device: DeviceName) -> str:
-    """Return what people call a device."""
+    """Return the display name of a device."""
     if device == "battery":
         return gettext("Battery")
     return gettext("Electric car") if device == "car" else gettext("Heat pump")

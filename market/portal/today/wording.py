@@ -19,14 +19,14 @@ from market.portal.today.figures import Curve, HomeDay, Moment
 from market.portal.today.why import action_because, device_name
 
 SILENT_S: Final = 2 * 3600
-"""So long a home may be silent before the page says so."""
+"""Time without readings after which the page shows a warning, s."""
 
 CHEAP: Final = 0.25
-"""An hour is cheap if its price is in this part of the way from the day's lowest to its highest."""
+"""An hour is cheap if its price lies in this lowest share of the day's price range."""
 
 
 def speak(app: Flask) -> None:
-    """Let templates use these words, in the language that the browser asks for."""
+    """Make these functions available to templates, in the browser's language."""
     sentences = (
         battery_does,
         action_because,

@@ -18,14 +18,14 @@ from network.client import Client, ClientError, Refused
 from wattloom import DAY_S
 
 SLOTS: Final = 8
-"""So many of the next slots take orders here."""
+"""Number of upcoming slots that take orders here."""
 
 MARGIN_S: Final = 60
-"""For people to think, and for the order to arrive."""
+"""Time for the user to decide and for the order to arrive, s."""
 
 SHOWN_S: Final = 7 * DAY_S
 SHOWN_ORDERS: Final = 20
-"""So many orders are followed up, each with a query to the ledger."""
+"""Number of orders whose results are shown; each costs a ledger query."""
 
 
 class OpenBook(msgspec.Struct, frozen=True, kw_only=True):
@@ -78,7 +78,7 @@ class OpenBooks(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def open_slots(portal: Portal, household: Household) -> list[int]:
-    """Return when the next slots begin that take the home's orders: it must be billed for them."""
+    """Return the start times of the next slots that take the home's orders; it must be billed for them."""
     settings, now_s = portal.town.settings, portal.now_s()
     today = portal.local(int(now_s)).date()
     days = takewhile(household.takes_part, (today, today + timedelta(days=1)))
@@ -88,7 +88,7 @@ def open_slots(portal: Portal, household: Household) -> list[int]:
 
 
 def open_books(portal: Portal, household: Household) -> OpenBooks:
-    """Return what the ledger tells a home of the next slots, and of its own orders."""
+    """Return the next slots' order books and the home's own orders, from the ledger."""
     party_id = portal.town.party(household.home)
     placed = portal.accounts.orders.since(household.home, int(portal.now_s()) - SHOWN_S)
     by_people = {each.order_id for each in placed}

@@ -16,7 +16,7 @@ from market.store.records import Book, Session, Trades
 bp = Blueprint("trading", __name__)
 
 BOOKS_S: Final = 3 * 3_600
-"""So far back order books are shown."""
+"""Time span of the past order books shown, s."""
 
 SETTLED: Final = "settled"
 
@@ -111,7 +111,7 @@ def _day(portal: Portal, household: Household, day: date) -> TradingDay:
 
 
 def _stretches(slots: range, both: Sequence[Trades]) -> Iterator[Trade]:
-    """Yield slots in which a home buys, or sells, without a break as one trade."""
+    """Yield each unbroken run of slots in which a home buys, or sells, as one trade."""
     energy_wh, paid_nano = (
         [sum(slot) for slot in zip(*rows, strict=True)]
         for rows in ([each.energy_wh for each in both], [each.paid_nano for each in both])

@@ -23,7 +23,7 @@ class Placed(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class PlacedOrders:
-    """Their table in the database of accounts."""
+    """The table of placed orders, in the database of accounts."""
 
     def __init__(self, database: Database) -> None:
         self._database = database

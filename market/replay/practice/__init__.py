@@ -1,4 +1,4 @@
 """A practice market: the real service and portal, with made-up customers, meters and a bank."""
 
 PRACTICE = "practice.json"
-"""The file that tells a practice market's folder from others."""
+"""The file that marks a folder as a practice market."""

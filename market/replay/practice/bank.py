@@ -78,7 +78,7 @@ def take_files(counter: Path, today: date) -> list[str]:
 
 
 def bookings(counter: Path, invoices: Iterable[IssuedInvoice]) -> list[Booking]:
-    """Return all that is booked or will be, by day; a file that was handed in twice counts once."""
+    """Return all past and future bookings, by day; a file that was handed in twice counts once."""
     found: dict[str, Booking] = {}
     for file in sorted(counter.glob("????-??-??/*.xml")):
         for each in _orders(file, date.fromisoformat(file.parent.name)):

@@ -22,7 +22,7 @@ FOUND_ON: Final = date(2026, 5, 7)
 """When the grid operator sends what the silent meter has counted."""
 
 USE_BY_HOUR: Final = (3, 2, 2, 2, 2, 3, 5, 7, 5, 4, 4, 5, 6, 5, 4, 4, 5, 7, 9, 9, 8, 7, 5, 4)
-"""A household's day, in parts."""
+"""A household's relative use in each hour of the day."""
 
 SUNRISE_H, SUNSET_H = 7, 19
 

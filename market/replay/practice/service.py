@@ -1,4 +1,4 @@
-"""The service of a practice town: it rests until it is asked for a day, and then works up to its morning."""
+"""The service of a practice town: idle until asked for a day, then it runs up to that day's morning."""
 
 import asyncio
 from collections.abc import Callable

@@ -49,7 +49,7 @@ class _Size(msgspec.Struct, frozen=True):
 
 
 class Wish(msgspec.Struct, frozen=True):
-    """The content of `run/advance.json`, which is there until its day has come."""
+    """The content of `run/advance.json`, which exists until its day is reached."""
 
     day: date
     is_stopped: bool
@@ -125,7 +125,7 @@ class Practice:
             return OPENS if records.last_entry() is None else market_today(self.town, records)
 
     def wish(self) -> Wish | None:
-        """Return what the service is asked for; None once it has done that."""
+        """Return the pending request to the service; None once it is done."""
         return read_note(self.wish_file, Wish)
 
     def morning_s(self, day: date) -> int:
@@ -138,7 +138,7 @@ class Practice:
         Parameters
         ----------
         is_stopped : whether the service is away until then
-        show : told the day that has been reached
+        show : called with each day that is reached
 
         Raises
         ------
@@ -168,7 +168,7 @@ class Practice:
         raise SettingsError(f"{path}: does not run; start it with `wattloom market practice {path}`")
 
     def _post(self, today: date) -> Iterator[str]:
-        """Put on the desk what has come by a day."""
+        """Put the files that have arrived by a day into the clerk's folder."""
         late = self.desk / "late-readings.csv"
         if today >= meters.FOUND_ON and not late.exists():
             late.write_text(meters.late_file(self.town.settings.calendar), encoding="utf-8")
