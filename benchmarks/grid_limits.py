@@ -18,7 +18,7 @@ import typer
 from benchmarks.savings import TownInMemory
 from chaincode.transactive.grid_records import Window
 from market.agents.devices import DeviceState, Outlook
-from market.agents.household import home_over
+from market.agents.household import build_home_problem
 from market.agents.ledger import tariffs_of
 from market.homes.checks import FloatArray
 from market.homes.flows import FlowSolver, SharedLimit
@@ -94,7 +94,7 @@ def planner_keeps(lived: Lived, limits_kw: FloatArray) -> np.ndarray:
     first = (starts.start - measured.slot_start_s) // measured.slot_s
     by_meter, span = {each.home_id: each for each in measured.homes}, slice(first, first + len(starts))
     homes = [
-        home_over(
+        build_home_problem(
             home,
             tariff,
             Outlook(starts, measured.zone),

@@ -26,7 +26,7 @@ from chaincode.transactive.grid_records import Window
 from chaincode.transactive.masked_records import OpenMasked
 from identity.certificates import BACKDATE_S, Authority
 from market.agents.devices import DeviceState, Outlook
-from market.agents.household import Household, home_over
+from market.agents.household import Household, build_home_problem
 from market.communities.measurements import read_homes
 from market.endpoint import Endpoint
 from market.grid.limits import read_limits, set_group, state_limits
@@ -84,7 +84,9 @@ def generated(count: int, tariff: SlotTariff, slots: range, scratch: Path) -> li
         household = Household(home=f"home-{number:05d}", meter="", battery=BATTERY if has_battery else None)
         load_kwh = kind.load_kwh * (1 + 0.2 * np.sin(number // KINDS))
         homes.append(
-            home_over(household, tariff, outlook, load_kwh=load_kwh, sun_kwh=kind.pv_kwh, state=DeviceState())
+            build_home_problem(
+                household, tariff, outlook, load_kwh=load_kwh, sun_kwh=kind.pv_kwh, state=DeviceState()
+            )
         )
     return homes
 

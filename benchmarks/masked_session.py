@@ -32,7 +32,7 @@ from chaincode.transactive.contract import transactive
 from chaincode.transactive.grid_records import MAX_GROUPS
 from chaincode.transactive.masked_records import MAX_AGENTS, OpenMasked
 from market.agents.devices import DeviceState, Outlook
-from market.agents.household import Household, home_over
+from market.agents.household import Household, build_home_problem
 from market.communities.measurements import MeasuredDays, read_homes
 from market.coordination.homes import Homes, run_in_process
 from market.homes.checks import FloatArray
@@ -196,7 +196,7 @@ def _problems(measured: MeasuredDays, rows: Sequence[int], slots: range) -> list
     first = (slots.start - measured.slot_start_s) // slots.step
     day, outlook = slice(first, first + len(slots)), Outlook(slots, measured.zone, None)
     return [
-        home_over(
+        build_home_problem(
             Household(home=f"home{row}", meter="", battery=BATTERY if each.pv_kwh.any() else None),
             example_tariff(slots.step),
             outlook,

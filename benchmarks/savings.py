@@ -28,7 +28,7 @@ from market.agents.agent import Agent
 from market.agents.alone import relive_alone
 from market.agents.batch import TICKS, begin_slot, close_slots, live_through, observe, signal_in
 from market.agents.consent import WITH_BALANCE
-from market.agents.control.balance import Balance
+from market.agents.control.balance import BalanceAggregator
 from market.agents.forecast.outlook import day_problems
 from market.agents.grid.envelopes import Envelopes, envelopes_of
 from market.agents.household import Household
@@ -125,7 +125,7 @@ class TownInMemory:
             replace(each, consents=WITH_BALANCE) if live_balance else each for each in records.households()
         ]
         self.ticks = measured.slot_s // RESTLESS_S if restless else TICKS
-        self.signal_of = partial(signal_in, Balance())
+        self.signal_of = partial(signal_in, BalanceAggregator())
         self.store = MemoryStore(self.homes)
         for start_s, told in records.readings(0, replayed.start_s, source=Source.LIVE).items():
             self.store.put_readings(start_s, told, source=Source.LIVE)

@@ -17,7 +17,7 @@ from loadtest.testbed.servers import CHAIN_ID, Servers
 from loadtest.testbed.town import SLOTS, House, NoonTown
 from market.agents.devices import DeviceState, Outlook
 from market.agents.grid.services import OwnServices
-from market.agents.household import home_over
+from market.agents.household import build_home_problem
 from market.agents.ledger import OwnLedger, exchange_over
 from market.homes.many_homes import ManyHomes
 from market.transactive.participant import DayPlan, Participant
@@ -100,7 +100,7 @@ class HomeAgent:
             town.settings.calendar, town.tariff(), self.client, self._party_id, lambda _: None
         )
         self._services = OwnServices(self.client, self._party_id, lambda _: asyncio.sleep(0))
-        problem = home_over(
+        problem = build_home_problem(
             self._home,
             self._ledger.tariffs([self._home], self._slots)[0],
             Outlook(self._slots, town.settings.zone, None),

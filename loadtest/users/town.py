@@ -18,7 +18,7 @@ from loadtest.generator.plugin import script, tally
 from loadtest.generator.process import Residents
 from loadtest.generator.traffic import Activity
 from market.agents import pairing
-from market.agents.control.balance import Answer, Report
+from market.agents.control.balance import BalanceAnswer, BalanceReport
 from market.at_home.utility import PortalClient
 
 RecordT = TypeVar("RecordT", bound=msgspec.Struct)
@@ -59,8 +59,8 @@ class Resident(MeasuredUser):
         tasks[Activity(script.popleft())]()
 
     def _report(self) -> None:
-        report = Report(draw_w=random.uniform(-3_000, 3_000), less_w=1_000, more_w=1_000)
-        self._call(next(self.turns.reporting), pairing.BALANCE, report, Answer)
+        report = BalanceReport(draw_w=random.uniform(-3_000, 3_000), less_w=1_000, more_w=1_000)
+        self._call(next(self.turns.reporting), pairing.BALANCE, report, BalanceAnswer)
 
     def _ask_for_news(self) -> None:
         utility = next(self.turns.asking)
@@ -76,7 +76,9 @@ class Resident(MeasuredUser):
 
     def _call(self, utility: PortalClient, path: str, asked: msgspec.Struct, kind: type[RecordT]) -> None:
         with self.measure("POST", path, lambda: utility.call(path, asked, kind)) as answer:
-            assert not isinstance(answer, Answer) or answer.has_consent, "the portal has not taken the report"
+            assert not isinstance(answer, BalanceAnswer) or answer.has_consent, (
+                "the portal has not taken the report"
+            )
         tally.received[path] += len(msgspec.json.encode(answer))
 
 

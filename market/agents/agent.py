@@ -12,34 +12,34 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from market.agents.consent import Purpose
-from market.agents.control.balance import Report, Signal
-from market.agents.control.following import report_of, set_points
-from market.agents.control.tally import Tally, whole_wh
-from market.agents.control.targets import Course
+from market.agents.control.balance import BalanceReport, Signal
+from market.agents.control.set_points import report_of, set_points
+from market.agents.control.slot_energy import SlotEnergy, whole_wh
+from market.agents.control.targets import SlotTargets
 from market.agents.devices import DeviceState, Outlook
-from market.agents.forecast.history import Expected
+from market.agents.forecast.history import DayForecast
 from market.agents.household import Household
 from market.agents.ledger import Ledger
 from market.agents.ports import DeviceError, Devices, Forecasting, SetPoints, Telemetry, Weather
-from market.agents.store import Fault, Store
+from market.agents.store import AgentFault, Store
 from market.units import WH_PER_KWH
 from wattloom.logs import log
 
 HOLD_S: Final = 180
-"""So long a set point lasts, and one reading stands for the time before it; tick at least twice as often."""
+"""Lifetime of a set point, and the longest gap that one reading fills, s. Tick at least twice as often."""
 
 
-class Learned(NamedTuple):
-    """What was expected of a household on a day; the agent's home has `row` in it."""
+class CachedForecast(NamedTuple):
+    """A day's forecast for a batch of homes, cached by an agent; `row` is its own home."""
 
     day: date
     household: Household
-    expected: Expected
+    expected: DayForecast
     row: int
 
 
 class Agent:
-    """The agent of one home. A new one goes on from its store; it lacks only the telemetry of this slot.
+    """The agent of one home. After a restart it resumes from its store, less this slot's telemetry.
 
     Attributes
     ----------
@@ -48,7 +48,7 @@ class Agent:
     telemetry : the newest; None while devices do not answer
     set_points : the last that devices were given; None while they are left in their normal mode
     weather, weather_fault : the home's own solar and weather forecast, and why it is not used
-    tallies : what has happened in slots that are not closed yet, by their start
+    open_slots : the energy so far of each slot that is not closed yet, by its start
     planned_for : what the plan depends on besides forecasts and prices; see `circumstances`
     busy : held while devices are read or steered; that goes on in its thread when a step is cancelled
     """
@@ -71,39 +71,39 @@ class Agent:
         self.weather: Weather | None = None
         self.weather_fault = ""
         self._weather_s: int | None = None
-        self.tallies: dict[int, Tally] = {}
-        self.learned: Learned | None = None
+        self.open_slots: dict[int, SlotEnergy] = {}
+        self.learned: CachedForecast | None = None
         self.planned_for: tuple[object, ...] = ()
         self._heard_s: int | None = None
         self._read_fault = self._steer_fault = ""
 
     @property
-    def course(self) -> Course | None:
-        """What the plan leaves to the control within its first slot; None if devices are left alone."""
+    def targets(self) -> SlotTargets | None:
+        """The control targets of the plan's first slot; None if devices are left alone."""
         return None if self.plan is None else self.plan.course
 
     @property
-    def device_faults(self) -> list[Fault]:
-        """What is wrong with the devices now."""
+    def device_faults(self) -> list[AgentFault]:
+        """The devices' present faults."""
         notes = () if self.telemetry is None else self.telemetry.notes
         sentences = self._read_fault, self._steer_fault, self.weather_fault, *notes
-        return [Fault("devices", each) for each in sentences if each]
+        return [AgentFault("devices", each) for each in sentences if each]
 
     @property
-    def report(self) -> Report | None:
-        """What the home tells the community's live balance now; None without consent or telemetry."""
+    def report(self) -> BalanceReport | None:
+        """The home's present report to the live balance; None without consent or telemetry."""
         if self.telemetry is None or not self.household.allows(Purpose.BALANCE):
             return None
-        return report_of(self.course, self.telemetry)
+        return report_of(self.targets, self.telemetry)
 
     @property
-    def faults(self) -> list[Fault]:
-        """All that is wrong now: with the devices, and what kept the last plan from being the best."""
+    def faults(self) -> list[AgentFault]:
+        """All present faults: those of the devices, and those recorded in the last plan."""
         of_plan = [] if self.plan is None else self.plan.faults
         return self.device_faults + [each for each in of_plan if each.kind != "devices"]
 
     def observe(self, at_s: int) -> None:
-        """Read the devices, and count their energy since the last reading; without consent ask nothing."""
+        """Read the devices, and add up their energy since the last reading. Without consent, do nothing."""
         if self.devices is None or not self.household.allows(Purpose.DEVICES):
             self.telemetry, self._heard_s, self._read_fault = None, None, ""
             self.weather, self._weather_s, self.weather_fault = None, None, ""
@@ -120,21 +120,23 @@ class Agent:
         while from_s < at_s:
             start_s = calendar.start_of(from_s)
             until_s = min(start_s + calendar.slot_s, at_s)
-            self._tally(start_s, seen).add(seen, until_s - from_s)
+            self._slot_energy(start_s, seen).add(seen, until_s - from_s)
             from_s = until_s
         if seen.car_w is not None and self._car_is_away(seen, at_s):
-            self._tally(calendar.start_of(at_s), seen).unplug()
+            self._slot_energy(calendar.start_of(at_s), seen).unplug()
 
     def steer(self, at_s: int, signal: Signal | None = None, *, until_s: int | None = None) -> None:
-        """Give devices their set points; without telemetry or a course, leave them in their normal mode."""
-        course, seen = self.course, self.telemetry
-        if self.devices is None or course is None or seen is None:
+        """Compute the set points and send them. Without telemetry or targets, release the devices."""
+        targets, seen = self.targets, self.telemetry
+        if self.devices is None or targets is None or seen is None:
             self._release()
             return
         signal = signal if self.household.allows(Purpose.BALANCE) else None
         until_s = at_s + self.hold_s if until_s is None else until_s
-        points = set_points(course, seen, signal, until_s=until_s, tally=self.tallies.get(course.start_s))
-        if (car_w := self._at_once_w(course, seen, at_s)) is not None:
+        points = set_points(
+            targets, seen, signal, until_s=until_s, energy=self.open_slots.get(targets.start_s)
+        )
+        if (car_w := self._at_once_w(targets, seen, at_s)) is not None:
             points = replace(points, car_w=car_w)
         self.set_points = points  # a call that fails may have set some of them
         try:
@@ -156,7 +158,7 @@ class Agent:
             self._read_fault = self._steer_fault = ""
 
     def answering(self) -> Household:
-        """Return the home with only those devices that tell their state now."""
+        """Return the household with only the devices that report their state now."""
         home, seen = self.household, self.telemetry
         return replace(
             home,
@@ -166,21 +168,24 @@ class Agent:
         )
 
     def state(self, before: DeviceState, start_s: int) -> DeviceState:
-        """Return the devices as they are now, given how the readings leave them when this slot begins."""
+        """Return the devices' present state, given their state at the start of this slot."""
         if (seen := self.telemetry) is None:
             return before
-        tally = self.tallies.get(start_s)
+        energy = self.open_slots.get(start_s)
         stored_wh = before.stored_wh if seen.stored_wh is None else whole_wh(seen.stored_wh)
         return DeviceState(
             stored_wh=stored_wh,
             own_sun_wh=min(before.own_sun_wh, stored_wh),
-            car_wh=before.car_wh if tally is None else tally.taken_wh(before.car_wh),
+            car_wh=before.car_wh if energy is None else energy.taken_wh(before.car_wh),
             car_is_plugged_in=seen.car_is_plugged_in,
             indoor_c=seen.indoor_c,
         )
 
     def circumstances(self, start_s: int) -> tuple[object, ...]:
-        """Return what calls for a new plan when it changes: slot, settings, wishes, and who answers."""
+        """Return the values whose change calls for a new plan.
+
+        Slot, settings, wishes, and answering devices.
+        """
         seen = self.telemetry
         return start_s, self.answering(), seen is None, seen and seen.car_is_plugged_in
 
@@ -197,13 +202,16 @@ class Agent:
             except DeviceError as error:
                 self.weather_fault = str(error)
 
-    def _tally(self, start_s: int, seen: Telemetry) -> Tally:
-        if start_s not in self.tallies:
-            self.tallies[start_s] = Tally(seen)
-        return self.tallies[start_s]
+    def _slot_energy(self, start_s: int, seen: Telemetry) -> SlotEnergy:
+        if start_s not in self.open_slots:
+            self.open_slots[start_s] = SlotEnergy(seen)
+        return self.open_slots[start_s]
 
     def _car_is_away(self, seen: Telemetry, at_s: int) -> bool:
-        """Tell whether the car has left; a charger that cannot tell is idle while the car is usually away."""
+        """Return whether the car has left.
+
+        A charger without a plug sensor is judged by idleness and usual times.
+        """
         car, calendar = self.household.car, self.ledger.calendar
         if seen.car_is_plugged_in is not None or car is None:
             return seen.car_is_plugged_in is False
@@ -211,15 +219,18 @@ class Agent:
         outlook = Outlook(range(start_s, start_s + calendar.slot_s, calendar.slot_s), calendar.zone)
         return not car.expected_departures(outlook, DeviceState(), self.household.car_wish)[0]
 
-    def _at_once_w(self, course: Course, seen: Telemetry, at_s: int) -> float | None:
-        """Return all that charger and connection allow while "charge now" is not fulfilled; else None."""
+    def _at_once_w(self, targets: SlotTargets, seen: Telemetry, at_s: int) -> float | None:
+        """Return the highest power that charger and connection allow while "charge now" is open.
+
+        Else None.
+        """
         car, wish = self.household.car, self.household.car_wish
         if car is None or wish is None or not (wish.at_once and wish.holds(at_s)):
             return None
-        if course.car is None or course.car.planned_w <= 0:
+        if targets.car is None or targets.car.planned_w <= 0:
             return None
         others_w = seen.load_w + (seen.heat_pump_w or 0.0) + max(seen.battery_w or 0.0, 0.0) - seen.sun_w
-        return max(min(car.power_kw * WH_PER_KWH, course.connection_w - others_w), 0.0)
+        return max(min(car.power_kw * WH_PER_KWH, targets.connection_w - others_w), 0.0)
 
     def _release(self) -> None:
         if self.devices is not None and self.set_points is not None:
@@ -228,7 +239,7 @@ class Agent:
         self.set_points = None
 
     def _noted(self, error: DeviceError, known: str) -> str:
-        """Return a fault's sentence; the log has it once, not in each tick."""
+        """Return a fault's message, and log it only if it is new."""
         if str(error) != known:
             log.warning("devices stay in their normal mode", home=self.household.home, reason=str(error))
         return str(error)

@@ -1,6 +1,6 @@
-"""A home without its community: the same agent lives a day again, with simulated devices and no neighbours.
+"""Simulate a home's day without its community: the same agent, with simulated devices and no neighbours.
 
-It has the real home's use, sun and forecasts. Its devices go on from its own last day.
+The simulation uses the real home's load, sun and forecasts. Its devices start from its own previous day.
 """
 
 from collections.abc import Sequence
@@ -20,9 +20,9 @@ from market.agents.store import MemoryStore, Source, Store
 
 
 def relive_alone(homes: Sequence[Household], ledger: Alone, store: Store, day: date) -> None:
-    """Keep what homes would have done on a day that is over, as readings of `Source.ALONE`.
+    """Simulate a past day of homes alone, and store the result as readings of `Source.ALONE`.
 
-    Homes with nothing to steer are left out, and so are those whose devices have not told the whole day.
+    Homes with nothing to steer are left out, and so are those with gaps in the day's telemetry.
     """
     flexible = [each for each in homes if each.is_flexible]
     for first in range(0, len(flexible), TOGETHER):
@@ -32,7 +32,7 @@ def relive_alone(homes: Sequence[Household], ledger: Alone, store: Store, day: d
 def _relive(homes: Sequence[Household], ledger: Alone, store: Store, day: date) -> None:
     calendar = ledger.calendar
     slots = calendar.slots_of(day)
-    lived = {each.home: told for each in homes if (told := day_of(each, store, slots, Source.LIVE))}
+    lived = {each.home: reading for each in homes if (reading := day_of(each, store, slots, Source.LIVE))}
     if not lived:
         return
     memory = MemoryStore(each for each in homes if each.home in lived)
@@ -59,8 +59,10 @@ def _relive(homes: Sequence[Household], ledger: Alone, store: Store, day: date) 
 
 
 def state_at_midnight(home: Household, store: Store, ledger: Alone, day: date, source: Source) -> DeviceState:
-    """Return a home's devices as a day begins, by a source; where that has no day before, as they were."""
+    """Return a home's device state at the start of a day, from `source` or else from its live readings."""
     before = ledger.calendar.slots_of(day - timedelta(days=1))
     days = store.readings(before.start, before.start + 1, source=source, home=home.home)
     days = days or store.readings(before.start, before.start + 1, source=Source.LIVE, home=home.home)
-    return state_before({at_s: told[home.home] for at_s, told in days.items()}, before.stop, before.step)
+    return state_before(
+        {at_s: by_home[home.home] for at_s, by_home in days.items()}, before.stop, before.step
+    )

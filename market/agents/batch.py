@@ -1,8 +1,7 @@
-"""The loop of agents that share a ledger and a store, and are solved together; one at home is a batch too.
+"""The main loop of a batch of agents that share a ledger and a store. An agent at home is a batch of one.
 
-Each tick they read their devices and steer them. Each slot they close the one that is over, forecast, and
-keep or renew their plans for a day ahead. To do any of it again changes nothing, so a host may be killed at
-any instant.
+Each tick they read their devices and steer them. Each slot they close the finished one, forecast, and keep or
+renew their plans for a day ahead. Every step is idempotent, so a host may be killed at any instant.
 """
 
 import asyncio
@@ -15,39 +14,39 @@ from msgspec.structs import replace
 
 from market.agents.agent import Agent
 from market.agents.consent import Purpose
-from market.agents.control.balance import Balance, Signal
-from market.agents.control.tally import with_slot
+from market.agents.control.balance import BalanceAggregator, Signal
+from market.agents.control.slot_energy import with_slot
 from market.agents.forecast.history import in_chunks, last_days, state_before
 from market.agents.forecast.outlook import TOGETHER
 from market.agents.grid.envelopes import Envelopes
-from market.agents.grid.pledges import Pledge
-from market.agents.grid.promising import known_pledges, pledges_of
+from market.agents.grid.promise_updates import known_promises, update_promises
+from market.agents.grid.promises import HomePromise
 from market.agents.household import Household
 from market.agents.ledger import Exchange, exchange_over, planned_over
-from market.agents.plan.slot_plans import Slot, no_plan, plain_plans, plans_of
-from market.agents.store import Fault, Plan, Reading, Source
+from market.agents.plan.slot_plans import PlanningInputs, no_plan, plain_plans, plans_of
+from market.agents.store import AgentFault, Plan, Reading, Source
 from wattloom import DAY_S
 from wattloom.errors import WattloomError
 from wattloom.logs import log
 
 AHEAD_S: Final = DAY_S
-"""Homes plan so far: a whole day has every price and all of the sun once."""
+"""Planning horizon, s. A whole day contains every price and all of the sun once."""
 
 TICKS: Final = 2
-"""Of a simulated slot. Use and sun are constant in it, so more of them change little."""
+"""Ticks per simulated slot. Load and sun are constant within it, so more ticks change little."""
 
 PLAIN_TOGETHER: Final = 2_048
-"""So many homes with nothing to plan are stored at once."""
+"""Batch size for storing the plans of homes with nothing to plan."""
 
 LEDGER_WITHIN_S: Final = 20
-"""So long `step` waits for the ledger before homes plan without it; set points must not expire meanwhile."""
+"""Timeout of the ledger query in `step`, s. Homes then plan without it, before set points expire."""
 
 SignalOf = Callable[[Sequence[Agent], int], Signal | None]
-"""Gives the community's signal at a time, once all agents have read their devices."""
+"""Returns the live balance's signal at a time; called after all agents have read their devices."""
 
 
 async def step(agents: Sequence[Agent], at_s: int, *, signal_of: SignalOf | None = None) -> None:
-    """Do all that is due at a time, for agents that live in real time; call it every 10 to 60 seconds.
+    """Run one tick of agents in real time; call it every 10 to 60 seconds.
 
     An agent plans again in a new slot, and when its household, a wish or its devices' presence has changed.
     Faults of devices, ledger, tariff and solver are not raised: they stand in `Agent.faults`.
@@ -74,36 +73,38 @@ async def _plan_safely(agents: Sequence[Agent], start_s: int) -> None:
         cause = str(error) or f"no answer within {LEDGER_WITHIN_S} seconds"
         log.warning("homes plan without their firm trades", reason=cause)
         faults.append(
-            Fault("ledger", f"The ledger cannot be asked, so the plan leaves out firm trades: {cause}")
+            AgentFault("ledger", f"The ledger cannot be asked, so the plan leaves out firm trades: {cause}")
         )
         homes = [each.household for each in agents]
         exchange = await planned_over(agents[0].ledger, homes, _ahead(agents, start_s))
-    pledges = (
-        [known_pledges(each, start_s) for each in agents] if faults else await pledges_of(agents, start_s)
+    promises = (
+        [known_promises(each, start_s) for each in agents]
+        if faults
+        else await update_promises(agents, start_s)
     )
     try:
-        await _plan_in_turns(_slot(agents, start_s, exchange, faults, pledges))
+        await _plan_in_turns(_slot(agents, start_s, exchange, faults, promises))
     except WattloomError as error:  # such as a tariff that has ended
         log.warning("homes have no plan", reason=str(error))
         empty = Plan(from_s=start_s, net_wh=[], stored_wh=[], faults=[no_plan(str(error))])
-        _keep(agents, start_s, [replace(empty, pledges=each) for each in pledges])
+        _keep(agents, start_s, [replace(empty, pledges=each) for each in promises])
 
 
 async def begin_slot(agents: Sequence[Agent], start_s: int) -> None:
-    """Close the slots before one, and plan from it on; raise what ledger or tariff raise.
+    """Close the earlier slots, and plan from this one on. Errors of ledger and tariff are raised.
 
-    A home with nothing to steer, order or promise gets an empty plan, which tells only that its agent runs.
+    A home with nothing to steer, order or promise gets an empty plan, which only shows that its agent runs.
     """
     if not agents:
         return
     close_slots(agents, start_s)
-    pledges = dict(zip(agents, await pledges_of(agents, start_s), strict=True))
-    is_idle = {each: not (pledges[each] or _has_work(each)) for each in agents}
+    promises = dict(zip(agents, await update_promises(agents, start_s), strict=True))
+    is_idle = {each: not (promises[each] or _has_work(each)) for each in agents}
     if idle := [each for each in agents if is_idle[each]]:
         _keep(idle, start_s, [Plan(from_s=start_s, net_wh=[], stored_wh=[])] * len(idle))
     if busy := [each for each in agents if not is_idle[each]]:
         exchange = await _exchange(busy, start_s)
-        await _plan_in_turns(_slot(busy, start_s, exchange, (), [pledges[each] for each in busy]))
+        await _plan_in_turns(_slot(busy, start_s, exchange, (), [promises[each] for each in busy]))
 
 
 def _has_work(agent: Agent) -> bool:
@@ -127,8 +128,8 @@ def steer(
             agent.steer(at_s, signal, until_s=until_s)
 
 
-def signal_in(balance: Balance, agents: Sequence[Agent], at_s: int) -> Signal | None:
-    """Tell a balance the reports of agents, and return its signal; see `SignalOf`."""
+def signal_in(balance: BalanceAggregator, agents: Sequence[Agent], at_s: int) -> Signal | None:
+    """Send the agents' reports to a live balance, and return its signal; see `SignalOf`."""
     for agent in agents:
         home = agent.household
         if (report := agent.report) is None:
@@ -141,13 +142,13 @@ def signal_in(balance: Balance, agents: Sequence[Agent], at_s: int) -> Signal | 
 def live_through(
     agents: Sequence[Agent], start_s: int, *, ticks: int = TICKS, signal_of: SignalOf | None = None
 ) -> None:
-    """Let agents with simulated devices live through the slot that begins at a time, in some ticks."""
+    """Simulate the slot that begins at `start_s`, in a few ticks, for agents with simulated devices."""
     if not agents:
         return
     slot_s = agents[0].ledger.calendar.slot_s
     times_s = [start_s + slot_s * number // ticks for number in range(ticks + 1)]
     steered = [each for each in agents if _needs_ticks(each)]
-    # In life a battery answers what car and heat pump do within seconds, so their first tick is done twice.
+    # A real battery reacts to car and heat pump within seconds, so such homes do their first tick twice.
     twice = [each for each in steered if _meets_other_devices(each.household)]
     for some, at_s, next_s in [
         (twice, start_s, times_s[1]),
@@ -169,13 +170,13 @@ def _meets_other_devices(home: Household) -> bool:
 
 
 def close_slots(agents: Sequence[Agent], at_s: int) -> None:
-    """Keep what devices have reported of the slots that are over at a time."""
+    """Store the readings of the slots that have ended by `at_s`."""
     if not agents:
         return
     slot_s = agents[0].ledger.calendar.slot_s
-    begun_s = {start_s for each in agents for start_s in each.tallies}
+    begun_s = {start_s for each in agents for start_s in each.open_slots}
     for start_s in sorted(each for each in begun_s if each + slot_s <= at_s):
-        for closing in in_chunks([each for each in agents if start_s in each.tallies]):
+        for closing in in_chunks([each for each in agents if start_s in each.open_slots]):
             _close_slot(closing, start_s)
 
 
@@ -185,14 +186,14 @@ def _close_slot(agents: Sequence[Agent], start_s: int) -> None:
     known = last_days(calendar, store, [each.household for each in agents], start_s)
     lived = {
         agent.household.home: with_slot(
-            days.get(midnight, nothing), place, tally, state_before(days, start_s, slot_s), slot_s=slot_s
+            days.get(midnight, nothing), place, energy, state_before(days, start_s, slot_s), slot_s=slot_s
         )
         for agent, days in zip(agents, known, strict=True)
-        if (tally := agent.tallies[start_s]).heard_s
+        if (energy := agent.open_slots[start_s]).heard_s
     }
     store.put_readings(midnight, lived, source=Source.LIVE)
     for agent in agents:
-        del agent.tallies[start_s]
+        del agent.open_slots[start_s]
 
 
 def plan_slot(
@@ -200,26 +201,26 @@ def plan_slot(
     start_s: int,
     exchange: Exchange | None = None,
     *,
-    faults: Sequence[Fault] = (),
-    pledges: Sequence[list[Pledge]] = (),
+    faults: Sequence[AgentFault] = (),
+    promises: Sequence[list[HomePromise]] = (),
     are_shown: bool = True,
 ) -> None:
-    """Plan a day from the slot that begins at a time, and keep the plans; raise `TariffError`.
+    """Plan a day from the slot that begins at `start_s`, and store the plans; raise `TariffError`.
 
-    A home whose problem has no solution gets no course, so its devices stay in their normal mode.
+    A home whose problem has no solution gets no targets, so its devices stay in their normal mode.
 
     Parameters
     ----------
     exchange : what the homes get from neighbours in the plan's slots; None: nothing
-    faults : that each plan is to name
-    pledges : each home's parts in the grid operator's events; empty: none has any
-    are_shown : False if nobody reads the plans, so that only their courses count
+    faults : faults to record in each plan
+    promises : each home's promises for the grid operator's events; empty: none has any
+    are_shown : False if nobody reads the plans, so that only their targets count
     """
-    for some, plans in _planned(_slot(agents, start_s, exchange, faults, pledges), are_shown=are_shown):
+    for some, plans in _planned(_slot(agents, start_s, exchange, faults, promises), are_shown=are_shown):
         _keep(some, start_s, plans)
 
 
-async def _plan_in_turns(slot: Slot) -> None:
+async def _plan_in_turns(slot: PlanningInputs) -> None:
     """Plan as `plan_slot`, and let other tasks run after each chunk of homes."""
     for some, plans in _planned(slot, are_shown=True):
         _keep(some, slot.starts.start, plans)
@@ -230,23 +231,25 @@ def _slot(
     agents: Sequence[Agent],
     start_s: int,
     exchange: Exchange | None,
-    faults: Sequence[Fault],
-    pledges: Sequence[list[Pledge]],
-) -> Slot:
+    faults: Sequence[AgentFault],
+    promises: Sequence[list[HomePromise]],
+) -> PlanningInputs:
     starts = _ahead(agents, start_s)
     tariffs = agents[0].ledger.tariffs([each.household for each in agents], starts)
     nothing = np.zeros((len(agents), len(starts)), dtype=np.int64)
     exchange = exchange or Exchange(nothing, nothing)
     envelopes = exchange.envelopes or Envelopes.wide(len(agents), len(starts))
-    return Slot(agents, starts, tariffs, exchange, envelopes, pledges or [[] for _ in agents], faults)
+    return PlanningInputs(
+        agents, starts, tariffs, exchange, envelopes, promises or [[] for _ in agents], faults
+    )
 
 
-def _planned(slot: Slot, *, are_shown: bool) -> Iterator[tuple[Sequence[Agent], list[Plan]]]:
+def _planned(slot: PlanningInputs, *, are_shown: bool) -> Iterator[tuple[Sequence[Agent], list[Plan]]]:
     """Yield chunks of agents with their plans."""
     plain: list[int] = []
     others: list[int] = []
-    for row, (agent, pledges) in enumerate(zip(slot.agents, slot.pledges, strict=True)):
-        (others if pledges or agent.household.is_flexible or agent.household.agent_orders else plain).append(
+    for row, (agent, promises) in enumerate(zip(slot.agents, slot.promises, strict=True)):
+        (others if promises or agent.household.is_flexible or agent.household.agent_orders else plain).append(
             row
         )
     for first in range(0, len(others), TOGETHER):

@@ -11,10 +11,10 @@ import msgspec
 
 
 class Purpose(StrEnum):
-    """What a home can do without, and still take part."""
+    """An optional use of a home's data. A home can refuse each one and still take part."""
 
     DEVICES = "devices"
-    """Its devices tell the utility what they measure, and its agent steers them."""
+    """The home's devices send telemetry to the utility, and its agent steers them."""
     TRADING = "trading"
     """Its agent trades before delivery, which all members of the market can see."""
     SUPPORT = "support"
@@ -24,7 +24,7 @@ class Purpose(StrEnum):
 
 
 class Consent(msgspec.Struct, frozen=True, kw_only=True):
-    """A home's last word on a purpose; `since_s` is None if that was when it joined."""
+    """A home's current choice for one purpose; `since_s` is None if it dates from joining."""
 
     purpose: Purpose
     is_given: bool = True
@@ -41,7 +41,10 @@ WITH_BALANCE: Final = (*ON_JOINING, Consent(purpose=Purpose.BALANCE))
 
 
 def chosen(consents: tuple[Consent, ...], given: Collection[str], *, at_s: int) -> tuple[Consent, ...]:
-    """Return the consents of a home that now gives just these; each keeps when it has last changed."""
+    """Return the consents after a home gives exactly the purposes in `given`.
+
+    Unchanged ones keep their date.
+    """
     known = {each.purpose: each for each in consents}
     for purpose in Purpose:
         if (purpose in given) != (purpose in known and known[purpose].is_given):

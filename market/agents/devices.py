@@ -1,4 +1,4 @@
-"""Car and heat pump as their people describe them, and what that adds to the home's problem."""
+"""The settings of a home's car and heat pump, and their parts of its optimisation problem."""
 
 from dataclasses import dataclass, replace
 from datetime import datetime, time, timedelta, tzinfo
@@ -29,7 +29,7 @@ HEAT_PER_KWH: Final = 3.0
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Outlook:
-    """The T slots that are planned: when each begins, by which clock, and how warm it is, if known."""
+    """The T planned slots: their starts, the time zone, and the outdoor temperature if known."""
 
     starts: range
     zone: tzinfo
@@ -56,7 +56,7 @@ class DeviceState(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class CarWish(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """What its people want of the car this once: "ready by" a time, or "charge now".
+    """A one-off request for the car: "ready by" a time, or "charge now".
 
     Fields
     ------
@@ -70,7 +70,7 @@ class CarWish(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=T
     at_once: bool = False
 
     def holds(self, at_s: int) -> bool:
-        """Tell whether it has not lapsed at a time."""
+        """Return whether the wish is still valid at `at_s`."""
         return at_s < self.until_s
 
 

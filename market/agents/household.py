@@ -149,7 +149,7 @@ class Household(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
         return bool(self.battery or self.car or self.heat_pump)
 
 
-def home_over(
+def build_home_problem(
     household: Household,
     tariff: SlotTariff,
     outlook: Outlook,
@@ -162,7 +162,7 @@ def home_over(
     envelope: Envelopes | None = None,
     held_wh: FloatArray | None = None,
 ) -> Home:
-    """Return the home's own problem over T slots, from what it uses and generates, (T,) each.
+    """Return the home's optimisation problem over T slots, from its load and generation, (T,) each.
 
     What its battery holds at the end is worth nothing, so plan further than you act. A heat pump is left out
     while nobody knows the weather.

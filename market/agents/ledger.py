@@ -65,7 +65,7 @@ class Ledger(Protocol):
 
 
 class Exchange(NamedTuple):
-    """What N homes get from neighbours in H slots, (N, H) Wh: by firm trades, and by sessions' plans.
+    """The energy that N homes get from neighbours in H slots, (N, H) Wh: firm trades, and sessions' plans.
 
     `shared_per_kwh` is the price between neighbours in the first slot, if they balance. `envelopes` bound
     their meters; None: nothing does.
@@ -78,7 +78,7 @@ class Exchange(NamedTuple):
 
     @property
     def aims_wh(self) -> Ints:
-        """What devices aim at; an order makes a part of the plan firm."""
+        """The exchange that devices aim at; an order makes a part of the plan firm."""
         trades_wh, planned_wh = self.trades_wh, self.planned_wh
         is_larger = (trades_wh * planned_wh >= 0) & (np.abs(planned_wh) > np.abs(trades_wh))
         return np.where(is_larger, planned_wh, trades_wh)
@@ -171,11 +171,11 @@ class Alone:
     plans = trades
 
     async def shared_prices(self, _day: date, /) -> FloatArray | None:
-        """Know no neighbours."""
+        """Return None: there are no neighbours."""
         return None
 
     async def envelopes(self, homes: Sequence[Household], day: date, /, *, ask: bool = True) -> Envelopes:  # noqa: ARG002 - the port's
-        """Know no limits."""
+        """Return envelopes without limits."""
         return Envelopes.wide(len(homes), len(self.calendar.slots_of(day)))
 
 

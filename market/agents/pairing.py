@@ -1,4 +1,4 @@
-"""What an agent at home and its utility's portal tell each other, as JSON over HTTPS.
+"""The messages between an agent at home and its utility's portal, as JSON over HTTPS.
 
 A pairing code admits a new key; all later requests are signed by that key. The two sides may run different
 releases, so these records ignore fields that they do not know.
@@ -30,7 +30,7 @@ MOST_SKEW_S: Final = 60
 """A clock that is further off than this is wrong."""
 
 BILLED_DAYS: Final = 62
-"""An agent follows so many days' bills; corrections of older ones stay in the portal."""
+"""Number of recent days whose bills an agent keeps up to date. Older corrections stay in the portal."""
 
 LETTERS: Final = "0123456789ABCDEFGHJKMNPQRSTVWXYZ"
 """Crockford's Base32, which has no letters that look like digits."""
@@ -44,17 +44,17 @@ def new_code() -> str:
 
 
 def plain_code(typed: str) -> str:
-    """Return a code without what people may type otherwise: case, dashes, spaces, O for 0, I or L for 1."""
+    """Normalise a typed code: case, dashes, spaces, O for 0, and I or L for 1."""
     return re.sub(r"[\s-]", "", typed.upper()).translate(str.maketrans("OIL", "011"))
 
 
 def signed_bytes(path: str, home: str, at_s: int, body: bytes) -> bytes:
-    """Return what an agent signs of a request; no transaction begins so, since "w" is no Protobuf tag."""
+    """Return the bytes that an agent signs for a request. They are no transaction: "w" is no Protobuf tag."""
     return f"wattloom portal request 1\n{path}\n{home}\n{at_s}\n".encode() + body
 
 
-class Problem(msgspec.Struct, frozen=True, kw_only=True):
-    """Why a request is refused.
+class PortalProblem(msgspec.Struct, frozen=True, kw_only=True):
+    """The reason why the portal refuses a request.
 
     Fields
     ------
@@ -90,8 +90,8 @@ class Pair(msgspec.Struct, frozen=True, kw_only=True):
     public_key: Annotated[str, Meta(pattern=r"\A([0-9a-f]{2}){1,200}\Z")]
 
 
-class HomeModel(msgspec.Struct, frozen=True, kw_only=True):
-    """What only the home's agent needs to know; it moves with the agent."""
+class HomeEquipment(msgspec.Struct, frozen=True, kw_only=True):
+    """A home's devices and boldness. Only its agent needs them, so they move with the agent."""
 
     battery: HomeBattery | None = None
     car: HomeCar | None = None
@@ -99,13 +99,13 @@ class HomeModel(msgspec.Struct, frozen=True, kw_only=True):
     boldness: Boldness = Boldness.BOLD
 
     @classmethod
-    def of(cls, household: Household) -> "HomeModel":
-        """Return a household's."""
+    def of(cls, household: Household) -> "HomeEquipment":
+        """Return the equipment of a household."""
         return cls(**{name: getattr(household, name) for name in cls.__struct_fields__})
 
 
-class Member(msgspec.Struct, frozen=True, kw_only=True):
-    """What the utility keeps of a home, as in `Household`; `consents` names the purposes that it allows."""
+class MemberFacts(msgspec.Struct, frozen=True, kw_only=True):
+    """The utility's record of a home, as in `Household`; `consents` names the purposes that it allows."""
 
     home: str
     meter: str
@@ -135,7 +135,7 @@ class MarketFacts(msgspec.Struct, frozen=True, kw_only=True):
     gateway_ca: str
     is_replayed: bool
     battery_resale: bool
-    member: Member
+    member: MemberFacts
     tariff: Tariff
     spot_nano_per_wh: dict[date, list[int]]
 
@@ -162,10 +162,13 @@ class MarketFacts(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Welcome(msgspec.Struct, frozen=True, kw_only=True):
-    """What a new agent begins with; `readings` are the last days that its devices told, by their midnight."""
+    """The starting data of a new agent.
+
+    `readings` are the home's last days of telemetry, by their midnight.
+    """
 
     market: MarketFacts
-    model: HomeModel
+    model: HomeEquipment
     readings: dict[int, Reading]
 
 

@@ -15,12 +15,12 @@ class DeviceError(WattloomError):
 
 
 class Telemetry(msgspec.Struct, frozen=True, kw_only=True):
-    """What a home's devices report at one moment; None where there is no such device, or no reading.
+    """The readings of a home's devices at one moment; None where there is no such device, or no reading.
 
     Fields
     ------
     at_s : time of the reading, Unix seconds
-    mean_s : powers are the means of so many seconds before; 0: they are those of the moment
+    mean_s : the period over which the powers are averaged; 0: they are instantaneous
     grid_w : at the meter; negative while the home feeds in
     sun_w : generation, never negative
     battery_w : negative while the battery discharges
@@ -51,7 +51,7 @@ class Telemetry(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class SetPoints(msgspec.Struct, frozen=True, kw_only=True):
-    """What devices are to do; None leaves a device in its normal mode.
+    """The commands to a home's devices; None leaves a device in its normal mode.
 
     Fields
     ------

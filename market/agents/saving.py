@@ -1,6 +1,6 @@
-"""What a community saves a home: what its bill takes off the tariff, and what steering for neighbours costs.
+"""A home's saving from its community: the bill's discount on the tariff, less the cost of steering.
 
-The first part is exact. The second compares the day that the home lived with the same day alone; see `alone`.
+The first part is exact. The second compares the real day with a simulation of it alone; see `alone`.
 """
 
 import numpy as np
@@ -14,7 +14,7 @@ from market.units import NANO, WH_PER_KWH
 def steering_nano(household: Household, store: Store, slots: range, buy: Ints, sell: Ints) -> int:
     """Return how much less a day's energy and wear cost at the tariff than alone; mostly negative.
 
-    It is zero for a day that was not lived again alone.
+    It is zero for a day that was not simulated alone.
 
     Parameters
     ----------
@@ -48,7 +48,7 @@ def wear_nano(household: Household, day: Reading) -> int:
 
 
 def meter_alone_wh(alone: Reading, lived: Reading) -> Ints:
-    """Return the meter of a day alone if car and heat pump take as much as they did, at its times.
+    """Return the meter of a simulated day alone, with car and heat pump scaled to their real energy.
 
     A simulated car comes home every day and a simulated house is an average one. Without this, a real car
     that stayed away would count as a saving.

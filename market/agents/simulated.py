@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import tzinfo
 
-from market.agents.control.tally import whole_wh
+from market.agents.control.slot_energy import whole_wh
 from market.agents.devices import HEAT_PER_KWH, HOUSE_K_PER_KW, HOUSE_KWH_PER_K, DeviceState, Outlook
 from market.agents.household import Household
 from market.agents.ports import DeviceError, SetPoints, Telemetry
@@ -22,7 +22,7 @@ NORMAL_MODE = SetPoints(until_s=0)
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Surroundings:
-    """What nobody steers, in T slots: a home's use and sun in Wh, and the weather, if it is known; (T,)."""
+    """The given conditions in T slots: a home's load and sun in Wh, and the weather if known; (T,)."""
 
     starts: range
     zone: tzinfo
@@ -32,7 +32,7 @@ class Surroundings:
 
 
 class SimulatedDevices:
-    """One home's `Devices`, which live on to the time at which they are read.
+    """One home's simulated `Devices`. Each `read` advances the simulation to the time of the reading.
 
     Use and sun are constant within a slot. At its end the state is rounded as a reading keeps it, so devices
     that begin from a reading go on exactly as those that made it. Without weather there is no heat pump.
@@ -57,14 +57,14 @@ class SimulatedDevices:
         self._begin_slot()
 
     def read(self, at_s: int) -> Telemetry:
-        """Live until a time; return the state then, and mean powers since the last reading.
+        """Advance to `at_s`; return the state then, and the mean powers since the last reading.
 
         Raises `DeviceError` for a time of which the surroundings know nothing.
         """
         starts, mean_s = self._around.starts, max(at_s - self._at_s, 0)
         if self._at_s < starts.start or max(at_s, self._at_s) > starts.stop:
             raise DeviceError(f"{self._home.home}: the measurements of this simulation have ended")
-        load_w, sun_w, battery_w, car_w, pump_w = self._live_until(at_s) if mean_s else self._powers_w(1)
+        load_w, sun_w, battery_w, car_w, pump_w = self._advance_to(at_s) if mean_s else self._powers_w(1)
         has_battery, has_car = self._home.battery is not None, self._home.car is not None
         return Telemetry(
             at_s=at_s,
@@ -90,14 +90,14 @@ class SimulatedDevices:
 
     close = release
 
-    def _live_until(self, at_s: int) -> Sequence[float]:
-        """Live on, and return the mean powers meanwhile."""
+    def _advance_to(self, at_s: int) -> Sequence[float]:
+        """Advance to `at_s`, and return the mean powers on the way."""
         means_w, mean_s = [0.0] * 5, at_s - self._at_s
         while self._at_s < at_s:
             until_s = self._points.until_s if self._points.until_s > self._at_s else at_s
             for_s = min(at_s, until_s, self._ends_s) - self._at_s
             powers_w = self._powers_w(for_s)
-            self._live(for_s, *powers_w)
+            self._advance(for_s, *powers_w)
             if for_s == mean_s:
                 return powers_w
             means_w = [mean + w * for_s / mean_s for mean, w in zip(means_w, powers_w, strict=True)]
@@ -163,10 +163,10 @@ class SimulatedDevices:
         needed_kw = (tends_to_c - self._outdoor_c) / (HOUSE_K_PER_KW * HEAT_PER_KWH)
         return min(max(needed_kw, 0.0), self._pump.power_kw) * WH_PER_KWH
 
-    def _live(
+    def _advance(
         self, for_s: int, load_w: float, sun_w: float, battery_w: float, car_w: float, pump_w: float
     ) -> None:
-        """Let seconds pass at these powers."""
+        """Advance the devices' state by some seconds at these powers."""
         hours = for_s / 3600
         self._meter_wh += (load_w - sun_w + battery_w + car_w + pump_w) * hours
         self._car_wh += car_w * hours

@@ -7,16 +7,16 @@ from typing import Literal, Protocol
 
 import msgspec
 
-from market.agents.control.targets import Course
+from market.agents.control.targets import SlotTargets
 from market.agents.devices import DeviceState
-from market.agents.grid.pledges import Pledge
+from market.agents.grid.promises import HomePromise
 from market.agents.household import Household
 from market.agents.plan.reasons import Action
 from market.data.curves.quality import Quality
 
 
 class Source(StrEnum):
-    """Who says what a home has used: its own devices as it happened, or its meters, which are billed."""
+    """The origin of a reading: live telemetry, the billed meters, a simulation or an estimate."""
 
     LIVE = "live"
     METER = "meter"
@@ -24,7 +24,7 @@ class Source(StrEnum):
     ALONE = "alone"
     """The same home without a community, simulated."""
     ESTIMATE = "estimate"
-    """The market's own, for a silent meter."""
+    """The market's estimate for a silent meter."""
     FEED_IN_ESTIMATE = "feed-in-estimate"
 
 
@@ -77,15 +77,15 @@ class Reading(msgspec.Struct, frozen=True, kw_only=True):
         return Reading(net_wh=[net for _, net in best], quality=[mark for mark, _ in best])
 
 
-class Fault(msgspec.Struct, frozen=True):
-    """What keeps an agent from its best plan: the part that fails, and a sentence that names the cause."""
+class AgentFault(msgspec.Struct, frozen=True):
+    """A fault that keeps an agent from its best plan: the failing part, and a sentence with the cause."""
 
     kind: Literal["devices", "ledger", "plan"]
     sentence: str
 
 
-class Basis(msgspec.Struct, frozen=True, kw_only=True):
-    """What a plan assumes; see `market.agents.plan.keeping`.
+class PlanBasis(msgspec.Struct, frozen=True, kw_only=True):
+    """The assumptions of a plan; see `market.agents.plan.kept_plans`.
 
     Fields
     ------
@@ -105,7 +105,7 @@ class Basis(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Plan(msgspec.Struct, frozen=True, kw_only=True):
-    """What a home means to do from a time on, per slot, whole Wh, as of its last planning.
+    """A home's stored plan from a time on: per slot, whole Wh, as of its last planning.
 
     Fields
     ------
@@ -114,9 +114,9 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
     steered_wh, heat_pump_wh : what car and heat pump will take, and the heat pump's part of it
     actions : what its devices will do, and why
     order_wh : what its agent buys (positive) or sells for the plan's second slot
-    course : what it leaves to the control within its first slot; None: devices stay in their normal mode
+    course : the control targets of its first slot; None: devices stay in their normal mode
     faults : why it is only a safe plan; empty if nothing was wrong
-    pledges : its parts in the grid operator's events that are not over
+    pledges : its promises for the grid operator's events that are not over
     basis : what it assumes; None: it is not kept beyond its first slot
     """
 
@@ -129,10 +129,10 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
     heat_pump_wh: list[int] = []
     actions: list[Action] = []
     order_wh: int = 0
-    course: Course | None = None
-    faults: list[Fault] = []
-    pledges: list[Pledge] = []
-    basis: Basis | None = None
+    course: SlotTargets | None = None
+    faults: list[AgentFault] = []
+    pledges: list[HomePromise] = []
+    basis: PlanBasis | None = None
 
     def state_at(self, at_s: int, slot_s: int) -> DeviceState:
         """Return the home's devices at the end of a slot; beyond the plan nothing is known of them."""
@@ -147,14 +147,14 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Store(Protocol):
-    """Keeps what outlasts an agent's process. Hosted agents share one, so each call takes many homes."""
+    """The persistent state of agents. Hosted agents share one store, so each call takes many homes."""
 
     def household(self, home: str) -> Household | None:
         """Return a home with its people's wishes; None if there is none of this name."""
         ...
 
     def households_of(self, homes: Collection[str]) -> dict[str, Household]:
-        """Return the homes that have some names."""
+        """Return the homes with the given names."""
         ...
 
     def readings(
@@ -170,7 +170,7 @@ class Store(Protocol):
         ...
 
     def put_readings(self, day_start_s: int, found: Mapping[str, Reading], *, source: Source) -> None:
-        """Keep what homes have used on a day, in the place of what was known before."""
+        """Store homes' readings of a day, replacing earlier ones from this source."""
         ...
 
     def plans(self, home: str | None = None) -> dict[str, Plan]:
@@ -195,7 +195,7 @@ class MemoryStore:
         return self.households.get(home)
 
     def households_of(self, homes: Collection[str]) -> dict[str, Household]:
-        """Return the homes that have some names."""
+        """Return the homes with the given names."""
         return {name: self.households[name] for name in homes if name in self.households}
 
     def readings(
@@ -210,14 +210,16 @@ class MemoryStore:
         """Return the days that begin within a time, of all homes, one or some; by day and home."""
         names = homes if home is None else [home]
         days = {
-            start_s: dict(told) if names is None else {name: told[name] for name in names if name in told}
-            for start_s, told in self._days[source].items()
+            start_s: dict(by_home)
+            if names is None
+            else {name: by_home[name] for name in names if name in by_home}
+            for start_s, by_home in self._days[source].items()
             if first_s <= start_s < end_s
         }
-        return {start_s: told for start_s, told in days.items() if told}
+        return {start_s: by_home for start_s, by_home in days.items() if by_home}
 
     def put_readings(self, day_start_s: int, found: Mapping[str, Reading], *, source: Source) -> None:
-        """Keep what homes have used on a day, in the place of what was known before."""
+        """Store homes' readings of a day, replacing earlier ones from this source."""
         if found:
             self._days[source].setdefault(day_start_s, {}).update(found)
 
@@ -246,14 +248,14 @@ def metered(
 
 
 def whole_day(reading: Reading | None, slots: int) -> Reading:
-    """Return a reading of all slots with their quality; what devices tell is an estimate."""
+    """Return a reading of all slots with their quality. Telemetry counts as an estimate."""
     if reading is None or len(reading.net_wh) != slots:
         return Reading(net_wh=[0] * slots, quality=[Quality.MISSING] * slots)
     return Reading(net_wh=reading.net_wh, quality=reading.quality or [Quality.ESTIMATED] * slots)
 
 
 def _sum(drawn: Reading, fed_in: Reading) -> Reading:
-    """Return what two meters of a home have counted together, as good as the worse of them."""
+    """Return the sum of a home's two meters, with the worse quality of the two."""
     return Reading(
         net_wh=[sum(both) for both in zip(drawn.net_wh, fed_in.net_wh, strict=True)],
         quality=[min(both) for both in zip(drawn.quality, fed_in.quality, strict=True)],

@@ -6,7 +6,7 @@ from enum import StrEnum
 from typing import TYPE_CHECKING, Final
 
 from market.agents.consent import Purpose
-from market.agents.control.balance import Answer, Report, Signal
+from market.agents.control.balance import BalanceAnswer, BalanceReport, Signal
 
 if TYPE_CHECKING:  # `wattloom home status` loads no solver
     from market.agents.agent import Agent
@@ -45,7 +45,7 @@ _SENTENCES: Final = {
 class BalanceLink:
     """Caches the newest signal, so that no tick waits for the portal; `ask` sends a signed report."""
 
-    def __init__(self, ask: Callable[[Report], Answer]) -> None:
+    def __init__(self, ask: Callable[[BalanceReport], BalanceAnswer]) -> None:
         self._ask = ask
         self._signal: Signal | None = None
 

@@ -13,7 +13,7 @@ from identity import files
 from identity.credentials import SigningKey
 from market.agents.consent import Consent, Purpose
 from market.agents.household import Household
-from market.agents.pairing import HomeModel, MarketFacts, Member
+from market.agents.pairing import HomeEquipment, MarketFacts, MemberFacts
 from market.at_home.settings import HomeError, HomeSettings, read_settings, settings_text
 from market.at_home.store import HomeStore
 from wattloom.formats import FORMAT_FILE, FolderFormat
@@ -98,7 +98,7 @@ class HomeFolder:
         """Open the store."""
         return HomeStore(self.path / "home.db", self.household(facts.member, settings.model))
 
-    def household(self, member: Member, model: HomeModel) -> Household:
+    def household(self, member: MemberFacts, model: HomeEquipment) -> Household:
         """Return the household for its own agent.
 
         Consent to device data is implied: the data stays at home.

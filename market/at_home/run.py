@@ -15,7 +15,7 @@ from market.agents import pairing, store
 from market.agents.agent import HOLD_S, Agent
 from market.agents.alone import relive_alone
 from market.agents.batch import step
-from market.agents.control.balance import Answer
+from market.agents.control.balance import BalanceAnswer
 from market.agents.devices import CarWish
 from market.agents.forecast.history import recent_days, state_before
 from market.agents.grid.envelopes import KnownLimits
@@ -64,7 +64,7 @@ class HomeProcess:
         hold_s = max(HOLD_S, SIMULATED_HOLD_S * link.clock.pace)
         self._agent = Agent(link.store.known, self._ledger(), link.store, self._devices, hold_s=hold_s)
         self._jobs = Jobs(link.clock)
-        self._balance = BalanceLink(lambda report: link.utility.call(pairing.BALANCE, report, Answer))
+        self._balance = BalanceLink(lambda report: link.utility.call(pairing.BALANCE, report, BalanceAnswer))
         self._logged_faults: list[str] = []
         self._doing, self._page_url = "", ""
         self._recorded: list[tuple[object, str]] = []

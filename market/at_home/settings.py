@@ -10,7 +10,7 @@ from msgspec import Meta
 
 from market.agents.devices import HeatPump, HomeCar
 from market.agents.household import Boldness, HomeBattery
-from market.agents.pairing import HomeModel
+from market.agents.pairing import HomeEquipment
 from market.at_home.page.settings import PageSettings
 from market.devices.settings import DevicesSettings, as_toml
 from market.tariffs.spot import is_loopback
@@ -66,9 +66,11 @@ class HomeSettings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fie
             raise WrongField("tick_s", f"lets set points expire between two looks; {remedy}")
 
     @property
-    def model(self) -> HomeModel:
+    def model(self) -> HomeEquipment:
         """The model of the devices, for planning."""
-        return HomeModel(battery=self.battery, car=self.car, heat_pump=self.heat_pump, boldness=self.boldness)
+        return HomeEquipment(
+            battery=self.battery, car=self.car, heat_pump=self.heat_pump, boldness=self.boldness
+        )
 
 
 def portal_problem(url: str) -> str:

@@ -99,7 +99,7 @@ class PortalClient:
         try:
             if status == HTTPStatus.OK:
                 return msgspec.json.decode(known_part(data, result_type).data, type=result_type)
-            problem = msgspec.json.decode(data, type=pairing.Problem)
+            problem = msgspec.json.decode(data, type=pairing.PortalProblem)
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
             what = f"({error})" if isinstance(error, msgspec.ValidationError) else f"(HTTP status {status})"
             sentence = f"{self.url} does not answer as a portal of this release does {what}"
@@ -108,7 +108,7 @@ class PortalClient:
             raise PortalAway(sentence) from None
         raise self._refusal(status, problem)
 
-    def _refusal(self, status: int, problem: pairing.Problem) -> WattloomError:
+    def _refusal(self, status: int, problem: pairing.PortalProblem) -> WattloomError:
         sentence = "".join(filter(str.isprintable, problem.error[:500]))
         if problem.now_s is not None:
             return WrongClock(problem.now_s)

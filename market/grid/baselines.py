@@ -1,4 +1,4 @@
-"""Baselines: what each home usually draws, from measured days before an event is known.
+"""Baselines: each home's usual import, from measured days before an event is known.
 
 A slot's usual energy is its lower median over the last ten like days, workdays or weekend days. The baseline
 is that, but at most the home's mean import, and at most its habit: what it drew at that hour before it could
@@ -28,15 +28,15 @@ FEWEST_DAYS: Final = 3
 OLDEST_DAYS: Final = 35
 
 HABIT_DAYS: Final = 14
-"""A home's mean day is that of so many, and its first baseline with so many gives its habit."""
+"""Number of days in a home's mean day. Its first baseline with that many days sets its habit."""
 
 FEW_DAYS: Final = 5
-"""Of fewer days the highest is a high draw; of more, the second highest, so that no single day sets it."""
+"""Threshold of days for a high draw: below it the highest counts, else the second highest."""
 
 SATURDAY: Final = 5
 
 
-class Profile(Record, frozen=True, kw_only=True):
+class DayProfile(Record, frozen=True, kw_only=True):
     """A home's like days; rows are import less export in each slot from midnight.
 
     Fields
@@ -62,8 +62,8 @@ class Baseline(Record, frozen=True, kw_only=True):
     """
 
     salt: str
-    workday: Profile
-    weekend: Profile
+    workday: DayProfile
+    weekend: DayProfile
     day_wh: int = 0
     habit_day_wh: int = 0
 
@@ -89,7 +89,7 @@ class Baseline(Record, frozen=True, kw_only=True):
         both = zip(profile.usual_wh, profile.habit_wh or profile.usual_wh, strict=True)
         return _by_clock([min(usual, habit + rise_wh, cap_wh) for usual, habit in both], event, zone, slots)
 
-    def _profile(self, event: GridEvent, zone: tzinfo) -> Profile:
+    def _profile(self, event: GridEvent, zone: tzinfo) -> DayProfile:
         return self.weekend if local_time(event.start_s, zone).weekday() >= SATURDAY else self.workday
 
 
@@ -119,7 +119,7 @@ def make_baseline(
     if len(whole) < FEWEST_DAYS:
         return None
 
-    def profile(*, weekend: bool) -> Profile:
+    def profile(*, weekend: bool) -> DayProfile:
         like = [day for day in whole if (day.weekday() >= SATURDAY) == weekend]
         chosen = (like if len(like) >= FEWEST_DAYS else whole)[:LIKE_DAYS]
         return _profile({day_start_s(day, zone): days[day] for day in chosen}, called, slot_s)
@@ -143,7 +143,7 @@ def _with_habit(made: Baseline, workday_wh: list[int], weekend_wh: list[int], da
     return replace(made, workday=workday, weekend=weekend, habit_day_wh=day_wh)
 
 
-def _profile(days: Mapping[int, Sequence[int]], called: Container[int], slot_s: int) -> Profile:
+def _profile(days: Mapping[int, Sequence[int]], called: Container[int], slot_s: int) -> DayProfile:
     """Return the usual day; a slot that was called on every day is as the one before it."""
     usual_wh, high_wh, drawn_wh = [], [], [0]
     for place in range(DAY_S // slot_s):
@@ -152,7 +152,7 @@ def _profile(days: Mapping[int, Sequence[int]], called: Container[int], slot_s: 
         usual_wh.append(median_low(drawn_wh))
         high_wh.append(drawn_wh[-1 if len(drawn_wh) < FEW_DAYS else -2])
     imports_wh = [sum(max(each, 0) for each in row) for row in days.values()]
-    return Profile(usual_wh=usual_wh, import_wh=median_low(imports_wh), high_wh=high_wh)
+    return DayProfile(usual_wh=usual_wh, import_wh=median_low(imports_wh), high_wh=high_wh)
 
 
 def digest_of(baselines: Mapping[str, Baseline]) -> str:

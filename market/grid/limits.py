@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from chaincode.api.errors import UnknownFunction
 from chaincode.transactive.grid_records import DayLimits, Group, LimitsOfDay, SetGroup, StateLimits, Window
 from market.endpoint import LedgerClient
-from market.grid import asking
+from market.grid import parsing
 from market.grid.operator import GridError
 from network.client import Refused
 
@@ -17,7 +17,7 @@ def window_of(start_s: int, end_s: int, import_kw: str | None, export_kw: str | 
     if end_s <= start_s:
         raise GridError("the limit must end after its start")
     import_w, export_w = (
-        asking.power_w(f"{name} limit", kw) if kw else None
+        parsing.power_w(f"{name} limit", kw) if kw else None
         for name, kw in (("import", import_kw), ("export", export_kw))
     )
     return Window(start_s=start_s, end_s=end_s, import_w=import_w, export_w=export_w)
@@ -26,16 +26,16 @@ def window_of(start_s: int, end_s: int, import_kw: str | None, export_kw: str | 
 async def set_group(client: LedgerClient, organisation: str, group: str, homes: Sequence[str]) -> Group:
     """Name a group's homes, with or without their organisation; none removes it. Raise `GridError`."""
     parties = sorted({home if "." in home else f"{organisation}.{home}" for home in homes})
-    request = asking.checked(SetGroup(organisation=organisation, group=group, homes=parties))
+    request = parsing.checked(SetGroup(organisation=organisation, group=group, homes=parties))
     return (await client.submit("transactive:set_group", request, Group)).result
 
 
 async def state_limits(
     client: LedgerClient, organisation: str, group: str, windows: Sequence[Window]
 ) -> Group:
-    """State a group's limits in the place of what was stated for these times; raise `GridError`."""
+    """State a group's limits, replacing earlier ones for these times; raise `GridError`."""
     ordered = sorted(windows, key=lambda each: each.start_s)
-    request = asking.checked(StateLimits(organisation=organisation, group=group, windows=ordered))
+    request = parsing.checked(StateLimits(organisation=organisation, group=group, windows=ordered))
     return (await client.submit("transactive:state_limits", request, Group)).result
 
 

@@ -1,4 +1,4 @@
-"""What a grid operator does on the ledger, as plain functions for commands, pages and other systems.
+"""A grid operator's actions on the ledger, as plain functions for commands, pages and other systems.
 
 Each takes a client with the role `grid-operator`, unless it says otherwise; any member may read. Paying,
 opening, announcing and calling may be repeated: the same request changes nothing. Refusals are the ledger's.
@@ -36,7 +36,7 @@ MISSING: Final = {
     "services:promise/": "the home has no part in this event",
     "services:member/": "the home has not opted in to this programme",
 }
-"""What it means if the ledger lacks a key that begins so."""
+"""The meaning of a missing state key, by the key's prefix."""
 
 REMEDIES: Final = {
     "minutes of notice": "choose a later start",
@@ -44,7 +44,7 @@ REMEDIES: Final = {
     "all windows are over": "choose an end that lies ahead",
     "between test and call": "call again when the test is over",
 }
-"""What to do about a refusal whose reason ends so."""
+"""The remedy for a refusal, by the end of its reason."""
 
 UNKNOWN_HOME: Final = "registry:home/"
 
@@ -191,7 +191,7 @@ async def list_promises(client: LedgerClient, ref: EventRef) -> list[Promise]:
 
 
 async def _once(client: LedgerClient, function: str, argument: Record, result: type[Record]) -> bool:
-    """Submit what may have been done before; tell whether it was new."""
+    """Submit a transaction that may have been submitted before; return whether it was new."""
     try:
         await client.submit(function, argument, result)
     except Refused as refusal:

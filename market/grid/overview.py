@@ -1,4 +1,4 @@
-"""What a grid operator sees: what the community offers, and what each event has delivered."""
+"""The grid operator's overview: the community's offers, and the delivery of each event."""
 
 from typing import Final
 
@@ -12,7 +12,7 @@ from wattloom import DAY_S
 SHOWN_DAYS: Final = 60
 
 
-class Offer(msgspec.Struct, frozen=True, kw_only=True):
+class ProgrammeOffer(msgspec.Struct, frozen=True, kw_only=True):
     """An open programme with its opt-ins, and the sums of its settled events that are shown.
 
     Fields
@@ -38,7 +38,7 @@ class GridOverview(msgspec.Struct, frozen=True, kw_only=True):
     organisation: str
     at_s: int
     baselines_s: int | None
-    offers: list[Offer]
+    offers: list[ProgrammeOffer]
     events: list[GridEvent]
 
 
@@ -57,9 +57,9 @@ async def read_overview(
     )
 
 
-def _offer(programme: Programme, events: list[GridEvent]) -> Offer:
+def _offer(programme: Programme, events: list[GridEvent]) -> ProgrammeOffer:
     own = [each for each in events if each.programme_id == programme.programme_id]
-    return Offer(
+    return ProgrammeOffer(
         programme=programme,
         asked_wh=sum(each.asked_wh for each in own),
         relief_wh=sum(each.relief_wh for each in own),

@@ -11,7 +11,7 @@ from chaincode.api import Int64Array
 from chaincode.metering.billing import Billing, sums_of
 from chaincode.metering.records import HomeBill, Period, Quality, Trades
 from market.agents.devices import DeviceState, Outlook
-from market.agents.household import Household, home_over
+from market.agents.household import Household, build_home_problem
 from market.agents.ledger import tariffs_of
 from market.agents.simulated import SimulatedDevices, Surroundings
 from market.billing.bills.billed import BilledPeriod
@@ -143,7 +143,7 @@ def _plan_together(tariff: Tariff, homes: Sequence[Situation]) -> tuple[Cost, bo
         outdoor_c = None if around.outdoor_c is None else np.array(around.outdoor_c)
         load_kwh, sun_kwh = np.array([around.load_wh, around.sun_wh]) / WH_PER_KWH
         outlook = Outlook(around.starts, around.zone, outdoor_c)
-        problem = home_over(
+        problem = build_home_problem(
             each.household, prices, outlook, load_kwh=load_kwh, sun_kwh=sun_kwh, state=each.start, resale=True
         )
         problems.append(_with_battery_feed_in(problem))

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 from chaincode.services.messages import SetPromise
 from chaincode.services.records import GridEvent, Promise
-from market.agents.grid.services import Invitation
+from market.agents.grid.services import EventInvitation
 from market.agents.household import Household
 from market.endpoint import LedgerClient
 from market.grid.baselines import Baseline
@@ -23,13 +23,13 @@ class HostedServices:
     utility: LedgerClient
     agent: Callable[[str], LedgerClient]
 
-    async def invitations(self, homes: Sequence[Household], at_s: int, /) -> list[list[Invitation]]:
+    async def invitations(self, homes: Sequence[Household], at_s: int, /) -> list[list[EventInvitation]]:
         """Return each home's parts in events that are not over at a time."""
-        found: dict[str, list[Invitation]] = {self.town.party(each.home): [] for each in homes}
+        found: dict[str, list[EventInvitation]] = {self.town.party(each.home): [] for each in homes}
         for event in (await read_board(self.utility, self.town.settings.organisation)).events:
             if event.end_s > at_s:
                 for each in await list_promises(self.utility, event.ref):
-                    found.get(each.party_id, []).append(Invitation(event, each))
+                    found.get(each.party_id, []).append(EventInvitation(event, each))
         return list(found.values())
 
     async def baselines(self, homes: Sequence[Household], event: GridEvent, /) -> list[Baseline | None]:

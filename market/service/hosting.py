@@ -7,7 +7,7 @@ from typing import Final, NoReturn, Protocol, runtime_checkable
 from market.agents import batch
 from market.agents.agent import Agent
 from market.agents.consent import Purpose
-from market.agents.control.tally import with_value
+from market.agents.control.slot_energy import with_value
 from market.agents.devices import DeviceState
 from market.agents.forecast.history import in_chunks, recent_days, state_before
 from market.agents.household import Household

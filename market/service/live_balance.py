@@ -10,7 +10,7 @@ from typing import Final
 
 from market.agents.agent import Agent
 from market.agents.batch import signal_in
-from market.agents.control.balance import FRESH_S, Balance, Signal
+from market.agents.control.balance import FRESH_S, BalanceAggregator, Signal
 from market.agents.household import Household
 from market.agents.ports import Devices
 from market.town.records import Records
@@ -50,7 +50,7 @@ class LiveBalance:
 
     def __init__(self, records: Records, tasks: Supervisor | None = None) -> None:
         self.meter: Devices | None = None
-        self._records, self._balance = records, Balance()
+        self._records, self._balance = records, BalanceAggregator()
         self._at_home: dict[str, Household] = {}
         self._may_have_rows, self._tasks = True, tasks or Supervisor()
 

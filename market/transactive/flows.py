@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from market.homes.many_homes import ManyHomes
 
 
-class Flows:
+class GroupFlows:
     """The flows of a participant's n homes in a session with G groups; `inside` is that of `memberships`."""
 
     def __init__(self, solver: "ManyHomes", inside: Array) -> None:

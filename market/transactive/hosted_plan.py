@@ -24,14 +24,17 @@ from market.units import NANO, WH_PER_KWH, Array, from_pico, to_pico
 from wattloom.logs import log
 
 MOST_SOLVERS: Final = 300
-"""So many hosted homes with something to steer answer the agents' prices; the others keep the joint plan."""
+"""Maximum number of flexible hosted homes that answer the agents' prices. The others keep the joint plan."""
 
 HOSTED_FOR_AN_AGENT: Final = 3
-"""With fewer hosted homes, their prices say little of the town's: the session starts from yesterday's."""
+"""Hosted homes per agent needed to start a session from their prices.
+
+With fewer it starts from yesterday's.
+"""
 
 
 class HostedPlan(NamedTuple):
-    """What n hosted homes plan among themselves.
+    """The joint plan of n hosted homes among themselves.
 
     Attributes
     ----------
@@ -66,7 +69,7 @@ async def begin(
     agents: int,
     keeps_peak: bool,
 ) -> Beginning:
-    """Plan the hosted homes among themselves, and let them and their session with so many agents start there.
+    """Plan the hosted homes among themselves, and return the start of their session with `agents` agents.
 
     If no agent can take part, the plan stands, and one iteration hands its prices to the ledger.
     """

@@ -30,7 +30,7 @@ from chaincode.transactive.records import Phase
 from market.coordination.errors import RosterRefused
 from market.coordination.roster import KEY_BYTES
 from market.local_time import Ints
-from market.transactive.flows import Flows, memberships
+from market.transactive.flows import GroupFlows, memberships
 from market.transactive.masking import Masks, session_key
 from market.transactive.waiting import ENDED, Deadline, steps
 from market.units import NANO, Array, from_nano, from_pico, to_wh
@@ -46,13 +46,13 @@ MOST_MOVED: Final = 2**62 // MAX_MASKED_HOMES
 """The most that one home reports as its squared movement, mWh^2 (15 kWh), so that no honest sum overflows."""
 
 WORTH_A_THREAD: Final = 100
-"""So many homes decide in a thread: they would keep a service's other tasks waiting."""
+"""Number of homes from which decisions are computed in a thread, so that other tasks keep running."""
 
 OVERTAKEN: Final = {each.code for each in (AlreadyJoined, AlreadySubmitted, ClosedRound, WrongPhase)}
 
 
 class Memory(Protocol):
-    """Where a participant keeps one private value; it holds the key of the running session."""
+    """Durable private storage for one value of a participant; it holds the key of the running session."""
 
     def load(self) -> bytes | None:
         """Return what was saved last."""
@@ -77,7 +77,7 @@ class Group(Protocol):
 
 
 class Standing(StrEnum):
-    """What became of a participant in a day's session."""
+    """The result of a day's session for one participant."""
 
     PLANNED = "planned"
     TOO_FEW = "too-few"
@@ -88,7 +88,7 @@ class Standing(StrEnum):
 
     @property
     def sentence(self) -> str:
-        """The same for the family."""
+        """The standing as a sentence for the family."""
         return _SENTENCES[self]
 
 
@@ -120,7 +120,7 @@ _SENTENCES: Final = {
 
 @dataclass(frozen=True, slots=True, eq=False)
 class DayPlan:
-    """What a session leaves a group of n homes with.
+    """The plans with which a group of n homes leaves a session.
 
     Attributes
     ----------
@@ -210,7 +210,7 @@ class Participant:
         """
         start = np.zeros((len(group.homes), group.homes[0].slots)) if start_kwh is None else start_kwh
         self._state, self._masks = self._recall(session_id), None
-        self._flows: Flows | None = None
+        self._flows: GroupFlows | None = None
         self._start_flow_kwh, masking = start_flow_kwh, None
         async with aclosing(steps(self._client, session_id, pass_deadline=self._pass_deadline)) as views:
             async for view in views:
@@ -321,7 +321,7 @@ class Participant:
             charged_pico_per_kwh=charged,
         )
 
-    async def _flows_of(self, view: MaskedView, group: Group) -> Flows | None:
+    async def _flows_of(self, view: MaskedView, group: Group) -> GroupFlows | None:
         """Return the homes' flows, if a group's sum holds one of them."""
         is_host, organisation = self._party_id == view.session.coordinator, organisation_of(self._party_id)
         parties = [f"{organisation}.{home.home_id}" if is_host else self._party_id for home in group.homes]
@@ -331,7 +331,7 @@ class Participant:
         from market.homes.many_homes import ManyHomes  # a participant that only waits needs no solver
 
         known = group if self._flows is None else self._flows.solver
-        return Flows(known if isinstance(known, ManyHomes) else ManyHomes(group.homes), inside)
+        return GroupFlows(known if isinstance(known, ManyHomes) else ManyHomes(group.homes), inside)
 
     def _day_plan(self, view: MaskedView, group: Group, start: Array) -> DayPlan:
         masking, iterations = view.masking, view.progress.iteration

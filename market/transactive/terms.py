@@ -27,8 +27,11 @@ MASKED_RHO_PER_KW, MASKED_FIFTHS, MASKED_ITERATIONS = 0.15, 7, 100
 """A masked session: rho, $/kWh for each kW; its over-relaxation; the most iterations."""
 
 MASKED_TOLERANCE_KW = 0.001
-"""A masked session ends when the imbalance is so much for each home, and plans move by so much; both are
-root mean squares. Forecasts are wrong by a hundred times as much."""
+"""Convergence tolerance of a masked session, kW.
+
+It bounds the root mean squares of the imbalance per home and of plan changes. Forecast errors are a hundred
+times larger.
+"""
 
 MASKED_JOIN_S, MASKED_ROUND_S = 300, 60
 """How long a masked session waits for an agent; by discarded rounds, one has three minutes to restart."""
@@ -116,7 +119,7 @@ def offered_terms(
 
 
 def masked_terms(tariff: SlotTariff, slots: range, *, homes: int, start_price_per_kwh: Array) -> Terms:
-    """Return the terms of a masked session of so many homes under one tariff.
+    """Return the terms of a masked session of `homes` homes under one tariff.
 
     Its plans bind nobody and rest on forecasts, so it ends long before a session of firm trades would.
     """

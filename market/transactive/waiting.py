@@ -18,10 +18,10 @@ from network.client import AsyncClient, ClientError, Event, Refused, whole
 ENDED: Final = {Phase.SETTLED, Phase.VOID}
 
 LOOK_AGAIN_S: Final = 20.0
-"""Without an event a session is read again after so long: after a failover a gateway may lag behind."""
+"""Interval at which a session is polled without an event, s: after a failover a gateway may lag behind."""
 
 Deadline = Callable[[int], Awaitable[None]]
-"""Is given a step's deadline while others are awaited, for a clock that must be moved there."""
+"""A callback with a step's deadline while others are awaited, for a simulated clock that must move there."""
 
 
 async def await_session(client: AsyncClient, party_id: str, slot_start_s: int) -> str:

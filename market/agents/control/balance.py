@@ -1,4 +1,4 @@
-"""The community's live balance: homes report what they would draw, and one signal shares out the difference.
+"""The community's live balance: homes report their power, and one signal shares out the imbalance.
 
 A report leaves out what the home does because of the signal. So the signal is feed-forward: no delay or lost
 message can make batteries chase each other. Only a meter at the transformer closes a loop, and a slow one.
@@ -15,7 +15,7 @@ from msgspec import Meta
 from msgspec.structs import replace
 
 FRESH_S: Final = 180
-"""Reports, meter readings and signals count for so long."""
+"""Maximum age of a report, a meter reading or a signal, s."""
 
 FEWEST_HOMES: Final = 3
 """With fewer reports there is no signal, since it would show a home its neighbour's power."""
@@ -31,7 +31,7 @@ Power = Annotated[float, Meta(ge=-MOST_W, le=MOST_W)]
 
 
 class Room(msgspec.Struct, frozen=True, kw_only=True):
-    """A home's envelope, and how far its devices can move its meter to keep a limit.
+    """A home's envelope, and the range over which its devices can move its power to keep a limit.
 
     Homes of the same `groups` pool their envelopes: one may pass its own by what the others leave unused.
     """
@@ -43,8 +43,8 @@ class Room(msgspec.Struct, frozen=True, kw_only=True):
     highest_w: Power
 
 
-class Report(msgspec.Struct, frozen=True, kw_only=True):
-    """All that a home tells the community.
+class BalanceReport(msgspec.Struct, frozen=True, kw_only=True):
+    """One home's report to the live balance.
 
     Fields
     ------
@@ -60,12 +60,12 @@ class Report(msgspec.Struct, frozen=True, kw_only=True):
     room: Room | None = None
 
     def at(self, share: float) -> float:
-        """Return what the meter shows if the home follows a signal's share."""
+        """Return the home's meter power if it follows a signal with this `share`."""
         return self.draw_w + share * (self.more_w if share > 0 else self.less_w)
 
 
 class Signal(msgspec.Struct, frozen=True, kw_only=True):
-    """What the community asks of every home alike.
+    """The live balance's signal, which is the same for every home.
 
     Fields
     ------
@@ -79,12 +79,12 @@ class Signal(msgspec.Struct, frozen=True, kw_only=True):
     relief: dict[int, Annotated[float, Meta(ge=-1, le=1)]] = {}
 
     def is_fresh(self, at_s: int) -> bool:
-        """Tell whether it may be followed at a time."""
+        """Return whether the signal is recent enough to follow."""
         return abs(at_s - self.at_s) <= FRESH_S
 
 
-class Answer(msgspec.Struct, frozen=True, kw_only=True):
-    """What the portal answers to a report; without the home's consent it has not taken it."""
+class BalanceAnswer(msgspec.Struct, frozen=True, kw_only=True):
+    """The portal's answer to a report. Without the home's consent the portal has ignored the report."""
 
     signal: Signal | None = None
     has_consent: bool = True
@@ -97,17 +97,17 @@ class _Sums(NamedTuple):
     more_w: float
 
 
-class Balance:
+class BalanceAggregator:
     """Adds up the newest report of each home; safe to use from several threads."""
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
-        self._reports: dict[str, tuple[int, Report]] = {}
+        self._reports: dict[str, tuple[int, BalanceReport]] = {}
         self._metered_s: int | None = None
         self._unreported_w = 0.0
 
-    def tell(self, home: str, report: Report, *, at_s: int, connection_kw: float) -> None:
-        """Take a home's report, cut to what its grid connection can carry; that bounds a false one."""
+    def tell(self, home: str, report: BalanceReport, *, at_s: int, connection_kw: float) -> None:
+        """Store a home's report, clamped to its grid connection limit; that bounds a false report."""
         limit_w = 1_000 * connection_kw
         draw_w = min(max(report.draw_w, -limit_w), limit_w)
         less_w, more_w = min(report.less_w, limit_w + draw_w), min(report.more_w, limit_w - draw_w)
@@ -115,7 +115,7 @@ class Balance:
             names = "lower_w", "upper_w", "lowest_w", "highest_w"
             room = replace(room, **{name: min(max(getattr(room, name), -limit_w), limit_w) for name in names})
         with self._lock:
-            self._reports[home] = at_s, Report(draw_w=draw_w, less_w=less_w, more_w=more_w, room=room)
+            self._reports[home] = at_s, BalanceReport(draw_w=draw_w, less_w=less_w, more_w=more_w, room=room)
 
     def forget(self, home: str) -> None:
         """Drop the report of a home that no longer takes part."""
@@ -123,7 +123,7 @@ class Balance:
             self._reports.pop(home, None)
 
     def meter(self, grid_w: float, *, at_s: int) -> None:
-        """Take a reading at the transformer, which adds homes that report nothing, or something false."""
+        """Take a reading at the transformer, which corrects for missing or false reports."""
         with self._lock:
             sums, last_s = self._sums(at_s), self._metered_s
             if last_s is None or not 0 <= at_s - last_s <= FRESH_S:
@@ -147,7 +147,9 @@ class Balance:
         return Signal(at_s=at_s, share=share, relief=_relief(reports, share))
 
     def _sums(self, at_s: int) -> _Sums:
-        self._reports = {home: told for home, told in self._reports.items() if abs(at_s - told[0]) <= FRESH_S}
+        self._reports = {
+            home: entry for home, entry in self._reports.items() if abs(at_s - entry[0]) <= FRESH_S
+        }
         reports = [report for _, report in self._reports.values()]
         return _Sums(
             homes=len(reports),
@@ -157,8 +159,8 @@ class Balance:
         )
 
 
-def _relief(reports: Sequence[Report], share: float) -> dict[int, float]:
-    """Return what brings the homes of the same groups within their envelopes together, if enough report."""
+def _relief(reports: Sequence[BalanceReport], share: float) -> dict[int, float]:
+    """Return the relief that brings each pool within its summed envelopes, if enough of its homes report."""
     pools: dict[int, list[tuple[float, Room]]] = {}
     for report in reports:
         if report.room is not None:

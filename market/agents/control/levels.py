@@ -1,4 +1,4 @@
-"""The levels of batteries: down to which it pays to discharge at a price, and up to which to charge.
+"""Battery levels: how far it pays to charge, and to discharge, at a given price.
 
 They come from the value v of a stored kWh. At a given v each later slot has a best change of the level,
 d[t](v), and the level at which stored energy is worth just v follows backwards from the end of the plan:
@@ -19,21 +19,21 @@ from market.homes.home import SlotTariff
 from market.units import WH_PER_KWH
 
 TIE_PER_KWH: Final = 1e-5
-"""Decides between slots of one price."""
+"""A tiny price offset that breaks ties between slots of equal price."""
 
 EASY_SHARE: Final = 0.4
-"""Of its power a battery charges from the grid while the price stays; full power in all homes is a peak."""
+"""Share of its power at which a battery charges from the grid at a flat price. Full power makes a peak."""
 
 
 class Levels(NamedTuple):
-    """What a battery should hold at the end of the slot, Wh, if energy is to be had at a price."""
+    """A battery's levels at one price, Wh at the slot's end: charge to `fill_wh`, discharge to `keep_wh`."""
 
     fill_wh: float
     keep_wh: float
 
 
-class SlotPrices(NamedTuple):
-    """One slot's prices per kWh: the utility's two, and that between neighbours with its fee and without."""
+class FirstSlotPrices(NamedTuple):
+    """One slot's prices per kWh: import from and export to the utility, and from and to neighbours."""
 
     buying: float
     feeding_in: float
@@ -41,34 +41,34 @@ class SlotPrices(NamedTuple):
     giving: float
 
 
-class Prices(NamedTuple):
+class HorizonPrices(NamedTuple):
     """The first slot's prices, and the utility's in all H slots, (H,) per kWh."""
 
-    now: SlotPrices
+    now: FirstSlotPrices
     buy: FloatArray
     sell: FloatArray
 
     @classmethod
-    def of(cls, tariff: SlotTariff, slots: int, shared_per_kwh: float | None) -> "Prices":
+    def of(cls, tariff: SlotTariff, slots: int, shared_per_kwh: float | None) -> "HorizonPrices":
         """Return a tariff's prices; neighbours' are the utility's where sharing gains nothing."""
         buys, sells = tariff.energy_prices(slots), tariff.feed_in_prices(slots)
         buy, sell, fee = float(buys[0]), float(sells[0]), float(tariff.neighbour_charges(slots)[0])
         if buy - fee <= sell:
-            return cls(SlotPrices(buy, sell, buy, sell), buys, sells)
+            return cls(FirstSlotPrices(buy, sell, buy, sell), buys, sells)
         shared = (buy - fee + sell) / 2 if shared_per_kwh is None else shared_per_kwh
         shared = min(max(shared, sell), buy - fee)
-        return cls(SlotPrices(buy, sell, shared + fee, shared), buys, sells)
+        return cls(FirstSlotPrices(buy, sell, shared + fee, shared), buys, sells)
 
 
 def floors_wh(battery: HomeBattery, held_wh: FloatArray) -> FloatArray:
-    """Return the least levels of a battery that is to hold so much above its reserve."""
+    """Return the minimum levels of a battery that must hold `held_wh` above its reserve."""
     full_wh = WH_PER_KWH * battery.capacity_kwh
     return np.minimum(battery.reserve_share * full_wh + held_wh, full_wh)
 
 
 def levels_of(
     batteries: Sequence[HomeBattery],
-    prices: Sequence[Prices],
+    prices: Sequence[HorizonPrices],
     need_kwh: FloatArray,
     room_kwh: tuple[FloatArray, FloatArray],
     *,
@@ -86,8 +86,8 @@ def levels_of(
     room_kwh : (futures, N, H), the least and the most that envelope and highest draw let the battery take
     held_wh : (N, H), what it is to hold above its reserve at the end of each slot
     """
-    has = [(b.efficiency, b.wear_per_kwh, b.power_kw, b.capacity_kwh, b.reserve_share) for b in batteries]
-    efficiency, wear, power_kw, capacity_kwh, reserve_share = np.array(has).T[:, :, None]
+    specs = [(b.efficiency, b.wear_per_kwh, b.power_kw, b.capacity_kwh, b.reserve_share) for b in batteries]
+    efficiency, wear, power_kw, capacity_kwh, reserve_share = np.array(specs).T[:, :, None]
     most_kwh, full_wh = power_kw * slot_h, WH_PER_KWH * capacity_kwh
     now, buy, sell = map(np.array, zip(*prices, strict=True))
     filling = (now + wear + TIE_PER_KWH * np.array([1, -1, -1, -1])) / efficiency

@@ -7,11 +7,11 @@ take later, and a heat pump keeps to its plan. Power is in W, and positive where
 from typing import NamedTuple
 
 from market.agents.control.balance import Room
-from market.agents.control.targets import Bounds
+from market.agents.control.targets import PowerBounds
 
 
 class Reach(NamedTuple):
-    """The least and the most that a device may take for the sake of a limit."""
+    """The range of power that a device may be set to in order to keep a limit."""
 
     least_w: float = 0.0
     most_w: float = 0.0
@@ -23,7 +23,7 @@ class Steered(NamedTuple):
     Attributes
     ----------
     base_w : what the meter would show without both
-    drawn_w : what the car takes now; one that is full takes nothing, whatever it may
+    drawn_w : the car's present power; a full car draws nothing, whatever its set point
     """
 
     base_w: float
@@ -35,8 +35,8 @@ class Steered(NamedTuple):
         """Return what the meter shows at these set points."""
         return self.base_w + battery_w + min(car_w, self.drawn_w)
 
-    def room(self, bounds: Bounds) -> Room:
-        """Return what the home tells the live balance."""
+    def room(self, bounds: PowerBounds) -> Room:
+        """Return the envelope and the reachable range, for the home's report to the live balance."""
         return Room(
             groups=bounds.groups,
             lower_w=bounds.lower_w,
@@ -46,7 +46,7 @@ class Steered(NamedTuple):
         )
 
     def within(
-        self, bounds: Bounds, battery_w: float, car_w: float, relief: float | None
+        self, bounds: PowerBounds, battery_w: float, car_w: float, relief: float | None
     ) -> tuple[float, float]:
         """Return the set points nearest to the wanted ones that keep the envelope.
 
@@ -59,7 +59,7 @@ class Steered(NamedTuple):
             room, wanted_w = self.room(bounds), self.meter_w(battery_w, car_w)
             aim_w = wanted_w + abs(relief) * ((room.highest_w if relief > 0 else room.lowest_w) - wanted_w)
             lower_w, upper_w = (aim_w, float("inf")) if relief > 0 else (-float("inf"), aim_w)
-        # To draw less, the battery stops charging, then the car waits, and then the battery gives.
+        # To import less: first the battery stops charging, then the car waits, then the battery discharges.
         car_w = min(car_w, max(upper_w - self.base_w - min(battery_w, 0.0), self.car.least_w))
         battery_w = min(battery_w, max(upper_w - self.meter_w(0.0, car_w), self.battery.least_w))
         battery_w = max(battery_w, min(lower_w - self.meter_w(0.0, car_w), self.battery.most_w))

@@ -1,7 +1,7 @@
-"""A home's course through one slot: what its plan leaves to the control within the slot.
+"""The control targets of one slot: what a home's plan hands to the control.
 
-A plan is made of forecasts, and no slot turns out as forecast. So a battery gets no fixed power, but levels;
-see `levels`. A course is made in every slot, from the newest forecasts, also of a kept plan.
+A plan rests on forecasts, and no slot turns out as forecast. So a battery gets target levels, not a fixed
+power; see `levels`. Targets are computed in every slot from the newest forecasts, also for a kept plan.
 """
 
 from collections.abc import Sequence
@@ -11,25 +11,25 @@ import msgspec
 import numpy as np
 from msgspec.structs import replace
 
-from market.agents.control.levels import Levels, Prices, floors_wh, levels_of
+from market.agents.control.levels import HorizonPrices, Levels, floors_wh, levels_of
 from market.agents.grid.envelopes import Envelopes
-from market.agents.grid.pledges import Duty
+from market.agents.grid.promises import Obligation
 from market.agents.household import HomeBattery, Household
 from market.agents.plan.meter_prices import at_one_meter, is_usual
-from market.agents.plan.planning import Planned
+from market.agents.plan.planning import SolvedPlan
 from market.homes.checks import FloatArray
 from market.homes.home import SlotTariff
 from market.local_time import Ints
 from market.units import WH_PER_KWH
 
 ERRORS: Final = np.array([-0.5, 0.0, 0.5])
-"""Levels are found for the mean of three futures, in which use less sun is off by these shares."""
+"""Relative errors of the net load in three scenarios. Battery levels are found for their mean."""
 
 AIM_SHARE: Final = 0.7
-"""An exchange that is only planned counts by this share, since neighbours' forecasts are uncertain too."""
+"""Weight of an exchange that is planned but not firm: neighbours' forecasts are uncertain too."""
 
 
-class BatteryCourse(msgspec.Struct, frozen=True, kw_only=True):
+class BatteryTargets(msgspec.Struct, frozen=True, kw_only=True):
     """A battery's levels at the four prices of a slot.
 
     Fields
@@ -47,10 +47,10 @@ class BatteryCourse(msgspec.Struct, frozen=True, kw_only=True):
     export_w: float
 
 
-class CarCourse(msgspec.Struct, frozen=True, kw_only=True):
-    """A car's planned power, and the most that pays from the home's own sun and from neighbours.
+class CarTargets(msgspec.Struct, frozen=True, kw_only=True):
+    """A car's planned power, and the highest power that pays with the home's own sun or neighbours' energy.
 
-    For a limit it may take `can_wait_w` less than planned, and up to `most_w`.
+    To keep a limit, it may charge `can_wait_w` less than planned, or up to `most_w`.
     """
 
     planned_w: float
@@ -60,7 +60,7 @@ class CarCourse(msgspec.Struct, frozen=True, kw_only=True):
     most_w: float = 0.0
 
 
-class Bounds(msgspec.Struct, frozen=True, kw_only=True):
+class PowerBounds(msgspec.Struct, frozen=True, kw_only=True):
     """A home's envelope in one slot, W at its meter; `groups` is as in `Envelopes`: 0 for the peak rule."""
 
     lower_w: float
@@ -69,7 +69,7 @@ class Bounds(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Readiness(msgspec.Struct, frozen=True, kw_only=True):
-    """What the next call of a reserve would take of a battery.
+    """The demand that the next call of a reserve would put on a battery.
 
     Fields
     ------
@@ -84,8 +84,8 @@ class Readiness(msgspec.Struct, frozen=True, kw_only=True):
     export_w: float
 
 
-class DutyCourse(msgspec.Struct, frozen=True, kw_only=True):
-    """What promises to the grid ask in one slot.
+class ObligationTargets(msgspec.Struct, frozen=True, kw_only=True):
+    """The targets that promises to the grid set in one slot.
 
     Fields
     ------
@@ -101,15 +101,15 @@ class DutyCourse(msgspec.Struct, frozen=True, kw_only=True):
     ready: Readiness | None = None
 
 
-class Course(msgspec.Struct, frozen=True, kw_only=True):
-    """All that the control needs to know of one slot; None for a device that is not planned.
+class SlotTargets(msgspec.Struct, frozen=True, kw_only=True):
+    """The control targets of one slot; None for a device that is not planned.
 
     Fields
     ------
     aim_w, firm_w : power from neighbours that was planned the day before, and the part that is a firm trade
     peak_w : the highest draw that devices may cause; less than the connection under a peak charge
     bounds : the home's share of the grid's limits; None: the slot has none
-    duty : None while the home has promised the grid nothing
+    duty : the targets from its obligation to the grid; None while the home has promised nothing
     """
 
     start_s: int
@@ -118,16 +118,16 @@ class Course(msgspec.Struct, frozen=True, kw_only=True):
     peak_w: float
     aim_w: float = 0.0
     firm_w: float = 0.0
-    battery: BatteryCourse | None = None
-    car: CarCourse | None = None
+    battery: BatteryTargets | None = None
+    car: CarTargets | None = None
     heat_pump_c: float | None = None
-    bounds: Bounds | None = None
-    duty: DutyCourse | None = None
+    bounds: PowerBounds | None = None
+    duty: ObligationTargets | None = None
 
 
 def course_of(
     household: Household,
-    planned: Planned,
+    planned: SolvedPlan,
     tariff: SlotTariff,
     starts: range,
     *,
@@ -137,11 +137,11 @@ def course_of(
     shared_per_kwh: float | None = None,
     may_resell: bool = False,
     envelope: Envelopes | None = None,
-    duty: Duty | None = None,
-) -> Course:
-    """Return one home's course; see `courses_of`, whose arrays have a row for each home."""
+    obligation: Obligation | None = None,
+) -> SlotTargets:
+    """Return one home's targets; see `targets_of`, whose arrays have a row for each home."""
     lower_wh, upper_wh, groups = envelope or Envelopes.wide(1, len(starts)).of(0)
-    return courses_of(
+    return targets_of(
         [household],
         [planned],
         [tariff],
@@ -152,13 +152,13 @@ def course_of(
         shared_per_kwh=shared_per_kwh,
         may_resell=may_resell,
         envelopes=Envelopes(lower_wh[None], upper_wh[None], groups[None]),
-        duties=[duty],
+        obligations=[obligation],
     )[0]
 
 
-def courses_of(
+def targets_of(
     homes: Sequence[Household],
-    plans: Sequence[Planned],
+    plans: Sequence[SolvedPlan],
     tariffs: Sequence[SlotTariff],
     starts: range,
     *,
@@ -168,9 +168,9 @@ def courses_of(
     shared_per_kwh: float | None,
     may_resell: bool,
     envelopes: Envelopes,
-    duties: Sequence[Duty | None],
-) -> list[Course]:
-    """Return the courses of N homes through the first of their plans' H slots.
+    obligations: Sequence[Obligation | None],
+) -> list[SlotTargets]:
+    """Return the control targets of N homes for the first of their plans' H slots.
 
     Parameters
     ----------
@@ -179,43 +179,45 @@ def courses_of(
     shared_per_kwh : the price between neighbours if they balance in this slot; None: the middle price
     may_resell : whether batteries may give neighbours energy that they have bought
     envelopes : each home's share of the grid's limits
-    duties : what its promises to the grid ask of it
+    obligations : what its promises to the grid ask of it
     """
-    slots, slot_h = len(starts), starts.step / 3600
-    plain = plain_courses(homes, starts, aims_wh=aims_wh, trades_wh=trades_wh, envelopes=envelopes)
-    stated = {each: Prices.of(each, slots, shared_per_kwh) for each in set(tariffs)}
-    unusual = {each for each in stated if not is_usual(each, slots)}
-    prices, peaks_w = [stated[each] for each in tariffs], [each.peak_w for each in plain]
-    need_kwh, held_wh = net_kwh.copy(), np.zeros(net_kwh.shape)
-    for row, (home, planned, tariff, duty) in enumerate(zip(homes, plans, tariffs, duties, strict=True)):
+    slot_h = starts.step / 3600
+    # 1. Begin with the targets that need no device: connection, exchange and envelope.
+    plain = plain_targets(homes, starts, aims_wh=aims_wh, trades_wh=trades_wh, envelopes=envelopes)
+
+    # 2. Find what each battery faces: the net load with car and heat pump, the peak, and the prices.
+    need_kwh = net_kwh.copy()
+    for row, planned in enumerate(plans):
         if planned.steered_wh:
             need_kwh[row] += np.array(planned.steered_wh) / WH_PER_KWH
-        if tariff.peak_price_per_kw and planned.beyond_wh:
-            planned_w = float(np.max(planned.beyond_wh + aims_wh[row])) / slot_h
-            peaks_w[row] = min(max(planned_w, 1_000 * tariff.peak_so_far_kw, 0.0), peaks_w[row])
-        if home.battery is not None and tariff in unusual:
-            netted = at_one_meter(tariff, net_kwh=need_kwh[row], steered_kwh=home.battery.power_kw * slot_h)
-            prices[row] = Prices.of(netted or tariff, slots, shared_per_kwh)
-        if duty is not None:
-            held_wh[row] = duty.held_wh
+    peaks_w = [
+        _peak_w(planned, tariff, aims_wh[row], connection_w=plain[row].connection_w, slot_h=slot_h)
+        for row, (planned, tariff) in enumerate(zip(plans, tariffs, strict=True))
+    ]
+    prices = _prices(homes, tariffs, need_kwh, shared_per_kwh, slot_h=slot_h)
+
+    # 3. Find the levels of all batteries in one batch.
     batteries = {row: each.battery for row, each in enumerate(homes) if each.battery is not None}
     levels: dict[int, list[Levels]] = {}
     if rows := list(batteries):
-        counted_kwh = (trades_wh + AIM_SHARE * (aims_wh - trades_wh))[rows] / WH_PER_KWH
-        free_kwh = (np.array(peaks_w)[:, None] * slot_h / WH_PER_KWH - need_kwh)[rows]
-        futures_kwh = need_kwh[rows] + ERRORS[:, None, None] * np.abs(net_kwh[rows])
-        least_kwh, most_kwh = _left_to_battery(envelopes.of(rows), need_kwh[rows], futures_kwh)
+        scenarios_kwh = need_kwh[rows] + ERRORS[:, None, None] * np.abs(net_kwh[rows])
+        exchange_kwh = (trades_wh + AIM_SHARE * (aims_wh - trades_wh))[rows] / WH_PER_KWH
+        least_kwh, most_kwh = _left_to_battery(envelopes.of(rows), need_kwh[rows], scenarios_kwh)
+        below_peak_kwh = (np.array(peaks_w)[:, None] * slot_h / WH_PER_KWH - need_kwh)[rows]
         found = levels_of(
             list(batteries.values()),
             [prices[row] for row in rows],
-            futures_kwh - counted_kwh,
-            (least_kwh, np.minimum(most_kwh, free_kwh)),
-            held_wh=held_wh[rows],
+            scenarios_kwh - exchange_kwh,
+            (least_kwh, np.minimum(most_kwh, below_peak_kwh)),
+            held_wh=_held_wh([obligations[row] for row in rows], len(starts)),
             slot_h=slot_h,
         )
         levels = dict(zip(rows, found, strict=True))
 
-    def course(row: int, home: Household, planned: Planned, duty: Duty | None) -> Course:
+    # 4. Add each home's devices and promises to its targets.
+    def with_devices(
+        row: int, home: Household, planned: SolvedPlan, obligation: Obligation | None
+    ) -> SlotTargets:
         battery, car, pump = None, None, home.heat_pump
         if home.battery is not None:
             battery = _battery(home.battery, levels[row], planned, may_resell=may_resell, slot_h=slot_h)
@@ -228,16 +230,16 @@ def courses_of(
             battery=battery,
             car=car,
             heat_pump_c=min(max(indoor_c[0], pump.low_c), pump.high_c) if pump and indoor_c else None,
-            duty=None if duty is None else _duty(duty, battery, need_kwh[row], slot_h),
+            duty=None if obligation is None else _obligation(obligation, battery, need_kwh[row], slot_h),
         )
 
-    return list(map(course, range(len(homes)), homes, plans, duties))
+    return list(map(with_devices, range(len(homes)), homes, plans, obligations))
 
 
-def plain_courses(
+def plain_targets(
     homes: Sequence[Household], starts: range, *, aims_wh: Ints, trades_wh: Ints, envelopes: Envelopes
-) -> list[Course]:
-    """Return the courses of homes with nothing to steer; twice the connection stands for no bound."""
+) -> list[SlotTargets]:
+    """Return the targets of homes with nothing to steer. Twice the connection limit stands for no bound."""
     slot_h, connections_w = (
         starts.step / 3600,
         1_000 * np.array([each.connection_kw for each in homes], float),
@@ -250,25 +252,64 @@ def plain_courses(
         strict=True,
     )
     return [
-        Course(
+        SlotTargets(
             start_s=starts.start,
             end_s=starts.start + starts.step,
             connection_w=connection_w,
             peak_w=connection_w,
             aim_w=aim_w,
             firm_w=firm_w,
-            bounds=None if is_free else Bounds(lower_w=lower_w, upper_w=upper_w, groups=groups),
+            bounds=None if is_free else PowerBounds(lower_w=lower_w, upper_w=upper_w, groups=groups),
         )
         for connection_w, aim_w, firm_w, lower_w, upper_w, groups, is_free in rows
     ]
 
 
+def _peak_w(
+    planned: SolvedPlan, tariff: SlotTariff, aims_wh: Ints, *, connection_w: float, slot_h: float
+) -> float:
+    """Return the highest import that devices may cause: under a peak charge, the planned or past peak."""
+    if not (tariff.peak_price_per_kw and planned.beyond_wh):
+        return connection_w
+    planned_w = float(np.max(planned.beyond_wh + aims_wh)) / slot_h
+    return min(max(planned_w, 1_000 * tariff.peak_so_far_kw, 0.0), connection_w)
+
+
+def _prices(
+    homes: Sequence[Household],
+    tariffs: Sequence[SlotTariff],
+    need_kwh: FloatArray,
+    shared_per_kwh: float | None,
+    *,
+    slot_h: float,
+) -> list[HorizonPrices]:
+    """Return each home's prices. With a battery, unusual feed-in prices are netted; see `at_one_meter`."""
+    slots = need_kwh.shape[1]
+    by_tariff = {each: HorizonPrices.of(each, slots, shared_per_kwh) for each in set(tariffs)}
+    unusual = {each for each in by_tariff if not is_usual(each, slots)}
+    prices = [by_tariff[each] for each in tariffs]
+    for row, (home, tariff) in enumerate(zip(homes, tariffs, strict=True)):
+        if home.battery is not None and tariff in unusual:
+            netted = at_one_meter(tariff, net_kwh=need_kwh[row], steered_kwh=home.battery.power_kw * slot_h)
+            prices[row] = HorizonPrices.of(netted or tariff, slots, shared_per_kwh)
+    return prices
+
+
+def _held_wh(obligations: Sequence[Obligation | None], slots: int) -> FloatArray:
+    """Return the energy that each battery holds back for promises, (N, H)."""
+    held_wh = np.zeros((len(obligations), slots))
+    for row, obligation in enumerate(obligations):
+        if obligation is not None:
+            held_wh[row] = obligation.held_wh
+    return held_wh
+
+
 def _battery(
-    battery: HomeBattery, levels: list[Levels], planned: Planned, *, may_resell: bool, slot_h: float
-) -> BatteryCourse:
+    battery: HomeBattery, levels: list[Levels], planned: SolvedPlan, *, may_resell: bool, slot_h: float
+) -> BatteryTargets:
     buying, feeding_in, taking, giving = levels
     own_sun_w = planned.start.own_sun_wh * battery.efficiency / slot_h
-    return BatteryCourse(
+    return BatteryTargets(
         battery=battery,
         buying=buying,
         feeding_in=feeding_in,
@@ -278,19 +319,21 @@ def _battery(
     )
 
 
-def _duty(duty: Duty, levels: BatteryCourse | None, need_kwh: FloatArray, slot_h: float) -> DutyCourse:
-    """Return the duty of the first slot."""
-    most_w = float(duty.most_wh[0]) / slot_h if np.isfinite(duty.most_wh[0]) else None
+def _obligation(
+    obligation: Obligation, levels: BatteryTargets | None, need_kwh: FloatArray, slot_h: float
+) -> ObligationTargets:
+    """Return the targets that an obligation sets in the first slot."""
+    most_w = float(obligation.most_wh[0]) / slot_h if np.isfinite(obligation.most_wh[0]) else None
     if levels is None:
-        return DutyCourse(most_w=most_w, held_wh=0.0, export_w=0.0)
+        return ObligationTargets(most_w=most_w, held_wh=0.0, export_w=0.0)
     has = levels.battery
-    free_w = max(levels.export_w - float(duty.own_sun_wh[0]) * has.efficiency / slot_h, 0.0)
-    held_wh = float(floors_wh(has, duty.held_wh)[0]) if duty.held_wh[0] else 0.0
-    if not duty.is_ready[0]:
-        return DutyCourse(most_w=most_w, held_wh=held_wh, export_w=free_w)
+    free_w = max(levels.export_w - float(obligation.own_sun_wh[0]) * has.efficiency / slot_h, 0.0)
+    held_wh = float(floors_wh(has, obligation.held_wh)[0]) if obligation.held_wh[0] else 0.0
+    if not obligation.is_ready[0]:
+        return ObligationTargets(most_w=most_w, held_wh=held_wh, export_w=free_w)
     need_w = WH_PER_KWH * float(need_kwh[:2].max()) / slot_h
-    ready = Readiness(call_w=duty.call_w, call_s=duty.call_s, need_w=need_w, export_w=free_w)
-    return DutyCourse(most_w=most_w, held_wh=held_wh, export_w=0.0, ready=ready)
+    ready = Readiness(call_w=obligation.call_w, call_s=obligation.call_s, need_w=need_w, export_w=free_w)
+    return ObligationTargets(most_w=most_w, held_wh=held_wh, export_w=0.0, ready=ready)
 
 
 def _left_to_battery(
@@ -302,8 +345,8 @@ def _left_to_battery(
     return lower_kwh - futures_kwh, most_kwh
 
 
-def _car(planned: Planned, prices: Prices, *, most_w: float, slot_h: float) -> CarCourse:
-    """Let a car take now what it would buy from the grid for more, later in the same stay; never less."""
+def _car(planned: SolvedPlan, prices: HorizonPrices, *, most_w: float, slot_h: float) -> CarTargets:
+    """Return a car's targets. It may charge now what its plan buys at a higher price later in this stay."""
     levels_wh = np.array([planned.start.car_wh, *planned.car_wh])
     has_left = np.diff(levels_wh) < 0
     taken_wh = np.where(has_left, levels_wh[1:], np.diff(levels_wh))
@@ -313,7 +356,7 @@ def _car(planned: Planned, prices: Prices, *, most_w: float, slot_h: float) -> C
     def power_w(price_per_kwh: float) -> float:
         return min(float(taken_wh[0] + bought_wh[later_per_kwh > price_per_kwh].sum()) / slot_h, most_w)
 
-    return CarCourse(
+    return CarTargets(
         planned_w=power_w(np.inf),
         with_sun_w=power_w(prices.now.feeding_in),
         with_neighbours_w=power_w(prices.now.taking),

@@ -1,4 +1,4 @@
-"""Forecasts of use and sun from a home's own past, and what the last slot adds to them.
+"""Forecasts of load and sun from a home's own history, corrected by the last slot.
 
 Use is a weighted mean of the same time of day: recent days count more, and so do days of the same kind,
 working day or weekend. Sun is the home's clear day times a clear-sky index: the share of that day which
@@ -21,17 +21,17 @@ from market.local_time import Ints, local_time
 from wattloom import DAY_S
 
 HISTORY_DAYS: Final = 28
-"""Forecasts are made of so many days."""
+"""Length of the history that forecasts use, days."""
 
 LOAD_DAYS: Final = 7
-"""The weight of a day's use halves in so many days. A week is also enough to begin with."""
+"""Half-life of a day's weight in the load forecast, days. A week of history is also enough to begin with."""
 
 SAME_KIND: Final = 3.0
-"""A weekend day counts so many times for a weekend day, and a working day for a working day."""
+"""Weight of days of the same kind (working day or weekend), relative to the other kind."""
 
 SUN_DAYS: Final = 14
 CLEAR_QUANTILE: Final = 0.9
-"""The clear day is this quantile of each slot over so many days, so it follows seasons, shade and dirt."""
+"""The clear-sky day is this quantile of each slot over recent days, so it follows seasons, shade and dirt."""
 
 INDEX_MEMORY: Final = 0.35
 """How much of a day's unusual weather is left on the next day."""
@@ -40,8 +40,8 @@ SATURDAY: Final = 5
 
 
 @dataclass(frozen=True, slots=True, eq=False)
-class Profile:
-    """What N homes are expected to use and to generate in each slot of 24 hours, (N, T) kWh.
+class ForecastProfile:
+    """The expected load and generation of N homes in each slot of 24 hours, (N, T) kWh.
 
     Attributes
     ----------
@@ -59,7 +59,7 @@ class Profile:
     unusual: FloatArray | float = 0.0
     last_s: int = 0
 
-    def of(self, rows: list[int]) -> "Profile":
+    def of(self, rows: list[int]) -> "ForecastProfile":
         """Return the profile of some of the homes."""
         names = "load_kwh", "sun_kwh", "weekend_kwh", "clear_kwh", "unusual"
         return replace(self, **{name: each[rows] for name in names if np.ndim(each := getattr(self, name))})
@@ -80,19 +80,19 @@ class Profile:
 
 LOAD_MEMORY: Final = 0.5
 SUN_MEMORY: Final = 0.8
-"""How much of the last slot's surprise is left after an hour: clouds stay longer than cooks."""
+"""Share of the last slot's solar forecast error that remains after an hour."""
 
 NO_SUN_KWH: Final = 0.05
 """Less than this in a slot tells nothing about clouds."""
 
 MOST_SUN: Final = 2.0
-"""A morning has at most so many times the usual sun."""
+"""Upper bound on the ratio of measured to usual sun."""
 
 
 def with_surprise(
     load_kwh: FloatArray, sun_kwh: FloatArray, seen: tuple[FloatArray, FloatArray], *, slot_h: float
 ) -> tuple[FloatArray, FloatArray]:
-    """Return forecasts (N, H) that begin with a slot as it was seen, (N,), and go on from it.
+    """Return forecasts (N, H) corrected by the measured values (N,) of their first slot.
 
     Use goes back to the usual one, and sun to the usual part of it.
     """
@@ -107,8 +107,8 @@ def with_surprise(
     return load, sun
 
 
-def profile_of(days: Mapping[range, tuple[FloatArray, FloatArray]], zone: tzinfo) -> Profile:
-    """Return the profile that days make: load and sun of each, (N, T) by its slots' starts, the newest last.
+def profile_of(days: Mapping[range, tuple[FloatArray, FloatArray]], zone: tzinfo) -> ForecastProfile:
+    """Return the profile from past days: load and sun of each, (N, T) by its slots' starts, the newest last.
 
     Not-a-number stands for a slot of which nothing is known.
     """
@@ -132,7 +132,9 @@ def profile_of(days: Mapping[range, tuple[FloatArray, FloatArray]], zone: tzinfo
     usual = _mean(indices, possible_kwh)
     seen = possible_kwh[-1] / np.maximum(clear_kwh.sum(axis=1, keepdims=True), 1e-9)  # of the last day
     unusual = seen * (indices[-1] - usual)
-    return Profile(working_kwh, usual * clear_kwh, zone, weekend_kwh, clear_kwh, unusual, starts.start)
+    return ForecastProfile(
+        working_kwh, usual * clear_kwh, zone, weekend_kwh, clear_kwh, unusual, starts.start
+    )
 
 
 @lru_cache(128)

@@ -1,6 +1,6 @@
-"""What an agent learns from its days: the state of its devices, the weather, and what forecasts are made of.
+"""Read an agent's stored days: the state of its devices, the weather, and the inputs of forecasts.
 
-Forecasts come from the days that a home's devices have told, or else from those of its meter.
+Forecasts come from the telemetry of a home's devices, or else from its meter readings.
 """
 
 from collections import Counter
@@ -13,7 +13,7 @@ import numpy as np
 
 from market.agents.consent import Purpose
 from market.agents.devices import DeviceState
-from market.agents.forecast.forecasts import HISTORY_DAYS, LOAD_DAYS, Profile, profile_of
+from market.agents.forecast.forecasts import HISTORY_DAYS, LOAD_DAYS, ForecastProfile, profile_of
 from market.agents.household import HomeBattery, Household
 from market.agents.store import Reading, Source, Store, metered
 from market.data.curves.quality import Quality
@@ -24,10 +24,10 @@ from market.units import WH_PER_KWH
 from wattloom import DAY_S
 
 SHORT_GAP_S: Final = 3_600
-"""A car is not driven far within so long, so an agent that restarts goes on from what it had taken."""
+"""Longest gap in telemetry over which a car's charged energy is carried on, s; as after a restart."""
 
 CHUNK_HOMES: Final = 500
-"""The days of so many homes are in memory at once, however large the town is."""
+"""Number of homes whose days are in memory at once, however large the town is."""
 
 T = TypeVar("T")
 
@@ -41,17 +41,21 @@ def in_chunks(homes: Sequence[T]) -> Iterator[Sequence[T]]:
 
 
 def recent_days(calendar: SlotCalendar, store: Store, homes: Sequence[Household], at_s: int) -> list[Days]:
-    """Return what each home's devices have told on the day of a time, and on the day before."""
+    """Return each home's live readings of the day of `at_s` and of the day before."""
     midnight = calendar.place(at_s)[0]
     known = store.readings(midnight - DAY_S - 3_600, midnight + 1, source=Source.LIVE, homes=_names(homes))
-    return [{day: told[each.home] for day, told in known.items() if each.home in told} for each in homes]
+    return [
+        {day: by_home[each.home] for day, by_home in known.items() if each.home in by_home} for each in homes
+    ]
 
 
 def last_days(calendar: SlotCalendar, store: Store, homes: Sequence[Household], at_s: int) -> list[Days]:
     """Return as `recent_days` does, but the day before only of homes whose own day has no slot before."""
     midnight, place = calendar.place(at_s)
-    told = store.readings(midnight, midnight + 1, source=Source.LIVE, homes=_names(homes)).get(midnight, {})
-    days = {home: {midnight: each} for home, each in told.items() if place and each.stored_wh}
+    by_home = store.readings(midnight, midnight + 1, source=Source.LIVE, homes=_names(homes)).get(
+        midnight, {}
+    )
+    days = {home: {midnight: each} for home, each in by_home.items() if place and each.stored_wh}
     if others := [each for each in homes if each.home not in days]:
         days |= zip(_names(others), recent_days(calendar, store, others, at_s), strict=True)
     return [days[each.home] for each in homes]
@@ -113,42 +117,42 @@ def outdoor_over(days: Mapping[int, Reading], starts: range, *, now_c: float | N
     return None if now_c is None else np.array([by_time.get(at_s % DAY_S, now_c) for at_s in starts])
 
 
-class Expected(NamedTuple):
-    """What is expected of homes on a day and the next.
+class DayForecast(NamedTuple):
+    """The forecast for a batch of homes on a day and the next.
 
     Attributes
     ----------
     profile : None if no day before is known of any home
-    silent : homes whose devices have told less than a day of the last week, or may tell nothing. Their meters
+    silent : homes whose devices reported less than a day of the last week, or may not report. Their meters
         count all that these devices do, so nobody may plan them on top of it
     """
 
-    profile: Profile | None
+    profile: ForecastProfile | None
     silent: frozenset[str]
 
 
-def expected_of(calendar: SlotCalendar, store: Store, homes: Sequence[Household], day: date) -> Expected:
-    """Return what the days before a day tell of homes, in their order."""
+def expected_of(calendar: SlotCalendar, store: Store, homes: Sequence[Household], day: date) -> DayForecast:
+    """Return the forecast for homes, in their order, from the days before `day`."""
     first_s, week_s, end_s = (_midnight(calendar, day, ago) for ago in (HISTORY_DAYS, LOAD_DAYS, 0))
     live = store.readings(week_s, end_s, source=Source.LIVE, homes=_names(homes))
     heard_s = Counter[str]()
-    for told in live.values():
-        for home, reading in told.items():
+    for by_home in live.values():
+        for home, reading in by_home.items():
             heard_s[home] += (len(reading.load_wh) - len(reading.missing)) * calendar.slot_s
     silent = [each for each in homes if heard_s[each.home] < DAY_S or not each.allows(Purpose.DEVICES)]
     if len(silent) < len(homes):
         live |= store.readings(first_s, week_s, source=Source.LIVE, homes=_names(homes))
     names, days = frozenset(each.home for each in silent), counted_days(calendar, store, silent, day)
-    for start_s, told in live.items():
-        heard = {home: each for home, each in told.items() if home not in names}
+    for start_s, by_home in live.items():
+        heard = {home: each for home, each in by_home.items() if home not in names}
         days[start_s] = heard | days.get(start_s, {})
-    return Expected(profile_from(calendar, homes, days), names)
+    return DayForecast(profile_from(calendar, homes, days), names)
 
 
 def profile_from(
     calendar: SlotCalendar, homes: Sequence[Household], days: Mapping[int, Mapping[str, Reading]]
-) -> Profile | None:
-    """Return the profile that readings make, which stand by midnight and home; None if there are none."""
+) -> ForecastProfile | None:
+    """Return the profile from readings by midnight and home; None if there are none."""
     spans = (calendar.slots_of(calendar.day(start_s)) for start_s in sorted(days))
     energy = {slots: _energy(homes, days[slots.start], len(slots)) for slots in spans}
     return profile_of(energy, calendar.zone) if energy else None
@@ -184,7 +188,7 @@ def _midnight(calendar: SlotCalendar, day: date, days_ago: int) -> int:
 
 
 def _as_use_and_sun(counted: Reading, *, limit_wh: int) -> Reading:
-    """Take what a meter has drawn for use, and what it has fed in for sun.
+    """Treat a meter's import as load, and its export as sun.
 
     A load above the grid connection limit has no plan, so one wrong file would end the session of all homes.
     Estimates are left out: a home could hand in sun that it never had, and take its neighbours' sales.

@@ -1,4 +1,4 @@
-"""What agents plan from: which devices, in what state, and the forecasts of use, sun and weather."""
+"""The inputs of planning: the devices, their state, and the forecasts of load, sun and weather."""
 
 from collections.abc import Sequence
 from typing import Final, NamedTuple
@@ -6,23 +6,23 @@ from typing import Final, NamedTuple
 import numpy as np
 from msgspec.structs import replace
 
-from market.agents.agent import Agent, Learned
+from market.agents.agent import Agent, CachedForecast
 from market.agents.devices import DeviceState, Outlook
-from market.agents.forecast.forecasts import Profile, with_surprise
+from market.agents.forecast.forecasts import ForecastProfile, with_surprise
 from market.agents.forecast.history import Days, expected_of, outdoor_over, recent_days, seen_in, state_before
 from market.agents.forecast.weather import outdoor_with, sun_with
-from market.agents.household import Household, home_over
+from market.agents.household import Household, build_home_problem
 from market.agents.ports import DeviceError
 from market.homes.checks import FloatArray
 from market.homes.home import Home
 from market.units import WH_PER_KWH
 
 TOGETHER: Final = 256
-"""So many homes learn and plan at once: fewer cost more CPU, and more hold memory and the event loop."""
+"""Batch size for forecasting and planning: smaller costs more CPU, larger holds memory and the event loop."""
 
 
-class Foreseen(NamedTuple):
-    """N homes with the devices that can be planned, and their next H slots; energy is (N, H)."""
+class BatchForecast(NamedTuple):
+    """The forecast of N homes for the next H slots, with their plannable devices; energy is (N, H)."""
 
     homes: list[Household]
     states: list[DeviceState]
@@ -31,8 +31,8 @@ class Foreseen(NamedTuple):
     sun_kwh: FloatArray
 
 
-def foresee(agents: Sequence[Agent], starts: range) -> Foreseen:
-    """Return what agents know as the first of some slots begins; forecasts go on from the slot before."""
+def forecast_homes(agents: Sequence[Agent], starts: range) -> BatchForecast:
+    """Return the agents' forecast at the start of `starts`, corrected by the slot before."""
     calendar, slot_s = agents[0].ledger.calendar, starts.step
     known = recent_days(calendar, agents[0].store, [each.household for each in agents], starts.start)
     learned = _learn(agents, starts.start)
@@ -52,7 +52,7 @@ def foresee(agents: Sequence[Agent], starts: range) -> Foreseen:
         if agent.weather is not None:
             own_kwh = sun_kwh[row, 1:]
             own_kwh[:] = _sun(agent, learned[row], own_kwh, starts, seen_s=starts.start - slot_s)
-    return Foreseen(
+    return BatchForecast(
         homes=[
             _unanswered(each) if agent.telemetry is None else agent.answering()
             for agent, each in zip(agents, learned, strict=True)
@@ -87,15 +87,15 @@ def day_problems(agents: Sequence[Agent], slots: range, *, at_s: int) -> list[Ho
         load, sun = home.boldness.counted_on(load_kwh[row], sun)
         outlook = _outlook(agent, known[row], slots)
         found.append(
-            home_over(
+            build_home_problem(
                 home, tariffs[row], outlook, load_kwh=load, sun_kwh=sun, state=state, resale=ledger.resale
             )
         )
     return found
 
 
-def _learn(agents: Sequence[Agent], at_s: int) -> list[Learned]:
-    """Return what each agent expects on the day of a time; it looks at its history once a day."""
+def _learn(agents: Sequence[Agent], at_s: int) -> list[CachedForecast]:
+    """Return each agent's forecast for the day of `at_s`. History is read once a day, then cached."""
     if not agents:
         return []
     calendar = agents[0].ledger.calendar
@@ -111,13 +111,13 @@ def _learn(agents: Sequence[Agent], at_s: int) -> list[Learned]:
         some = stale[first : first + TOGETHER]
         expected = expected_of(calendar, agents[0].store, [each.household for each in some], day)
         for row, agent in enumerate(some):
-            agent.learned = Learned(day, agent.household, expected, row)
+            agent.learned = CachedForecast(day, agent.household, expected, row)
     return [each.learned for each in agents if each.learned is not None]
 
 
-def _usual(learned: Sequence[Learned], starts: range) -> tuple[FloatArray, FloatArray]:
+def _usual(learned: Sequence[CachedForecast], starts: range) -> tuple[FloatArray, FloatArray]:
     """Return the usual load and sun of homes in slots, (N, H) kWh each; zero for a home without history."""
-    rows_of: dict[Profile, list[int]] = {}
+    rows_of: dict[ForecastProfile, list[int]] = {}
     for row, each in enumerate(learned):
         if each.expected.profile is not None:
             rows_of.setdefault(each.expected.profile, []).append(row)
@@ -127,7 +127,9 @@ def _usual(learned: Sequence[Learned], starts: range) -> tuple[FloatArray, Float
     return load_kwh, sun_kwh
 
 
-def _sun(agent: Agent, learned: Learned, sun_kwh: FloatArray, starts: range, *, seen_s: int) -> FloatArray:
+def _sun(
+    agent: Agent, learned: CachedForecast, sun_kwh: FloatArray, starts: range, *, seen_s: int
+) -> FloatArray:
     """Return a home's sun (H,) by its own forecast, if it has one; a meter's history has the sun in it."""
     profile, silent = learned.expected
     if agent.weather is None or profile is None or agent.household.home in silent:
@@ -142,7 +144,7 @@ def _sun(agent: Agent, learned: Learned, sun_kwh: FloatArray, starts: range, *, 
     return np.minimum(told_kwh, np.maximum(sun_kwh, agent.household.connection_kw * starts.step / 3600))
 
 
-def _unanswered(learned: Learned) -> Household:
+def _unanswered(learned: CachedForecast) -> Household:
     """Return a home as it is planned while its devices do not answer.
 
     A car that never tells what it has taken would be bought for again in each slot.

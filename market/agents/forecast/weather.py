@@ -1,4 +1,4 @@
-"""A solar or weather forecast that the home has, laid over what its own past lets it expect."""
+"""Combine a home's external solar or weather forecast with the forecast from its own history."""
 
 from typing import Final
 
@@ -9,7 +9,7 @@ from market.homes.checks import FloatArray
 from market.units import WH_PER_KWH
 
 LONGEST_GAP_S: Final = 3 * 3_600
-"""Between points that are further apart a forecast says nothing."""
+"""Longest gap between two points of a forecast that is still bridged, s."""
 
 OWN_MEMORY: Final = 0.5
 """Weight of the home's own reading after an hour: about the next minutes it knows more than any service."""
@@ -18,7 +18,7 @@ PLAUSIBLE: Final = (0.005, 5.0)
 """A solar forecast's highest slot lies between these multiples of the home's clear noon."""
 
 CLEAR_ENOUGH_KW: Final = 0.3
-"""A home that has never generated so much cannot judge a forecast."""
+"""Minimum clear-sky power of a home for its solar forecast to be checked for plausibility, kW."""
 
 OUTDOOR_C: Final = (-60.0, 60.0)
 

@@ -38,14 +38,14 @@ class Envelopes(NamedTuple):
 
     @classmethod
     def joined(cls, days: Sequence["Envelopes"], slots: slice) -> "Envelopes":
-        """Return some slots of days that follow each other."""
+        """Join the envelopes of consecutive days, and return a slice of their slots."""
         lower_wh, upper_wh, groups = (
             np.concatenate(each, axis=1)[:, slots] for each in zip(*days, strict=True)
         )
         return cls(lower_wh, upper_wh, groups)
 
     def of(self, row: int | list[int]) -> "Envelopes":
-        """Return those of one home, or of some."""
+        """Return the envelopes of one home, or of several."""
         return Envelopes(self.lower_wh[row], self.upper_wh[row], self.groups[row])
 
 
@@ -88,14 +88,14 @@ def _beyond_mean(
 
 @dataclass(slots=True)
 class KnownLimits:
-    """The limits of days as the ledger has told them last; they hold while it is away."""
+    """A cache of each day's limits as last read from the ledger. They apply while it is unreachable."""
 
     days: dict[date, DayLimits] = field(default_factory=dict)
 
     async def of(self, day: date, client: LedgerClient | None, organisation: str, slots: range) -> DayLimits:
-        """Return a day's limits, anew if there is a client; raise `ClientError`."""
+        """Return a day's limits, read from the ledger if there is a client; raise `ClientError`."""
         if client is not None:
-            told = await read_limits(client, organisation, slots)
+            newest = await read_limits(client, organisation, slots)
             recent = {each: limits for each, limits in self.days.items() if each >= day - timedelta(days=2)}
-            self.days = recent | {day: told}
+            self.days = recent | {day: newest}
         return self.days.get(day, NO_LIMITS)

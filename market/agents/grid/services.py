@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from chaincode.services.messages import HomeRef, HomeServices, SetPromise
 from chaincode.services.records import EventRef, GridEvent, Promise
-from market.agents.grid.pledges import Pledge
+from market.agents.grid.promises import HomePromise
 from market.agents.household import Household
 from market.agents.store import Store
 from market.endpoint import LedgerClient
@@ -16,33 +16,33 @@ from market.grid.baselines import Baseline
 from market.grid.operator import read_board
 
 
-class Invitation(NamedTuple):
+class EventInvitation(NamedTuple):
     """An event, and a home's part in it."""
 
     event: GridEvent
     promise: Promise
 
-    def pledge(self, known: Sequence[Pledge]) -> Pledge:
-        """Return the part as the ledger has it, with what an agent has found out about it before."""
-        event, promise = self
-        pledge = Pledge(event=event, power_w=promise.power_w, most_w=promise.most_w)
+    def merged(self, known: Sequence[HomePromise]) -> HomePromise:
+        """Return the ledger's promise, merged with the agent's earlier evaluation if `known` has one."""
+        event, on_ledger = self
+        promise = HomePromise(event=event, power_w=on_ledger.power_w, most_w=on_ledger.most_w)
         for each in known:
             if (each.event.ref, each.event.announced_s) == (event.ref, event.announced_s):
-                pledge = replace(each, event=event, power_w=promise.power_w)
-        return pledge.skipped() if promise.is_skipped else pledge
+                promise = replace(each, event=event, power_w=on_ledger.power_w)
+        return promise.skipped() if on_ledger.is_skipped else promise
 
 
 def note_skipped(store: Store, home: str, ref: EventRef) -> None:
-    """Mark an event as skipped in a home's stored plan: pages show that, and the next may be an hour away."""
+    """Mark an event as skipped in a home's stored plan, so that pages show it before the next plan."""
     if plan := store.plans(home).get(home):
-        pledges = [each.skipped() if each.event.ref == ref else each for each in plan.pledges]
-        store.put_plans({home: replace(plan, pledges=pledges)})
+        promises = [each.skipped() if each.event.ref == ref else each for each in plan.pledges]
+        store.put_plans({home: replace(plan, pledges=promises)})
 
 
 class Services(Protocol):
     """The part of an agent's `Ledger` port that is about events. Calls raise `WattloomError`."""
 
-    async def invitations(self, homes: Sequence[Household], at_s: int, /) -> list[list[Invitation]]:
+    async def invitations(self, homes: Sequence[Household], at_s: int, /) -> list[list[EventInvitation]]:
         """Return each home's parts in events that are not over at a time, in order of time."""
         ...
 
@@ -68,7 +68,7 @@ class OwnServices:
     party_id: str
     baseline: Callable[[str], Awaitable[Baseline | None]]
 
-    async def invitations(self, _homes: Sequence[Household], at_s: int, /) -> list[list[Invitation]]:
+    async def invitations(self, _homes: Sequence[Household], at_s: int, /) -> list[list[EventInvitation]]:
         """Return the home's parts in events that are not over at a time."""
         board = await read_board(self.client, self.party_id.partition(".")[0])
         if not (events := [each for each in board.events if each.end_s > at_s]):
@@ -76,7 +76,7 @@ class OwnServices:
         own = await self.client.evaluate("services:read_home", HomeRef(party_id=self.party_id), HomeServices)
         return [
             [
-                Invitation(each, own_part)
+                EventInvitation(each, own_part)
                 for each in events
                 for own_part in own.promises
                 if own_part.event == each.ref

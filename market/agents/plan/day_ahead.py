@@ -25,16 +25,16 @@ ROUND_S = 300
 """How long a step of the session waits for a home; it ends as soon as all have answered."""
 
 LOSES = 1e-3
-"""$ a day that a home may lose by a plan through rounding; one that loses more does not take part."""
+"""Tolerance for a home's loss through rounding, $ a day. A home that would lose more stays out."""
 
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Opening:
-    """How a session begins.
+    """The participants, starting point and terms of a session.
 
     Attributes
     ----------
-    homes : places of those that take part
+    homes : indices of the homes that take part
     anchors_kwh : (n, T), from which each of them starts if they have agreed before; else None
     terms : of the session
     """

@@ -13,7 +13,7 @@ from market.homes.checks import FloatArray
 from market.homes.home import SlotTariff
 
 SPREAD_PER_KWH = 0.001
-"""Kept between the two prices of a slot, so that both flows at once lose."""
+"""Minimum gap between a slot's two prices, so that importing and exporting at once never pays."""
 
 
 def is_usual(tariff: SlotTariff, slots: int) -> bool:

@@ -1,4 +1,4 @@
-"""What each home does next: from the state of its devices and from forecasts, beyond firm trades."""
+"""Solve each home's plan from the state of its devices, the forecasts and its firm trades."""
 
 from collections.abc import Sequence
 
@@ -8,8 +8,8 @@ from msgspec.structs import replace
 
 from market.agents.devices import Charger, DeviceState, Outlook
 from market.agents.grid.envelopes import Envelopes
-from market.agents.grid.pledges import Duty
-from market.agents.household import Household, home_over
+from market.agents.grid.promises import Obligation
+from market.agents.household import Household, build_home_problem
 from market.agents.plan.reasons import Action, actions_of
 from market.homes.checks import BadHome, FloatArray, SolveFailed
 from market.homes.home import Home, Schedule, SlotTariff
@@ -18,8 +18,8 @@ from market.units import WH_PER_KWH, to_wh
 from wattloom.logs import log
 
 
-class Planned(msgspec.Struct, kw_only=True):
-    """What a home does in H slots, whole Wh; rows of a car or heat pump that is not planned are empty.
+class SolvedPlan(msgspec.Struct, kw_only=True):
+    """A home's solved plan for H slots, whole Wh. Rows of a car or heat pump that is not planned are empty.
 
     Fields
     ------
@@ -56,8 +56,8 @@ def plan_on(
     states: Sequence[DeviceState],
     resale: bool = False,
     envelopes: Envelopes | None = None,
-    duties: Sequence[Duty | None] = (),
-) -> list[Planned]:
+    obligations: Sequence[Obligation | None] = (),
+) -> list[SolvedPlan]:
     """Plan each of N homes by itself; one that cannot keep its trades holds up no other.
 
     Parameters
@@ -66,24 +66,24 @@ def plan_on(
     load_kwh, sun_kwh, trades_wh : (N, H)
     resale : whether batteries may give neighbours energy that they have bought
     envelopes : each home's share of the grid's limits
-    duties : what each home's promises to the grid ask of it; empty: none has any
+    obligations : what each home's promises to the grid ask of it; empty: none has any
     """
     outlooks = [outlook] * len(households) if isinstance(outlook, Outlook) else outlook
     spare_kwh, slots = sun_kwh - load_kwh, load_kwh.shape[1]
     found = [
-        Planned(start=state, beyond_wh=beyond_wh, stored_wh=[0] * slots)
+        SolvedPlan(start=state, beyond_wh=beyond_wh, stored_wh=[0] * slots)
         for state, beyond_wh in zip(states, (to_wh(-spare_kwh) - trades_wh).tolist(), strict=True)
     ]
     homes: dict[int, Home] = {}
-    aims_wh, duties = trades_wh.copy(), duties or [None] * len(households)
+    aims_wh, obligations = trades_wh.copy(), obligations or [None] * len(households)
     envelopes = envelopes or Envelopes.wide(len(households), slots)
     for row in (row for row, each in enumerate(households) if each.is_flexible):
-        envelope, duty = envelopes.of(row), duties[row]
-        if duty is not None:
-            aims_wh[row] = duty.aims_wh(trades_wh[row], -spare_kwh[row] * WH_PER_KWH)
-            envelope = duty.within(envelope)
+        envelope, obligation = envelopes.of(row), obligations[row]
+        if obligation is not None:
+            aims_wh[row] = obligation.aims_wh(trades_wh[row], -spare_kwh[row] * WH_PER_KWH)
+            envelope = obligation.within(envelope)
         try:
-            homes[row] = home_over(
+            homes[row] = build_home_problem(
                 households[row],
                 tariffs[row],
                 outlooks[row],
@@ -93,15 +93,15 @@ def plan_on(
                 trades_wh=aims_wh[row],
                 resale=resale,
                 envelope=envelope,
-                held_wh=None if duty is None else duty.held_wh,
+                held_wh=None if obligation is None else obligation.held_wh,
             )
         except BadHome as refusal:
-            _rest(found[row], households[row], str(refusal))
+            _mark_failed(found[row], households[row], str(refusal))
     for row, plan in zip(homes, _solve(list(homes.values())), strict=True):
         if isinstance(plan, SolveFailed):
-            _rest(found[row], households[row], str(plan))
+            _mark_failed(found[row], households[row], str(plan))
             continue
-        _follow(found[row], plan, households[row])
+        _fill_from_schedule(found[row], plan, households[row])
         found[row].beyond_wh = (found[row].beyond_wh + aims_wh[row] - trades_wh[row]).tolist()
         found[row].car_can_wait_wh = _car_can_wait_wh(homes[row], plan)
         found[row].actions = actions_of(
@@ -112,7 +112,7 @@ def plan_on(
             prices=tariffs[row].energy_prices(slots),
             spare_kwh=spare_kwh[row],
             trades_kwh=trades_wh[row] / WH_PER_KWH,
-            duty=duties[row],
+            obligation=obligations[row],
         )
     return found
 
@@ -144,13 +144,13 @@ def _car_can_wait_wh(home: Home, plan: Schedule) -> int:
     return max(int(WH_PER_KWH * min(until_due_kwh / 2, charge_kwh[0])), 0)
 
 
-def _rest(planned: Planned, household: Household, failure: str) -> None:
+def _mark_failed(planned: SolvedPlan, household: Household, failure: str) -> None:
     log.warning("a home has no plan", home=household.home, reason=failure)
     planned.failure, planned.stored_wh = failure, [planned.start.stored_wh] * len(planned.stored_wh)
 
 
-def _follow(planned: Planned, plan: Schedule, household: Household) -> None:
-    """Put what the solver lets devices do in the place of doing nothing."""
+def _fill_from_schedule(planned: SolvedPlan, plan: Schedule, household: Household) -> None:
+    """Fill `planned` with the solver's schedule."""
     planned.beyond_wh = to_wh(plan.grid_kwh - plan.fed_in_kwh).tolist()
     if "battery" in plan.devices:
         planned.stored_wh = to_wh(plan.devices["battery"]["level_kwh"]).tolist()

@@ -1,4 +1,4 @@
-"""What a plan lets each device do, and why: the limit that binds, or else whose energy it takes."""
+"""The actions in a plan, each with its reason: the limit that binds, or else the source of the energy."""
 
 from collections.abc import Iterator
 from enum import StrEnum
@@ -10,7 +10,7 @@ import numpy as np
 import numpy.typing as npt
 
 from market.agents.devices import DeviceState, Outlook
-from market.agents.grid.pledges import Duty
+from market.agents.grid.promises import Obligation
 from market.agents.household import Household
 from market.homes.checks import FloatArray
 from market.homes.home import Schedule
@@ -25,8 +25,8 @@ AT_LIMIT_K: Final = 0.02
 DeviceName = Literal["battery", "car", "heat_pump"]
 
 
-class Reason(StrEnum):
-    """What decided that a device runs just then."""
+class ActionReason(StrEnum):
+    """The reason why a device runs at that time."""
 
     SUN = "sun"
     NEIGHBOURS = "neighbours"
@@ -51,7 +51,7 @@ class Action(msgspec.Struct, frozen=True, kw_only=True):
     """
 
     device: DeviceName
-    reason: Reason
+    reason: ActionReason
     from_s: int
     until_s: int
     energy_wh: int
@@ -68,7 +68,7 @@ def actions_of(
     prices: FloatArray,
     spare_kwh: FloatArray,
     trades_kwh: FloatArray,
-    duty: Duty | None = None,
+    obligation: Obligation | None = None,
 ) -> list[Action]:
     """Return the actions of a plan that begins in a state, in order of time.
 
@@ -77,7 +77,7 @@ def actions_of(
     prices : (T,), of the utility's energy, per kWh
     spare_kwh : (T,), sun less the use that nobody steers
     trades_kwh : (T,), traded with neighbours, or planned to be shared; positive comes to the home
-    duty : what the home's promises to the grid ask of it
+    obligation : what the home's promises to the grid ask of it
     """
     starts, found = outlook.starts, []
     names: tuple[DeviceName, ...] = ("battery", "car", "heat_pump")
@@ -85,36 +85,40 @@ def actions_of(
     taken = np.maximum(list(drawn.values()), 0.0).sum(axis=0)
     sun = np.clip(spare_kwh, 0.0, taken)  # also if meant for neighbours: it reaches the devices first
     bought = np.clip(trades_kwh + np.minimum(spare_kwh, 0.0), 0.0, taken - sun)
-    sources = {Reason.SUN: sun, Reason.NEIGHBOURS: bought, Reason.PRICE: taken - sun - bought}
+    sources = {
+        ActionReason.SUN: sun,
+        ActionReason.NEIGHBOURS: bought,
+        ActionReason.PRICE: taken - sun - bought,
+    }
     for name, kwh in drawn.items():
         at_limit = np.zeros(len(starts), dtype=np.bool_)
         if name == "heat_pump":
             at_limit = plan.devices[name]["off_preferred_k"] < AT_LIMIT_K
-        elif name == "battery" and duty is not None and household.battery is not None:
+        elif name == "battery" and obligation is not None and household.battery is not None:
             reserve_kwh = household.battery.reserve_share * household.battery.capacity_kwh
-            free_kwh = plan.devices[name]["level_kwh"] - reserve_kwh - duty.held_wh / WH_PER_KWH
-            is_held = (duty.held_wh > 0) & (free_kwh < LEAST_KWH) & (sun < kwh / 2)
-            at_limit = np.where(kwh < 0, np.isfinite(duty.most_wh), is_held)
+            free_kwh = plan.devices[name]["level_kwh"] - reserve_kwh - obligation.held_wh / WH_PER_KWH
+            is_held = (obligation.held_wh > 0) & (free_kwh < LEAST_KWH) & (sun < kwh / 2)
+            at_limit = np.where(kwh < 0, np.isfinite(obligation.most_wh), is_held)
         for run in _runs(kwh * 3600 / starts.step, at_limit):
             energy_kwh, leaves_s = float(kwh[run].sum()), 0
             if abs(energy_kwh) < LEAST_KWH:
                 continue
             price = float(kwh[run] @ prices[run]) / energy_kwh
             if at_limit[run.start]:
-                reason = Reason.COMFORT if name == "heat_pump" else Reason.GRID
+                reason = ActionReason.COMFORT if name == "heat_pump" else ActionReason.GRID
             elif energy_kwh < 0:
                 own_kwh = np.clip(taken - spare_kwh, 0.0, np.abs(kwh))[run].sum()
                 is_sold = trades_kwh[run].sum() < 0 and own_kwh < -energy_kwh / 2
-                reason = Reason.NEIGHBOURS if is_sold else Reason.PRICE
+                reason = ActionReason.NEIGHBOURS if is_sold else ActionReason.PRICE
             else:
                 _, reason = max((part[run].sum(), source) for source, part in sources.items())
             if name == "car" and household.car is not None:
                 departures = household.car.expected_departures(outlook, state, household.car_wish)
                 leaves_s = int(departures[run.start])
                 if plan.devices[name]["short_kwh"][departures == leaves_s].sum() >= LEAST_KWH:
-                    reason = Reason.TOO_LITTLE_TIME
-                elif reason is Reason.PRICE and not prices.max() > prices[run].max() == prices.min():
-                    reason = Reason.DEADLINE
+                    reason = ActionReason.TOO_LITTLE_TIME
+                elif reason is ActionReason.PRICE and not prices.max() > prices[run].max() == prices.min():
+                    reason = ActionReason.DEADLINE
             found.append(
                 Action(
                     device=name,
@@ -130,7 +134,7 @@ def actions_of(
 
 
 def _runs(power_kw: FloatArray, at_limit: npt.NDArray[np.bool_]) -> Iterator[slice]:
-    """Yield the times in which a device keeps doing the same."""
+    """Yield each run of slots in which a device keeps its direction, and stays at or off its limit."""
     directions, first = np.sign(power_kw) * (np.abs(power_kw) >= LEAST_KW), 0
     for (direction, _), slots in groupby(zip(directions.tolist(), at_limit.tolist(), strict=True)):
         end = first + len(list(slots))

@@ -1,6 +1,6 @@
 """Many homes in a session of firm trades: each is a `HomeAgent` under its own key.
 
-Their host adds only this: it wakes them at each step, and solves their answers to prices in one batch.
+The host wakes them at each step, and solves their answers to prices in one batch.
 """
 
 import asyncio
@@ -65,7 +65,7 @@ class _BatchedAgent(HomeAgent):
         try:
             return await self.read()
         except Refused as refusal:
-            self._tell(refusal)
+            self._log_dropout(refusal)
             return None
 
     async def try_act(self, view: SessionView) -> None:
@@ -73,9 +73,9 @@ class _BatchedAgent(HomeAgent):
         try:
             await self.act(view)
         except (Refused, TermsDeclined) as error:
-            self._tell(error)
+            self._log_dropout(error)
 
-    def _tell(self, error: Refused | TermsDeclined) -> None:
+    def _log_dropout(self, error: Refused | TermsDeclined) -> None:
         log.warning("home stays out of the session", party_id=self._party_id, reason=str(error))
 
 

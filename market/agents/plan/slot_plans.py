@@ -1,4 +1,4 @@
-"""One slot's plans of some homes: each is kept or solved anew, and gets its course through the slot."""
+"""The plans of a batch of homes in one slot: each is kept or solved anew, and gets the slot's targets."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -7,29 +7,29 @@ from functools import partial
 from msgspec.structs import replace
 
 from market.agents.agent import Agent
-from market.agents.control.targets import courses_of, plain_courses
+from market.agents.control.targets import plain_targets, targets_of
 from market.agents.devices import DeviceState
 from market.agents.forecast.history import recent_days, seen_in
-from market.agents.forecast.outlook import Foreseen, foresee
+from market.agents.forecast.outlook import BatchForecast, forecast_homes
 from market.agents.grid.envelopes import Envelopes
-from market.agents.grid.pledges import Duty, Pledge, duty_of
+from market.agents.grid.promises import HomePromise, Obligation, obligation_of
 from market.agents.ledger import Exchange
-from market.agents.plan.keeping import bases_of, kept, steers
-from market.agents.plan.planning import Planned, plan_on
-from market.agents.store import Basis, Fault, Plan
+from market.agents.plan.kept_plans import bases_of, kept, steers
+from market.agents.plan.planning import SolvedPlan, plan_on
+from market.agents.store import AgentFault, Plan, PlanBasis
 from market.homes.home import SlotTariff
 from market.local_time import Ints
 from market.units import WH_PER_KWH
 
 
 @dataclass(frozen=True, slots=True, eq=False)
-class Slot:
-    """What N agents are given to plan the H slots from this one on.
+class PlanningInputs:
+    """The inputs with which N agents plan the H slots from this one on.
 
     Attributes
     ----------
-    pledges : each home's parts in the grid operator's events
-    faults : that each plan is to name
+    promises : each home's promises for the grid operator's events
+    faults : faults to record in each plan
     """
 
     agents: Sequence[Agent]
@@ -37,28 +37,28 @@ class Slot:
     tariffs: Sequence[SlotTariff]
     exchange: Exchange
     envelopes: Envelopes
-    pledges: Sequence[list[Pledge]]
-    faults: Sequence[Fault]
+    promises: Sequence[list[HomePromise]]
+    faults: Sequence[AgentFault]
 
-    def of(self, rows: list[int], *, slots: int | None = None) -> "Slot":
-        """Return what some of the agents are given, of all slots or the first ones."""
+    def of(self, rows: list[int], *, slots: int | None = None) -> "PlanningInputs":
+        """Return the inputs of some of the agents, optionally cut to the first `slots`."""
         trades_wh, planned_wh, shared_per_kwh, _ = self.exchange
         lower_wh, upper_wh, groups = self.envelopes
-        return Slot(
+        return PlanningInputs(
             [self.agents[row] for row in rows],
             self.starts[:slots],
             [self.tariffs[row] for row in rows],
             Exchange(trades_wh[rows, :slots], planned_wh[rows, :slots], shared_per_kwh),
             Envelopes(lower_wh[rows, :slots], upper_wh[rows, :slots], groups[rows, :slots]),
-            [self.pledges[row] for row in rows],
+            [self.promises[row] for row in rows],
             self.faults,
         )
 
 
-def plain_plans(slot: Slot) -> list[Plan]:
+def plain_plans(slot: PlanningInputs) -> list[Plan]:
     """Return the plans of homes with nothing to steer, order or promise: of one slot, without a forecast."""
     homes, exchange = [each.household for each in slot.agents], slot.exchange
-    courses = plain_courses(
+    all_targets = plain_targets(
         homes, slot.starts, aims_wh=exchange.aims_wh, trades_wh=exchange.trades_wh, envelopes=slot.envelopes
     )
     return [
@@ -66,35 +66,35 @@ def plain_plans(slot: Slot) -> list[Plan]:
             from_s=slot.starts.start,
             net_wh=[],
             stored_wh=[0],
-            course=None if agent.telemetry is None else course,
+            course=None if agent.telemetry is None else targets,
             faults=[*agent.device_faults, *slot.faults],
         )
-        for agent, course in zip(slot.agents, courses, strict=True)
+        for agent, targets in zip(slot.agents, all_targets, strict=True)
     ]
 
 
-def plans_of(slot: Slot, *, are_shown: bool) -> list[Plan]:
-    """Return each home's plan; unless plans `are_shown`, only those are solved that steer devices."""
+def plans_of(slot: PlanningInputs, *, are_shown: bool) -> list[Plan]:
+    """Return each home's plan. Unless plans `are_shown`, only those that steer devices are solved."""
     agents, starts, exchange = slot.agents, slot.starts, slot.exchange
-    ahead, aims_wh = foresee(agents, starts), exchange.aims_wh
-    duties, unbound_wh = _duties(slot, ahead), aims_wh - exchange.trades_wh
-    found = [Planned(start=state, beyond_wh=[], stored_wh=[]) for state in ahead.states]
+    ahead, aims_wh = forecast_homes(agents, starts), exchange.aims_wh
+    obligations, unbound_wh = _obligations(slot, ahead), aims_wh - exchange.trades_wh
+    found = [SolvedPlan(start=state, beyond_wh=[], stored_wh=[]) for state in ahead.states]
     plans = [Plan(from_s=starts.start, net_wh=[], stored_wh=[])] * len(agents)
     needed = [row for row, home in enumerate(ahead.homes) if are_shown or steers(home, slot.tariffs[row])]
     bases = bases_of(ahead, slot.tariffs, aims_wh, exchange.trades_wh, slot.envelopes) if needed else []
-    due: dict[int, Basis | None] = {}
+    due: dict[int, PlanBasis | None] = {}
     for row in needed:
-        home, tariff, basis = ahead.homes[row], slot.tariffs[row], None if duties[row] else bases[row]
+        home, tariff, basis = ahead.homes[row], slot.tariffs[row], None if obligations[row] else bases[row]
         if (plan := kept(agents[row].plan, basis, home, tariff, slot_s=starts.step)) is None:
             due[row] = basis
             continue
         plans[row] = plan
         if steers(home, tariff):
             found[row] = _as_planned(plan, ahead.states[row], unbound_wh=unbound_wh[row])
-    for (row, basis), planned in zip(due.items(), _solved(slot, ahead, duties, list(due)), strict=True):
+    for (row, basis), planned in zip(due.items(), _solved(slot, ahead, obligations, list(due)), strict=True):
         found[row] = planned
         plans[row] = _plan_of(agents[row], planned, starts.start, basis, unbound_wh=unbound_wh[row])
-    courses = courses_of(
+    all_targets = targets_of(
         ahead.homes,
         found,
         slot.tariffs,
@@ -105,32 +105,34 @@ def plans_of(slot: Slot, *, are_shown: bool) -> list[Plan]:
         shared_per_kwh=exchange.shared_per_kwh,
         may_resell=agents[0].ledger.resale,
         envelopes=slot.envelopes,
-        duties=duties,
+        obligations=obligations,
     )
     return [
         replace(
             plan,
-            course=None if agent.telemetry is None or planned.failure else course,
+            course=None if agent.telemetry is None or planned.failure else targets,
             faults=[
                 *agent.device_faults,
                 *slot.faults,
                 *([no_plan(planned.failure)] if planned.failure else []),
             ],
             order_wh=0 if slot.faults else plan.order_wh,
-            pledges=pledges,
+            pledges=promises,
         )
-        for agent, plan, planned, course, pledges in zip(
-            agents, plans, found, courses, slot.pledges, strict=True
+        for agent, plan, planned, targets, promises in zip(
+            agents, plans, found, all_targets, slot.promises, strict=True
         )
     ]
 
 
-def no_plan(cause: str) -> Fault:
+def no_plan(cause: str) -> AgentFault:
     """Return the fault of a home for which no plan was found."""
-    return Fault("plan", f"No plan was found, so devices stay in their normal mode: {cause}")
+    return AgentFault("plan", f"No plan was found, so devices stay in their normal mode: {cause}")
 
 
-def _solved(slot: Slot, ahead: Foreseen, duties: Sequence[Duty | None], rows: list[int]) -> list[Planned]:
+def _solved(
+    slot: PlanningInputs, ahead: BatchForecast, obligations: Sequence[Obligation | None], rows: list[int]
+) -> list[SolvedPlan]:
     if not rows:
         return []
     some = slot.of(rows)
@@ -144,14 +146,14 @@ def _solved(slot: Slot, ahead: Foreseen, duties: Sequence[Duty | None], rows: li
         states=[ahead.states[row] for row in rows],
         resale=some.agents[0].ledger.resale,
         envelopes=some.envelopes,
-        duties=[duties[row] for row in rows],
+        obligations=[obligations[row] for row in rows],
     )
 
 
-def _duties(slot: Slot, ahead: Foreseen) -> list[Duty | None]:
-    """Return what each home's promises ask of it, given what its devices have told of calls so far."""
+def _obligations(slot: PlanningInputs, ahead: BatchForecast) -> list[Obligation | None]:
+    """Return each home's obligation from its promises, given the telemetry of calls so far."""
     agents, starts = slot.agents, slot.starts
-    if not any(slot.pledges):
+    if not any(slot.promises):
         return [None] * len(agents)
     calendar, net_wh = agents[0].ledger.calendar, WH_PER_KWH * (ahead.load_kwh - ahead.sun_kwh)
     known = recent_days(calendar, agents[0].store, ahead.homes, starts.start)
@@ -161,12 +163,14 @@ def _duties(slot: Slot, ahead: Foreseen) -> list[Duty | None]:
         return None if seen_in(known[row], midnight, place) is None else known[row][midnight].net_wh[place]
 
     return [
-        duty_of(slot.pledges[row], starts, home.battery, net_wh[row], partial(metered_wh, row))
+        obligation_of(slot.promises[row], starts, home.battery, net_wh[row], partial(metered_wh, row))
         for row, home in enumerate(ahead.homes)
     ]
 
 
-def _plan_of(agent: Agent, planned: Planned, start_s: int, basis: Basis | None, *, unbound_wh: Ints) -> Plan:
+def _plan_of(
+    agent: Agent, planned: SolvedPlan, start_s: int, basis: PlanBasis | None, *, unbound_wh: Ints
+) -> Plan:
     """Return a plan as it is stored; `unbound_wh` (H,) is what it expects of neighbours without a trade."""
     home, net_wh = agent.household, (planned.beyond_wh + unbound_wh).tolist()
     order_wh = round(home.boldness.share * net_wh[1]) if home.agent_orders else 0
@@ -186,9 +190,9 @@ def _plan_of(agent: Agent, planned: Planned, start_s: int, basis: Basis | None, 
     )
 
 
-def _as_planned(plan: Plan, state: DeviceState, *, unbound_wh: Ints) -> Planned:
-    """Return what a course needs of a kept plan."""
-    return Planned(
+def _as_planned(plan: Plan, state: DeviceState, *, unbound_wh: Ints) -> SolvedPlan:
+    """Return the parts of a kept plan that the targets are computed from."""
+    return SolvedPlan(
         start=state,
         beyond_wh=(plan.net_wh - unbound_wh).tolist(),
         stored_wh=plan.stored_wh,

@@ -13,7 +13,7 @@ import typer
 
 from chaincode.registry.membership import claimed_organisation
 from chaincode.services.records import EventRef
-from market.grid import asking
+from market.grid import parsing
 from market.grid.operator import GridError, explain
 from market.local_time import time_zone
 from market.town.folder import GRID_OPERATOR, SETTINGS, SIMULATED, Town
@@ -79,12 +79,12 @@ class Desk:
 
     def time(self, at_s: int) -> str:
         """Write a time by the market's clock."""
-        return asking.time_text(at_s, self.zone)
+        return parsing.time_text(at_s, self.zone)
 
     def event(self, name: str, start: str) -> EventRef:
         """Return the reference to an event as it was typed; raise `GridError`."""
-        start_s = asking.moment_s("START", start, self.zone)
-        return asking.checked(EventRef(organisation=self.organisation, programme_id=name, start_s=start_s))
+        start_s = parsing.moment_s("START", start, self.zone)
+        return parsing.checked(EventRef(organisation=self.organisation, programme_id=name, start_s=start_s))
 
     def run(self, act: Callable[[AsyncClient], Awaitable[T]]) -> T:
         """Run a coroutine; raise `GridError` if the ledger refuses."""

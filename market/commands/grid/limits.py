@@ -8,7 +8,7 @@ import typer
 
 from chaincode.services.records import HOUR_S
 from market.commands.grid.desk import Desk, print_record
-from market.grid import asking, limits
+from market.grid import limits, parsing
 from market.grid.figures import GroupFigures, figures_of
 from market.local_time import SlotCalendar, time_zone
 from market.town.folder import SETTINGS
@@ -81,7 +81,7 @@ def limit(
     if bool(import_kw or export_kw) == lift:
         fail("give --import-kw or --export-kw, or --lift without them")
     desk = Desk.of(ledger)
-    start_s, end_s = asking.moment_s("START", start, desk.zone), asking.moment_s("END", end, desk.zone)
+    start_s, end_s = parsing.moment_s("START", start, desk.zone), parsing.moment_s("END", end, desk.zone)
     window = limits.window_of(start_s, end_s, import_kw, export_kw)
     found = desk.run(lambda client: limits.state_limits(client, desk.organisation, name, [window]))
     drawn, fed = ("no limit" if kw is None else f"{kw} kW" for kw in (import_kw, export_kw))

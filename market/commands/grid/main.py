@@ -11,7 +11,7 @@ from market.commands.grid import openadr as grid_openadr
 from market.commands.grid import reports as grid_reports
 from market.commands.grid import setup as grid_setup
 from market.commands.grid.desk import Desk, ProgrammeName, Start, print_record
-from market.grid import asking, operator
+from market.grid import operator, parsing
 from market.grid.overview import reserve_at
 from market.units import NANO, WH_PER_KWH
 from network.client import AsyncClient
@@ -95,9 +95,9 @@ def open_programme(
         fail(f"--gate-minutes {gate_minutes}: must be less than --notice-minutes, so that homes can skip")
     terms = Terms(
         service=service,
-        price_nano_per_wh=asking.price_nano_per_wh("--price", price_per_kwh),
-        ready_nano_per_wh=asking.price_nano_per_wh("--ready-price", ready_price),
-        penalty_nano_per_wh=asking.price_nano_per_wh(
+        price_nano_per_wh=parsing.price_nano_per_wh("--price", price_per_kwh),
+        ready_nano_per_wh=parsing.price_nano_per_wh("--ready-price", ready_price),
+        penalty_nano_per_wh=parsing.price_nano_per_wh(
             "--penalty", price_per_kwh if penalty is None else penalty
         ),
         kept_percent=kept_percent,
@@ -105,13 +105,13 @@ def open_programme(
         gate_s=60 * gate_minutes,
         longest_s=60 * longest_minutes,
         call_s=60 * call_minutes,
-        least_w=asking.power_w("--least-kw", least_kw),
+        least_w=parsing.power_w("--least-kw", least_kw),
         cap_percent=cap_percent,
         netting=netting,
     )
     if terms.ready_nano_per_wh and service is not Service.RESERVE:
         fail("--ready-price: belongs to --service reserve")
-    asking.checked(OpenProgramme(programme_id=name, terms=terms))
+    parsing.checked(OpenProgramme(programme_id=name, terms=terms))
     desk = Desk.of(ledger)
     opened = desk.run(lambda client: operator.open_programme(client, desk.organisation, name, terms))
     print_record(opened, f"{name} is open: homes of {desk.organisation} can opt in", as_json=as_json)
@@ -128,7 +128,7 @@ def open_programme(
 
 def close_programme(name: ProgrammeName, ledger: LedgerOptions) -> None:
     """Close a programme; events that are announced go on, and are paid."""
-    asking.checked(ProgrammeId(programme_id=name))
+    parsing.checked(ProgrammeId(programme_id=name))
     Desk.of(ledger).run(lambda client: operator.close_programme(client, name))
     typer.echo(f"{name} is closed")
 
@@ -150,10 +150,10 @@ def announce(
 ) -> None:
     """Announce hours of demand response, or hours in which reserve stands ready, and lock their cost."""
     desk = Desk.of(ledger)
-    ref, wanted_w = desk.event(name, start), 0 if kw is None else asking.power_w("--kw", kw)
+    ref, wanted_w = desk.event(name, start), 0 if kw is None else parsing.power_w("--kw", kw)
     if kw is not None and not wanted_w:
         fail("--kw 0: wants nothing; leave it out to take all that homes offer")
-    asking.checked(Announce(programme_id=name, start_s=ref.start_s, duration_s=60 * minutes))
+    parsing.checked(Announce(programme_id=name, start_s=ref.start_s, duration_s=60 * minutes))
     event = desk.run(lambda client: operator.announce(client, ref, 60 * minutes, wanted_w=wanted_w))
     told = (
         f"{name} from {desk.time(event.start_s)}: up to {_power(event.offered_w, event.invited)}, "
@@ -220,17 +220,17 @@ def opt_in(
     ledger: LedgerOptions,
 ) -> None:
     """Opt a home in to a programme, for events that are announced from now on (home)."""
-    power_w = asking.power_w("--kw", kw)
+    power_w = parsing.power_w("--kw", kw)
     if power_w > MOST_HOME_KW * WH_PER_KWH:
         fail(f"--kw {kw}: is too much for a home; if that is watts, write {power_w / WH_PER_KWH**2:g}")
-    request = asking.checked(OptIn(programme_id=name, power_w=power_w))
+    request = parsing.checked(OptIn(programme_id=name, power_w=power_w))
     Desk(ledger).run(lambda client: client.submit("services:opt_in", request))
     typer.echo(f"the home's agent may promise up to {request.power_w / WH_PER_KWH:g} kW in {name}")
 
 
 def opt_out(name: ProgrammeName, ledger: LedgerOptions) -> None:
     """Take a home out of a programme; it must skip events that are announced by itself (home)."""
-    request = asking.checked(ProgrammeId(programme_id=name))
+    request = parsing.checked(ProgrammeId(programme_id=name))
     Desk(ledger).run(lambda client: client.submit("services:opt_out", request))
     typer.echo(f"the home has left {name}")
 

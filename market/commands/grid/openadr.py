@@ -10,8 +10,8 @@ import typer
 
 from identity import files
 from market.commands.grid.desk import Desk
-from market.grid.openadr.following import Follower
-from market.grid.openadr.server import Server
+from market.grid.openadr.server import VtnClient
+from market.grid.openadr.sync import Follower
 from market.grid.operator import GridError
 from network.client import AsyncClient, ClientError
 from network.ledger_options import LedgerOptions
@@ -46,7 +46,7 @@ def openadr(
     secret = files.read_public(secret_file).decode("utf-8-sig", errors="replace").strip()
     if not secret or not secret.isprintable():
         fail(f"--secret-file {secret_file}: must hold the client secret, alone on one line")
-    server, desk = Server(url, client_id, secret, token_url=token_url, ca=server_ca), Desk.of(ledger)
+    server, desk = VtnClient(url, client_id, secret, token_url=token_url, ca=server_ca), Desk.of(ledger)
 
     async def follow(client: AsyncClient) -> list[str]:
         follower, told = Follower(server, client, desk.organisation, tell), list[str]()

@@ -12,7 +12,7 @@ from identity.parsing import parse
 from market.billing.bills.archive import WithArchive
 from market.commands.grid.desk import Desk, ProgrammeName, Start, print_record
 from market.grid import operator
-from market.grid.overview import SHOWN_DAYS, GridOverview, Offer, read_overview
+from market.grid.overview import SHOWN_DAYS, GridOverview, ProgrammeOffer, read_overview
 from market.service.duties.grid_services import audit_event
 from market.town.folder import Town
 from market.units import NANO, WH_PER_KWH
@@ -60,7 +60,7 @@ def _overview(desk: Desk, days: int) -> GridOverview:
     return desk.run(read)
 
 
-def _offer_row(offer: Offer) -> tuple[object, ...]:
+def _offer_row(offer: ProgrammeOffer) -> tuple[object, ...]:
     programme, terms = offer.programme, offer.programme.terms
     prices = (f"{each * WH_PER_KWH / NANO:g}" for each in (terms.price_nano_per_wh, terms.ready_nano_per_wh))
     share = f"{100 * offer.relief_wh // offer.asked_wh} %" if offer.asked_wh else ""

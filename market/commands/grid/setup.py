@@ -11,7 +11,7 @@ import typer
 from chaincode.accounts.records import Account, Amount, Party
 from identity import files
 from market.commands.grid.desk import Desk
-from market.grid import asking, operator
+from market.grid import operator, parsing
 from market.town.folder import GRID_OPERATOR, SETTINGS, Town
 from market.town.ledger import endpoint_of
 from market.town.membership import GATEWAY_CA
@@ -104,12 +104,12 @@ def refund(
 
 
 def _payment(bank: Desk, name: str, amount: str, reference: str) -> Amount:
-    amount_nano = asking.scaled("AMOUNT", amount, NANO, most=MOST_MONEY)
+    amount_nano = parsing.scaled("AMOUNT", amount, NANO, most=MOST_MONEY)
     if not amount_nano:
         fail("AMOUNT: is 0; give what was paid, such as 500")
     if not reference:
         fail("--reference: is empty; name the bank's payment, so that it counts once")
-    return asking.checked(
+    return parsing.checked(
         Amount(party_id=f"{bank.organisation}.{name}", amount_nano=amount_nano, reference=reference)
     )
 

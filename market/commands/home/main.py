@@ -245,7 +245,7 @@ def _with_devices(
     may_ask: bool,
 ) -> "HomeSettings":
     """Return settings with the devices that are picked in Home Assistant."""
-    from market.commands.home.picking import DEVICES, Picker
+    from market.commands.home.device_picker import DEVICES, Picker
     from market.devices.home_assistant.api import HomeAssistant
     from market.devices.home_assistant.candidates import find_candidates
     from market.devices.settings import HOME_ASSISTANT, DevicesSettings, url_mistake

@@ -1,4 +1,4 @@
-"""What an OpenADR event asks for. The schema takes nearly any value, so each is checked here.
+"""Parse the requests in an OpenADR event. The schema takes nearly any value, so each is checked here.
 
 Source: OpenADR 3.1, Definitions and User Guide. What cannot be followed exactly is refused.
 """
@@ -15,8 +15,8 @@ import msgspec
 from msgspec import Meta
 
 from chaincode.transactive.grid_records import Window
-from market.grid.asking import YEARS
 from market.grid.operator import GridError
+from market.grid.parsing import YEARS
 
 MOST_KW: Final = 10**6
 LONGEST_S: Final = 366 * 86_400

@@ -30,7 +30,7 @@ class _Token(msgspec.Struct):
     access_token: Annotated[str, Meta(pattern=r"\A[!-~]+\Z")]
 
 
-class Server:
+class VtnClient:
     """One VTN; calls raise `GridError`.
 
     Parameters

@@ -18,7 +18,7 @@ from chaincode.services.delivery import calls_of
 from chaincode.services.messages import Announce
 from chaincode.services.records import EventRef
 from identity.credentials import ClientIdentity
-from market.grid import asking, limits, operator
+from market.grid import limits, operator, parsing
 from market.grid.figures import GroupFigures, figures_of
 from market.grid.overview import GridOverview, can_be_called, read_overview
 from market.portal import signing
@@ -130,9 +130,9 @@ def send(done: str, act: Callable[[AsyncClient], Awaitable[object]]) -> Response
 def _event() -> EventRef:
     """Return the event that a form names; raise `GridError`."""
     settings, form = the_portal().town.settings, request.form
-    start_s = asking.moment_s(gettext("Start"), form.get("start", ""), settings.zone)
+    start_s = parsing.moment_s(gettext("Start"), form.get("start", ""), settings.zone)
     programme_id = form.get("programme", "")
-    return asking.checked(
+    return parsing.checked(
         EventRef(organisation=settings.organisation, programme_id=programme_id, start_s=start_s)
     )
 
@@ -144,9 +144,9 @@ def announce() -> ResponseReturnValue:
 
     async def act(client: AsyncClient) -> None:
         ref, form = _event(), request.form
-        duration_s = 60 * asking.scaled(gettext("Minutes"), form.get("minutes", ""), 1, most=MOST_MINUTES)
-        wanted_w = asking.power_w("kW", form.get("kw") or "0")
-        asking.checked(Announce(programme_id=ref.programme_id, start_s=ref.start_s, duration_s=duration_s))
+        duration_s = 60 * parsing.scaled(gettext("Minutes"), form.get("minutes", ""), 1, most=MOST_MINUTES)
+        wanted_w = parsing.power_w("kW", form.get("kw") or "0")
+        parsing.checked(Announce(programme_id=ref.programme_id, start_s=ref.start_s, duration_s=duration_s))
         await operator.announce(client, ref, duration_s, wanted_w=wanted_w)
 
     return send("announced", act)
@@ -173,8 +173,8 @@ def limit() -> ResponseReturnValue:
 
     async def act(client: AsyncClient) -> None:
         settings, form = the_portal().town.settings, request.form
-        start_s = asking.moment_s(gettext("Start"), form.get("start", ""), settings.zone)
-        end_s = asking.moment_s(gettext("End"), form.get("end", ""), settings.zone)
+        start_s = parsing.moment_s(gettext("Start"), form.get("start", ""), settings.zone)
+        end_s = parsing.moment_s(gettext("End"), form.get("end", ""), settings.zone)
         window = limits.window_of(start_s, end_s, form.get("import_kw"), form.get("export_kw"))
         await limits.state_limits(client, settings.organisation, form.get("group", ""), [window])
 
@@ -184,4 +184,4 @@ def limit() -> ResponseReturnValue:
 @bp.app_template_global()
 def event_start(start_s: int) -> str:
     """Write an event's start as forms send it back."""
-    return asking.time_text(start_s, the_portal().town.settings.zone)
+    return parsing.time_text(start_s, the_portal().town.settings.zone)

@@ -17,10 +17,18 @@ from identity.errors import IdentityRejected
 from identity.signatures import VerifyingKey
 from market.agents import pairing
 from market.agents.consent import Purpose
-from market.agents.control.balance import Answer, Report
+from market.agents.control.balance import BalanceAnswer, BalanceReport
 from market.agents.forecast.forecasts import HISTORY_DAYS
 from market.agents.household import Household
-from market.agents.pairing import HomeModel, KnownBills, MarketFacts, Member, Nothing, Problem, SettledDay
+from market.agents.pairing import (
+    HomeEquipment,
+    KnownBills,
+    MarketFacts,
+    MemberFacts,
+    Nothing,
+    PortalProblem,
+    SettledDay,
+)
 from market.agents.store import Source
 from market.portal.context import Portal, the_portal
 from market.portal.home import custody, moving
@@ -65,7 +73,9 @@ def pair() -> Response:
     )
     readings = {start_s: homes[household.home] for start_s, homes in days.items()}
     return answer(
-        pairing.Welcome(market=_facts(portal, household), model=HomeModel.of(household), readings=readings)
+        pairing.Welcome(
+            market=_facts(portal, household), model=HomeEquipment.of(household), readings=readings
+        )
     )
 
 
@@ -81,7 +91,7 @@ def start() -> Response:
         return answer(pairing.Started(has_mandate=True))
     keys = custody.custody_of(portal, household.home)
     if keys.browser is None:
-        moving.move(portal, household, keys, found.public_key, HomeModel())
+        moving.move(portal, household, keys, found.public_key, HomeEquipment())
     elif not found.is_ready:
         moving.keep(portal, household.home, replace(found, is_ready=True))
     return answer(pairing.Started(has_mandate=keys.browser is None))
@@ -91,7 +101,7 @@ def start() -> Response:
 @public
 def leave() -> Response:
     """Let the utility host the home's agent again, with the model that the home hands over."""
-    portal, (household, model) = the_portal(), signed(HomeModel)
+    portal, (household, model) = the_portal(), signed(HomeEquipment)
     keys = custody.custody_of(portal, household.home)
     if keys.browser is not None:
         _refuse(409, "a browser keeps your home's key; move back there, under Home, Where your agent runs")
@@ -148,20 +158,20 @@ def baseline() -> Response:
 @public
 def balance() -> Response:
     """Take an agent's report for the live balance, and tell it the community's signal."""
-    portal, (household, report) = the_portal(), signed(Report)
+    portal, (household, report) = the_portal(), signed(BalanceReport)
     if not household.allows(Purpose.BALANCE):
-        return answer(Answer(has_consent=False))
+        return answer(BalanceAnswer(has_consent=False))
     if not portal.reports.allows(household.home):
         _refuse(429, "too many reports for the live balance; send one every five seconds at most")
     return answer(
-        Answer(signal=portal.live_reports.exchange(household.home, report, at_s=int(portal.now_s())))
+        BalanceAnswer(signal=portal.live_reports.exchange(household.home, report, at_s=int(portal.now_s())))
     )
 
 
 @bp.errorhandler(ClientError)
 def explain(error: ClientError) -> Response:
     """Say that the ledger is away, or what it refuses."""
-    return answer(Problem(error=f"the ledger has not done it ({error}); try again in a minute"), 503)
+    return answer(PortalProblem(error=f"the ledger has not done it ({error}); try again in a minute"), 503)
 
 
 def signed(kind: type[RecordT]) -> tuple[Household, RecordT]:
@@ -193,7 +203,7 @@ def _has_signed(public_key: str) -> bool:
     except IdentityRejected:
         return False
     if abs(at_s - (now_s := int(time.time()))) > pairing.MOST_SKEW_S:
-        abort(answer(Problem(error="the agent's clock is wrong", now_s=now_s), 401))
+        abort(answer(PortalProblem(error="the agent's clock is wrong", now_s=now_s), 401))
     return True
 
 
@@ -205,7 +215,7 @@ def _read(kind: type[RecordT]) -> RecordT:
 
 
 def _refuse(status: int, sentence: str) -> NoReturn:
-    abort(answer(Problem(error=sentence, is_final=status == HTTPStatus.FORBIDDEN), status))
+    abort(answer(PortalProblem(error=sentence, is_final=status == HTTPStatus.FORBIDDEN), status))
 
 
 def _facts(portal: Portal, household: Household) -> MarketFacts:
@@ -227,7 +237,7 @@ def _facts(portal: Portal, household: Household) -> MarketFacts:
         gateway_ca=endpoint.ca_certificate.decode(),
         is_replayed=endpoint.clock is not time.time,
         battery_resale=settings.trading.battery_resale,
-        member=Member(
+        member=MemberFacts(
             home=household.home,
             meter=household.meter,
             connection_kw=household.connection_kw,

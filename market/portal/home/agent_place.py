@@ -7,7 +7,7 @@ from flask.typing import ResponseReturnValue
 from chaincode.registry.records import ClientId
 from identity.digests import agent_id
 from market.agents.household import Household
-from market.agents.pairing import HomeModel
+from market.agents.pairing import HomeEquipment
 from market.portal import signing
 from market.portal.answers import Answer, show
 from market.portal.context import own_household, the_portal
@@ -76,7 +76,7 @@ def move_back() -> ResponseReturnValue:
         return _done()
     if found.browser is None:
         require_password()
-        moving.move(portal, household, found, "", HomeModel())
+        moving.move(portal, household, found, "", HomeEquipment())
         return _done()
     sentence = gettext("The key on your computer stops working.")
     return _move_by_browser(household, found, "", gettext("Move back to your utility"), sentence)
@@ -98,7 +98,7 @@ def _move_by_browser(
     if "confirmed" not in request.form:
         return signing.ask_to_confirm(call, key, title, [sentence])
     signing.send(signing.signed_by_browser(call, key))
-    moved = moving.record_move(portal, household.home, own_agent, HomeModel())
+    moved = moving.record_move(portal, household.home, own_agent, HomeEquipment())
     moving.end(portal, household.home)
     for old in moving.keys_to_end(portal, household, moved, custody.custody_of(portal, household.home)):
         last = gettext("Your agent has moved. Confirm once more, to end the key that it had before.")

@@ -7,7 +7,7 @@ agents would soon hold all of the portal's threads. So one request at a time wri
 from threading import Lock
 from typing import Final
 
-from market.agents.control.balance import Report, Signal
+from market.agents.control.balance import BalanceReport, Signal
 from market.portal.people.throttle import Throttle
 from market.town.records import Records
 
@@ -20,11 +20,11 @@ class LiveReports:
 
     def __init__(self, records: Records) -> None:
         self._records, self._writes = records, Throttle(most=WRITES_PER_S, within_s=1)
-        self._waiting: dict[str, tuple[int, Report]] = {}
+        self._waiting: dict[str, tuple[int, BalanceReport]] = {}
         self._signal: Signal | None = None
         self._changing, self._writing = Lock(), Lock()
 
-    def exchange(self, home: str, report: Report, *, at_s: int) -> Signal | None:
+    def exchange(self, home: str, report: BalanceReport, *, at_s: int) -> Signal | None:
         """Take a home's report, and return the community's signal if it is fresh."""
         with self._changing:
             self._waiting[home] = at_s, report

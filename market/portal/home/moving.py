@@ -17,7 +17,7 @@ from chaincode.registry.records import ClientId
 from identity import files
 from identity.digests import agent_id
 from market.agents.household import Household
-from market.agents.pairing import HomeModel, new_code, plain_code
+from market.agents.pairing import HomeEquipment, new_code, plain_code
 from market.portal import signing
 from market.portal.context import Portal
 from market.portal.home import custody
@@ -98,7 +98,7 @@ def mandate_for(portal: Portal, household: Household, found: custody.Custody, ow
     return custody.authorisation(portal, household.home, mandate, public_key=public_key)
 
 
-def record_move(portal: Portal, home: str, own_agent: str, model: HomeModel) -> Household:
+def record_move(portal: Portal, home: str, own_agent: str, model: HomeEquipment) -> Household:
     """Record where a home's agent runs, and replace its device model with `model`."""
     household = portal.records.change_household(home, own_agent=own_agent, car_wish=None, **asdict(model))
     if own_agent:
@@ -114,7 +114,7 @@ def keys_to_end(portal: Portal, before: Household, after: Household, found: cust
 
 
 def move(
-    portal: Portal, household: Household, found: custody.Custody, own_agent: str, model: HomeModel
+    portal: Portal, household: Household, found: custody.Custody, own_agent: str, model: HomeEquipment
 ) -> None:
     """Do all steps under the home's key, which the utility must keep; raise `ClientError`."""
     member, after = portal.town.member(household.home), replace(household, own_agent=own_agent)

@@ -20,8 +20,8 @@ from chaincode.services.messages import (
     ProgrammeId,
 )
 from chaincode.services.records import Board, GridEvent, Phase, Promise, Terms
-from market.agents.grid.pledges import Pledge
-from market.agents.grid.services import Invitation, note_skipped
+from market.agents.grid.promises import HomePromise
+from market.agents.grid.services import EventInvitation, note_skipped
 from market.agents.household import Household
 from market.portal import signing
 from market.portal.answers import Answer, show
@@ -74,7 +74,7 @@ class GridServices(msgspec.Struct, frozen=True, kw_only=True):
     agent_is_elsewhere: bool
     suggested_w: int
     offers: list[Offer] = []
-    pledges: list[Pledge] = []
+    pledges: list[HomePromise] = []
     outcomes: list[Outcome] = []
     problem: str = ""
 
@@ -213,7 +213,7 @@ def _read(client: Client, portal: Portal, home: str, figures: GridServices) -> G
             for each in board.programmes
         ],
         pledges=[
-            Invitation(event, promise).pledge(plan.pledges if plan else [])
+            EventInvitation(event, promise).merged(plan.pledges if plan else [])
             for event in board.events
             for promise in own.promises
             if promise.event == event.ref and event.end_s > at_s

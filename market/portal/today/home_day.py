@@ -9,7 +9,7 @@ import numpy as np
 from msgspec.structs import replace
 
 from market.agents.consent import Purpose
-from market.agents.forecast.forecasts import LOAD_DAYS, Profile
+from market.agents.forecast.forecasts import LOAD_DAYS, ForecastProfile
 from market.agents.forecast.history import counted_days, profile_from
 from market.agents.household import Household
 from market.agents.store import Plan, Reading, Source, Store
@@ -120,7 +120,7 @@ def _curve(
     plan: Plan | None,
     slots: range,
     today: Reading,
-    profile: Profile | None,
+    profile: ForecastProfile | None,
     price_nano_per_wh: list[int],
 ) -> Curve:
     plan = plan or Plan(from_s=slots.start, net_wh=[], stored_wh=[])

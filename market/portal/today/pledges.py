@@ -5,7 +5,7 @@ from flask import abort, request
 from chaincode.services.delivery import calls_of
 from chaincode.services.errors import EventTooLate
 from chaincode.services.records import GridEvent, Service, Terms
-from market.agents.grid.pledges import Pledge, Verdict
+from market.agents.grid.promises import HomePromise, PromiseVerdict
 from market.portal.formats import clock, date_of, energy, money, power, weekday
 from market.portal.language import gettext
 from network.client import ClientError, Refused
@@ -28,7 +28,7 @@ def event_key(event: GridEvent) -> str:
     return f"{event.programme_id}/{event.start_s}"
 
 
-def named_pledge(pledges: list[Pledge]) -> Pledge:
+def named_pledge(pledges: list[HomePromise]) -> HomePromise:
     """Return the pledge whose event the request's form names, or else give a 404."""
     named = request.form.get("event")
     return next((each for each in pledges if event_key(each.event) == named), None) or abort(404)
@@ -43,9 +43,9 @@ def skip_problem(error: ClientError) -> str:
     return gettext("The market refuses this: %(code)s.", code=error.code)
 
 
-def pledge_because(pledge: Pledge, at_s: int) -> str:
+def pledge_because(pledge: HomePromise, at_s: int) -> str:
     """Say what a home has promised for an event, what decided that, and what its devices do for it."""
-    if pledge.verdict is Verdict.SKIPPED:
+    if pledge.verdict is PromiseVerdict.SKIPPED:
         return gettext("You skip this event. That costs nothing.")
     if not pledge.power_w:
         return " ".join(filter(None, (gettext("Your home promises nothing."), _why_nothing(pledge))))
@@ -62,15 +62,19 @@ def pledge_because(pledge: Pledge, at_s: int) -> str:
     return " ".join(filter(None, sentences))
 
 
-def _why_nothing(pledge: Pledge) -> str:
+def _why_nothing(pledge: HomePromise) -> str:
     sentences = {
-        Verdict.NOT_WEIGHED: gettext("Your agent has not weighed it. It does so within a day of the event."),
-        Verdict.NO_DEVICES: gettext("Your agent has no device that it can steer now."),
-        Verdict.NO_BASELINE: gettext("Your agent has no baseline for it; that takes three measured days."),
-        Verdict.DEVICES_LIMIT: gettext(
+        PromiseVerdict.NOT_WEIGHED: gettext(
+            "Your agent has not weighed it. It does so within a day of the event."
+        ),
+        PromiseVerdict.NO_DEVICES: gettext("Your agent has no device that it can steer now."),
+        PromiseVerdict.NO_BASELINE: gettext(
+            "Your agent has no baseline for it; that takes three measured days."
+        ),
+        PromiseVerdict.DEVICES_LIMIT: gettext(
             "Your devices cannot safely deliver %(least)s; comfort and the grid's limits come first."
         ),
-        Verdict.COST_LIMIT: gettext(
+        PromiseVerdict.COST_LIMIT: gettext(
             "It would earn %(earns)s, and cost %(costs)s in energy, rebate and wear."
         ),
     }
@@ -82,16 +86,16 @@ def _why_nothing(pledge: Pledge) -> str:
     return sentences.get(pledge.verdict, "") % told
 
 
-def _why_so_much(pledge: Pledge) -> str:
-    if pledge.verdict is not Verdict.NOT_WEIGHED and pledge.weighed_w != pledge.power_w:
+def _why_so_much(pledge: HomePromise) -> str:
+    if pledge.verdict is not PromiseVerdict.NOT_WEIGHED and pledge.weighed_w != pledge.power_w:
         return gettext("Your agent may be unable to deliver it.")
     sentences = {
-        Verdict.ALL: gettext("That is all that is asked of it."),
-        Verdict.DEVICES_LIMIT: gettext(
+        PromiseVerdict.ALL: gettext("That is all that is asked of it."),
+        PromiseVerdict.DEVICES_LIMIT: gettext(
             "Your devices cannot safely deliver more; comfort and the grid's limits come first."
         ),
-        Verdict.COST_LIMIT: gettext("More would cost more than it earns."),
-        Verdict.TOO_LATE: gettext("That became firm before your agent could weigh it."),
+        PromiseVerdict.COST_LIMIT: gettext("More would cost more than it earns."),
+        PromiseVerdict.TOO_LATE: gettext("That became firm before your agent could weigh it."),
     }
     return sentences.get(pledge.verdict, "")
 

@@ -5,9 +5,9 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from market.agents.grid.pledges import Pledge
+from market.agents.grid.promises import HomePromise
 from market.agents.household import Household
-from market.agents.plan.reasons import Action, DeviceName, Reason
+from market.agents.plan.reasons import Action, ActionReason, DeviceName
 from market.agents.store import Plan
 from market.portal.formats import clock, degrees, price
 from market.portal.language import gettext
@@ -36,7 +36,7 @@ class Why(msgspec.Struct, frozen=True, kw_only=True):
     unplanned: list[DeviceName]
     at_once_until_s: int | None
     faults: list[str]
-    pledges: list[Pledge] = []
+    pledges: list[HomePromise] = []
 
 
 def why_of(household: Household, plan: Plan | None, *, at_s: int, slot_s: int, is_heard: bool) -> Why:
@@ -79,34 +79,36 @@ def action_because(action: Action, why: Why) -> str:
     """Say what a device will do, and what decided it."""
     if action.device == "car" and action.from_s < (why.at_once_until_s or 0):
         return gettext("Begins at once, because you asked for it.")
-    if action.reason is Reason.GRID:
+    if action.reason is ActionReason.GRID:
         if action.energy_wh < 0:
             return gettext("Delivers what your home has promised the grid operator.")
         return gettext("Charges, to hold what your home has promised the grid operator.")
     if action.energy_wh < 0:
         sentences = {
-            Reason.NEIGHBOURS: gettext("Mostly delivers energy to neighbours, who are expected to need it."),
-            Reason.PRICE: gettext("Powers your home while a kWh would cost you %(price)s."),
+            ActionReason.NEIGHBOURS: gettext(
+                "Mostly delivers energy to neighbours, who are expected to need it."
+            ),
+            ActionReason.PRICE: gettext("Powers your home while a kWh would cost you %(price)s."),
         }
     elif action.device == "heat_pump":
         sentences = {
-            Reason.COMFORT: gettext("Heats because your rooms would otherwise be colder than %(low)s."),
-            Reason.SUN: gettext("Heats ahead with sun that you have to spare."),
-            Reason.NEIGHBOURS: gettext("Heats ahead with a neighbour's surplus."),
-            Reason.PRICE: gettext("Heats ahead at %(price)s a kWh, so that it needs less later."),
+            ActionReason.COMFORT: gettext("Heats because your rooms would otherwise be colder than %(low)s."),
+            ActionReason.SUN: gettext("Heats ahead with sun that you have to spare."),
+            ActionReason.NEIGHBOURS: gettext("Heats ahead with a neighbour's surplus."),
+            ActionReason.PRICE: gettext("Heats ahead at %(price)s a kWh, so that it needs less later."),
         }
     else:
         sentences = {
-            Reason.SUN: gettext("Charges with sun that you have to spare."),
-            Reason.NEIGHBOURS: gettext("Charges with a neighbour's surplus."),
-            Reason.PRICE: gettext("Charges while a kWh costs only %(price)s."),
-            Reason.DEADLINE: gettext("Charges because it must be ready by %(time)s."),
-            Reason.TOO_LITTLE_TIME: gettext(
+            ActionReason.SUN: gettext("Charges with sun that you have to spare."),
+            ActionReason.NEIGHBOURS: gettext("Charges with a neighbour's surplus."),
+            ActionReason.PRICE: gettext("Charges while a kWh costs only %(price)s."),
+            ActionReason.DEADLINE: gettext("Charges because it must be ready by %(time)s."),
+            ActionReason.TOO_LITTLE_TIME: gettext(
                 "Charges as fast as it can, but will not have enough by %(time)s."
             ),
         }
         if action.device == "battery":  # unlike a car's, its price need not be the day's lowest
-            sentences[Reason.PRICE] = gettext("Charges at %(price)s a kWh, to have energy for later.")
+            sentences[ActionReason.PRICE] = gettext("Charges at %(price)s a kWh, to have energy for later.")
     told = {
         "price": price(action.nano_per_wh),
         "time": clock(action.leaves_s),

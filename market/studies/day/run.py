@@ -25,7 +25,7 @@ from market.local_time import day_after
 from market.studies.day.ledgers import DayLedger, EngineName, create_day_ledger
 from market.studies.day.result import Array, DayResult, HomeDay, LedgerDay, PlanningDay, Residual, check_day
 from market.studies.day.trading import Members, OffLedger, Progress, Traded, enrol, trade
-from market.transactive.agent import Outcome
+from market.transactive.agent import SessionResult
 from market.transactive.terms import offered_terms, rounding_bound
 from market.units import NANO, from_pico
 from wattloom.errors import WattloomError
@@ -199,7 +199,7 @@ def _planning_day(traded: Traded) -> PlanningDay | None:
     )
 
 
-def _home_day(solver: HomeSolver, alone: Schedule, outcome: Outcome, price: Array) -> HomeDay:
+def _home_day(solver: HomeSolver, alone: Schedule, outcome: SessionResult, price: Array) -> HomeDay:
     bill = outcome.bill
     assert bill is not None  # noqa: S101 - for the type checker: a void session was raised before
     return HomeDay(

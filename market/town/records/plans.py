@@ -6,7 +6,7 @@ from typing import Final
 import msgspec
 from sqlalchemy import bindparam, delete, insert, select
 
-from market.agents.control.balance import Report, Signal
+from market.agents.control.balance import BalanceReport, Signal
 from market.agents.store import Plan
 from market.town.records.part import RecordsPart
 from market.town.records.tables import day_plans, live_reports, live_signal, plans, put_rows, session_memory
@@ -93,17 +93,17 @@ class PlanRecords(RecordsPart):
         """Keep them, before the ledger hears of them."""
         self._put(session_memory, [{"number": 1, "state": state}])
 
-    def put_reports(self, told: Mapping[str, tuple[int, Report]]) -> None:
+    def put_reports(self, told: Mapping[str, tuple[int, BalanceReport]]) -> None:
         """Keep the reports of some homes with their times, in one transaction."""
         rows = [{"home": home, "at_s": at_s, "report": _encode(each)} for home, (at_s, each) in told.items()]
         self._put(live_reports, rows)
 
-    def fresh_reports(self, from_s: int) -> dict[str, tuple[int, Report]]:
+    def fresh_reports(self, from_s: int) -> dict[str, tuple[int, BalanceReport]]:
         """Delete reports from before a time, and return the others with their times, by home."""
         with self._database.writing() as connection:
             connection.execute(delete(live_reports).where(live_reports.c.at_s < from_s))
             rows = connection.execute(select(live_reports))
-            return {row.home: (row.at_s, msgspec.json.decode(row.report, type=Report)) for row in rows}
+            return {row.home: (row.at_s, msgspec.json.decode(row.report, type=BalanceReport)) for row in rows}
 
     def signal(self) -> Signal | None:
         """Return the community's newest signal."""

@@ -20,13 +20,13 @@ from chaincode.services.messages import (
     SetPromise,
 )
 from chaincode.services.records import HOUR_S, Board, GridEvent, Promise
-from market.grid.baselines import Baseline, Profile
+from market.grid.baselines import Baseline, DayProfile
 from market.grid.proofs import make_proof
 from tests.chaincode import settling
 from tests.chaincode.services.world import EVENING, FUNDS_NANO, RESERVE, ZONE
 
 PROGRAMMES = {"evening": EVENING, "reserve": RESERVE}
-USUAL = Profile(usual_wh=[1_000] * 24, import_wh=24_000)
+USUAL = DayProfile(usual_wh=[1_000] * 24, import_wh=24_000)
 BASELINE = Baseline(salt=settling.SALT, workday=USUAL, weekend=USUAL)
 """Every home's: one that draws nothing keeps a promise of 1 kW, and fails a larger one."""
 

@@ -202,7 +202,7 @@ async def test_a_home_keeps_to_its_sessions_plan_while_the_ledger_is_away(ledger
     own = OwnLedger(CALENDAR, ledger.tariff, Away(), "town.ann", lambda _day: [700] * 24)
     agent = started(own, store_of(DRIVER), 18)
     await step([agent], at(18))
-    assert ([each.kind for each in agent.faults], agent.course.aim_w) == (["ledger"], 700)
+    assert ([each.kind for each in agent.faults], agent.targets.aim_w) == (["ledger"], 700)
 
 
 @pytest.mark.parametrize(("back", "level_wh"), [(25, 8_000), (27, 0)], ids=["an hour", "three hours"])

@@ -7,9 +7,9 @@ import pytest
 from msgspec.structs import replace
 
 from chaincode.transactive.grid_records import DayLimits, GroupDay, Limited
-from market.agents.control.balance import Balance, Report, Room, Signal
-from market.agents.control.following import report_of, set_points
-from market.agents.control.targets import Bounds, course_of
+from market.agents.control.balance import BalanceAggregator, BalanceReport, Room, Signal
+from market.agents.control.set_points import report_of, set_points
+from market.agents.control.targets import PowerBounds, course_of
 from market.agents.devices import DeviceState, HeatPump, HomeCar, Outlook
 from market.agents.grid.envelopes import Envelopes
 from market.agents.household import Household
@@ -17,7 +17,7 @@ from market.agents.ledger import OwnLedger, planned_over
 from market.agents.plan.planning import plan_on
 from market.homes.home import SlotTariff
 from market.local_time import SlotCalendar
-from tests.market.agents.control.test_following import HOME, NOTHING, TARIFF, battery_w, course, seen
+from tests.market.agents.control.test_set_points import HOME, NOTHING, TARIFF, battery_w, course, seen
 
 STARTS = range(0, 4 * 3_600, 3_600)
 DRIVER = Household(
@@ -50,7 +50,7 @@ def course_within(home, within, tariff=CHEAP_FIRST):
 
 
 def limited(steered, upper_w=28_000.0, lower_w=-28_000.0, groups=1):
-    return replace(steered, bounds=Bounds(lower_w=lower_w, upper_w=upper_w, groups=groups))
+    return replace(steered, bounds=PowerBounds(lower_w=lower_w, upper_w=upper_w, groups=groups))
 
 
 @pytest.mark.parametrize(
@@ -114,13 +114,13 @@ def test_a_battery_fills_ahead_of_a_slot_in_which_it_must_give():
 
 
 def test_homes_that_report_pool_their_envelopes():
-    own, cooking, balance = limited(course(), 2_000), seen(2_000, grid_w=3_000.0), Balance()
+    own, cooking, balance = limited(course(), 2_000), seen(2_000, grid_w=3_000.0), BalanceAggregator()
 
     def with_neighbours(*draws_w):
         balance.tell("ann", report_of(own, cooking), at_s=0, connection_kw=14)
         for number, draw_w in enumerate(draws_w):
             room = Room(groups=1, lower_w=-9e3, upper_w=2_000, lowest_w=draw_w, highest_w=draw_w)
-            balance.tell(f"h{number}", Report(draw_w=draw_w, room=room), at_s=0, connection_kw=14)
+            balance.tell(f"h{number}", BalanceReport(draw_w=draw_w, room=room), at_s=0, connection_kw=14)
         return battery_w(own, cooking, balance.signal(0))
 
     assert with_neighbours(0) == -1_000  # two are too few for a signal

@@ -13,12 +13,12 @@ from chaincode.services.records import Baselines, Call, GridEvent, Promise, Serv
 from market.agents.agent import Agent
 from market.agents.batch import begin_slot, close_slots, live_through, step
 from market.agents.devices import DeviceState, HeatPump
-from market.agents.grid.pledges import Verdict
-from market.agents.grid.services import Invitation
+from market.agents.grid.promises import PromiseVerdict
+from market.agents.grid.services import EventInvitation
 from market.agents.household import HomeBattery, Household
-from market.agents.plan.reasons import Reason
+from market.agents.plan.reasons import ActionReason
 from market.agents.simulated import SimulatedDevices
-from market.grid.baselines import Baseline, Profile
+from market.grid.baselines import Baseline, DayProfile
 from network.client import ClientError
 from tests.market.agents.test_agent import AROUND, HOUR_S, at, day_of, ledger, store_of  # noqa: F401 - a fixture
 
@@ -39,12 +39,12 @@ class Grid:
     async def invitations(self, _homes, _at_s):
         if self.is_away:
             raise ClientError("away")
-        return [[Invitation(self.event, self.promise_of)]]
+        return [[EventInvitation(self.event, self.promise_of)]]
 
     async def baselines(self, _homes, _event):
         if self.usual_wh is None:
             return [None]
-        profile = Profile(usual_wh=[self.usual_wh] * 24, import_wh=24 * self.usual_wh)
+        profile = DayProfile(usual_wh=[self.usual_wh] * 24, import_wh=24 * self.usual_wh)
         return [Baseline(salt="00" * 16, workday=profile, weekend=profile)]
 
     async def promise(self, _home, request):
@@ -91,8 +91,8 @@ async def test_demand_response_is_delivered_and_a_late_slot_makes_up_for_an_oven
     home = replace(STORES, battery=HomeBattery(capacity_kwh=9, power_kw=3))
     agent = agent_of(home, grid, around=changed(AROUND, load_wh=load_wh), hour=9)
     await live(agent, range(9, 18))
-    assert (grid.promise_of.power_w, agent.plan.pledges[0].verdict) == (1_000, Verdict.ALL)
-    assert any(each.reason is Reason.GRID and each.from_s == at(18) for each in agent.plan.actions)
+    assert (grid.promise_of.power_w, agent.plan.pledges[0].verdict) == (1_000, PromiseVerdict.ALL)
+    assert any(each.reason is ActionReason.GRID and each.from_s == at(18) for each in agent.plan.actions)
     net_wh = await live(agent, range(18, 20))
     assert net_wh[18] == -600
     assert -2_150 < sum(net_wh[18:20]) <= -2_000
@@ -115,10 +115,15 @@ async def test_reserve_is_held_back_and_delivered_without_notice_while_the_ledge
 @pytest.mark.parametrize(
     ("home", "terms", "usual_wh", "verdict"),
     [
-        (Household(home="ann", meter="AT1"), RESPONSE, 500, Verdict.NO_DEVICES),
-        (STORES, RESPONSE, None, Verdict.NO_BASELINE),
-        (STORES, replace(RESPONSE, price_nano_per_wh=10_000), 0, Verdict.COST_LIMIT),
-        (replace(STORES, battery=HomeBattery(capacity_kwh=1, power_kw=3)), RESERVE, 0, Verdict.DEVICES_LIMIT),
+        (Household(home="ann", meter="AT1"), RESPONSE, 500, PromiseVerdict.NO_DEVICES),
+        (STORES, RESPONSE, None, PromiseVerdict.NO_BASELINE),
+        (STORES, replace(RESPONSE, price_nano_per_wh=10_000), 0, PromiseVerdict.COST_LIMIT),
+        (
+            replace(STORES, battery=HomeBattery(capacity_kwh=1, power_kw=3)),
+            RESERVE,
+            0,
+            PromiseVerdict.DEVICES_LIMIT,
+        ),
     ],
 )
 async def test_nothing_is_promised_that_cannot_be_delivered_or_does_not_pay(
@@ -135,7 +140,7 @@ async def test_a_promise_is_cut_to_what_the_battery_can_do(agent_of):
     agent = agent_of(STORES, grid, hour=9)
     await live(agent, [9])
     assert 500 <= grid.promise_of.power_w < 2_250
-    assert agent.plan.pledges[0].verdict is Verdict.DEVICES_LIMIT
+    assert agent.plan.pledges[0].verdict is PromiseVerdict.DEVICES_LIMIT
 
 
 @pytest.mark.parametrize(("resale", "power_w"), [(False, 0), (True, 1_000)])
@@ -160,4 +165,4 @@ async def test_a_skipped_event_changes_nothing(agent_of):
     agent = agent_of(STORES, grid, hour=14)
     grid.promise_of = replace(grid.promise_of, power_w=0, is_skipped=True)
     assert await live(agent, range(14, 20)) == await live(agent_of(STORES, None, hour=14), range(14, 20))
-    assert agent.plan.pledges[0].verdict is Verdict.SKIPPED
+    assert agent.plan.pledges[0].verdict is PromiseVerdict.SKIPPED

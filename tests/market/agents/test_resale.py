@@ -3,7 +3,7 @@
 import pytest
 
 from market.agents.devices import DeviceState
-from market.agents.household import HomeBattery, Household, home_over
+from market.agents.household import HomeBattery, Household, build_home_problem
 from market.homes.community_solver import solve_central
 from market.homes.home import SlotTariff
 from market.homes.own_sun import own_sun_wh
@@ -17,7 +17,9 @@ EVENING = slice(6, 24)
 
 def problem(household, *, load_kwh=NOTHING, sun_kwh=NOTHING, state=None, **given):
     energy = {"load_kwh": 1.0 * load_kwh, "sun_kwh": 1.0 * sun_kwh}
-    return home_over(household, TARIFF, outlook(MONDAY), **energy, state=state or DeviceState(), **given)
+    return build_home_problem(
+        household, TARIFF, outlook(MONDAY), **energy, state=state or DeviceState(), **given
+    )
 
 
 def with_neighbour(**given):

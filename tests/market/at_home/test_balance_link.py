@@ -6,7 +6,7 @@ import asyncio
 import pytest
 
 from market.agents.consent import ON_JOINING, WITH_BALANCE, Purpose
-from market.agents.control.balance import Report, Signal
+from market.agents.control.balance import BalanceReport, Signal
 from market.agents.ports import Telemetry
 from market.at_home.balance_link import BalanceStatus
 from market.at_home.folder import HomeFolder
@@ -43,4 +43,4 @@ def test_an_agent_at_home_reports_and_stops_once_the_consent_is_withdrawn(portal
             await link.close()
 
     asyncio.run(report_twice())
-    assert records.fresh_reports(0) == {HOME: (signal.at_s, Report(draw_w=700))}
+    assert records.fresh_reports(0) == {HOME: (signal.at_s, BalanceReport(draw_w=700))}

@@ -9,9 +9,9 @@ import pytest
 from identity.credentials import SigningKey
 from market.agents import pairing
 from market.agents.household import HomeBattery
-from market.at_home.utility import PortalAway, Utility
+from market.at_home.utility import PortalAway, PortalClient
 
-MODEL = pairing.HomeModel(battery=HomeBattery(capacity_kwh=8, power_kw=3))
+MODEL = pairing.HomeEquipment(battery=HomeBattery(capacity_kwh=8, power_kw=3))
 
 
 def answered(tree):
@@ -24,8 +24,8 @@ def answered(tree):
 
     with HTTPServer(("127.0.0.1", 0), Portal) as server:
         threading.Thread(target=server.handle_request, daemon=True).start()
-        utility = Utility(f"http://127.0.0.1:{server.server_port}", SigningKey.generate())
-        return utility.call(pairing.PAIR, pairing.Nothing(), pairing.HomeModel)
+        utility = PortalClient(f"http://127.0.0.1:{server.server_port}", SigningKey.generate())
+        return utility.call(pairing.PAIR, pairing.Nothing(), pairing.HomeEquipment)
 
 
 def test_unknown_fields_are_passed_over_also_in_records_that_a_file_must_spell_right():

@@ -2,8 +2,8 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from market.grid.asking import moment_s, power_w, price_nano_per_wh
 from market.grid.operator import GridError
+from market.grid.parsing import moment_s, power_w, price_nano_per_wh
 
 ZONE = ZoneInfo("Europe/Vienna")
 

@@ -17,8 +17,8 @@ from chaincode.services.messages import SetPromise
 from chaincode.services.records import Call
 from chaincode.transactive.grid_records import DayLimits, LimitsOfDay
 from market.grid.openadr.events import Asked, Payload, read_event
-from market.grid.openadr.following import Follower
-from market.grid.openadr.server import Server
+from market.grid.openadr.server import VtnClient
+from market.grid.openadr.sync import Follower
 from market.grid.operator import GridError, read_board
 from market.replay.grid import GridScript
 from market.town.clock import LiveClock
@@ -93,7 +93,7 @@ def test_what_cannot_be_followed_exactly_is_refused(document, sentence):
 )
 def test_a_secret_goes_to_no_unsafe_url(url):
     with pytest.raises(GridError, match="https://"):
-        Server(url, "ven", "secret")
+        VtnClient(url, "ven", "secret")
 
 
 class Collections:
@@ -245,7 +245,7 @@ async def test_the_same_with_the_real_server(tmp_path, request):
                 scope = ["read_targets", "read_ven_objects", "write_reports_ven"]
                 user = theirs.add("users", {"reference": "town", "scope": scope})
                 theirs.add(f"users/{user}", {"client_id": "town", "client_secret": "a secret"})
-                await follow_two_days(town, theirs, Server(URL, "town", "a secret"))
+                await follow_two_days(town, theirs, VtnClient(URL, "town", "a secret"))
                 async with running_ledger(town, LiveClock()) as endpoint:
                     words = f"openadr {URL} --once --client-id town --ledger {endpoint.addresses[0]}"
                     for secret, code, sentence in (

@@ -3,7 +3,7 @@
 from msgspec.structs import replace
 
 from market.agents.devices import DeviceState
-from market.agents.store import Basis, MemoryStore, Plan, Reading
+from market.agents.store import MemoryStore, Plan, PlanBasis, Reading
 from market.portal.today.home_day import home_day
 from tests.market.agents.test_agent import ANN, CALENDAR, at
 
@@ -11,7 +11,7 @@ from tests.market.agents.test_agent import ANN, CALENDAR, at
 def test_the_planned_level_begins_at_the_real_one_and_joins_the_plan():
     home, store = replace(ANN, car=None, heat_pump=None), MemoryStore()
     assumed = DeviceState(stored_wh=1_000)
-    basis = Basis(made_s=at(9), start=assumed, need_wh=[], outdoor_c=[], digest=0, next_digest=0)
+    basis = PlanBasis(made_s=at(9), start=assumed, need_wh=[], outdoor_c=[], digest=0, next_digest=0)
     store.put_plans({"ann": Plan(from_s=at(12), net_wh=[], stored_wh=[1_000] * 24, basis=basis)})
     today = Reading(net_wh=[0] * 12, load_wh=[0] * 12, sun_wh=[0] * 12, stored_wh=[3_000] * 12)
     shown = home_day(

@@ -6,7 +6,7 @@ import msgspec
 from market.agents import pairing
 from market.agents.agent import Agent
 from market.agents.consent import WITH_BALANCE, Purpose
-from market.agents.control.balance import FRESH_S, Answer, Report, Signal
+from market.agents.control.balance import FRESH_S, BalanceAnswer, BalanceReport, Signal
 from market.agents.household import Household
 from market.agents.ports import Telemetry
 from market.agents.store import MemoryStore
@@ -16,7 +16,7 @@ from tests.market.portal.test_keys import keys, town  # noqa: F401 - fixtures
 from tests.market.portal.test_orders import portal  # noqa: F401 - a fixture
 from tests.market.portal.test_pairing import HOME, Computer, family  # noqa: F401 - a fixture
 
-OFFER = Report(draw_w=0, less_w=4_000)
+OFFER = BalanceReport(draw_w=0, less_w=4_000)
 ALL = [each.value for each in Purpose]
 
 
@@ -41,7 +41,7 @@ async def test_only_a_signed_report_with_consent_counts_and_it_is_soon_deleted(a
         in family.post("/home/consent", data={"purpose": ALL}, follow_redirects=True).text
     )
     assert Computer(app).call(pairing.BALANCE, OFFER).status_code == 403
-    assert computer.call(pairing.BALANCE, Report(draw_w=0, less_w=-1)).status_code == 400
+    assert computer.call(pairing.BALANCE, BalanceReport(draw_w=0, less_w=-1)).status_code == 400
     assert portal.records.fresh_reports(0) == {}
 
     assert computer.call(pairing.BALANCE, OFFER).json == {"signal": None, "has_consent": True}
@@ -51,7 +51,7 @@ async def test_only_a_signed_report_with_consent_counts_and_it_is_soon_deleted(a
     assert service.signal(hosted, now_s) == Signal(at_s=now_s, share=-0.25)
 
     link = BalanceLink(
-        lambda told: msgspec.json.decode(computer.call(pairing.BALANCE, told).data, type=Answer)
+        lambda told: msgspec.json.decode(computer.call(pairing.BALANCE, told).data, type=BalanceAnswer)
     )
     assert await link.exchange(drawing(HOME, now_s, consents=WITH_BALANCE), now_s)
     assert link.signal_of([], now_s).share == -0.25

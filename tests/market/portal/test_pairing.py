@@ -13,7 +13,7 @@ from chaincode.registry.records import Client
 from identity.credentials import AgentIdentity, SigningKey
 from market.agents import pairing
 from market.agents.household import HomeBattery
-from market.agents.pairing import HomeModel, KnownBills, MarketFacts, NewBills, Nothing, Welcome
+from market.agents.pairing import HomeEquipment, KnownBills, MarketFacts, NewBills, Nothing, Welcome
 from market.portal.home import moving
 from market.portal.people.accounts import Role
 from market.tariffs.spot import Spot
@@ -97,7 +97,7 @@ def test_an_agent_moves_home_with_its_limits_and_model_and_the_utility_keeps_nei
     confirm(family, "/home/keys/limits", LIMITS | {"limit_kwh": "3"}, **KNOWN)
     assert not can_act(portal, hosted)
     battery = HomeBattery(capacity_kwh=9, power_kw=3)
-    assert computer.call(pairing.LEAVE, HomeModel(battery=battery)).status_code == 200
+    assert computer.call(pairing.LEAVE, HomeEquipment(battery=battery)).status_code == 200
     assert (can_act(portal, computer.key), can_act(portal, hosted)) == (False, True)
     assert portal.records.household(HOME) == msgspec.structs.replace(before, battery=battery)
     assert keys(family)["agents"][0]["mandate"]["limit_wh"] == 3_000
@@ -137,7 +137,7 @@ def test_a_browser_that_keeps_the_homes_key_signs_both_moves(app, portal, family
     sign(family, "/home/agent-admit", sign(family, "/home/agent-admit", asked, key), key)
     assert computer.call(pairing.START).json["has_mandate"]
     assert (can_act(portal, computer.key), can_act(portal, hosted)) == (True, False)
-    assert computer.call(pairing.LEAVE, HomeModel()).status_code == 409
+    assert computer.call(pairing.LEAVE, HomeEquipment()).status_code == 409
 
     asked = family.post("/home/agent-back")
     sign(family, "/home/agent-back", sign(family, "/home/agent-back", asked, key), key)

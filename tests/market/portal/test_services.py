@@ -6,9 +6,9 @@ from chaincode.accounts.records import Amount, Party
 from chaincode.services.messages import Announce, FixBaselines, OpenProgramme, SetPromise
 from chaincode.services.records import Service, Terms
 from market.agents import pairing
-from market.agents.grid.pledges import Pledge, Verdict
+from market.agents.grid.promises import HomePromise, PromiseVerdict
 from market.agents.store import Plan
-from market.grid.baselines import Baseline, Profile, digest_of
+from market.grid.baselines import Baseline, DayProfile, digest_of
 from market.portal.people.accounts import Role
 from market.town.folder import GRID_OPERATOR
 from network.client import Client
@@ -22,7 +22,7 @@ TERMS = Terms(service=Service.DEMAND_RESPONSE, price_nano_per_wh=500_000, penalt
 
 
 def baseline(usual_wh):
-    profile = Profile(usual_wh=[usual_wh] * 24, import_wh=24 * usual_wh)
+    profile = DayProfile(usual_wh=[usual_wh] * 24, import_wh=24 * usual_wh)
     return Baseline(salt="00" * 16, workday=profile, weekend=profile)
 
 
@@ -70,12 +70,12 @@ def test_a_family_opts_in_sees_why_skips_an_event_and_leaves(portal, sign_in, an
     [told] = family.get(f"{PAGE}.json").json["pledges"]
     weighed = {
         "power_w": 1_500,
-        "verdict": Verdict.ALL,
+        "verdict": PromiseVerdict.ALL,
         "weighed_w": 1_500,
         "earns_nano": 15 * 10**8,
         "hold_wh": 3_200,
     }
-    pledge = msgspec.convert(told | weighed, Pledge)
+    pledge = msgspec.convert(told | weighed, HomePromise)
     announce.submit(
         portal.town.agent(HOME), "services:promise", SetPromise(event=pledge.event.ref, power_w=1_500)
     )

@@ -12,7 +12,7 @@ from chaincode.testing import caller
 from chaincode.transactive.grid_records import Limited, SetGroup, StateLimits, Window
 from market.agents.devices import DeviceState, HomeCar, Outlook
 from market.agents.grid.envelopes import envelopes_of
-from market.agents.household import HomeBattery, Household, home_over
+from market.agents.household import HomeBattery, Household, build_home_problem
 from market.coordination.errors import RosterRefused
 from market.grid.limits import read_limits
 from market.homes.community_solver import CommunitySolver
@@ -39,7 +39,7 @@ def home_of(name, **more):
     battery = HomeBattery(capacity_kwh=5, power_kw=4, efficiency=1.0) if NAMES.index(name) % 2 else None
     household = Household(**{"home": name, "meter": name, "battery": battery} | more)
     load_kwh, outlook = np.array([0.5, 0.5, 1.0, 1.0]), Outlook(SLOTS, time_zone("UTC"))
-    return home_over(
+    return build_home_problem(
         household, TARIFF, outlook, load_kwh=load_kwh, sun_kwh=np.zeros(4), state=DeviceState(), resale=True
     )
 

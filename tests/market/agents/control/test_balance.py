@@ -6,9 +6,9 @@ from functools import cache
 import numpy as np
 import pytest
 
-from market.agents.control.balance import FRESH_S, Balance, Report, Signal
-from market.agents.control.following import report_of, set_points
-from market.agents.control.targets import BatteryCourse, Course, Levels
+from market.agents.control.balance import FRESH_S, BalanceAggregator, BalanceReport, Signal
+from market.agents.control.set_points import report_of, set_points
+from market.agents.control.targets import BatteryTargets, Levels, SlotTargets
 from market.agents.household import HomeBattery
 from market.agents.ports import SetPoints, Telemetry
 
@@ -17,12 +17,12 @@ FLOWS_W = (0.0, 120_000.0, -80_000.0)
 """The neighbours without batteries are balanced, then lack so much, and then have so much to spare."""
 
 ANYTHING, FULL = Levels(0.0, 0.0), Levels(20_000.0, 20_000.0)
-WILLING = Course(
+WILLING = SlotTargets(
     start_s=0,
     end_s=60 * MINUTES,
     connection_w=14_000,
     peak_w=14_000,
-    battery=BatteryCourse(
+    battery=BatteryTargets(
         battery=HomeBattery(capacity_kwh=20, power_kw=2.5),
         buying=ANYTHING,
         feeding_in=FULL,
@@ -35,13 +35,13 @@ WILLING = Course(
 
 def chasing(telemetry):
     """The naive rule: report the meter as it is, and move by the signal from where the battery is."""
-    return Report(draw_w=telemetry.grid_w, less_w=2_500, more_w=2_500)
+    return BalanceReport(draw_w=telemetry.grid_w, less_w=2_500, more_w=2_500)
 
 
 @cache
 def transformer_w(*, is_naive=False, has_meter=False, lie_w=0.0, most_delay_min=2, lost=0.2):
     """Return the community's flow in each minute; with a meter the neighbours report nothing."""
-    chance, balance = random.Random(1), Balance()
+    chance, balance = random.Random(1), BalanceAggregator()
     battery_w, stored_wh, flows_w = np.zeros(HOMES), np.full(HOMES, 10_000.0), []
     signals, reports_due, signals_due = [None] * HOMES, {}, {}
 
@@ -60,9 +60,9 @@ def transformer_w(*, is_naive=False, has_meter=False, lie_w=0.0, most_delay_min=
             send(reports_due, minute, (home, chasing(each) if is_naive else report_of(WILLING, each)))
         for home, report in reports_due.pop(minute, []):
             balance.tell(str(home), report, at_s=at_s, connection_kw=14)
-        balance.tell("liar", Report(draw_w=lie_w), at_s=at_s, connection_kw=14)
+        balance.tell("liar", BalanceReport(draw_w=lie_w), at_s=at_s, connection_kw=14)
         if not has_meter:
-            balance.tell("others", Report(draw_w=others_w), at_s=at_s, connection_kw=1_000)
+            balance.tell("others", BalanceReport(draw_w=others_w), at_s=at_s, connection_kw=1_000)
         elif len(flows_w) > most_delay_min:
             balance.meter(flows_w[-1 - most_delay_min], at_s=at_s)
         signal = balance.signal(at_s)
@@ -114,23 +114,23 @@ def test_a_false_report_moves_no_more_than_its_connection_and_a_meter_cancels_it
 
 
 def told(*reports, at_s=0):
-    balance = Balance()
+    balance = BalanceAggregator()
     for home, report in enumerate(reports):
         balance.tell(str(home), report, at_s=at_s, connection_kw=10)
     return balance
 
 
-NEEDS, OFFERS = Report(draw_w=1_000), Report(draw_w=0, less_w=2_000, more_w=500)
+NEEDS, OFFERS = BalanceReport(draw_w=1_000), BalanceReport(draw_w=0, less_w=2_000, more_w=500)
 
 
 def test_the_signal_asks_each_offer_for_the_same_share_and_never_for_more_than_all():
     assert told(NEEDS, OFFERS, OFFERS).signal(0) == Signal(at_s=0, share=-0.25)
-    assert told(Report(draw_w=-3_000), OFFERS, OFFERS).signal(0).share == 1
-    assert told(*[Report(draw_w=0)] * 3).signal(0).share == 0
+    assert told(BalanceReport(draw_w=-3_000), OFFERS, OFFERS).signal(0).share == 1
+    assert told(*[BalanceReport(draw_w=0)] * 3).signal(0).share == 0
 
 
 def test_an_offer_counts_as_far_as_the_connection_carries_it():
-    assert told(NEEDS, NEEDS, Report(draw_w=0, less_w=1e6)).signal(0).share == -0.2
+    assert told(NEEDS, NEEDS, BalanceReport(draw_w=0, less_w=1e6)).signal(0).share == -0.2
 
 
 def test_fewer_than_three_fresh_reports_make_no_signal():

@@ -4,7 +4,7 @@ import numpy as np
 import pytest
 
 from market.agents.devices import DeviceState
-from market.agents.household import HomeBattery, Household, home_over
+from market.agents.household import HomeBattery, Household, build_home_problem
 from market.agents.plan.planning import plan_on
 from market.homes.home import SlotTariff
 from market.homes.solver import HomeSolver
@@ -46,6 +46,8 @@ def test_a_battery_leaves_sun_to_a_fixed_feed_in_price_and_charges_from_the_grid
 
 def test_no_plan_draws_and_feeds_in_at_once():
     tariff, sun_kwh = SlotTariff(SPOT + 0.12, 0.0, 0.07), during(0, 2, 4.0) + during(2, 6, 1.0)
-    home = home_over(ANN, tariff, outlook(MONDAY), load_kwh=LOAD_KWH, sun_kwh=sun_kwh, state=DeviceState())
+    home = build_home_problem(
+        ANN, tariff, outlook(MONDAY), load_kwh=LOAD_KWH, sun_kwh=sun_kwh, state=DeviceState()
+    )
     alone = HomeSolver(home).stand_alone()
     assert np.minimum(alone.grid_kwh, alone.fed_in_kwh).max() < 1e-4

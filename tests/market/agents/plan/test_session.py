@@ -5,7 +5,7 @@ import numpy as np
 from chaincode.registry.records import ClientId
 from chaincode.transactive.messages import Join
 from market.agents.devices import DeviceState, Outlook
-from market.agents.household import Household, home_over
+from market.agents.household import Household, build_home_problem
 from market.agents.plan.day_ahead import plan_together
 from market.agents.plan.session import HostedHome, HostedSession
 from market.homes.home import Community
@@ -25,7 +25,7 @@ async def begin(market):
     await gather(market, FIRST)
     slots = market.slots_of(FIRST)
     homes = [
-        home_over(
+        build_home_problem(
             household,
             tariff,
             Outlook(slots, market.settings.zone),

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from market.agents.devices import HeatPump, HomeCar
 from market.agents.household import HomeBattery, Household
 from market.agents.pairing import SettledDay
-from market.agents.plan.reasons import Action, Reason
+from market.agents.plan.reasons import Action, ActionReason
 from market.agents.ports import SetPoints, Telemetry
 from market.agents.store import MemoryStore, Plan, Reading, Source
 from market.at_home.page.app import create_page
@@ -96,7 +96,12 @@ class Family:
         self.store.put_readings(at(0) - 86_400, {"ours": reading(24)}, source=Source.LIVE)
         self.store.put_readings(at(0), {"ours": reading(12)}, source=Source.LIVE)
         charges = Action(
-            device="car", reason=Reason.SUN, from_s=at(12), until_s=at(14), energy_wh=6_000, nano_per_wh=0
+            device="car",
+            reason=ActionReason.SUN,
+            from_s=at(12),
+            until_s=at(14),
+            energy_wh=6_000,
+            nano_per_wh=0,
         )
         plan = Plan(
             from_s=at(12),

@@ -15,7 +15,7 @@ from chaincode.registry.records import AgentKey, ClientId
 from identity.credentials import AgentIdentity, SigningKey
 from identity.tls import TlsIdentity
 from market.agents.devices import DeviceState, Outlook
-from market.agents.household import Household, home_over
+from market.agents.household import Household, build_home_problem
 from market.agents.store import Reading, Source
 from market.homes.checks import SolveFailed
 from market.homes.community_solver import CommunitySolver
@@ -88,7 +88,7 @@ async def move_home(market, name):
 async def plan_at_home(market, name, client, day=FIRST):
     slots, party_id, (load_wh, sun_wh) = market.slots_of(day), market.town.party(name), energy_wh(name)
     session_id = await await_session(client, party_id, slots.start)
-    home = home_over(
+    home = build_home_problem(
         Household(home=name, meter=name),
         market.tariffs(slots)[0],
         Outlook(slots, ZONE, None),

@@ -1,4 +1,4 @@
-"""What has happened in a slot: telemetry is added up to energy, and joins the readings of its day."""
+"""Integrate telemetry into the energy of a slot, and append finished slots to the day's reading."""
 
 from dataclasses import dataclass
 from typing import Final, TypeVar
@@ -9,7 +9,7 @@ from market.agents.store import Reading
 from market.data.curves.quality import Quality
 
 LEAST_HEARD: Final = 0.5
-"""A slot is missing unless devices were heard for this share of it; else the rest is taken to be alike."""
+"""Minimum share of a slot that telemetry must cover. The rest is extrapolated; with less it is missing."""
 
 Number = TypeVar("Number")
 
@@ -21,7 +21,7 @@ def whole_wh(energy_wh: float) -> int:
 
 
 @dataclass(slots=True)
-class Tally:
+class SlotEnergy:
     """The energy that devices have reported of one slot so far, Wh.
 
     Attributes
@@ -42,7 +42,7 @@ class Tally:
     was_unplugged: bool = False
 
     def add(self, seen: Telemetry, for_s: int) -> None:
-        """Count the powers of a reading for some seconds."""
+        """Add the powers of a reading, held for `for_s` seconds."""
         hours = for_s / 3600
         self.last = seen
         self.heard_s += for_s
@@ -54,36 +54,36 @@ class Tally:
         self.heat_pump_wh += (seen.heat_pump_w or 0.0) * hours
 
     def unplug(self) -> None:
-        """Forget what the car has taken: it has left."""
+        """Reset the car's charged energy: it has left."""
         self.plugged_wh, self.was_unplugged = 0.0, True
 
     def taken_wh(self, before_wh: int) -> int:
-        """Return what the car has taken since it came home, given what it had as the slot began."""
+        """Return the energy charged since the car came home, given the value at the start of the slot."""
         return whole_wh(self.plugged_wh + (0 if self.was_unplugged else before_wh))
 
 
 def with_value(row: list[Number], place: int, new: Number | None, gap: Number) -> list[Number]:
-    """Return a row that ends with a value in a place, or before it for None; `gap` fills what it lacks."""
+    """Return `row` cut or padded with `gap` to the length `place`, plus `new`. For None it is only cut."""
     if new is None:
         return row[:place]
     return [*row, new] if len(row) == place else [*row[:place], *[gap] * (place - len(row)), new]
 
 
-def with_slot(day: Reading, place: int, tally: Tally, before: DeviceState, *, slot_s: int) -> Reading:
-    """Return a day up to a slot that is over; earlier slots of which nothing was heard are marked missing."""
-    last, is_known = tally.last, tally.heard_s >= LEAST_HEARD * slot_s
-    scale = slot_s / tally.heard_s if is_known else 0.0
+def with_slot(day: Reading, place: int, energy: SlotEnergy, before: DeviceState, *, slot_s: int) -> Reading:
+    """Return the day's reading up to a finished slot. Earlier slots without telemetry are marked missing."""
+    last, is_known = energy.last, energy.heard_s >= LEAST_HEARD * slot_s
+    scale = slot_s / energy.heard_s if is_known else 0.0
     has_car, has_pump = last.car_w is not None, last.heat_pump_w is not None
-    pump_wh = whole_wh(scale * tally.heat_pump_wh)
-    steered_wh = whole_wh(scale * tally.car_wh) + pump_wh
-    car_wh = tally.taken_wh(before.car_wh) if has_car else None
+    pump_wh = whole_wh(scale * energy.heat_pump_wh)
+    steered_wh = whole_wh(scale * energy.car_wh) + pump_wh
+    car_wh = energy.taken_wh(before.car_wh) if has_car else None
     stored_wh = before.stored_wh if last.stored_wh is None else whole_wh(last.stored_wh)
     indoor_c = None if last.indoor_c is None else round(last.indoor_c, 3)
     is_whole = is_known and not day.quality and len(day.net_wh) >= place
     return Reading(
-        net_wh=with_value(day.net_wh, place, whole_wh(scale * tally.net_wh), 0),
-        load_wh=with_value(day.load_wh, place, whole_wh(scale * tally.load_wh) + steered_wh, 0),
-        sun_wh=with_value(day.sun_wh, place, whole_wh(scale * tally.sun_wh), 0),
+        net_wh=with_value(day.net_wh, place, whole_wh(scale * energy.net_wh), 0),
+        load_wh=with_value(day.load_wh, place, whole_wh(scale * energy.load_wh) + steered_wh, 0),
+        sun_wh=with_value(day.sun_wh, place, whole_wh(scale * energy.sun_wh), 0),
         stored_wh=with_value(day.stored_wh, place, stored_wh, before.stored_wh),
         steered_wh=with_value(day.steered_wh, place, steered_wh if has_car or has_pump else None, 0),
         heat_pump_wh=with_value(day.heat_pump_wh, place, pump_wh if has_pump else None, 0),
@@ -95,7 +95,7 @@ def with_slot(day: Reading, place: int, tally: Tally, before: DeviceState, *, sl
 
 
 def _quality(day: Reading, place: int, *, is_known: bool) -> list[int]:
-    """Return the quality of a day's slots up to one; nothing unless any is missing."""
+    """Return the quality of each slot up to `place`; empty if none is missing."""
     heard, missing = int(Quality.ESTIMATED), int(Quality.MISSING)
     marks = with_value(
         day.quality or [heard] * len(day.net_wh), place, heard if is_known else missing, missing

@@ -1,7 +1,7 @@
-"""Bring the ledger in line with the server, and report what homes promised and delivered.
+"""Synchronise the ledger with an OpenADR server, and report what homes promised and delivered.
 
 A program's name says what its events are: `limits`, `limits-GROUP`, or the name of an open programme. The
-server then decides for it alone. Nothing is kept but on the server and the ledger, so any round may repeat.
+server then controls that alone. All state is on the server and the ledger, so any round may be repeated.
 """
 
 import asyncio
@@ -14,9 +14,9 @@ import msgspec
 from chaincode.services.records import CALL_LEAD_S, PROOF_S, EventRef, GridEvent, Phase, Programme, Service
 from chaincode.transactive.grid_records import ALL, Group, StateLimits, Window
 from market.endpoint import LedgerClient
-from market.grid import asking, operator
+from market.grid import operator, parsing
 from market.grid.openadr.events import LONGEST_S, Asked, Payload, read_event, windows_of
-from market.grid.openadr.server import Server
+from market.grid.openadr.server import VtnClient
 from market.grid.operator import GridError
 from network.client import Refused
 from wattloom import DAY_S
@@ -37,14 +37,14 @@ class _Report(msgspec.Struct):
 
 
 Events = list[tuple[str, Asked]]
-"""What is asked, each with the id of its event at the server."""
+"""Requested values, each with the ID of its event at the server."""
 
 
 class Follower:
     """Follows one server for one organisation; `tell` gets a sentence for each change that it makes."""
 
     def __init__(
-        self, server: Server, client: LedgerClient, organisation: str, tell: Callable[[str], None]
+        self, server: VtnClient, client: LedgerClient, organisation: str, tell: Callable[[str], None]
     ) -> None:
         self._server, self._client, self._organisation, self._tell = server, client, organisation, tell
         self._stated: dict[str, tuple[int, list[Window]]] = {}
@@ -103,7 +103,7 @@ class Follower:
 
         async def state() -> None:
             request = StateLimits(organisation=self._organisation, group=group, windows=windows)
-            await self._client.submit("transactive:state_limits", asking.checked(request), Group)
+            await self._client.submit("transactive:state_limits", parsing.checked(request), Group)
             self._stated[group] = day_s, windows
 
         await self._try(found[0][0] if found else "", f"the limits of {group} are stated", state())
@@ -127,7 +127,7 @@ class Follower:
                 self._refuse("", f"{name} {_when(span[0])} is firm, and goes on without an event")
         for event_id, each in wanted:
             if (event := known.get((each.start_s, each.end_s))) is not None:
-                self._news += [(event_id, *news) for news in _news_of(event)]
+                self._news += [(event_id, *news) for news in _due_reports(event)]
             elif each.end_s > now_s:
                 await self._try(
                     event_id, f"{name} {_when(each.start_s)} is announced", self._announce(name, each)
@@ -193,7 +193,7 @@ def _is_call(asked: Asked, programme: Programme) -> bool:
     return is_reserve and asked.payload is Payload.SIMPLE and asked.value in (TEST_LEVEL, CALL_LEVEL)
 
 
-def _news_of(event: GridEvent) -> list[tuple[str, dict[str, object]]]:
+def _due_reports(event: GridEvent) -> list[tuple[str, dict[str, object]]]:
     """Return the reports that are due of an event, by their names; they hold sums, and name no home."""
     span, news = (event.start_s, event.end_s), []
     if event.phase in (Phase.FIRM, Phase.SETTLED):
@@ -216,4 +216,4 @@ def _content(payload: str, value: float, unit: str, start_s: int, end_s: int) ->
 
 
 def _when(at_s: int) -> str:
-    return f"from {asking.time_text(at_s, None)}"
+    return f"from {parsing.time_text(at_s, None)}"

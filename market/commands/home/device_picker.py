@@ -10,7 +10,7 @@ from typing import Any, Final
 import typer
 from msgspec.structs import asdict
 
-from market.agents.pairing import HomeModel
+from market.agents.pairing import HomeEquipment
 from market.at_home.settings import HomeError
 from market.devices.home_assistant.candidates import Candidate
 from market.devices.settings import HomeAssistantSettings
@@ -51,7 +51,9 @@ class Picker:
     ) -> None:
         self._answers, self._candidates, self._may_ask = dict(given), candidates, may_ask
 
-    def pick(self, link: Mapping[str, str], known: HomeModel) -> tuple[HomeAssistantSettings, HomeModel]:
+    def pick(
+        self, link: Mapping[str, str], known: HomeEquipment
+    ) -> tuple[HomeAssistantSettings, HomeEquipment]:
         """Return the entities beside `link`, and a model of those devices alone; raise `HomeError`."""
         self._entity("grid", "Power at the grid connection")
         self._sign("grid", "grid_positive", ("import", "export"))
@@ -68,7 +70,7 @@ class Picker:
             if (before := getattr(known, device)) is not None:
                 tables[device] = asdict(before) | tables[device]
         try:
-            model = fill_record(tables | {"boldness": known.boldness.value}, HomeModel)
+            model = fill_record(tables | {"boldness": known.boldness.value}, HomeEquipment)
             return fill_record(_tables(entities) | dict(link), HomeAssistantSettings), model
         except WrongField as wrong:
             raise HomeError(f"--set {wrong}") from wrong

@@ -16,7 +16,7 @@ from market.agents.forecast.history import recent_days, state_before
 from market.agents.grid.envelopes import Envelopes
 from market.agents.household import HomeBattery, Household
 from market.agents.ledger import Alone, Exchange
-from market.agents.plan import keeping
+from market.agents.plan import kept_plans
 from market.agents.simulated import SimulatedDevices, Surroundings
 from market.agents.store import MemoryStore, Reading, Source
 from market.local_time import SlotCalendar, time_zone
@@ -76,7 +76,7 @@ def readings(store):
 def test_a_battery_runs_by_a_kept_plan_as_by_a_new_one_in_each_slot(ledger, monkeypatch):
     kept, renewed = store_of(ANN), store_of(ANN)
     plans = live(started(ledger, kept, at(12)), at(12), at(18))
-    monkeypatch.setattr(keeping, "SHOWN", keeping.SHOWN._replace(age_s=SLOT_S))
+    monkeypatch.setattr(kept_plans, "SHOWN", kept_plans.SHOWN._replace(age_s=SLOT_S))
     new_plans = live(started(ledger, renewed, at(12)), at(12), at(18))
     assert [len({each.basis.made_s for each in made}) for made in (plans, new_plans)] == [3, 24]
     assert [each.course for each in plans] == [each.course for each in new_plans]
@@ -153,7 +153,7 @@ CHANGES = {
 @pytest.mark.parametrize("name", CHANGES)
 def test_a_home_plans_anew_when_an_assumption_fails(ledger, monkeypatch, name):
     for kind in ("SHOWN", "STEERING"):
-        monkeypatch.setattr(keeping, kind, getattr(keeping, kind)._replace(age_s=2**40))
+        monkeypatch.setattr(kept_plans, kind, getattr(kept_plans, kind)._replace(age_s=2**40))
     home, change, given = CHANGES[name]
     [agent] = started(ledger, store_of(home), at(19))
     live([agent], at(19), at(19.25))
@@ -175,7 +175,7 @@ def test_renewals_are_spread_over_the_slots(ledger):
     [tariff] = ledger.tariffs([ANN], range(at(0), at(24), SLOT_S))
     now = replace(plan.basis, made_s=at(0.25), start=DeviceState(), digest=plan.basis.next_digest)
     homes = [replace(ANN, home=f"home{number:04d}") for number in range(1_600)]
-    renewed = [keeping.kept(plan, now, each, tariff, slot_s=SLOT_S) for each in homes].count(None)
+    renewed = [kept_plans.kept(plan, now, each, tariff, slot_s=SLOT_S) for each in homes].count(None)
     assert renewed == pytest.approx(100, abs=30)
 
 

@@ -5,14 +5,14 @@ from typer.testing import CliRunner
 
 from market.agents.devices import HomeCar
 from market.agents.household import HomeBattery
-from market.agents.pairing import HomeModel
+from market.agents.pairing import HomeEquipment
 from market.at_home.settings import HomeError, HomeSettings, read_settings, settings_text
-from market.commands.home.picking import Picker
+from market.commands.home.device_picker import Picker
 from market.devices.home_assistant.candidates import Candidate
 from market.devices.settings import DevicesSettings
 
 LINK = {"url": "http://127.0.0.1:1"}
-KNOWN = HomeModel(battery=HomeBattery(capacity_kwh=5, power_kw=2.5, reserve_share=0.2), car=HomeCar())
+KNOWN = HomeEquipment(battery=HomeBattery(capacity_kwh=5, power_kw=2.5, reserve_share=0.2), car=HomeCar())
 POWERS = [Candidate(entity_id=f"sensor.{name}", name=name, state="7", unit="W") for name in ("grid", "akku")]
 CANDIDATES = {
     "grid": POWERS,
@@ -49,7 +49,7 @@ def by_options(given):
 
 def test_options_change_what_the_portal_knew_and_only_picked_devices_are_planned():
     entities, model = by_options(GIVEN)
-    assert model == HomeModel(battery=HomeBattery(capacity_kwh=10, power_kw=2.5, reserve_share=0.2))
+    assert model == HomeEquipment(battery=HomeBattery(capacity_kwh=10, power_kw=2.5, reserve_share=0.2))
     assert (entities.battery.power_positive, entities.sun, entities.car) == ("discharging", None, None)
 
 

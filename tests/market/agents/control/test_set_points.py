@@ -4,12 +4,12 @@ import numpy as np
 import pytest
 from msgspec.structs import replace
 
-from market.agents.control.balance import FRESH_S, Report, Signal
-from market.agents.control.following import report_of, set_points
-from market.agents.control.targets import Bounds, DutyCourse, Readiness, course_of
+from market.agents.control.balance import FRESH_S, BalanceReport, Signal
+from market.agents.control.set_points import report_of, set_points
+from market.agents.control.targets import ObligationTargets, PowerBounds, Readiness, course_of
 from market.agents.devices import DeviceState, HomeCar
 from market.agents.household import HomeBattery, Household
-from market.agents.plan.planning import Planned
+from market.agents.plan.planning import SolvedPlan
 from market.agents.ports import SetPoints, Telemetry
 from market.homes.home import SlotTariff
 
@@ -21,7 +21,7 @@ SHORT, LONG = Signal(at_s=0, share=-1), Signal(at_s=0, share=1)
 
 def course(home=HOME, *, own_sun_wh=0, shared=0.19, may_resell=True, **planned):
     """The home needs 1 kWh in each of the two dear hours."""
-    plan = Planned(
+    plan = SolvedPlan(
         start=DeviceState(own_sun_wh=own_sun_wh), **{"beyond_wh": [0] * 4, "stored_wh": []} | planned
     )
     return course_of(
@@ -70,12 +70,12 @@ def test_without_a_fresh_signal_a_home_looks_after_itself():
 
 def test_a_report_leaves_out_what_the_battery_does():
     reports = {report_of(course(), seen(3_500, grid_w=300 + w, battery_w=w)) for w in (-1_000.0, 0.0, 900.0)}
-    assert reports == {Report(draw_w=0, less_w=1_200, more_w=0)}
+    assert reports == {BalanceReport(draw_w=0, less_w=1_200, more_w=0)}
 
 
 def test_an_old_course_and_a_battery_that_a_person_steers_get_no_set_point():
     assert set_points(course(), seen(500, at_s=4_000), None, until_s=9) == SetPoints(until_s=9)
-    assert report_of(course(), seen(5_000, by_hand=("battery",))) == Report(draw_w=0)
+    assert report_of(course(), seen(5_000, by_hand=("battery",))) == BalanceReport(draw_w=0)
 
 
 def test_a_car_takes_spare_energy_early_and_never_less_than_planned():
@@ -93,8 +93,8 @@ def test_a_car_takes_spare_energy_early_and_never_less_than_planned():
 )
 def test_reserve_gives_against_a_peak_what_leaves_the_next_call_whole(stored_wh, own_sun_w, exported_w):
     ready = Readiness(call_w=500, call_s=3_600, need_w=500, export_w=own_sun_w)
-    duty = DutyCourse(most_w=None, held_wh=2_000, export_w=0, ready=ready)
-    steered = replace(course(), duty=duty, bounds=Bounds(lower_w=-9_000, upper_w=0, groups=0))
+    duty = ObligationTargets(most_w=None, held_wh=2_000, export_w=0, ready=ready)
+    steered = replace(course(), duty=duty, bounds=PowerBounds(lower_w=-9_000, upper_w=0, groups=0))
     telemetry = seen(stored_wh, grid_w=500.0)
 
     def meter_w(relief):

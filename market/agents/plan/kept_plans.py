@@ -1,6 +1,6 @@
-"""When a home keeps its plan: it moves on by a slot while what it has assumed still holds.
+"""Kept plans: a home shifts its plan by one slot, instead of solving anew, while its assumptions hold.
 
-All that decides is stored with the plan, so a host that starts again keeps and renews the same plans.
+The assumptions are stored with the plan, so a restarted host keeps and renews the same plans.
 """
 
 from collections.abc import Sequence
@@ -14,10 +14,10 @@ import numpy as np
 from msgspec.structs import replace
 
 from market.agents.devices import DeviceState
-from market.agents.forecast.outlook import Foreseen
+from market.agents.forecast.outlook import BatchForecast
 from market.agents.grid.envelopes import Envelopes
 from market.agents.household import Household
-from market.agents.store import Basis, Plan
+from market.agents.store import Plan, PlanBasis
 from market.homes.home import SlotTariff
 from market.local_time import Ints
 from market.units import WH_PER_KWH, to_wh
@@ -30,7 +30,7 @@ class Tolerances(NamedTuple):
 
     Attributes
     ----------
-    age_s : each home renews its plan so often, at times that follow from its name
+    age_s : interval at which a plan is renewed; each home's offset comes from its name
     need_wh : forecast use less sun, added up from now to any later slot
     stored_share : the battery's level, as a share of its capacity
     """
@@ -42,20 +42,20 @@ class Tolerances(NamedTuple):
 
 STEERING: Final = Tolerances(age_s=3_600, need_wh=500, stored_share=0.1)
 SHOWN: Final = Tolerances(age_s=4 * 3_600, need_wh=10_000, stored_share=0.5)
-"""Of a plan that `steers`, and of one that only pages and the next session read."""
+"""Tolerances of a plan that `steers`, and of one that only pages and the next session read."""
 
 INDOOR_K: Final = 0.1
 OUTDOOR_K: Final = 1.0
 
 
 def steers(home: Household, tariff: SlotTariff) -> bool:
-    """Tell whether set points depend on the solver's plan; a battery's levels need it for the peak alone."""
+    """Return whether set points depend on the solver's plan. A battery's do only under a peak charge."""
     return bool(home.car or home.heat_pump or tariff.peak_price_per_kw)
 
 
 def bases_of(
-    ahead: Foreseen, tariffs: Sequence[SlotTariff], aims_wh: Ints, trades_wh: Ints, envelopes: Envelopes
-) -> list[Basis | None]:
+    ahead: BatchForecast, tariffs: Sequence[SlotTariff], aims_wh: Ints, trades_wh: Ints, envelopes: Envelopes
+) -> list[PlanBasis | None]:
     """Return what each home's plan would assume now; None for one that must plan in every slot.
 
     Orders, and a grid operator's limits on steered devices, leave no tolerance.
@@ -63,16 +63,16 @@ def bases_of(
     slots, exact = aims_wh.shape[1], np.stack([aims_wh, trades_wh, *envelopes], axis=2, dtype=np.float64)
     priced = {each: _digests(each, slots) for each in set(tariffs)}
     needs_wh, is_limited = to_wh(ahead.load_kwh - ahead.sun_kwh).tolist(), envelopes.groups.sum(axis=1)
-    found: list[Basis | None] = []
+    found: list[PlanBasis | None] = []
     for row, (home, state, outlook) in enumerate(zip(ahead.homes, ahead.states, ahead.outlooks, strict=True)):
         if not home.is_flexible or home.agent_orders or (is_limited[row] and steers(home, tariffs[row])):
             found.append(None)
             continue
         devices = home.battery, home.car, home.car_wish, home.heat_pump, home.connection_kw
-        told = msgspec.json.encode((devices, state.car_is_plugged_in, outlook.outdoor_c is None))
-        earlier, later = (crc32(told, each) for each in priced[tariffs[row]])
+        setup = msgspec.json.encode((devices, state.car_is_plugged_in, outlook.outdoor_c is None))
+        earlier, later = (crc32(setup, each) for each in priced[tariffs[row]])
         found.append(
-            Basis(
+            PlanBasis(
                 made_s=outlook.starts.start,
                 start=state,
                 need_wh=needs_wh[row],
@@ -95,7 +95,7 @@ def _digests(tariff: SlotTariff, slots: int) -> tuple[int, int]:
 
 
 def kept(
-    plan: Plan | None, now: Basis | None, home: Household, tariff: SlotTariff, *, slot_s: int
+    plan: Plan | None, now: PlanBasis | None, home: Household, tariff: SlotTariff, *, slot_s: int
 ) -> Plan | None:
     """Return the last plan from this slot on; None if the home must plan anew.
 
@@ -110,21 +110,23 @@ def kept(
     if not is_young or basis.made_s >= start_s:
         return None
     if plan.from_s == start_s - slot_s:
-        plan, basis = _moved_on(plan, basis, now, slot_s)
+        plan, basis = _shifted(plan, basis, now, slot_s)
     if (plan.from_s, basis.digest) != (start_s, now.digest):
         return None
     return (
-        plan if _is_near(basis.start, now.start, home, within) and _is_foreseen(basis, now, within) else None
+        plan
+        if _is_near(basis.start, now.start, home, within) and _forecasts_agree(basis, now, within)
+        else None
     )
 
 
-def _moved_on(plan: Plan, basis: Basis, now: Basis, slot_s: int) -> tuple[Plan, Basis]:
-    """Return a plan without its first slot. In the new last one battery and car rest, and the rooms stay."""
+def _shifted(plan: Plan, basis: PlanBasis, now: PlanBasis, slot_s: int) -> tuple[Plan, PlanBasis]:
+    """Shift a plan by one slot. In the new last slot battery and car rest, and the temperature stays."""
     pump_wh = plan.heat_pump_wh[-1] if plan.heat_pump_wh else 0
-    basis = Basis(
+    basis = PlanBasis(
         made_s=basis.made_s,
         start=plan.state_at(now.made_s, slot_s),
-        need_wh=_on(basis.need_wh, now.need_wh[-1]),
+        need_wh=_shifted_row(basis.need_wh, now.need_wh[-1]),
         outdoor_c=basis.outdoor_c[1:] + now.outdoor_c[-1:],
         digest=basis.next_digest,
         next_digest=now.next_digest,
@@ -132,24 +134,24 @@ def _moved_on(plan: Plan, basis: Basis, now: Basis, slot_s: int) -> tuple[Plan, 
     moved = replace(
         plan,
         from_s=now.made_s,
-        net_wh=_on(plan.net_wh, now.need_wh[-1] + pump_wh),
-        stored_wh=_on(plan.stored_wh),
-        car_wh=_on(plan.car_wh),
-        indoor_c=_on(plan.indoor_c),
-        steered_wh=_on(plan.steered_wh, pump_wh),
-        heat_pump_wh=_on(plan.heat_pump_wh),
+        net_wh=_shifted_row(plan.net_wh, now.need_wh[-1] + pump_wh),
+        stored_wh=_shifted_row(plan.stored_wh),
+        car_wh=_shifted_row(plan.car_wh),
+        indoor_c=_shifted_row(plan.indoor_c),
+        steered_wh=_shifted_row(plan.steered_wh, pump_wh),
+        heat_pump_wh=_shifted_row(plan.heat_pump_wh),
         actions=[each for each in plan.actions if each.until_s > now.made_s],
         basis=basis,
     )
     return moved, basis
 
 
-def _on(row: list[Number], last: Number | None = None) -> list[Number]:
+def _shifted_row(row: list[Number], last: Number | None = None) -> list[Number]:
     return row[1:] + (row[-1:] if last is None or not row else [last])
 
 
 def _is_near(planned: DeviceState, state: DeviceState, home: Household, within: Tolerances) -> bool:
-    """Tell whether devices are where the plan has them; a car exactly, or it could leave with too little."""
+    """Return whether the devices are near their planned state. A car must match, or it could leave short."""
     capacity_wh = 0.0 if home.battery is None else home.battery.capacity_kwh * WH_PER_KWH
     if capacity_wh and abs(planned.stored_wh - state.stored_wh) > within.stored_share * capacity_wh:
         return False
@@ -160,7 +162,7 @@ def _is_near(planned: DeviceState, state: DeviceState, home: Household, within: 
     return state.indoor_c is not None and abs(planned.indoor_c - state.indoor_c) <= INDOOR_K
 
 
-def _is_foreseen(basis: Basis, now: Basis, within: Tolerances) -> bool:
+def _forecasts_agree(basis: PlanBasis, now: PlanBasis, within: Tolerances) -> bool:
     if max(map(abs, accumulate(map(sub, now.need_wh, basis.need_wh)))) > within.need_wh:
         return False
     return max(map(abs, map(sub, now.outdoor_c, basis.outdoor_c)), default=0.0) <= OUTDOOR_K

@@ -1,4 +1,4 @@
-"""A home's part in the grid operator's events, and what that asks of its meter and its battery.
+"""A home's promises for the grid operator's events, and the obligation on its meter and battery.
 
 In a call the meter must stay below the baseline by the promise. Before it, the battery holds back what the
 call may take. While reserve stands ready the battery sends nothing through the meter, since a call is
@@ -23,21 +23,21 @@ from market.local_time import Ints
 from market.units import WH_PER_KWH
 
 SPARE_SHARE, SPARE_W = 0.02, 25
-"""Devices deliver so much more than is promised, because they and the meter count differently."""
+"""Margin delivered on top of a promise, because the devices and the meter measure differently."""
 
 MORE_USE: Final = 1.5
-"""A promise is to be kept even if the home uses so much of what is expected."""
+"""Safety factor on the load forecast: a promise must hold even at this multiple of the expected load."""
 
 FILL_SHARE: Final = 0.5
-"""A battery counts on this part of its power when it fills for an event."""
+"""Share of its power at which a battery is assumed to charge for an event."""
 
 
-class Verdict(StrEnum):
-    """Why an agent promises what it does."""
+class PromiseVerdict(StrEnum):
+    """The reason for the power that an agent promises."""
 
     NOT_WEIGHED = "not-weighed"
     ALL = "all"
-    """It promises the whole opt-in."""
+    """The agent promises the home's whole opt-in."""
     DEVICES_LIMIT = "devices-limit"
     """Devices cannot safely deliver more, or only at the cost of comfort or of a limit."""
     COST_LIMIT = "cost-limit"
@@ -49,8 +49,8 @@ class Verdict(StrEnum):
     """The promise became firm before the agent could change it."""
 
 
-class Pledge(msgspec.Struct, frozen=True, kw_only=True):
-    """A home's promise for an event, and how its agent has weighed it.
+class HomePromise(msgspec.Struct, frozen=True, kw_only=True):
+    """A home's promise for an event, with its agent's evaluation. A stored `Plan` has these as `pledges`.
 
     Fields
     ------
@@ -65,7 +65,7 @@ class Pledge(msgspec.Struct, frozen=True, kw_only=True):
     power_w: int
     most_w: int
     baseline_wh: list[int] = []
-    verdict: Verdict = Verdict.NOT_WEIGHED
+    verdict: PromiseVerdict = PromiseVerdict.NOT_WEIGHED
     weighed_s: int = 0
     weighed_w: int = 0
     earns_nano: int = 0
@@ -85,20 +85,20 @@ class Pledge(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def longest_s(self) -> int:
-        """For how long the home delivers at most: reserve in one test and one call."""
+        """The longest time for which the home must deliver, s. For reserve that is one test and one call."""
         event = self.event
         whole_s = event.end_s - event.start_s
         return min(whole_s, self._call_s + event.slot_s) if self.is_reserve else whole_s
 
-    def declined(self, verdict: Verdict) -> "Pledge":
-        """Return it with the verdict that nothing is to be promised."""
+    def declined(self, verdict: PromiseVerdict) -> "HomePromise":
+        """Return a copy whose weighed power is zero, for the reason `verdict`."""
         return replace(
             self, verdict=verdict, weighed_w=0, earns_nano=0, costs_nano=0, hold_wh=0, own_sun_wh=0
         )
 
-    def skipped(self) -> "Pledge":
-        """Return it as it is once the family has skipped the event."""
-        return replace(self.declined(Verdict.SKIPPED), power_w=0)
+    def skipped(self) -> "HomePromise":
+        """Return a copy for an event that the family has skipped."""
+        return replace(self.declined(PromiseVerdict.SKIPPED), power_w=0)
 
     def ahead_s(self, at_s: int) -> int:
         """Return for how long the home may still have to deliver after a time."""
@@ -111,7 +111,7 @@ class Pledge(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def may_be_called(self) -> bool:
-        """Whether it is reserve whose one call has not come."""
+        """Whether this is a reserve whose single call has not come yet."""
         return self.is_reserve and all(each.is_test for each in self.event.calls)
 
     @property
@@ -119,8 +119,8 @@ class Pledge(msgspec.Struct, frozen=True, kw_only=True):
         return self.event.terms.call_s // self.event.slot_s * self.event.slot_s
 
 
-class Duty(NamedTuple):
-    """What a home's promises ask of it in H slots, (H,) each.
+class Obligation(NamedTuple):
+    """The constraints that a home's promises put on H slots, (H,) each.
 
     Attributes
     ----------
@@ -138,7 +138,10 @@ class Duty(NamedTuple):
     call_s: int = 0
 
     def aims_wh(self, aims_wh: Ints, net_wh: FloatArray) -> Ints:
-        """Return the exchange to plan with: a plan lets a battery export only towards such an aim."""
+        """Return the exchange to plan with, adjusted for calls and standby.
+
+        A battery exports only towards it.
+        """
         kept_wh = np.where(self.is_ready, np.maximum(aims_wh, np.minimum(net_wh, 0.0)), aims_wh)
         return np.floor(np.minimum(kept_wh, self.most_wh)).astype(np.int64)
 
@@ -151,73 +154,77 @@ class Duty(NamedTuple):
 
 
 Metered = Callable[[int], int | None]
-"""Gives a home's import less export in the slot that began at a time; None if its devices have not told."""
+"""Returns a home's net import in the slot that began at a time, Wh; None if telemetry is missing."""
 
 
-def duty_of(
-    pledges: Sequence[Pledge],
+def obligation_of(
+    promises: Sequence[HomePromise],
     starts: range,
     battery: HomeBattery | None,
     net_wh: FloatArray,
     metered: Metered = lambda _start_s: None,
-) -> Duty | None:
-    """Return what promises ask in H slots; None if nothing. `net_wh` (H,) is expected use less sun."""
+) -> Obligation | None:
+    """Return the obligation from promises in H slots, or None. `net_wh` (H,) is the net load forecast."""
     binding = [
         each
-        for each in pledges
+        for each in promises
         if each.power_w and each.baseline_wh and starts.start < each.event.end_s
         if each.event.start_s <= starts.stop
     ]
     if not binding:
         return None
     starts_s, slots = np.array(starts), len(starts)
-    duty = Duty(np.full(slots, np.inf), np.zeros(slots), np.zeros(slots), np.zeros(slots, dtype=np.bool_))
-    for pledge in binding:
-        event = pledge.event
-        for call in delivery.calls_of(pledge.event):
-            for start_s, most_wh in _bounds_wh(pledge, call, starts, net_wh, metered).items():
-                duty.most_wh[starts.index(start_s)] = most_wh
-        if pledge.is_reserve:
-            last_s = event.end_s if pledge.may_be_called else event.calls[-1].start_s
-            duty.is_ready[(starts_s >= event.start_s - starts.step) & (starts_s < last_s)] = True
+    obligation = Obligation(
+        np.full(slots, np.inf), np.zeros(slots), np.zeros(slots), np.zeros(slots, dtype=np.bool_)
+    )
+    for promise in binding:
+        event = promise.event
+        for call in delivery.calls_of(promise.event):
+            for start_s, most_wh in _bounds_wh(promise, call, starts, net_wh, metered).items():
+                obligation.most_wh[starts.index(start_s)] = most_wh
+        if promise.is_reserve:
+            last_s = event.end_s if promise.may_be_called else event.calls[-1].start_s
+            obligation.is_ready[(starts_s >= event.start_s - starts.step) & (starts_s < last_s)] = True
             if event.start_s - starts.step <= starts.start < last_s:
                 call_w, call_s = (
-                    pledge.slot_wh * 3600 / starts.step,
-                    pledge.ahead_s(starts.start + starts.step),
+                    promise.slot_wh * 3600 / starts.step,
+                    promise.ahead_s(starts.start + starts.step),
                 )
-                duty = duty._replace(call_w=max(duty.call_w, call_w), call_s=duty.call_s + call_s)
+                obligation = obligation._replace(
+                    call_w=max(obligation.call_w, call_w), call_s=obligation.call_s + call_s
+                )
         if battery is not None:
-            held_wh, own_sun_wh = _held_wh(pledge, starts, battery, net_wh)
-            duty.held_wh[:] += held_wh
-            duty.own_sun_wh[:] += own_sun_wh
-    return duty
+            held_wh, own_sun_wh = _held_wh(promise, starts, battery, net_wh)
+            obligation.held_wh[:] += held_wh
+            obligation.own_sun_wh[:] += own_sun_wh
+    return obligation
 
 
 def _bounds_wh(
-    pledge: Pledge, call: Call, starts: range, net_wh: FloatArray, metered: Metered
+    promise: HomePromise, call: Call, starts: range, net_wh: FloatArray, metered: Metered
 ) -> dict[int, float]:
-    """Return the most that the meter may show in a call's slots to come; they make up for earlier ones."""
-    event, slots = pledge.event, range(call.start_s, call.end_s, starts.step)
+    """Return the highest net import in each remaining slot of a call, making up for earlier shortfalls."""
+    event, slots = promise.event, range(call.start_s, call.end_s, starts.step)
     first, before_s = (call.start_s - event.start_s) // starts.step, call.start_s - starts.step
     before_wh = int(min(net_wh[starts.index(before_s)], 0)) if before_s in starts else metered(before_s) or 0
-    baseline_wh = pledge.baseline_wh[first : first + len(slots)]
+    baseline_wh = promise.baseline_wh[first : first + len(slots)]
     references_wh = dict(zip(slots, delivery.reference_wh(event, baseline_wh, before_wh), strict=True))
     over = [each for each in slots if each < starts.start]
     counted = {each: wh for each in over if (wh := metered(each)) is not None}
-    behind_wh = sum(pledge.slot_wh - references_wh[each] + wh for each, wh in counted.items())
-    owed_wh = max(pledge.slot_wh + behind_wh / max(len(slots) - len(over), 1), 0.0)
+    behind_wh = sum(promise.slot_wh - references_wh[each] + wh for each, wh in counted.items())
+    owed_wh = max(promise.slot_wh + behind_wh / max(len(slots) - len(over), 1), 0.0)
     return {each: wh - owed_wh for each, wh in references_wh.items() if each in starts}
 
 
 def _held_wh(
-    pledge: Pledge, starts: range, battery: HomeBattery, net_wh: FloatArray
+    promise: HomePromise, starts: range, battery: HomeBattery, net_wh: FloatArray
 ) -> tuple[FloatArray, FloatArray]:
-    """Return what a battery holds for a promise, and the own sun in that; less while it can still fill."""
+    """Return the energy that a battery holds for a promise, and its own-sun part; less while it can fill."""
     ends_s = np.array(starts) + starts.step
-    shares = np.array([pledge.ahead_s(each) for each in ends_s.tolist()]) / pledge.longest_s
+    shares = np.array([promise.ahead_s(each) for each in ends_s.tolist()]) / promise.longest_s
     fill_w = FILL_SHARE * battery.power_kw * WH_PER_KWH * battery.efficiency
-    fill_wh = fill_w * np.maximum(pledge.event.start_s - ends_s, 0) / 3600
-    spare_wh = np.clip(-net_wh, 0.0, fill_w * starts.step / 3600) * (ends_s <= pledge.event.start_s)
+    fill_wh = fill_w * np.maximum(promise.event.start_s - ends_s, 0) / 3600
+    spare_wh = np.clip(-net_wh, 0.0, fill_w * starts.step / 3600) * (ends_s <= promise.event.start_s)
     to_come_wh = FILL_SHARE * (spare_wh.sum() - spare_wh.cumsum())
-    own_sun_wh = np.maximum(pledge.own_sun_wh * shares - to_come_wh, 0.0)
-    return np.maximum(pledge.hold_wh * shares - fill_wh, own_sun_wh), own_sun_wh
+    own_sun_wh = np.maximum(promise.own_sun_wh * shares - to_come_wh, 0.0)
+    return np.maximum(promise.hold_wh * shares - fill_wh, own_sun_wh), own_sun_wh

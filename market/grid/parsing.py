@@ -1,4 +1,4 @@
-"""What a grid operator types in commands and forms: times, prices and power, as the ledger's numbers."""
+"""Parse a grid operator's input in commands and forms (times, prices, power) into the ledger's units."""
 
 from datetime import UTC, datetime, tzinfo
 from decimal import Decimal, InvalidOperation

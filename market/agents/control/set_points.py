@@ -1,0 +1,266 @@
+"""Compute the set points from the slot's targets, telemetry and the live balance's signal.
+
+A home first finds its best power at the utility's prices. It offers the community only the flexibility that
+pays at the price between neighbours, and a signal can ask for no more than that offer. Without a fresh signal
+it keeps to its own plan. Grid limits take priority over all that (see `limiting`), and promises to the grid
+come next. Reports leave out the power of a call, so that no neighbour's battery cancels it. Power is in W,
+and positive where it is drawn.
+"""
+
+import math
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from market.agents.control.balance import BalanceReport, Signal
+from market.agents.control.levels import Levels
+from market.agents.control.limiting import Reach, Steered
+from market.agents.control.slot_energy import SlotEnergy
+from market.agents.control.targets import BatteryTargets, PowerBounds, SlotTargets
+from market.agents.grid.promises import MORE_USE
+from market.agents.ports import SetPoints, Telemetry
+
+SHORTEST_S: Final = 120
+"""Minimum time for a battery to reach a level, s, so that the end of a slot causes no burst of power."""
+
+SAME_W: Final = 20.0
+"""A battery stays in normal mode if its set point is this close to the inverter's own choice, W."""
+
+
+class _Choice(NamedTuple):
+    """A device's best power for the home alone, and the range around it in which sharing pays."""
+
+    least_w: float
+    own_w: float
+    most_w: float
+
+    def at(self, share: float) -> float:
+        return self.own_w + share * (self.most_w - self.own_w if share > 0 else self.own_w - self.least_w)
+
+
+class _Choices(NamedTuple):
+    """The choices of battery and car. `rest_w` is the meter power without the battery, the car at `own_w`."""
+
+    rest_w: float
+    battery: _Choice | None
+    car: _Choice | None
+
+
+def report_of(targets: SlotTargets | None, telemetry: Telemetry) -> BalanceReport:
+    """Return a home's report to the live balance. It does not depend on how the home follows the signal."""
+    if targets is None:
+        return BalanceReport(draw_w=float(round(telemetry.grid_w)))
+    rest_w, battery, car = found = _choices(targets, telemetry)
+    bounds = targets.bounds if _applies(targets, telemetry) else None
+    choices = [each for each in (battery, car) if each is not None]
+    return BalanceReport(
+        draw_w=float(round(rest_w + (battery.own_w if battery else 0.0))),
+        less_w=float(round(sum(each.own_w - each.least_w for each in choices))),
+        more_w=float(round(sum(each.most_w - each.own_w for each in choices))),
+        room=None if bounds is None else _steered(targets, telemetry, found).room(bounds),
+    )
+
+
+def set_points(
+    targets: SlotTargets,
+    telemetry: Telemetry,
+    signal: Signal | None,
+    *,
+    until_s: int,
+    energy: SlotEnergy | None = None,
+) -> SetPoints:
+    """Return the set points for now. With targets of another slot, devices stay in normal mode.
+
+    `energy` is the slot's energy so far; during a call, the set points make up for any shortfall in it.
+    """
+    if not _applies(targets, telemetry):
+        return SetPoints(until_s=until_s)
+    rest_w, battery, car = found = _choices(targets, telemetry)
+    signal = signal if signal is not None and signal.is_fresh(telemetry.at_s) else None
+    share = None if signal is None else _clip(signal.share, -1.0, 1.0)
+    car_w = None if car is None else car.at(share or 0.0)
+    battery_w = None
+    if battery is not None:
+        planned_w = _clip(targets.aim_w - rest_w, battery.least_w, battery.most_w)
+        battery_w = planned_w if share is None else battery.at(share)
+    if targets.bounds is not None or targets.duty is not None:
+        kept_w = _constrained_w(targets, telemetry, found, (battery_w or 0.0, car_w or 0.0), signal, energy)
+        battery_w, car_w = None if battery is None else kept_w[0], None if car is None else kept_w[1]
+        if car is not None and car_w is not None:
+            rest_w += min(telemetry.car_w or 0.0, car_w, car.own_w) - min(telemetry.car_w or 0.0, car.own_w)
+            car = car._replace(own_w=min(car_w, car.own_w))
+    if battery_w is not None and targets.battery is not None:
+        car_more_w = car_w - min(telemetry.car_w or 0.0, car.own_w) if car and car_w else 0.0
+        if abs(battery_w - _usual_w(targets.battery, telemetry, rest_w + car_more_w)) <= SAME_W:
+            battery_w = None
+    return SetPoints(until_s=until_s, battery_w=battery_w, car_w=car_w, heat_pump_c=targets.heat_pump_c)
+
+
+def _constrained_w(
+    targets: SlotTargets,
+    telemetry: Telemetry,
+    found: _Choices,
+    wanted_w: tuple[float, float],
+    signal: Signal | None,
+    energy: SlotEnergy | None,
+) -> tuple[float, float]:
+    """Return the powers of battery and car nearest to the wanted ones that keep limits and promises."""
+    (battery_w, car_w), bounds, obligation = wanted_w, targets.bounds, targets.duty
+    if bounds is not None:
+        relief = None if signal is None else signal.relief.get(bounds.groups)
+        battery_w, car_w = _steered(targets, telemetry, found).within(bounds, battery_w, car_w, relief)
+        if not bounds.groups and found.battery is not None:  # the peak rule gives way to a promise
+            battery_w = max(battery_w, _holding_w(targets, telemetry, found.rest_w, at_peak=True))
+    if (
+        obligation is None
+        or obligation.most_w is None
+        or not targets.start_s <= telemetry.at_s < targets.end_s
+    ):
+        return battery_w, car_w
+    behind_wh = 0.0 if energy is None else max(energy.net_wh - obligation.most_w * energy.heard_s / 3600, 0.0)
+    upper_w = obligation.most_w - behind_wh / _hours_left(targets, telemetry)
+    if bounds is not None:
+        upper_w = max(upper_w, bounds.lower_w)
+    called = PowerBounds(lower_w=-math.inf, upper_w=upper_w, groups=1)
+    return _steered(replace(targets, bounds=called), telemetry, found).within(called, battery_w, car_w, None)
+
+
+def _holding_w(targets: SlotTargets, telemetry: Telemetry, rest_w: float, *, at_peak: bool = False) -> float:
+    """Return the lowest battery power that still holds back the energy for a promise."""
+    if targets.duty is None or targets.battery is None:
+        return -math.inf
+    battery, least_w = targets.battery.battery, -max(rest_w, 0.0) - targets.duty.export_w
+    if at_peak:
+        least_w -= _spare_w(targets, telemetry, rest_w)
+    if not targets.duty.held_wh:
+        return least_w
+    rise_w = (targets.duty.held_wh - (telemetry.stored_wh or 0.0)) / _hours_left(targets, telemetry)
+    most_w = _clip(targets.connection_w - rest_w, 0.0, 1_000 * battery.power_kw)
+    return _clip(max(rise_w / battery.efficiency, rise_w * battery.efficiency), least_w, most_w)
+
+
+def _spare_w(targets: SlotTargets, telemetry: Telemetry, rest_w: float) -> float:
+    """Return the power that a battery on standby can export and still answer a call in the next slot.
+
+    A call is measured against this slot, so each watt of export must go on through the call.
+    """
+    if targets.duty is None or targets.duty.ready is None or targets.battery is None:
+        return 0.0
+    ready, battery, hours = targets.duty.ready, targets.battery.battery, _hours_left(targets, telemetry)
+    power_w = 1_000 * battery.power_kw - ready.call_w - MORE_USE * max(rest_w, ready.need_w, 0.0)
+    unheld_wh = (telemetry.stored_wh or 0.0) - targets.duty.held_wh
+    free_wh = unheld_wh * battery.efficiency - max(rest_w, 0.0) * hours
+    slot_s = targets.end_s - targets.start_s
+    allowed_w = ready.export_w * slot_s / (slot_s + ready.call_s)
+    return max(min(power_w, free_wh / (hours + ready.call_s / 3600), allowed_w), 0.0)
+
+
+def _applies(targets: SlotTargets, telemetry: Telemetry) -> bool:
+    """Return whether the targets apply now. They last `SHORTEST_S` longer, while the next plan is made."""
+    return targets.start_s - SHORTEST_S <= telemetry.at_s < targets.end_s + SHORTEST_S
+
+
+def _choices(targets: SlotTargets, telemetry: Telemetry) -> _Choices:
+    rest_w, battery, car = telemetry.grid_w, None, None
+    if not _applies(targets, telemetry):
+        return _Choices(rest_w, None, None)
+    has_battery = None not in (targets.battery, telemetry.battery_w, telemetry.stored_wh)
+    has_battery &= "battery" not in telemetry.by_hand
+    if has_battery:
+        rest_w -= telemetry.battery_w or 0.0
+    if (
+        targets.car is not None
+        and telemetry.car_is_plugged_in is not False
+        and "car" not in telemetry.by_hand
+    ):
+        drawn_w = telemetry.car_w or 0.0
+        rest_w -= drawn_w
+        own_w = _clip(targets.firm_w - rest_w, targets.car.planned_w, targets.car.with_sun_w)
+        own_w = _clip(targets.connection_w - rest_w, 0.0, own_w)
+        most_w = max(min(targets.car.with_neighbours_w, targets.peak_w - rest_w), own_w)
+        car = _Choice(own_w, own_w, own_w if telemetry.car_w is None else most_w)
+        rest_w += min(drawn_w, own_w)  # a full car draws nothing, whatever its set point
+    if has_battery and targets.battery is not None:
+        battery = _battery(targets, targets.battery, telemetry, rest_w, car)
+    return _Choices(rest_w, battery, car)
+
+
+def _battery(
+    targets: SlotTargets, levels: BatteryTargets, telemetry: Telemetry, rest_w: float, car: _Choice | None
+) -> _Choice:
+    battery, stored_wh = levels.battery, telemetry.stored_wh or 0.0
+    hours, lowest_w = _hours_left(targets, telemetry), _lowest_w(targets, levels, telemetry, rest_w)
+    highest_w = _clip(targets.peak_w - rest_w, lowest_w, 1_000 * battery.power_kw)
+
+    def wanted_w(at: Levels) -> float:
+        if stored_wh < at.fill_wh:
+            return (at.fill_wh - stored_wh) / battery.efficiency / hours
+        return min(at.keep_wh - stored_wh, 0.0) * battery.efficiency / hours
+
+    def best_w(drawing: Levels, sending: Levels) -> float:
+        """Return the power that brings the meter to the firm trade, unless import or export pays."""
+        power_w = _clip(targets.firm_w - rest_w, wanted_w(drawing), wanted_w(sending))
+        return _clip(power_w, lowest_w, highest_w)
+
+    own_w = best_w(levels.buying, levels.feeding_in)
+    left_w = targets.peak_w - rest_w - (car.most_w - min(telemetry.car_w or 0.0, car.own_w) if car else 0.0)
+    most_w = min(best_w(levels.taking, levels.feeding_in), left_w)
+    least_w, held_w = min(best_w(levels.buying, levels.giving), own_w), _holding_w(targets, telemetry, rest_w)
+    return _Choice(max(least_w, held_w), max(own_w, held_w), max(most_w, own_w, held_w))
+
+
+def _hours_left(targets: SlotTargets, telemetry: Telemetry) -> float:
+    return max(targets.end_s - telemetry.at_s, SHORTEST_S) / 3600
+
+
+def _lowest_w(targets: SlotTargets, levels: BatteryTargets, telemetry: Telemetry, rest_w: float) -> float:
+    """Return the highest discharge that the battery can sustain for the rest of the slot, as a negative W."""
+    battery = levels.battery
+    above_reserve_wh = max(
+        (telemetry.stored_wh or 0.0) - 1_000 * battery.capacity_kwh * battery.reserve_share, 0.0
+    )
+    return -min(
+        1_000 * battery.power_kw,
+        above_reserve_wh * battery.efficiency / _hours_left(targets, telemetry),
+        max(rest_w, 0.0) + levels.export_w,
+        max(targets.connection_w + rest_w, 0.0),
+    )
+
+
+def _steered(targets: SlotTargets, telemetry: Telemetry, found: _Choices) -> Steered:
+    """Return the range over which battery and car may move to keep a limit.
+
+    For the peak rule they only give up optional charging, and a battery on standby discharges what it can
+    spare: without its promise, it would have helped its neighbours.
+    """
+    rest_w, is_firm = found.rest_w, targets.bounds is not None and targets.bounds.groups != 0
+    battery, car, drawn_w = Reach(), Reach(), 0.0
+    if found.car is not None and targets.car is not None:
+        drawn_w, planned_w = telemetry.car_w or 0.0, targets.car.planned_w
+        car = Reach(
+            max(planned_w - targets.car.can_wait_w, 0.0) if is_firm else planned_w, targets.car.most_w
+        )
+        rest_w -= min(drawn_w, found.car.own_w)
+    if found.battery is not None and targets.battery is not None:
+        hardware, hours = targets.battery.battery, _hours_left(targets, telemetry)
+        room_wh = max(1_000 * hardware.capacity_kwh - (telemetry.stored_wh or 0.0), 0.0)
+        lowest_w = _lowest_w(targets, targets.battery, telemetry, rest_w + min(drawn_w, car.least_w))
+        most_w = min(1_000 * hardware.power_kw, room_wh / hardware.efficiency / hours)
+        if not is_firm:
+            is_ready = targets.duty is not None and targets.duty.ready is not None
+            spared_w = _holding_w(targets, telemetry, found.rest_w, at_peak=True) if is_ready else 0.0
+            lowest_w = min(found.battery.own_w, max(spared_w, lowest_w), 0.0)
+        battery = Reach(lowest_w, most_w)
+    return Steered(rest_w, battery, car, drawn_w)
+
+
+def _usual_w(levels: BatteryTargets, telemetry: Telemetry, rest_w: float) -> float:
+    """Return the battery's power under an inverter's self-consumption rule."""
+    most_w, stored_wh = 1_000 * levels.battery.power_kw, telemetry.stored_wh or 0.0
+    is_empty, is_full = stored_wh < 1, stored_wh > 1_000 * levels.battery.capacity_kwh - 1
+    return _clip(-rest_w, 0.0 if is_empty else -most_w, 0.0 if is_full else most_w)
+
+
+def _clip(value: float, low: float, high: float) -> float:
+    """Return the nearest value in a range; `low` wins if the range is empty."""
+    return max(min(value, high), low)

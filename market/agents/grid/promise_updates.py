@@ -1,0 +1,158 @@
+"""Before each plan, agents read the events that invite their homes, and update their promises.
+
+An event is weighed once it is within a day, every few hours after that, and in the last slots before its gate
+closes. While the ledger is away, agents keep the promises that their last plan knows.
+"""
+
+import asyncio
+from collections.abc import Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from chaincode.services.messages import SetPromise
+from chaincode.services.records import GridEvent
+from market.agents.agent import Agent
+from market.agents.forecast.outlook import forecast_homes
+from market.agents.grid.promised_power import PromiseCandidate, weigh
+from market.agents.grid.promises import HomePromise, PromiseVerdict
+from market.agents.grid.services import Services
+from market.agents.ledger import exchange_over
+from wattloom import DAY_S
+from wattloom.errors import WattloomError
+from wattloom.logs import log
+
+AGAIN_S: Final = 3 * 3600
+LAST_SLOTS: Final = 2
+
+WEIGHED_TOGETHER: Final = 64
+"""Batch size for weighing: each home is solved for several powers, and other tasks run between batches."""
+
+WITHIN_S: Final = 20
+"""Timeout of a call to ledger or utility, s. Set points must not expire meanwhile."""
+
+
+def known_promises(agent: Agent, at_s: int) -> list[HomePromise]:
+    """Return the promises in an agent's last plan whose events are not over."""
+    return [] if agent.plan is None else [each for each in agent.plan.pledges if each.event.end_s > at_s]
+
+
+async def update_promises(agents: Sequence[Agent], start_s: int) -> list[list[HomePromise]]:
+    """Return each agent's promises at the start of a slot, after updating those that are due."""
+    found, services = [known_promises(each, start_s) for each in agents], agents[0].ledger.services
+    if services is None:
+        return found
+    try:
+        async with asyncio.timeout(WITHIN_S):
+            invited = await services.invitations([each.household for each in agents], start_s)
+    except (WattloomError, TimeoutError) as error:
+        log.warning("homes keep the promises that they know", reason=str(error) or "no answer")
+        return found
+    found = [[each.merged(known) for each in parts] for parts, known in zip(invited, found, strict=True)]
+    events = {
+        (each.event.start_s, each.event.programme_id): each.event for parts in invited for each in parts
+    }
+    for _, event in sorted(events.items()):
+        places = {
+            row: at
+            for row, promises in enumerate(found)
+            for at, each in enumerate(promises)
+            if each.event.ref == event.ref and _is_due(each, start_s)
+        }
+        if not places:
+            continue
+        candidates = [
+            PromiseCandidate(found[row][at], found[row][:at] + found[row][at + 1 :])
+            for row, at in places.items()
+        ]
+        due = [agents[row] for row in places]
+        try:
+            weighed = await _weigh(due, candidates, services, start_s)
+        except (WattloomError, TimeoutError) as error:
+            log.warning("an event is not weighed", programme=event.programme_id, reason=str(error))
+            continue
+        submitted = await asyncio.gather(
+            *(_submit(services, *both) for both in zip(due, weighed, strict=True))
+        )
+        for (row, at), promise in zip(places.items(), submitted, strict=True):
+            found[row][at] = promise
+    return found
+
+
+def _is_due(promise: HomePromise, start_s: int) -> bool:
+    event = promise.event
+    if promise.verdict is PromiseVerdict.SKIPPED:
+        return False
+    is_stale = promise.verdict is PromiseVerdict.NOT_WEIGHED or promise.weighed_w != promise.power_w
+    if start_s >= event.gate_s:
+        return is_stale and promise.power_w > 0
+    if event.gate_s - start_s <= LAST_SLOTS * event.slot_s:
+        return True
+    return event.end_s <= start_s + DAY_S and (is_stale or start_s - promise.weighed_s >= AGAIN_S)
+
+
+async def _weigh(
+    agents: Sequence[Agent], candidates: Sequence[PromiseCandidate], services: Services, start_s: int
+) -> list[HomePromise]:
+    """Return the weighed promises for one event. A home that cannot be weighed promises nothing."""
+    event, ledger = candidates[0].promise.event, agents[0].ledger
+    promises = await _with_baselines(agents, [each.promise for each in candidates], services, event)
+    found = [
+        each.declined(PromiseVerdict.NO_DEVICES if each.baseline_wh else PromiseVerdict.NO_BASELINE)
+        for each in promises
+    ]
+    steerable = [row for row, each in enumerate(agents) if promises[row].baseline_wh and _can_steer(each)]
+    for first in range(0, len(steerable), WEIGHED_TOGETHER):
+        rows = steerable[first : first + WEIGHED_TOGETHER]
+        able, days = [agents[row] for row in rows], -((start_s - event.end_s) // DAY_S)
+        starts = range(start_s, start_s + days * DAY_S, event.slot_s)
+        async with asyncio.timeout(WITHIN_S):
+            exchange = await exchange_over(ledger, [each.household for each in able], starts)
+        asked = [PromiseCandidate(promises[row], candidates[row].others) for row in rows]
+        for row, each in zip(
+            rows, weigh(asked, ledger, forecast_homes(able, starts), exchange, starts), strict=True
+        ):
+            found[row] = each
+        await asyncio.sleep(0)
+    return [replace(each, weighed_s=start_s) for each in found]
+
+
+async def _with_baselines(
+    agents: Sequence[Agent], promises: Sequence[HomePromise], services: Services, event: GridEvent
+) -> list[HomePromise]:
+    """Return the promises with their baselines, where the utility provides them."""
+    found, calendar = list(promises), agents[0].ledger.calendar
+    if not (rows := [row for row, each in enumerate(promises) if not each.baseline_wh]):
+        return found
+    try:
+        async with asyncio.timeout(WITHIN_S):
+            baselines = await services.baselines([agents[row].household for row in rows], event)
+    except (WattloomError, TimeoutError) as error:
+        log.warning("baselines are not known", reason=str(error) or "no answer")
+        return found
+    first, end = ((at_s - event.period_start_s) // event.slot_s for at_s in (event.start_s, event.end_s))
+    for row, baseline in zip(rows, baselines, strict=True):
+        if baseline is not None:
+            found[row] = replace(
+                found[row], baseline_wh=baseline.baseline_wh(event, calendar.zone, end)[first:]
+            )
+    return found
+
+
+def _can_steer(agent: Agent) -> bool:
+    return agent.telemetry is not None and not agent.telemetry.by_hand and agent.answering().is_flexible
+
+
+async def _submit(services: Services, agent: Agent, promise: HomePromise) -> HomePromise:
+    """Put the weighed power on the ledger. If that fails, the old promise stands and is weighed again."""
+    if promise.weighed_w == promise.power_w or promise.weighed_s >= promise.event.gate_s:
+        return promise
+    try:
+        async with asyncio.timeout(WITHIN_S):
+            await services.promise(
+                agent.household, SetPromise(event=promise.event.ref, power_w=promise.weighed_w)
+            )
+    except (WattloomError, TimeoutError) as error:
+        log.warning("a promise is not changed", home=agent.household.home, reason=str(error) or "no answer")
+        return replace(promise, verdict=PromiseVerdict.NOT_WEIGHED)
+    return replace(promise, power_w=promise.weighed_w)
