@@ -9,7 +9,8 @@ import sqlite3
 import sys
 import time
 from collections.abc import Awaitable, Callable
-from contextlib import closing
+from contextlib import closing, suppress
+from itertools import chain
 from pathlib import Path
 from typing import Any
 
@@ -19,7 +20,12 @@ from market.replay import run as replay
 from market.service import run as service
 from wattloom.cli import main
 
-TABLES = {"blocks": (b"blocks", b"transactions"), "state": (b"state", b"buckets"), "undo": (b"undo",)}
+TABLES = {
+    "blocks": (b"blocks", b"transactions"),
+    "state": (b"state", b"buckets"),
+    "undo": (b"undo",),
+    "dropped": (b"dropped", b"dropped_kept"),
+}
 
 stores: list[lmdb.Environment] = []
 """Those that the command has opened; a process must not open one twice."""
@@ -41,14 +47,17 @@ def database_bytes(file: Path) -> int:
 def table_bytes() -> dict[str, int]:
     """Return what the ledger's tables take of its file, which also has free pages."""
     store = stores[-1]
-    handles = {table: store.open_db(table, create=False) for tables in TABLES.values() for table in tables}
+    handles = {}
+    for table in chain.from_iterable(TABLES.values()):
+        with suppress(lmdb.NotFoundError):  # an earlier release has fewer
+            handles[table] = store.open_db(table, create=False)
     with store.begin() as view:
         found = {table: view.stat(handle) for table, handle in handles.items()}
     used = {
         table: each["psize"] * (each["branch_pages"] + each["leaf_pages"] + each["overflow_pages"])
         for table, each in found.items()
     }
-    return {name: sum(used[table] for table in tables) for name, tables in TABLES.items()}
+    return {name: sum(used.get(table, 0) for table in tables) for name, tables in TABLES.items()}
 
 
 def sizes(ledger: Path) -> dict[str, Any]:

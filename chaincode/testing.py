@@ -7,6 +7,7 @@ from chaincode.accounts import issuing
 from chaincode.api.context import Block, Caller, Context, Event, Position
 from chaincode.api.contract import Contract, Kind
 from chaincode.api.execution import Outcome, apply, execute, run_timers
+from chaincode.api.recall import Recall
 from chaincode.api.records import MAX_INT, Record, decode, encode, organisation_of
 from chaincode.api.state import MemoryReader, Overlay
 from chaincode.api.versions import NEWEST_RULES
@@ -38,11 +39,17 @@ class MemoryLedger:
     """An in-memory ledger for tests, with a manual clock; each call outside `run_block` is one block.
 
     `events` keeps every event of every block; `timer_outcomes` the outcome of each timer. With
-    `rules_version` Wattloom's own contracts behave as under earlier rules.
+    `rules_version` Wattloom's own contracts behave as under earlier rules. With `keeps_dropped` queries
+    find dropped records, as on a solo ledger or an archive node; else they are answered as by a pruned node.
     """
 
     def __init__(
-        self, contracts: Iterable[Contract], *, time_s: int = 1_700_000_000, rules_version: int = NEWEST_RULES
+        self,
+        contracts: Iterable[Contract],
+        *,
+        time_s: int = 1_700_000_000,
+        rules_version: int = NEWEST_RULES,
+        keeps_dropped: bool = False,
     ) -> None:
         self.rules_version = rules_version
         self.contracts = {
@@ -50,6 +57,7 @@ class MemoryLedger:
             for each in contracts
         }
         self.committed = MemoryReader()
+        self.keeps_dropped, self.dropped = keeps_dropped, MemoryReader()
         self.events: list[Event] = []
         self.timer_outcomes: list[Outcome] = []
         self.height = 0
@@ -112,6 +120,9 @@ class MemoryLedger:
 
     def _commit(self, overlay: Overlay) -> None:
         self.committed.apply(overlay.changes)
+        if self.keeps_dropped:
+            for (contract, key), value in overlay.dropped.items():
+                self.dropped.apply({contract: {key: value}})
         self.height += 1
 
     def _block(self) -> Block:
@@ -132,6 +143,7 @@ class MemoryLedger:
             tx_id=f"{self.height + 1:056x}{index:08x}",
             overlay=overlay,
             read_only=read_only,
+            recall=Recall(self.dropped, is_whole=True) if read_only and self.keeps_dropped else None,
         )
 
     @staticmethod

@@ -3,7 +3,7 @@
 import shutil
 import threading
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Container, Iterator, Mapping
 from dataclasses import dataclass
 from functools import cached_property
 from types import MappingProxyType
@@ -16,7 +16,8 @@ from chaincode.governance.records import Rules
 from chaincode.registry.records import Client
 from network import block_records
 from network.application.application import Application, Question
-from network.application.execution import BlockResult
+from network.application.backfill import Backfill
+from network.application.execution import BlockResult, DecidedBlock
 from network.application.rules import RuleBook
 from network.chain.genesis import Genesis
 from network.chain.validators import ValidatorSet
@@ -151,6 +152,7 @@ class Engine(ABC):
         self._application = application
         self._store = store
         self._followers = Followers()
+        self.backfill = Backfill(application, store, genesis, self._decided_blocks)
 
     @abstractmethod
     def enqueue(self, transaction: SignedTransaction) -> None:
@@ -169,6 +171,10 @@ class Engine(ABC):
         ProofUnavailable : the block is not kept
         EngineStopped : blocks cannot be read now
         """
+
+    def _decided_blocks(self, first: int, last: int) -> Iterator[tuple[DecidedBlock, bytes]]:
+        """Yield stored blocks as the application got them; see `backfill.StoredBlocks`."""
+        raise NotImplementedError(f"the engine {self.name} cannot read its blocks again")
 
     def latest(self) -> tuple[int, int]:
         """Return height and block time (s) of the last committed block; height 0 before the first."""
@@ -212,9 +218,22 @@ class Engine(ABC):
         """Return why no block has executed a transaction and none ever can; None unless that is certain."""
         return self._application.lasting_refusal(transaction)
 
-    def admit_query(self, raw: bytes) -> Question:
+    def admit_query(self, raw: bytes, *, state_alone: Container[bytes] = ()) -> Question:
         """Find out which member signed a query, and return it ready to run; raise its refusal."""
-        return self._application.admit_query(raw)
+        return self._application.admit_query(raw, state_alone=state_alone)
+
+    def has_dropped(self, contract: str, key: str) -> bool:
+        """Tell whether this node keeps a dropped record of a key."""
+        return self._application.has_dropped(contract, key)
+
+    def where_to_ask(self) -> str:
+        """Say why this node lacks a dropped record, and who has it."""
+        if not self._application.keeps_dropped:
+            return "this node is pruned: ask the gateway of an archive node, see `wattloom network status`"
+        return self.backfill.status or (
+            "it was dropped before this node's first block: ask an archive node that has all blocks, or the "
+            "ledger that this one goes on from"
+        )
 
     def identify_reader(self, raw: bytes) -> SignedTransaction:
         """Return a member's signed request to read blocks, events and proofs; raise its refusal."""

@@ -16,7 +16,8 @@ from network.chain.errors import ChainError, ChainRejected, HeightMissing
 from network.chain.genesis import Genesis
 from network.chain.verify import Tip, verify_block
 from network.checkpoints import Checkpoint, CheckpointFolder
-from network.state.store import BUCKETS, META, OWN_TABLES, STATE, UNDO, Store
+from network.state.dropped import kept_now, plain_rows, read_kept
+from network.state.store import BUCKETS, DROPPED, META, OWN_TABLES, STATE, UNDO, Store
 from network.state.views import Snapshot
 from wattloom.errors import WattloomError
 
@@ -80,6 +81,8 @@ class Replay(ABC):
         self.transactions = resumed.transactions if resumed else 0
         self.compared_height = resumed.compared_height if resumed else 0
         self._genesis, self._scratch = genesis, scratch
+        self._first_height = self.tip.height
+        self._not_compared: list[str] = []
         self._save_at_s = time.monotonic() + SAVE_EVERY_S
 
     @property
@@ -128,7 +131,25 @@ class Replay(ABC):
             for table in (*OWN_TABLES, *TABLES):
                 found, wanted = (_rows(view, table, self.compared_height) for view in (stored, expected))
                 _compare_table(table, found, wanted, self.height)
+            self._compare_dropped(stored, expected)
         self.compared_height = self.height
+
+    def _compare_dropped(self, stored: Snapshot, expected: Snapshot) -> None:
+        """Compare the dropped records of this run's blocks, if the node answers from them.
+
+        A checkpoint has none, so those of a run that was interrupted are not compared.
+        """
+        kept, before = kept_now(stored), self._first_height - 1
+        if kept is None:
+            if stored.has(DROPPED) and stored.count(DROPPED):
+                self._not_compared.append("dropped records, which the node is still recovering")
+            return
+        if read_kept(expected) not in (None, kept):
+            raise LedgerRejected(height=self.height, what="table dropped_kept: its row was altered")
+        found, wanted = (plain_rows(view, after=before) for view in (stored, expected))
+        _compare_table(DROPPED, found, wanted, self.height)
+        if self.compared_height < before and stored.count(DROPPED) > expected.count(DROPPED):
+            self._not_compared.append(f"records that were dropped up to block {before}")
 
     def finish(self, *not_compared: str) -> Verified:
         """Keep the checkpoint, and return what holds up to the last height that was executed."""
@@ -141,7 +162,7 @@ class Replay(ABC):
             height=self.height,
             transactions=self.transactions,
             app_hash=self.tip.app_hash,
-            not_compared=not_compared,
+            not_compared=(*not_compared, *self._not_compared),
             checked_before=resumed.tip.height - 1 if resumed else 0,
             checked_by=resumed.release if resumed else "",
         )

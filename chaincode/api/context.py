@@ -7,6 +7,7 @@ from msgspec import Meta
 from msgspec.structs import replace
 
 from chaincode.api.errors import BeyondMandate, Forbidden, InvalidArgument
+from chaincode.api.recall import Recall, WithDropped
 from chaincode.api.records import EnergyWh, PriceNanoPerWh, Record, TimeS, encode
 from chaincode.api.state import Overlay, State
 from chaincode.api.versions import NEWEST_RULES
@@ -187,11 +188,25 @@ class Context(msgspec.Struct, frozen=True, kw_only=True):
     events: list[Event] = msgspec.field(default_factory=list)
     scheduled: list[Scheduled] = msgspec.field(default_factory=list)
     timer_work: TimerWork | None = None
+    recall: Recall | None = None
 
     @property
     def state(self) -> State:
-        """The contract's own records."""
-        return State(self.overlay, self.contract, read_only=self.read_only)
+        """The contract's own records; in a query also the dropped ones that this node keeps."""
+        if self.recall is None or self.recall.dropped is None:
+            return State(self.overlay, self.contract, read_only=self.read_only)
+        return State(Overlay(WithDropped(self.overlay, self.recall.dropped)), self.contract, read_only=True)
+
+    def recalls(self, key: str | None = None) -> bool:
+        """Tell whether this call sees a dropped record, or without a key all of them; only a query can.
+
+        Ask where a record is known to be dropped: after a no, the client tries its other gateways.
+        """
+        return self.recall is not None and self.recall.has(self.contract, key)
+
+    def without_dropped(self) -> "Context":
+        """Return this context with the state alone, as transactions see it."""
+        return replace(self, recall=None)
 
     @property
     def block_time_s(self) -> int:

@@ -157,6 +157,7 @@ def apply(
         overlay=Overlay(ctx.overlay),
         read_only=ctx.read_only,
         timer_work=ctx.timer_work,
+        recall=ctx.recall,
     )
     data = contract.invoke(trial, name, arguments, kind=kind)
     if len(data) > MAX_RESULT_BYTES:

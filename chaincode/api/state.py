@@ -27,12 +27,14 @@ class Reader(Protocol):
 class Overlay:
     """A write buffer over a reader: writes are visible at once, and are dropped or merged as a whole.
 
-    `changes` maps contract to key to the new value, None where the key is deleted.
+    `changes` maps contract to key to the new value, None where the key is deleted. `dropped` has, by
+    contract and key, the last values of deleted records that queries may still ask for.
     """
 
     def __init__(self, base: Reader) -> None:
         self.base = base
         self.changes: dict[str, dict[str, bytes | None]] = {}
+        self.dropped: dict[tuple[str, str], bytes] = {}
 
     def get(self, contract: str, key: str) -> bytes | None:
         """Return the buffered value, or else the underlying one."""
@@ -75,6 +77,7 @@ class Overlay:
         """Apply all buffered writes to the underlying overlay."""
         for contract, pending in self.changes.items():
             below.changes.setdefault(contract, {}).update(pending)
+        below.dropped.update(self.dropped)
 
 
 class MemoryReader:
@@ -165,6 +168,14 @@ class State:
         if not self.exists(key):
             raise KeyError(f"{self._contract}:{key}")
         self._write(key, None)
+
+    def drop(self, key: str) -> None:
+        """Delete a record that is only old: on a solo ledger and an archive node, queries still find it."""
+        value = self._overlay.get(self._contract, key)
+        if value is None:
+            raise KeyError(f"{self._contract}:{key}")
+        self._write(key, None)
+        self._overlay.dropped[self._contract, key] = value
 
     def range(self, kind: type[T], *parts: str) -> Iterator[tuple[str, T]]:
         """Yield keys and records under a key prefix, in key order; an empty prefix yields all."""

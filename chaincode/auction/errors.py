@@ -187,7 +187,7 @@ class BiddingClosed(ChaincodeError):
 
 
 class SlotDropped(ChaincodeError):
-    """The slot's records have left the state."""
+    """The slot's records have left the state, and this node does not keep them."""
 
     code = "SLOT_DROPPED"
 

@@ -2,6 +2,7 @@
 
 A day's first order, request or offer sets one timer. So a market in which nobody trades sets none.
 What homes have traded stays in the events of the blocks that settled it; see `results`.
+Queries still find the records on a node that keeps them (`State.drop`).
 """
 
 from collections.abc import Iterator
@@ -38,16 +39,26 @@ def note_day(ctx: Context, market_id: str, slot_start_s: int) -> None:
 
 
 def require_kept(ctx: Context, market_id: str, slot_start_s: int) -> None:
-    """Raise `SlotDropped` if a slot's records are gone, or some of them."""
+    """Raise `SlotDropped` if a slot's records are gone, or some, and this node does not recall them."""
     day = slot_start_s // DAY_S
-    known = ctx.state.find(keys.day(market_id, day), TradingDay)
-    if known is None:
-        last = ctx.state.find(keys.last_dropped(market_id), LastDropped)
-        is_dropped = last is not None and day <= last.day and not _has_any(ctx, "exposure", market_id, day)
-    else:
-        is_dropped = known.status is DayStatus.DROPPING
-    if is_dropped:
+    if _is_dropped(ctx.without_dropped(), market_id, day) and not ctx.recalls(keys.day(market_id, day)):
         raise SlotDropped(slot_start_s=slot_start_s, kept_days=KEPT_DAYS)
+
+
+def note_lost_offers(ctx: Context, market_id: str, *, found_any: bool) -> None:
+    """Note it if a list of offers may lack dropped ones; it names no slot, so that is not certain."""
+    state = ctx.without_dropped().state
+    last = state.find(keys.last_dropped(market_id), LastDropped)
+    if last is not None and (not found_any or state.exists(keys.day(market_id, last.day))):
+        ctx.recalls()
+
+
+def _is_dropped(ctx: Context, market_id: str, day: int) -> bool:
+    known = ctx.state.find(keys.day(market_id, day), TradingDay)
+    if known is not None:
+        return known.status is DayStatus.DROPPING
+    last = ctx.state.find(keys.last_dropped(market_id), LastDropped)
+    return last is not None and day <= last.day and not _has_any(ctx, "exposure", market_id, day)
 
 
 def drop_day(ctx: Context, due: MarketDay) -> None:
@@ -67,11 +78,13 @@ def drop_day(ctx: Context, due: MarketDay) -> None:
     ctx.take_work(DROP_WORK * len(dropped))
     # WRITE
     for each in dropped:
-        ctx.state.delete(each)
+        ctx.state.drop(each)
     ctx.state.put(last_key, LastDropped(day=max(last.day, due.day)))
-    if len(dropped) < DROPPED_PER_BLOCK:
+    if has_begun:
         ctx.state.delete(key)
     else:
+        ctx.state.drop(key)  # a node that has this record has seen the day's first step, and so all of them
+    if len(dropped) == DROPPED_PER_BLOCK:
         ctx.state.put(key, TradingDay(status=DayStatus.DROPPING))
         ctx.schedule(ctx.block_time_s, "drop_day", due)
 

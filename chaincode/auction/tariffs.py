@@ -30,10 +30,11 @@ def read_tariff(ctx: Context, request: SlotRef) -> Tariff:
     Raises
     ------
     NotFound : the utility has set no tariff for the day
-    SlotDropped : the day lies more than 90 days back
+    SlotDropped : the day lies more than 90 days back, and this node is no archive
     """
     found = find_tariff(ctx, request.market_id, request.slot_start_s)
-    if found is None and ctx.rules_version >= 2 and request.slot_start_s < _kept_from_s(ctx):
+    is_old = ctx.rules_version >= 2 and request.slot_start_s < _kept_from_s(ctx)
+    if found is None and is_old and not ctx.recalls():
         raise SlotDropped(slot_start_s=request.slot_start_s, kept_days=TARIFF_KEPT_DAYS)
     if found is None:
         raise NotFound(key=f"auction:{keys.tariff(request.market_id, request.slot_start_s)}")
@@ -86,7 +87,7 @@ def _drop_old(ctx: Context, market_id: str) -> None:
     first, _ = api_keys.prefix_range("tariff", market_id)
     old = ctx.state.scan(first, keys.tariff(market_id, max(_kept_from_s(ctx) - LONGEST_DAY_S, 0)))
     for key, _ in list(islice(old, DROPPED_PER_TARIFF)):
-        ctx.state.delete(key)
+        ctx.state.drop(key)
 
 
 def _kept_from_s(ctx: Context) -> int:

@@ -105,7 +105,7 @@ def drop_archived(ctx: Context, done: Dropped) -> None:
     archive = ctx.state.get(key, Archive)
     if archive.phase is not ArchivePhase.DROPPED:  # from here on, no query takes the rest for the whole
         ctx.state.put(key, replace(archive, phase=ArchivePhase.DROPPED))
-        ctx.state.delete(keys.period(archive.organisation, archive.slot_start_s))
+        ctx.state.drop(keys.period(archive.organisation, archive.slot_start_s))
         days = firm_trades.days_of(archive.span)
         done = replace(done, days=[day for day in days if not _has_period(ctx, archive.organisation, day)])
     page = _step(
@@ -113,7 +113,7 @@ def drop_archived(ctx: Context, done: Dropped) -> None:
     )
     for row in page.items:
         if _as_final(row) == row:  # else money has yet to move
-            ctx.within(row.contract).state.delete(row.key)
+            ctx.within(row.contract).state.drop(row.key)
     if page.bookmark:
         _go_on(ctx, "drop_archived", replace(done, bookmark=page.bookmark))
 

@@ -10,7 +10,7 @@ from chaincode.api import Context, Contract, InvalidArgument, Page
 from chaincode.api.records import organisation_of
 from chaincode.api.state import MAX_PAGE
 from chaincode.metering import across, archive, firm_trades, keys, periods, readings, settlement
-from chaincode.metering.archive_records import Archive, PageOfRows, Row
+from chaincode.metering.archive_records import Archive, ArchivePhase, PageOfRows, Row
 from chaincode.metering.kept import load_period, require_kept
 from chaincode.metering.records import (
     Commitment,
@@ -30,6 +30,9 @@ from chaincode.metering.records import (
 from chaincode.registry.clients import require_own
 from chaincode.registry.records import Home
 
+OLDEST_ARCHIVES = 100
+"""So many are read to tell whether any period is dropped."""
+
 OVERSEERS = ["utility", "meter-agent"]
 """Roles that see an organisation's homes, each its own organisation's."""
 
@@ -45,7 +48,10 @@ def read_period(ctx: Context, request: PeriodRef) -> Period:
 
 
 def list_periods(ctx: Context, request: PageOfPeriods) -> Page[Period]:
-    """Show an organisation's periods that have not been dropped, page by page."""
+    """Show an organisation's periods, page by page; only an archive lists the dropped ones."""
+    archives = ctx.state.page(Archive, "archive", request.organisation, limit=OLDEST_ARCHIVES).items
+    if any(each.phase is ArchivePhase.DROPPED for each in archives):  # the oldest go first
+        ctx.recalls()
     return ctx.state.page(
         Period, "period", request.organisation, limit=request.limit, bookmark=request.bookmark
     )

@@ -159,7 +159,7 @@ class NotYetFinal(ChaincodeError):
 
 
 class Archived(ChaincodeError):
-    """The period's records have left the state. Its utility has a copy, and can prove each of them."""
+    """The period's records have left the state. Archive nodes have them, and its utility can prove each."""
 
     code = "ARCHIVED"
 

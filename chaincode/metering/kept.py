@@ -14,8 +14,10 @@ def is_dropped(ctx: Context, organisation: str, slot_start_s: int) -> bool:
 
 
 def require_kept(ctx: Context, organisation: str, slot_start_s: int) -> None:
-    """Raise `Archived` if a period is dropped; for any contract's context."""
-    if is_dropped(ctx, organisation, slot_start_s):
+    """Raise `Archived` if a period is dropped, and this node does not recall it; for any context."""
+    if not is_dropped(ctx, organisation, slot_start_s):
+        return
+    if not ctx.within("metering").recalls(keys.period(organisation, slot_start_s)):  # the first row to go
         raise Archived(organisation=organisation, slot_start_s=slot_start_s)
 
 

@@ -180,7 +180,7 @@ def pay(ctx: Context, request: HomePeriod) -> HomeBill:
     # WRITE
     paid = _pay_due(ctx, owed)
     if dropped and not paid.due_nano:
-        ctx.state.delete(keys.bill(paid.party_id, paid.slot_start_s))
+        ctx.state.drop(keys.bill(paid.party_id, paid.slot_start_s))
     return paid
 
 

@@ -31,6 +31,7 @@ from chaincode.transactive.messages import (
 )
 from chaincode.transactive.records import (
     Bill,
+    Dropped,
     Pairs,
     Phase,
     Prices,
@@ -103,7 +104,9 @@ def list_bills(ctx: Context, request: PageOfRecords) -> Page[Bill]:
 
 
 def list_sessions(ctx: Context, request: PageOfSessions) -> Page[SessionSummary]:
-    """Show the sessions in the state and their progress, page by page."""
+    """Show sessions and their progress, page by page; only an archive lists the dropped ones."""
+    if next(ctx.state.range(Dropped, "dropped"), None) is not None:
+        ctx.recalls()
     page = ctx.state.page(Session, "session", limit=request.limit, bookmark=request.bookmark)
     lines = [
         SessionSummary(session=session, progress=ctx.state.get(keys.progress(session.session_id), Progress))

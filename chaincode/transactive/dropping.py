@@ -30,7 +30,7 @@ def drop_session(ctx: Context, due: SessionId) -> None:
     ctx.take_work(3 * len(found))
     # WRITE
     for key in found:
-        ctx.state.delete(key)
+        ctx.state.drop(key)
     ctx.state.put(keys.dropped(session_id), Dropped(height=ctx.block.height))
     listed = list(bills.values())
     for first in range(0, len(listed), BILLS_IN_EVENT):
@@ -45,7 +45,7 @@ def drop_session(ctx: Context, due: SessionId) -> None:
 
 
 def require_kept(ctx: Context, session_id: str) -> None:
-    """Raise `SessionDropped` if a session has been dropped."""
+    """Raise `SessionDropped` if a session has been dropped, and this node does not recall it."""
     dropped = ctx.state.find(keys.dropped(session_id), Dropped)
-    if dropped is not None:
+    if dropped is not None and not ctx.recalls(keys.session(session_id)):
         raise SessionDropped(session_id=session_id, height=dropped.height)

@@ -185,7 +185,7 @@ class NotAwaited(ChaincodeError):
 
 
 class SessionDropped(ChaincodeError):
-    """The session was settled, and has left the state five weeks after its delivery."""
+    """The session was settled, and has left the state five weeks after its delivery; archives have it."""
 
     code = "SESSION_DROPPED"
 

@@ -6,6 +6,7 @@ from msgspec.structs import replace
 
 from chaincode.api import Context, InvalidArgument
 from chaincode.api.records import encode, organisation_of
+from chaincode.metering import kept
 from chaincode.metering import keys as metering_keys
 from chaincode.metering.connection import HOUR_S
 from chaincode.metering.records import Period
@@ -128,7 +129,10 @@ def read_limits(ctx: Context, request: LimitsOfDay) -> DayLimits:
 def _day_limits(ctx: Context, request: LimitsOfDay) -> DayLimits:
     first_s, organisation = request.slot_start_s, request.organisation
     slots = range(first_s, first_s + request.slots * request.slot_s, request.slot_s)
-    period = ctx.within("metering").state.find(metering_keys.period(organisation, first_s), Period)
+    metering, period_key = ctx.within("metering"), metering_keys.period(organisation, first_s)
+    period = metering.state.find(period_key, Period)
+    if period is None and kept.is_dropped(ctx, organisation, first_s):
+        metering.recalls(period_key)
     fits = period is not None and (period.slot_s, period.slots) == (slots.step, len(slots))
     session_id = (period.session_id or "") if period and fits else ""
     progress = ctx.state.find(keys.progress(session_id), Progress) if session_id else None
@@ -136,6 +140,7 @@ def _day_limits(ctx: Context, request: LimitsOfDay) -> DayLimits:
     stated = limits_over(ctx, organisation, slots)
     if not session_id or progress is None or progress.phase is not Phase.SETTLED:
         is_dropped = is_over and ctx.state.exists(keys.dropped(session_id))
+        is_dropped = is_dropped and not ctx.recalls(keys.session(session_id))
         return DayLimits(
             groups=[GroupDay(limits=each) for each in stated], is_over=is_over, is_dropped=is_dropped
         )

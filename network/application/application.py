@@ -1,15 +1,16 @@
 """The application: what every validator executes, in ABCI 2.0's calls, with no engine in sight."""
 
 import time
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Container, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
 
 from chaincode.api.context import Block, Caller, MarketClock, Position
 from chaincode.api.contract import Contract, Kind
 from chaincode.api.errors import ChaincodeError, InvalidArgument
 from chaincode.api.execution import LEDGER, apply, earliest_timer_s, resolve
+from chaincode.api.recall import FIRST_DROPPING_RULES, Recall
 from chaincode.api.records import decode, encode
 from chaincode.api.state import Overlay, Reader
 from chaincode.genesis import CLOCK, GenesisState, write_genesis
@@ -30,6 +31,16 @@ from network.application.execution import (
     context_of,
 )
 from network.application.rules import RuleBook, as_rule_book, open_state
+from network.state.dropped import (
+    DroppedReader,
+    Kept,
+    forget_dropped,
+    kept_now,
+    read_kept,
+    write_dropped,
+    write_kept,
+)
+from network.state.history import has_version
 from network.state.proofs import StateProof
 from network.state.restore import Restore
 from network.state.store import META, Store
@@ -73,10 +84,14 @@ class _CommittedFacts:
 
 @dataclass(frozen=True, slots=True)
 class Question:
-    """A query that a member has signed; `run` returns its result and the height read, or raises a refusal."""
+    """A query that a member has signed; `run` returns its result and the height read, or raises a refusal.
+
+    After the run, `recall.missed` tells whether a node with more dropped records may answer otherwise.
+    """
 
     creator: bytes
     run: Callable[[], tuple[bytes, int]]
+    recall: Recall = field(default_factory=Recall)
 
 
 @dataclass(slots=True)
@@ -85,6 +100,7 @@ class _Pending:
     prepared: Prepared
     executed: BlockResult
     changes_registry: bool = True
+    dropped: Mapping[tuple[str, str], bytes] = field(default_factory=dict)
 
 
 class Application:
@@ -92,6 +108,7 @@ class Application:
 
     The engine calls `finalize` and then `commit` from one thread; `check`, `query` and `prove` may come from
     any thread at any time and see committed state. An engine that rests sets `rested_until_s`; see `time_s`.
+    With `keeps_dropped` it keeps the records that contracts drop, and queries find them.
 
     Raises
     ------
@@ -99,8 +116,9 @@ class Application:
     PluginRejected : an installed package brings a contract that cannot be used
     """
 
-    def __init__(self, store: Store, rules: RuleBook | None = None) -> None:
+    def __init__(self, store: Store, rules: RuleBook | None = None, *, keeps_dropped: bool = True) -> None:
         self.rules = as_rule_book(rules)
+        self.keeps_dropped = keeps_dropped
         self._store = store
         self._world = open_state(store, self.rules)
         self._admission = Admission()
@@ -108,6 +126,7 @@ class Application:
         self._pending: _Pending | None = None
         self._facts = self._read_facts()
         self.rested_until_s: Callable[[], int] = lambda: 0
+        self._open_dropped()
 
     def due_s(self) -> int | None:
         """Return the block time from which a block has work without a transaction; None if it never has."""
@@ -153,6 +172,9 @@ class Application:
             time_s=time_s,
         )
         self._pending = _Pending(facts, prepared, executed)
+        if self.keeps_dropped:
+            goes_on = any(entry.contract != LEDGER for entry in app_state.carried)
+            write_kept(batch, Kept(0, is_whole=not goes_on or rules.version < FIRST_DROPPING_RULES))
         return self.commit(batch)
 
     def check(self, raw: bytes) -> SignedTransaction:
@@ -273,7 +295,7 @@ class Application:
             )
             due_s = _due_s(overlay, block.height, block.time_s, clock)
             facts = _CommittedFacts(chain_id, block.time_s, rules_after, clock, due_s)
-            self._pending = _Pending(facts, prepared, executed, REGISTRY in overlay.changes)
+            self._pending = _Pending(facts, prepared, executed, REGISTRY in overlay.changes, overlay.dropped)
         return executed
 
     def commit(self, batch: Batch) -> bytes:
@@ -285,6 +307,8 @@ class Application:
         if pending is None:
             raise RuntimeError("commit without finalize")
         self._world.commit(batch, pending.prepared)
+        if self.keeps_dropped:
+            write_dropped(batch, pending.prepared.height, pending.dropped)
         batch.put(META, BLOCK_TIME, encode(pending.facts.block_time_s))
         batch.on_durable(lambda: self._follow(pending))
         self._pending = None
@@ -332,14 +356,26 @@ class Application:
         """
         return self.admit_query(raw).run()
 
-    def admit_query(self, raw: bytes) -> Question:
-        """Find out which member signed a query, without running it; raise its refusal."""
+    def admit_query(self, raw: bytes, *, state_alone: Container[bytes] = ()) -> Question:
+        """Find out which member signed a query, without running it; raise its refusal.
+
+        The certificates in `state_alone` get no dropped records.
+        """
         tx = self._admission.read(raw)
         with self._committed() as overlay:
             caller = self._judge(overlay, tx, kind=Kind.QUERY, time_s=self.time_s()).caller()
-        return Question(tx.creator, partial(self._answer, tx, caller, overlay.changes))
+        recall = Recall()
+        seen = None if tx.creator in state_alone else recall
+        return Question(tx.creator, partial(self._answer, tx, caller, overlay.changes, seen), recall)
 
-    def _answer(self, tx: SignedTransaction, caller: Caller, introduced: Changes) -> tuple[bytes, int]:
+    def has_dropped(self, contract: str, key: str) -> bool:
+        """Tell whether this node keeps a dropped record of a key."""
+        with self._store.snapshot() as snapshot:
+            return DroppedReader(snapshot).get(contract, key) is not None
+
+    def _answer(
+        self, tx: SignedTransaction, caller: Caller, introduced: Changes, recall: Recall | None
+    ) -> tuple[bytes, int]:
         """Run a query; `introduced` is what the registry would hold of a certificate that is new to it."""
         with self._store.snapshot() as snapshot:
             overlay = Overlay(self._world.reader(snapshot))
@@ -356,7 +392,9 @@ class Application:
                 rules_version=facts.rules.version,
             )
             position = Position(height=height, index=0)
-            ctx = context_of(overlay, block, position, caller, tx, read_only=True)
+            if recall is not None and (kept := read_kept(snapshot)) is not None and kept.height == height:
+                recall.dropped, recall.is_whole = DroppedReader(snapshot), kept.is_whole
+            ctx = context_of(overlay, block, position, caller, tx, read_only=True, recall=recall)
             data, _ = apply(self._contracts(), ctx, tx.function, tx.arguments, kind=Kind.QUERY)
         return data, height
 
@@ -410,6 +448,17 @@ class Application:
     def _contracts(self) -> Mapping[str, Contract]:
         """Return the contracts that the next block is executed under; raise `WrongRules`."""
         return self.rules.contracts(self._facts.rules)
+
+    def _open_dropped(self) -> None:
+        """Empty the table of a pruned node; mark it complete if nothing can be missing."""
+        with self._store.snapshot() as view:
+            is_behind = has_version(view) and kept_now(view) is None
+        if not self.keeps_dropped:
+            with self._store.batch() as batch:
+                forget_dropped(batch)
+        elif is_behind and self._facts.rules.version < FIRST_DROPPING_RULES:
+            with self._store.batch() as batch:
+                write_kept(batch, Kept(self._world.height, is_whole=True))
 
     def _read_facts(self) -> _CommittedFacts:
         with self._store.snapshot() as snapshot:

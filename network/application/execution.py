@@ -9,6 +9,7 @@ from chaincode.api.context import Block, Caller, Context, Event, Position
 from chaincode.api.contract import Contract, Kind
 from chaincode.api.errors import ChaincodeError
 from chaincode.api.execution import LEDGER, Outcome, Status, execute, refused, run_timers
+from chaincode.api.recall import Recall
 from chaincode.api.records import Record
 from chaincode.api.state import Overlay
 from chaincode.governance.consensus import ConsensusLimits, Misbehaviour
@@ -152,6 +153,7 @@ def context_of(
     tx: SignedTransaction,
     *,
     read_only: bool = False,
+    recall: Recall | None = None,
 ) -> Context:
     """Return the context of a signed call; the contract is set when it is resolved."""
     return Context(
@@ -162,6 +164,7 @@ def context_of(
         tx_id=tx.tx_id.hex(),
         overlay=overlay,
         read_only=read_only,
+        recall=recall,
     )
 
 

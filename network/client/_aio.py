@@ -169,7 +169,7 @@ class AsyncClient:
         if isinstance(step, Pause):
             await self._pause(step.seconds)
             return None
-        gateway = self._route.current
+        gateway = (self._route.current + step.further) % len(self._route.addresses)
         if isinstance(step.request, SubmitRequest):
             return await self._submit(gateway, step.request.transaction, step.timeout_s)
         try:

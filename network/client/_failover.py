@@ -64,6 +64,7 @@ class Failure:
     code : the refusal's, or gRPC's
     retry_after_s : the gateway's hint
     for_good : whether the gateway knows that no block has executed the transaction, and none can
+    ask_archive : whether it is a query's refusal that a node with more dropped records may not give
     """
 
     effect: Effect
@@ -73,6 +74,7 @@ class Failure:
     details: dict[str, int | str]
     retry_after_s: float | None = None
     for_good: bool = False
+    ask_archive: bool = False
 
 
 CLOSED: Final = Failure(
@@ -130,9 +132,9 @@ def _failure(code: grpc.StatusCode, sentence: str, told: "_Details | None") -> F
         not_taken = told.info.reason in NOT_TAKEN_REASONS
         if not_taken or effect is Effect.NOT_TAKEN:
             effect, retryable = (Effect.NOT_TAKEN, True) if not_taken else (Effect.REFUSED, False)
-        for_good = told.info.metadata.get("for_good") == "true"
+        marks = {name: told.info.metadata.get(name) == "true" for name in ("for_good", "ask_archive")}
         return Failure(
-            effect, retryable, told.info.reason, sentence, told.exact(), told.retry_after_s, for_good
+            effect, retryable, told.info.reason, sentence, told.exact(), told.retry_after_s, **marks
         )
     if sentence.startswith(NEVER_CONNECTED):
         effect = Effect.NOT_TAKEN
@@ -191,7 +193,7 @@ class RetryBudget:
 
     def __init__(self, patience_s: float, *, gateways: int) -> None:
         self._ends_s = monotonic() + patience_s
-        self._gateways = gateways
+        self.gateways = gateways
         self._failures = 0
 
     def attempt_s(self) -> float:
@@ -205,7 +207,7 @@ class RetryBudget:
     def pause_s(self, failure: Failure) -> float | None:
         """Count a failure and return how long to wait before the next try; None ends the call."""
         self._failures += 1
-        rounds, within = divmod(self._failures, self._gateways)
+        rounds, within = divmod(self._failures, self.gateways)
         pause_s = 0.0
         if within == 0:
             whole = min(FIRST_PAUSE_S * 2 ** (rounds - 1), LONGEST_PAUSE_S)

@@ -13,6 +13,7 @@ from typing import Any, TypeAlias, TypeVar
 
 from google.protobuf.message import Message
 
+from chaincode.api.errors import Forbidden, NotFound, ResultTooLarge
 from chaincode.api.records import Record, encode
 from chaincode.api.versions import NEWEST_RULES
 from chaincode.registry.errors import UnknownCreator
@@ -75,11 +76,12 @@ M = TypeVar("M", bound=Message)
 
 @dataclass(frozen=True, slots=True)
 class Call:
-    """Call this method of whichever gateway is in use."""
+    """Call this method of whichever gateway is in use, or of the one so many places `further` in the list."""
 
     method: str
     request: Message
     timeout_s: float
+    further: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -103,6 +105,8 @@ def ask_until_answered(
     """
     while True:
         found = yield Call(method, request, budget.attempt_s() + wait_s)
+        if _lacks_dropped(found):
+            found = yield from _ask_archives(method, request, budget, found)
         if isinstance(found, answer):
             return found
         if found.effect is Effect.REFUSED:
@@ -111,6 +115,36 @@ def ask_until_answered(
         if pause_s is None:
             raise NotAnswered(f"{method}: {found.code}: {found.sentence}")
         yield Pause(pause_s)
+
+
+ARCHIVE_ATTEMPT_S = 3.0
+"""A gateway that is away must not long delay the answer that another one has given."""
+
+
+def _lacks_dropped(found: Message | Failure) -> bool:
+    if isinstance(found, Failure):
+        return found.ask_archive
+    return isinstance(found, wire.EvaluateResponse) and found.may_lack_dropped
+
+
+def _ask_archives(method: str, request: Message, budget: RetryBudget, first: Message | Failure) -> Steps[Any]:
+    """Ask each other gateway once for what the one in use lacks; return `first` if none knows more.
+
+    The gateway in use stays, so that an archive does not get all other calls too. A gateway of an earlier
+    release marks nothing; it is known by giving the same answer.
+    """
+    for further in range(1, budget.gateways):
+        if budget.is_spent():
+            break
+        found = yield Call(method, request, min(budget.attempt_s(), ARCHIVE_ATTEMPT_S), further)
+        if isinstance(found, Failure):
+            if found.effect is Effect.NOT_TAKEN and found.retry_after_s is not None:
+                first = found if isinstance(first, Failure) else first  # it may know, and says when
+            elif found.code in (NotFound.code, Forbidden.code, ResultTooLarge.code):
+                return found
+        elif not _lacks_dropped(found) and found.data != getattr(first, "data", None):
+            return found
+    return first
 
 
 def submit_until_settled(tx: SignedTransaction, budget: RetryBudget) -> Steps[wire.Committed]:
@@ -357,7 +391,7 @@ class ClientSteps:
     ) -> Steps[bytes]:
         def signed() -> Steps[Message]:
             query = yield from self._signed(function, arguments, 60, introduce=introduce)
-            return wire.EvaluateRequest(transaction=query.raw)
+            return wire.EvaluateRequest(transaction=query.raw, wants_dropped=True)
 
         found = yield from self._ask_signed("Evaluate", signed, wire.EvaluateResponse, budget)
         return found.data

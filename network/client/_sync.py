@@ -213,7 +213,7 @@ class Client:
         if isinstance(step, Pause):
             self._closed.wait(step.seconds)
             return None
-        gateway = self._route.current
+        gateway = (self._route.current + step.further) % len(self._route.addresses)
         try:
             return getattr(self._stubs[gateway], step.method)(step.request, timeout=step.timeout_s)
         except FOREIGN as error:

@@ -3,14 +3,18 @@
 import threading
 import time
 from collections import OrderedDict
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from itertools import islice
 
+from chaincode.governance.consensus import Misbehaviour, Offence
 from network.application.application import Application, Question
+from network.application.backfill import BlocksAway
+from network.application.execution import DecidedBlock
+from network.chain.block import Block, misbehaviours
 from network.chain.errors import HeightMissing
 from network.chain.genesis import Genesis
-from network.chain.validators import ValidatorSet
+from network.chain.validators import Flag, ValidatorSet
 from network.cometbft.chain_reader import ChainReader
 from network.cometbft.rest import Rest
 from network.cometbft.rpc import RpcClient, RpcError, RpcUnavailable
@@ -174,12 +178,14 @@ class CometEngine(Engine):
         self.rest = Rest(application, RpcClient(rpc_address), peers=peers, has_unsettled=self._outbox.remind)
         application.rested_until_s = self.rest.rested_until_s
         self.rest.start()
+        self.backfill.start()
 
     def stop(self) -> None:
         """Take no more transactions, and notify every follower that no block follows."""
         self._outbox.stop()
         self._followers.stop()
         self.rest.stop()
+        self.backfill.stop()
 
     def is_stalled(self) -> bool:
         """Tell whether the ledger's time is far behind the clock: no quorum, cut off, or catching up."""
@@ -211,10 +217,10 @@ class CometEngine(Engine):
                 raise
             raise Behind(now_s - self.latest()[1]) from refusal
 
-    def admit_query(self, raw: bytes) -> Question:
+    def admit_query(self, raw: bytes, *, state_alone: Container[bytes] = ()) -> Question:
         """Judge a query; raise `EngineStopped` where no block has told the time yet."""
         self._require_time()
-        return super().admit_query(raw)
+        return super().admit_query(raw, state_alone=state_alone)
 
     def identify_reader(self, raw: bytes) -> SignedTransaction:
         """Judge a request to read; raise `EngineStopped` where no block has told the time yet."""
@@ -265,6 +271,35 @@ class CometEngine(Engine):
                 return self._chain.validators(height)
         except HeightMissing as error:
             raise ProofUnavailable(reason=str(error)) from error
+
+    def _decided_blocks(self, first: int, last: int) -> Iterator[tuple[DecidedBlock, bytes]]:
+        try:
+            for signed in self._chain.blocks(first, last):
+                yield _decided(signed.block), signed.block.header.app_hash
+        except RpcUnavailable as error:
+            raise BlocksAway from error
+
+
+def _decided(block: Block) -> DecidedBlock:
+    """Return what FinalizeBlock has told the application of a block."""
+    return DecidedBlock(
+        height=block.header.height,
+        time_s=block.header.time.seconds,
+        hash=block.header.hash,
+        transactions=block.txs,
+        misbehaviour=[
+            Misbehaviour(
+                kind=Offence[each.kind.name],
+                address=each.address,
+                height=each.height,
+                time_s=each.time.seconds,
+                total_power=each.total_power,
+            )
+            for evidence in block.evidence
+            for each in misbehaviours(evidence)
+        ],
+        signers=[each.validator_address for each in block.last_commit.signatures if each.flag != Flag.ABSENT],
+    )
 
 
 @contextmanager

@@ -136,7 +136,7 @@ def _run(
         write_pid_file(
             folder.pid_path, ProcessIdentity.of(os.getpid())
         )  # also for `backup`, if a service manager started it
-        application = Application(store, rules)
+        application = Application(store, rules, keeps_dropped=settings.archive)
         engine = CometEngine(
             application, store, genesis, rpc_address=f"unix://{folder.rpc_socket}", peers=settings.peers
         )

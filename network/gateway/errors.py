@@ -4,6 +4,7 @@ ChaincodeError
 +-- GatewayRefusal           this gateway does not serve this call; `status` says how gRPC names it
     |-- BadRequest           the call's own fields do not fit
     |-- Busy                 every place for a pending transaction is taken; nothing was taken
+    |   +-- Recovering       the node has just begun to recover dropped records: ask again (same code)
     |-- MemberBusy           the member's own places are taken; nothing was taken
     |-- LedgerBehind         block time has not reached the present after a stop; nothing was taken
     |-- ReaderUnknown        blocks, events and proofs are for members, and nobody has signed the request
@@ -52,6 +53,15 @@ class Busy(GatewayRefusal):
 
     def __init__(self) -> None:
         super().__init__("the ledger's queue is full: send the same bytes again later")
+
+
+class Recovering(Busy):
+    """The node has just begun to recover the dropped records that a query needs."""
+
+    retry_after_s = 0.25
+
+    def __init__(self) -> None:
+        GatewayRefusal.__init__(self, "this node is recovering its dropped records: ask again in a moment")
 
 
 class MemberBusy(GatewayRefusal):
@@ -153,6 +163,14 @@ class RefusedForGood(Exception):
         self.refusal = refusal
 
 
+class NotKeptHere(Exception):
+    """A query's refusal because this node lacks a dropped record; `where` says who may have it."""
+
+    def __init__(self, refusal: ChaincodeError, where: str) -> None:
+        super().__init__(f"{refusal}; {where}")
+        self.refusal = refusal
+
+
 MAX_DETAIL_BYTES: Final = 4_000
 """Details travel in HTTP/2 trailers, of which clients take about 8 kB."""
 
@@ -182,6 +200,8 @@ def status_of(error: Exception) -> Status:
             return _status(error.status, error, error.retry_after_s)
         case RefusedForGood(refusal=refusal):
             return _status(STATUSES[refusal.code], refusal, None, for_good="true")
+        case NotKeptHere(refusal=refusal):
+            return _status(StatusCode.FAILED_PRECONDITION, refusal, None, str(error), ask_archive="true")
         case engine.Behind():
             return status_of(LedgerBehind(behind_s=error.behind_s))
         case engine.Busy():
@@ -193,11 +213,13 @@ def status_of(error: Exception) -> Status:
     return FAILED
 
 
-def _status(code: StatusCode, error: ChaincodeError, retry_after_s: float | None, **marks: str) -> Status:
+def _status(
+    code: StatusCode, error: ChaincodeError, retry_after_s: float | None, sentence: str = "", **marks: str
+) -> Status:
     exact = refused(error).data
     return error_status(
         code,
-        str(error),
+        sentence or str(error),
         reason=error.code,
         facts={**error.details, **marks},
         more=[RefusalDetail(data=exact)] if len(exact) <= MAX_DETAIL_BYTES else (),

@@ -8,12 +8,20 @@ from time import perf_counter
 
 import msgspec
 
+from chaincode.api.errors import ChaincodeError
 from chaincode.governance.records import Rules
 from network.application.rules import RuleBook, WrongRules
 from network.block_records import committed_transaction
 from network.engine import Engine, NewBlock
-from network.gateway.callers import Caller, Callers, Reader
-from network.gateway.errors import BadRequest, FollowerTooSlow, HeightNotKept, Stopping
+from network.gateway.callers import Caller, Callers, Provers, Reader
+from network.gateway.errors import (
+    BadRequest,
+    FollowerTooSlow,
+    HeightNotKept,
+    NotKeptHere,
+    Recovering,
+    Stopping,
+)
 from network.gateway.load import MAX_WAIT_MS, Limits, Metrics
 from network.gateway.programs import Programs
 from network.gateway.submissions import Submissions, SubmissionStream
@@ -170,6 +178,7 @@ class GatewayService:
         self._open_reading = open_reading
         self._callers, self._refusals = Callers(limits), Turns()
         self._programs = Programs()
+        self._provers = Provers()
         self._submissions = Submissions(engine, limits)
         self.feed = BlockFeed(engine, self._submissions.settle, self._engine_stopped)
         self.engine_stopped = asyncio.Event()
@@ -185,12 +194,23 @@ class GatewayService:
 
         It runs on the loop: most take well under a millisecond, which a thread would only add to.
         """
-        question = self._engine.admit_query(request.transaction)
+        state_alone = () if request.wants_dropped else self._provers
+        question = self._engine.admit_query(request.transaction, state_alone=state_alone)
         caller = self._callers.member(question.creator)
         self._count_question(caller)
         async with caller.turns.next():
-            data, height = question.run()
-        return wire.EvaluateResponse(data=data, height=height)
+            is_recovering = self._engine.backfill.hurries  # first: it may end while the query runs
+            try:
+                data, height = question.run()
+            except ChaincodeError as refusal:
+                if not question.recall.missed:
+                    raise
+                if is_recovering:
+                    raise Recovering from None
+                raise NotKeptHere(refusal, self._engine.where_to_ask()) from None
+        if question.recall.missed and is_recovering:
+            raise Recovering
+        return wire.EvaluateResponse(data=data, height=height, may_lack_dropped=question.recall.missed)
 
     async def Submit(self, request: wire.SubmitRequest) -> wire.SubmitResponse:  # noqa: N802
         """Order a transaction and wait for its block."""
@@ -252,8 +272,11 @@ class GatewayService:
         """Return a value with its proof."""
         if request.height < 0:
             raise BadRequest(field="height", reason="is negative")
-        caller = self._reader(request.reader).caller
+        reader = self._reader(request.reader)
+        caller = reader.caller
         self._count_question(caller)
+        if reader.creator and self._engine.has_dropped(request.contract, request.key):
+            self._provers.add(reader.creator)
         if request.height >= self._engine.latest()[0]:  # the next header holds this height's root
             self.feed.waker.wake(request.reader)
         async with caller.turns.next():

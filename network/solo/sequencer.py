@@ -3,7 +3,7 @@
 import threading
 import time
 from collections import OrderedDict
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from itertools import islice
 
 from network import failpoints
@@ -20,6 +20,7 @@ from network.engine import Busy, Engine, EngineStopped, NewBlock, ProofUnavailab
 from network.pause import Pause
 from network.solo.folder import LedgerFolder
 from network.solo.start import record_results_hash, resume, with_rules
+from network.state.errors import StateCorrupt
 from network.transactions import SignedTransaction
 from network.wire import ledger_pb2
 from wattloom.logs import log
@@ -99,6 +100,7 @@ class SoloEngine(Engine):
         self._ready.wait()
         if self._failure is not None:
             raise EngineStopped("the ledger cannot start") from self._failure
+        self.backfill.start()
 
     def stop(self) -> None:
         """Finish the block in hand, refuse what is still queued, and close the store."""
@@ -107,6 +109,7 @@ class SoloEngine(Engine):
             self._wake.notify()
         if self._thread.is_alive():
             self._thread.join()
+        self.backfill.stop()
         self._store.close()
 
     def __enter__(self) -> "SoloEngine":
@@ -167,6 +170,29 @@ class SoloEngine(Engine):
         if record is None:
             raise ProofUnavailable(reason=f"there is no block {height}")
         return Block.decode(record.block).header.encode(), record.commit
+
+    def _decided_blocks(self, first: int, last: int) -> Iterator[tuple[DecidedBlock, bytes]]:
+        version = (
+            self._genesis.params.app_version if first == 1 else self._stored(first - 1).header.app_version
+        )
+        for height in range(first, last + 1):
+            block = self._stored(height)
+            header = block.header
+            decided = DecidedBlock(
+                height=height,
+                time_s=header.time.seconds,
+                hash=header.hash,
+                transactions=block.txs,
+                takes_up_rules=header.app_version if header.app_version > version else None,
+            )
+            version = header.app_version
+            yield decided, header.app_hash
+
+    def _stored(self, height: int) -> Block:
+        record = self.results(height)
+        if record is None:
+            raise StateCorrupt(f"block {height}", "it is missing")
+        return Block.decode(record.block)
 
     def _run(self) -> None:
         try:

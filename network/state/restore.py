@@ -21,7 +21,7 @@ from network.state.buckets import (
 )
 from network.state.errors import RestoreRejected, StateInUse
 from network.state.history import SEPARATOR, StateVersion, read_version, write_step
-from network.state.store import BUCKETS, META, OWN_TABLES, STATE, Store
+from network.state.store import BUCKETS, LATER_TABLES, META, OWN_TABLES, STATE, Store
 from network.state.trees import StateTrees, build_trees, root_over
 from network.state.views import Batch, View
 
@@ -139,7 +139,7 @@ def _require_replaceable(view: View) -> None:
 
 
 def _empty(batch: Batch) -> None:
-    for table in OWN_TABLES:
+    for table in (*OWN_TABLES, *LATER_TABLES):
         batch.clear(table)
 
 

@@ -14,7 +14,7 @@ import shlex
 import shutil
 import threading
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from weakref import WeakSet
 
@@ -28,6 +28,10 @@ from wattloom.formats import FormatRefused, newer_format
 
 STATE, BUCKETS, UNDO, META = "state", "buckets", "undo", "meta"
 OWN_TABLES = (STATE, BUCKETS, UNDO, META)
+
+DROPPED, DROPPED_KEPT = "dropped", "dropped_kept"
+LATER_TABLES = (DROPPED, DROPPED_KEPT)
+"""Releases up to 4b3a78b neither make nor read them, so a store that is only read may lack them."""
 
 FORMAT = 1
 """Of tables, keys and rows. It stands in a table of its own, which no root covers and no restore empties."""
@@ -47,7 +51,7 @@ _FULL_CODES = {errno.ENOSPC, errno.EDQUOT, errno.EFBIG}
 
 
 class Store:
-    """A folder with tables: `OWN_TABLES` and the ones named on opening.
+    """A folder with tables: `OWN_TABLES`, `LATER_TABLES` and the ones named on opening.
 
     A store that is not `durable` skips fsync: for scratch copies that a crash may take. One that is
     `replayed` syncs once a batch, not twice: a power cut may take the last batch, whole, and its engine
@@ -91,6 +95,9 @@ class Store:
                 name: self._environment.open_db(name.encode(), create=not read_only)
                 for name in dict.fromkeys((*OWN_TABLES, *tables))
             }
+            for name in LATER_TABLES:
+                with suppress(lmdb.NotFoundError):
+                    self._handles[name] = self._environment.open_db(name.encode(), create=not read_only)
             if not read_only:
                 for folder in (path, path.parent):
                     sync_folder(folder)

@@ -23,6 +23,10 @@ class View:
         self._handles = handles
         self._fault = fault
 
+    def has(self, table: str) -> bool:
+        """Tell whether the store has a table."""
+        return table in self._handles
+
     def getter(self, table: str) -> Callable[[bytes], bytes | None]:
         """Return the reading of one table as a function of the key alone, for hot paths."""
         get, handle, fault = self._transaction.get, self._handles[table], self._fault

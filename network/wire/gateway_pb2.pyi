@@ -89,16 +89,20 @@ class EvaluateRequest(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
     TRANSACTION_FIELD_NUMBER: _builtins.int
+    WANTS_DROPPED_FIELD_NUMBER: _builtins.int
     transaction: _builtins.bytes
     """an encoded wattloom.v1.Transaction that names a query"""
+    wants_dropped: _builtins.bool
+    """Dropped records are answered without this too, except in the minute after the caller has asked for a proof of one."""
     def __init__(
         self,
         *,
         transaction: _builtins.bytes = ...,
+        wants_dropped: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["transaction", b"transaction"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["transaction", b"transaction", "wants_dropped", b"wants_dropped"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -110,19 +114,23 @@ class EvaluateResponse(_message.Message):
 
     DATA_FIELD_NUMBER: _builtins.int
     HEIGHT_FIELD_NUMBER: _builtins.int
+    MAY_LACK_DROPPED_FIELD_NUMBER: _builtins.int
     data: _builtins.bytes
     """canonical JSON of the result"""
     height: _builtins.int
     """the committed height that was read"""
+    may_lack_dropped: _builtins.bool
+    """a list or summary that an archive node may answer with more records"""
     def __init__(
         self,
         *,
         data: _builtins.bytes = ...,
         height: _builtins.int = ...,
+        may_lack_dropped: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["data", b"data", "height", b"height"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["data", b"data", "height", b"height", "may_lack_dropped", b"may_lack_dropped"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

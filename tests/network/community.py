@@ -5,13 +5,16 @@ import threading
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
+from unittest.mock import patch
 
 from chaincode.accounts.records import Transfer
 from chaincode.api.records import Record, encode
 from chaincode.genesis import GenesisAccount
 from identity.certificates import Authority
 from identity.credentials import ClientIdentity
+from network.application.application import Application
 from network.engine import NewBlock
 from network.solo.folder import LedgerFolder
 from network.solo.sequencer import SoloEngine
@@ -134,6 +137,11 @@ def submit(engine: SoloEngine, tx: SignedTransaction) -> Committed:
     committed = engine.committed(tx.tx_id)
     assert committed is not None
     return committed
+
+
+def as_pruned_node(*, keeps_dropped: bool = False):  # type: ignore[no-untyped-def]
+    """Give solo ledgers that start within the context the application of a pruned node."""
+    return patch("network.solo.sequencer.Application", partial(Application, keeps_dropped=keeps_dropped))
 
 
 @contextmanager

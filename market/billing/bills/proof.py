@@ -7,7 +7,7 @@ dropped, the records come from the utility's copy, and lead to the root that the
 """
 
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Container, Iterator, Sequence
 from dataclasses import dataclass, field
 from datetime import date
 from typing import Annotated, Final, Literal, TypeVar
@@ -16,11 +16,21 @@ from msgspec import UNSET, Meta, UnsetType
 
 from chaincode.api import NotFound, Record
 from chaincode.api.records import MalformedRecord, decode, encode
+from chaincode.api.state import MAX_PAGE
 from chaincode.metering import keys
 from chaincode.metering.archive_records import Archive, ArchivePhase
 from chaincode.metering.errors import Archived
 from chaincode.metering.firm_trades import days_of, in_days
-from chaincode.metering.records import Commitment, HomeBill, Period, Quality, Sums, Traded
+from chaincode.metering.records import (
+    Commitment,
+    HomeBill,
+    PageOfPeriods,
+    Period,
+    PeriodRef,
+    Quality,
+    Sums,
+    Traded,
+)
 from chaincode.services import keys as services_keys
 from chaincode.services.messages import HomeEvent, PageOfEvents
 from chaincode.services.records import GridEvent, Phase, Promise
@@ -160,7 +170,7 @@ def make_proof(
     ClientError : the ledger is away, has not billed a period, has dropped it, or gives no proof
     """
     for _ in range(ATTEMPTS):
-        wanted = _Wanted()
+        wanted = _Wanted(_dropped_periods(client, statements))
         periods = [
             ProvenPeriod(statement=each, tariff=tariff_of(wanted.add(client, each, copies)))
             for each in statements
@@ -180,9 +190,10 @@ def make_proof(
 class _Wanted:
     """The contents needed for a proof: state `keys`, the `versions` of bills, and `archived` rows.
 
-    `kept` are the statements of periods that the ledger has not dropped.
+    `kept` are the statements of periods that the ledger has not dropped; `dropped` are the others.
     """
 
+    dropped: Container[PeriodRef]
     keys: list[tuple[str, str]] = field(default_factory=list)
     versions: dict[str, int] = field(default_factory=dict)
     kept: list[Statement] = field(default_factory=list)
@@ -191,6 +202,9 @@ class _Wanted:
     def add(self, client: Client, told: Statement, copies: Copies | None) -> Period:
         """Add the records that prove a statement's bill, and return its period."""
         try:
+            if told.period in self.dropped:  # an archive node would answer, but the state cannot prove it
+                gone = Archived(organisation=told.period.organisation, slot_start_s=told.slot_start_s)
+                raise Refused(gone.code, gone.details, str(gone))
             period = client.evaluate("metering:read_period", told.period, whole(Period))
             bill = client.evaluate("metering:read_bill", told.home_period, whole(HomeBill))
         except Refused as refusal:
@@ -230,6 +244,15 @@ class _Wanted:
             key in proven and decode(proven[key].encode(), HomeBill).version == version
             for key, version in self.versions.items()
         ) and all(keys.period(each.period.organisation, each.slot_start_s) in proven for each in self.kept)
+
+
+def _dropped_periods(client: Client, statements: Sequence[Statement]) -> set[PeriodRef]:
+    """Return the periods that have left the state, of the statements' organisation."""
+    if not statements or client.describe().rules_version < 2:
+        return set()
+    asked = PageOfPeriods(organisation=statements[0].period.organisation, limit=MAX_PAGE)
+    archives = list_all(client, "metering:list_archives", asked, Archive)
+    return {each.period for each in archives if each.phase is ArchivePhase.DROPPED}
 
 
 def _keys_of(period: Period, bill: HomeBill) -> list[str]:

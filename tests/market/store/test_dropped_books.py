@@ -10,6 +10,7 @@ from market.studies.day.ledgers import BlockClock
 from network.client import Refused
 from tests.market.store.test_keeper import contents
 from tests.market.store.town import DAY_S, MARKET, Town, keeping
+from tests.network.community import as_pruned_node
 
 
 @pytest.mark.long
@@ -36,5 +37,5 @@ def test_a_view_that_is_built_after_books_and_requests_were_dropped_is_the_same(
         for table in ("books", "trades", "movements"):
             assert after[table] == before[table]
 
-    with town.ledger.running() as town.endpoint:
+    with as_pruned_node(), town.ledger.running() as town.endpoint:
         asyncio.run(compare())

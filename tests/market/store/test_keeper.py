@@ -19,6 +19,7 @@ from market.store.views import Views
 from market.studies.day.ledgers import BlockClock
 from network.client import Refused
 from tests.market.store.town import ORGANISATION, SESSION, Town, keeping, party
+from tests.network.community import as_pruned_node
 from tests.network.later import FIELD, widen_answers, widen_events
 
 
@@ -68,7 +69,7 @@ async def test_unknown_fields_and_events_are_passed_over_but_no_bill_is_computed
 @pytest.mark.long
 async def test_a_view_that_is_built_after_its_session_was_dropped_has_the_same_bills(make_database, tmp_path):
     town, database = Town(tmp_path / "ledger"), make_database()
-    with town.ledger.running() as town.endpoint:
+    with as_pruned_node(), town.ledger.running() as town.endpoint:
         height = await town.trade(town.endpoint)
         async with town.endpoint.client(town.identities["grid"]) as client, keeping(town, database) as keeper:
             await keeper.reached(height)

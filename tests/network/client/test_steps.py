@@ -1,5 +1,6 @@
 """What is safe to repeat, and which error comes out, for any sequence of failures."""
 
+from dataclasses import replace
 from itertools import repeat
 
 import pytest
@@ -35,6 +36,10 @@ REFUSED = failure(Effect.REFUSED, retryable=False)
 NOT_TAKEN = failure(Effect.NOT_TAKEN)
 UNKNOWN = failure(Effect.UNKNOWN)
 EXPIRED = failure(Effect.REFUSED, retryable=False, code="TRANSACTION_EXPIRED")
+
+
+PRUNED = replace(REFUSED, code="ARCHIVED", ask_archive=True)
+SOME, ALL = wire.EvaluateResponse(data=b"some", may_lack_dropped=True), wire.EvaluateResponse(data=b"all")
 
 
 def drive(steps, answers, calls=None):
@@ -159,3 +164,27 @@ def test_a_hint_is_a_lower_bound_of_the_pause():
     )
     assert RetryBudget(60.0, gateways=3).pause_s(hinted) == 1.5
     assert RetryBudget(1.0, gateways=3).pause_s(hinted) is None
+
+
+@pytest.mark.parametrize(
+    ("answers", "expected"),
+    [
+        ([PRUNED, UNKNOWN, ALL], ALL),
+        ([PRUNED, ALL], ALL),
+        ([PRUNED, UNKNOWN, PRUNED], "ARCHIVED"),
+        ([PRUNED, replace(REFUSED, code="UNKNOWN_CREATOR"), PRUNED], "ARCHIVED"),
+        ([PRUNED, replace(REFUSED, code="NOT_FOUND")], "NOT_FOUND"),
+        ([PRUNED, replace(NOT_TAKEN, retry_after_s=0.1), PRUNED, PRUNED, ALL], ALL),
+        ([SOME, UNKNOWN, SOME], SOME),
+        ([SOME, wire.EvaluateResponse(data=SOME.data), ALL], ALL),
+    ],
+)
+def test_each_other_gateway_is_asked_once_for_a_dropped_record(answers, expected):
+    calls, budget = [], RetryBudget(1_000, gateways=3)
+    steps = ask_until_answered("Evaluate", wire.EvaluateRequest(), wire.EvaluateResponse, budget)
+    try:
+        found = drive(steps, answers, calls)
+    except Refused as refusal:
+        found = refusal.code
+    assert found == expected
+    assert [each.further for each in calls] == [0, 1, 2, 0, 1][: len(answers)]

@@ -217,8 +217,8 @@ async def test_one_members_queries_delay_anothers_by_one_and_are_limited(engine,
     """Each query of a greedy member waits for a turn; the engine notes in which order they run."""
     ran, admit = [], engine.admit_query
 
-    def noted(raw):
-        question = admit(raw)
+    def noted(raw, **options):
+        question = admit(raw, **options)
         return type(question)(question.creator, lambda: ran.append(question.creator) or question.run())
 
     engine.admit_query = noted

@@ -1,4 +1,4 @@
-"""Days that the ledger has dropped are still proven, invoiced, audited and shown, from the utility's copy."""
+"""Days that a pruned node has dropped are proven, invoiced, audited and shown from the utility's copy."""
 
 import asyncio
 from contextlib import ExitStack, aclosing
@@ -33,6 +33,7 @@ from tests.market.service.duties.test_grid_services import DAYS, EVENT, at, serv
 from tests.market.service.duties.test_monthly_invoices import invoices_of
 from tests.market.service.town import FIRST, morning_after, opened, start_s
 from tests.market.town.test_proofs import prove, with_value
+from tests.network.community import as_pruned_node
 from tests.releases.shell import attempt
 
 pytestmark = pytest.mark.long
@@ -117,7 +118,7 @@ def seen(request, tmp_path_factory):
             postgres = stack.enter_context(running_postgres())
             urls = "".join(f'{name} = "{postgres.new_database()}"\n' for name in ("records", "views"))
             settings += f"[databases]\n{urls}"
-        with patch.object(TEMPLATE, "template", settings):
+        with patch.object(TEMPLATE, "template", settings), as_pruned_node():
             seen = asyncio.run(live(tmp_path_factory.mktemp("archived")))
         assert seen.town.records_url.startswith(request.param)
         yield seen

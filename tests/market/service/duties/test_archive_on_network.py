@@ -1,9 +1,11 @@
-"""CometBFT checks and drops archived days, and their bills are still read and proven.
+"""CometBFT checks and drops archived days; its archive node still answers, and a pruned one names it.
 
 No network's clock is fast enough for 90 days. So the town lives them on solo, and moves to a network then.
 """
 
-from contextlib import aclosing, closing
+import asyncio
+from contextlib import aclosing, closing, suppress
+from dataclasses import replace
 from datetime import date, datetime
 
 import pytest
@@ -20,12 +22,15 @@ from market.town.folder import SETTINGS, Town
 from market.town.ledger import clock_of, endpoint_of
 from market.town.membership import GATEWAY_CA, membership
 from market.town.proofs import prove_bills
+from network.client import Refused
 from network.consortium import processes
 from network.consortium.audit import audit_node
 from network.consortium.checks import with_free_ports
 from network.consortium.from_solo import network_from_solo, read_solo
-from network.consortium.spec import ClockSpec, NetworkSpec
+from network.consortium.spec import ClockSpec, NetworkSpec, OrganisationSpec
 from network.proofs import public_genesis
+from network.state.dropped import forget_dropped
+from network.state.store import Store
 from tests.market.service.duties.test_archive import refusal_of, wait_for
 from tests.market.service.duties.test_grid_services import DAYS, serve, small_town
 from tests.market.service.town import ZONE, morning_after, opened, start_s
@@ -33,15 +38,36 @@ from tests.network.waiting import PATIENCE_S
 
 
 def move_to_network(town, path):
-    """Return a network of one validator that goes on from the town's ledger on 5 September."""
+    """Return a pruned validator and an archive that go on from the town's ledger on 5 September."""
     clock = ClockSpec(start=datetime(2024, 9, 5, tzinfo=ZONE))
-    spec = with_free_ports(NetworkSpec(chain_id="town", organisations=["town"], market_clock=clock))
+    member = OrganisationSpec(name="town", observers=1)
+    spec = with_free_ports(NetworkSpec(chain_id="town", organisations=[member], market_clock=clock))
     authorities = [Authority.load(town.keys / "ca")]
     network = network_from_solo(read_solo(town.ledger()), path, spec=spec, authorities=authorities)
     place, settings = membership(path, "town"), town.path / SETTINGS
     settings.write_text(place.settings(settings.read_text()))
     (town.path / GATEWAY_CA).write_bytes(place.gateway_ca)
     return network
+
+
+def endpoint_at(town, *nodes):
+    return replace(endpoint_of(town), addresses=[each.settings().gateway_address for each in nodes])
+
+
+def restart_without_dropped_records(node):
+    """Leave a node's store as release 4b3a78b does."""
+    processes.stop([node])
+    with Store(node.state_path) as store, store.batch() as batch:
+        forget_dropped(batch)
+    processes.start([node])
+
+
+async def until_answered(ask):
+    async with asyncio.timeout(PATIENCE_S):
+        while True:
+            with suppress(Refused):
+                return await ask()
+            await asyncio.sleep(0.2)
 
 
 async def until_checked(market):
@@ -64,25 +90,36 @@ async def test_a_network_drops_two_days_and_checks_three_and_all_five_are_proven
         statements = market.records.statements(0, 2**40)
         billed = await read_billed(market.utility, statements)
     network = move_to_network(market.town, tmp_path / "network")
-    [node] = network.nodes()
+    pruned, archive = nodes = sorted(network.nodes(), key=lambda each: each.settings().archive)
     town, own = Town(market.town.path), [each for each in billed if each.statement.home == "bob"]
     try:
-        processes.start([node])
-        endpoint = endpoint_of(town)
+        processes.start(nodes)
+        endpoint = endpoint_at(town, pruned)
         with closing(town.records()) as records:
             market = Market(town, records, endpoint, await clock_of(town, endpoint), SilentHouses())
             async with market.utility:
                 await wait_for(market, ArchivePhase.DROPPED, 2)
                 assert await archive_days(market) == []
                 phases = await until_checked(market)
-                assert (await refusal_of(read_billed(market.utility, statements))).code == "ARCHIVED"
+                refusal = await refusal_of(read_billed(market.utility, statements))
+                assert (refusal.code, "archive node" in refusal.sentence) == ("ARCHIVED", True)
                 assert await read_billed(WithArchive(market.utility, records), statements) == billed
+                height = (await market.utility.describe()).height
+        async with endpoint_at(town, archive).client(town.member("auditor")) as auditor:
+            assert [each async for each in auditor.blocks(height, to_height=height)]
+            assert await read_billed(auditor, statements) == billed
+            long_ago = {"market_id": "town", "slot_start_s": start_s(date(2024, 1, 1))}
+            on_solo = await refusal_of(auditor.evaluate("auction:read_tariff", long_ago, dict))
+            assert (on_solo.code, "goes on from" in on_solo.sentence) == ("SLOT_DROPPED", True)
+        restart_without_dropped_records(archive)
+        async with endpoint_at(town, pruned, archive).client(town.member("utility")) as utility:
+            assert await until_answered(lambda: read_billed(utility, statements)) == billed
         proof = prove_bills(town, endpoint, [each.statement for each in own], patience_s=PATIENCE_S)
     finally:
-        processes.stop([node])
+        processes.stop(nodes)
     assert [phases[start_s(day)] for day in DAYS] == [ArchivePhase.DROPPED] * 2 + [ArchivePhase.CHECKED] * 3
     found = check_proof(proof, public_genesis(network.genesis()).hash)
     assert (found.wrong, found.unproven) == ([], [])
     assert found.total_nano == sum(each.bill.amount_nano + sum(each.trades.paid_nano) for each in own)
     assert {each.slot_start_s for each in proof.archived} == set(map(start_s, DAYS[:2]))
-    assert audit_node(node).transactions >= 3
+    assert audit_node(archive).transactions >= 3

@@ -1,0 +1,55 @@
+"""What a query sees of the records that have left the state; transactions and timers never see them."""
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from heapq import merge
+from itertools import groupby
+from operator import itemgetter
+from typing import Final
+
+from chaincode.api.state import Reader
+
+FIRST_DROPPING_RULES: Final = 2
+"""Under earlier rules no record is dropped."""
+
+
+@dataclass(slots=True)
+class Recall:
+    """One query's access to dropped records.
+
+    Attributes
+    ----------
+    dropped : the records that this node keeps; None if it keeps none
+    is_whole : whether they are all that were ever dropped; not on a ledger that goes on from another's state
+    missed : set by the query if it needs a record that this node lacks, so another node may know more
+    """
+
+    dropped: Reader | None = None
+    is_whole: bool = False
+    missed: bool = False
+
+    def has(self, contract: str, key: str | None) -> bool:
+        """Tell whether this node has a dropped record, or for None all of them; note it if not."""
+        found = self.dropped is not None and (
+            self.is_whole or (key is not None and self.dropped.get(contract, key) is not None)
+        )
+        self.missed = self.missed or not found
+        return found
+
+
+class WithDropped:
+    """A reader of the state as if nothing had been dropped; where both have a key, the state counts."""
+
+    def __init__(self, state: Reader, dropped: Reader) -> None:
+        self._state, self._dropped = state, dropped
+
+    def get(self, contract: str, key: str) -> bytes | None:
+        """Return the value, or None."""
+        value = self._state.get(contract, key)
+        return self._dropped.get(contract, key) if value is None else value
+
+    def scan(self, contract: str, start: str, stop: str) -> Iterator[tuple[str, bytes]]:
+        """Yield keys and values of the half-open range in key order."""
+        scans = (each.scan(contract, start, stop) for each in (self._state, self._dropped))
+        for _, rows in groupby(merge(*scans, key=itemgetter(0)), key=itemgetter(0)):
+            yield next(rows)
