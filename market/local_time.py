@@ -93,8 +93,3 @@ def _place(zone: tzinfo, slot_s: int, at_s: int) -> tuple[int, int]:
 def local_hours(starts_s: Sequence[int], zone: tzinfo) -> Ints:
     """Return the hour of the day, 0 to 23, in which each slot begins, (T,)."""
     return np.array([local_time(start_s, zone).hour for start_s in starts_s], dtype=np.int64)
-
-
-def local_days(starts_s: Sequence[int], zone: tzinfo) -> Ints:
-    """Return the day on which each slot begins, (T,), as `date.toordinal` counts them."""
-    return np.array([local_time(start_s, zone).toordinal() for start_s in starts_s], dtype=np.int64)

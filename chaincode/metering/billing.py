@@ -109,10 +109,6 @@ class Billing:
             rows = agreed.unmatched_wh, agreed.kept_wh, agreed.missed_wh, sharing.covered_nano_kwh(sums)
             self._shortages = list(map(Shortage, *rows))
 
-    def leaves_out(self, home: HomeEnergy) -> bool:
-        """Tell whether a surplus is shared by sums that cannot have counted what a home had to spare."""
-        return _lack(self.sums, self._to_share(home))
-
     def shares(self, home: HomeEnergy) -> list[int]:
         """Return what a home gets from neighbours (positive) or sells to them in each slot, 1e-9 kWh."""
         beyond = self._to_share(home)
@@ -147,7 +143,10 @@ class Billing:
 
 
 def leave_out(sums: Sums, home: HomeEnergy, period: Period | None = None) -> bool:
-    """Return `Billing.leaves_out` of one home; without its period, it is taken to be billed under rules 1."""
+    """Tell whether a surplus is shared by sums that cannot have counted what a home had to spare.
+
+    Without its period, the home is taken to be billed under rules 1.
+    """
     if period is None or not period.by_meter:
         return _lack(sums, _deviations(home))
     return _lack(sums, _untraded(home.metered_wh, _agreed(home), prices_of(period)))
@@ -161,11 +160,6 @@ def shares_of(period: Period, sums: Sums, home: HomeEnergy) -> list[int]:
 def costs_of(period: Period, sums: Sums, home: HomeEnergy) -> list[int]:
     """Return `Billing.costs_nano` of one home."""
     return Billing(period, sums).costs_nano(home)
-
-
-def settle_slots(period: Period, sums: Sums, home: HomeEnergy) -> list[SlotBill]:
-    """Return `Billing.slots` of one home."""
-    return Billing(period, sums).slots(home)
 
 
 def purses_nano(home: HomeEnergy, prices: Sequence[Prices]) -> Sequence[int]:

@@ -20,7 +20,7 @@ from identity.tls import TlsIdentity
 from identity.wire import identity_pb2
 from wattloom.health import Check, Concern, Part, check_certificates, check_disks, remembering
 from wattloom.logs import log
-from wattloom.rpc.server import ANY_PORT, Listening, RpcServer, ServerThread
+from wattloom.rpc.server import ANY_PORT, Listening, RpcServer
 
 SERVICE: Final = identity_pb2.DESCRIPTOR.services_by_name["Identity"]
 
@@ -171,40 +171,3 @@ async def serve_identity(
     on_ready(server.address)
     await told.wait()
     await server.stop()
-
-
-class IdentityThread(ServerThread[IdentityServer]):
-    """`with IdentityThread(folder) as identity: identity.address`; see `IdentityServer`.
-
-    Parameters
-    ----------
-    connect : makes the publisher, on the service's event loop
-    """
-
-    def __init__(
-        self,
-        folder: ServiceFolder,
-        connect: Callable[[], Publisher] | None = None,
-        *,
-        address: str = ANY_PORT,
-        retry_s: float = RETRY_S,
-        metrics_port: int | None = None,
-    ) -> None:
-        super().__init__(
-            lambda: IdentityServer(
-                folder,
-                connect() if connect else None,
-                address=address,
-                retry_s=retry_s,
-                metrics_port=metrics_port,
-            ),
-            name="identity",
-        )
-
-    def publish_again(self) -> None:
-        """Look for announcements that wait."""
-        self._loop.call_soon_threadsafe(self.server.outbox.wake)
-
-    def drain(self, timeout_s: float = 30.0) -> None:
-        """Return once the ledger knows everything."""
-        asyncio.run_coroutine_threadsafe(self.server.outbox.drained(), self._loop).result(timeout_s)

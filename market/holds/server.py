@@ -19,7 +19,7 @@ from market.holds.tls import NodeTls
 from wattloom.health import Check, Concern, Part, check_certificates, check_disks, remembering
 from wattloom.logs import log
 from wattloom.rpc.rates import RateLimiter
-from wattloom.rpc.server import ANY_PORT, Listening, RpcServer, ServerThread
+from wattloom.rpc.server import ANY_PORT, Listening, RpcServer
 
 SERVICE: Final = wire.DESCRIPTOR.services_by_name["HoldNode"]
 IDLE_CALLS: Final = 2_048
@@ -141,14 +141,3 @@ async def serve_holds(
     on_ready(server.address)
     await told.wait()
     await server.stop()
-
-
-class HoldThread(ServerThread[HoldServer]):
-    """`with HoldThread(folder) as node: node.address`; see `HoldServer`."""
-
-    def __init__(
-        self, folder: HoldFolder, *, address: str = ANY_PORT, metrics_port: int | None = None
-    ) -> None:
-        super().__init__(
-            lambda: HoldServer(folder, address=address, metrics_port=metrics_port), name="hold node"
-        )

@@ -13,7 +13,7 @@ from chaincode.api import ChaincodeError, Int64Array
 from chaincode.auction.messages import OpenMarket, PlaceOffer, PlaceOrder, RequestEnergy, SetTariff
 from chaincode.auction.records import OrderTerms, Request, Side
 from chaincode.installed import CONTRACTS
-from chaincode.metering.billing import HomeEnergy, costs_of, settle_slots, sums_of
+from chaincode.metering.billing import HomeEnergy, costs_of, sums_of
 from chaincode.metering.firm_trades import Trade
 from chaincode.metering.records import (
     HomePeriod,
@@ -31,6 +31,7 @@ from chaincode.transactive.masked_records import JoinMasked, OpenMasked, SubmitM
 from chaincode.transactive.messages import Confirm, Join, OpenSession, SubmitDecision
 from chaincode.transactive.terms import Billing
 from tests.chaincode import settling
+from tests.chaincode.metering.slot_bills import settle_slots
 from tests.chaincode.metering.world import DAY_S, DELIVERY_S, HOUR_S, UTILITY, WAIT_S, World, key
 from tests.chaincode.transactive.community import COORDINATOR, terms
 

@@ -8,8 +8,8 @@ from typer.testing import CliRunner
 
 from identity.certificates import Authority
 from identity.service.folder import ServiceFolder, Settings
-from identity.service.server import IdentityThread
 from network.identity_commands import app
+from tests.identity.service.thread import IdentityThread
 
 START_S = int(time.time()) - 3_600
 PASSPHRASE = "correct horse"

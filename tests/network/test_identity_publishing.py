@@ -18,13 +18,13 @@ from identity.credentials import SigningKey
 from identity.service.announcements import Announcement, NotPublished
 from identity.service.database import outbox
 from identity.service.folder import ServiceFolder, Settings
-from identity.service.server import IdentityThread
 from identity.tls import TlsIdentity
 from identity.wire import identity_pb2 as wire
 from network import identity_publishing
 from network.client import AsyncClient, Client, Refused
 from network.gateway import GatewayThread
 from network.identity_publishing import AnnouncedOnLedger, LedgerPublisher
+from tests.identity.service.thread import IdentityThread
 from tests.network.community import CHAIN_ID, Community, running
 
 NOW_S = int(time.time())

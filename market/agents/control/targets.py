@@ -125,37 +125,6 @@ class SlotTargets(msgspec.Struct, frozen=True, kw_only=True):
     duty: ObligationTargets | None = None
 
 
-def course_of(
-    household: Household,
-    planned: SolvedPlan,
-    tariff: SlotTariff,
-    starts: range,
-    *,
-    net_kwh: FloatArray,
-    aims_wh: Ints,
-    trades_wh: Ints,
-    shared_per_kwh: float | None = None,
-    may_resell: bool = False,
-    envelope: Envelopes | None = None,
-    obligation: Obligation | None = None,
-) -> SlotTargets:
-    """Return one home's targets; see `targets_of`, whose arrays have a row for each home."""
-    lower_wh, upper_wh, groups = envelope or Envelopes.wide(1, len(starts)).of(0)
-    return targets_of(
-        [household],
-        [planned],
-        [tariff],
-        starts,
-        net_kwh=net_kwh[None],
-        aims_wh=aims_wh[None],
-        trades_wh=trades_wh[None],
-        shared_per_kwh=shared_per_kwh,
-        may_resell=may_resell,
-        envelopes=Envelopes(lower_wh[None], upper_wh[None], groups[None]),
-        obligations=[obligation],
-    )[0]
-
-
 def targets_of(
     homes: Sequence[Household],
     plans: Sequence[SolvedPlan],

@@ -60,18 +60,6 @@ def is_nem12(head: Sequence[Line]) -> bool:
     )
 
 
-def record_nem12(recording: Recording, lines: Iterable[Line]) -> None:
-    """Record use and generation of each NMI; one whose records are faulty is left out.
-
-    Raises
-    ------
-    DataError : the file is NEM13, has no active energy, or has a record of no known meter
-    """
-    reader = Nem12(recording)
-    reader.read(lines)
-    reader.finish()
-
-
 class Nem12:
     """Reads one file or several, of which later ones may revise days of earlier ones."""
 

@@ -100,17 +100,13 @@ FORCING_TOLERANCE = 1e-12
 """How near, relative to a row's limit, its least possible value must come to count as the limit itself."""
 
 
-def fixed_values(program: QuadraticProgram) -> FloatArray:
+def _fixed_values(program: QuadraticProgram, at_most: Entries, equal: Entries) -> FloatArray:
     """Return the value of each variable that has only one, (n,), and not-a-number for the others.
 
     A variable is fixed by equal bounds, or by a row whose least value under the bounds is already its limit,
     such as used + fed_in <= 0 at night. Source: Andersen and Andersen: Presolving in linear programming,
     Mathematical Programming 71, 1995: forcing constraints.
     """
-    return _fixed_values(program, _entries(program.G), _entries(program.A))
-
-
-def _fixed_values(program: QuadraticProgram, at_most: Entries, equal: Entries) -> FloatArray:
     limit = np.concatenate([program.h, program.b, -program.b])
     p, k = program.b.size, program.h.size
     row = np.concatenate([at_most.row, equal.row + k, equal.row + (k + p)])

@@ -53,20 +53,6 @@ def planned_wear(setting: HomeSetting, wear_per_kwh: float, efficiencies: tuple[
     return max(wear_per_kwh, needed + WEAR_MARGIN_PER_KWH) if wear_per_kwh < needed else wear_per_kwh
 
 
-def refuse_paid_waste(
-    setting: HomeSetting, *, wear_per_kwh: float, efficiencies: tuple[float, float]
-) -> None:
-    """Raise `BadHome` below the `least_wear`; for a storage device that must be planned with its own wear."""
-    needed = least_wear(setting, efficiencies)
-    if wear_per_kwh < needed:
-        raise BadHome(
-            field="wear_per_kwh",
-            problem=f"is {wear_per_kwh} while energy costs as little as {setting.least_price_per_kwh} $/kWh, "
-            "so that wasting energy in charging and discharging at once would pay",
-            remedy=f"give at least {needed:.6g}, or raise the price",
-        )
-
-
 @dataclass(frozen=True, slots=True, eq=False)
 class Battery:
     """A battery that charges from whatever the home has and discharges into the home.

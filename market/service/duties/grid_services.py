@@ -108,15 +108,6 @@ def _make_baselines(
     return made
 
 
-def baselines_of(
-    records: Records, settings: MarketSettings, event: GridEvent, *, home: str | None = None
-) -> dict[str, list[int]]:
-    """Return the baseline of each home that has one, or of one home, in the slots of an event's day, Wh."""
-    slots = len(settings.slots_of(local_time(event.start_s, settings.zone).date()))
-    found = records.baselines(event.baselines.digest, home=home)
-    return {name: each.baseline_wh(event, settings.zone, slots) for name, each in found.items()}
-
-
 async def proof_of(
     client: LedgerClient, records: Records, settings: MarketSettings, event: GridEvent
 ) -> Prove:

@@ -5,10 +5,11 @@ from msgspec.structs import replace
 
 from chaincode.accounts.records import Party
 from chaincode.api import Int64Array, InvalidArgument
-from chaincode.metering.billing import HomeEnergy, counted_as_missed, settle_slots, sums_of
+from chaincode.metering.billing import HomeEnergy, counted_as_missed, sums_of
 from chaincode.metering.firm_trades import Trade
 from chaincode.metering.records import Missed, PeriodRef, StateSums
 from chaincode.testing import caller
+from tests.chaincode.metering.slot_bills import settle_slots
 from tests.chaincode.metering.world import DELIVERY_S, SHORTFALL, UTILITY, World, key
 
 SOUTH = caller("south.utility", "utility")

@@ -5,9 +5,10 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from chaincode.api import Int64Array, InvalidArgument
-from chaincode.metering.billing import HomeEnergy, costs_of, prices_of, settle_slots, sums_of
+from chaincode.metering.billing import HomeEnergy, costs_of, prices_of, sums_of
 from chaincode.metering.firm_trades import Prepaid, Trade
 from chaincode.metering.records import AgreedSums, Part, Period, Rule, StateSums
+from tests.chaincode.metering.slot_bills import settle_slots
 from tests.chaincode.metering.world import DELIVERY_S, UTILITY, key
 
 BUY, SELL, FEE = 360_000, 70_000, 45_000

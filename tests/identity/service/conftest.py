@@ -5,7 +5,7 @@ import pytest
 from identity.certificates import Authority
 from identity.client import IdentityClient
 from identity.service.folder import ServiceFolder, Settings
-from identity.service.server import IdentityThread
+from tests.identity.service.thread import IdentityThread
 
 MADE_AT_S = int(time.time()) - 1_000
 START_S = MADE_AT_S - 3_600

@@ -18,10 +18,10 @@ from identity.service.enrolment import Terms, judge_enrolment
 from identity.service.errors import NonceRefused, TooOften
 from identity.service.issuance import CertificateOrder, IssuanceQueue
 from identity.service.nonces import VALID_FOR_S, Challenges, Nonce
-from identity.service.server import IdentityThread
 from identity.transparency_log import verify_inclusion
 from identity.verify import verify_client
 from identity.wire import identity_pb2 as wire
+from tests.identity.service.thread import IdentityThread
 
 from .conftest import MADE_AT_S, START_S, connected
 from .requests import enrolled, enrolment, nonce_of

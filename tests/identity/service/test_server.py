@@ -23,9 +23,10 @@ from identity.service.announcements import Event, NotPublished
 from identity.service.database import audit, outbox
 from identity.service.errors import LedgerSilent, ServiceNotStarted
 from identity.service.folder import ServiceFolder, Settings
-from identity.service.server import IdentityServer, IdentityThread
+from identity.service.server import IdentityServer
 from identity.tls import TlsAuthority, renew_tls
 from identity.wire import identity_pb2 as wire
+from tests.identity.service.thread import IdentityThread
 from wattloom.ports import free_ports
 from wattloom.rpc.server import ServerNotStarted
 

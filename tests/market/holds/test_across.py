@@ -21,13 +21,13 @@ from market.holds.folder import HoldFolder, Settings
 from market.holds.home import Home
 from market.holds.nodes import NodeConnection
 from market.holds.ordering import fill_purses, order_purses
-from market.holds.server import HoldThread
 from market.holds.statements import sales_statement
 from market.holds.wallet import Wallet
 from market.meter.meter import Meter
 from network.client import AsyncClient, Client
 from tests.chaincode.escrow.world import key
 from tests.market.holds.test_commands import UNIT, vouched_meter
+from tests.market.holds.thread import HoldThread
 from tests.market.holds.town import NodeProcess
 from tests.market.meter.town import START_S, running_town
 from tests.network.community import CHAIN_ID, Community

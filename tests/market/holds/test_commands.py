@@ -10,7 +10,7 @@ from chaincode.existence.records import Epoch
 from market.commands import hold as node_commands
 from market.commands import purse as commands
 from market.holds.folder import HoldFolder
-from market.holds.server import HoldThread
+from tests.market.holds.thread import HoldThread
 from tests.market.meter import town as meters
 from tests.market.meter.town import running_town, wait_for, wait_until
 from tests.network.community import CHAIN_ID

@@ -7,7 +7,7 @@ from chaincode.escrow.records import Commitment, Held
 from chaincode.escrow.statements import commitment_statement
 from market.holds.errors import NodeRefused, NotHeld, PurseSpoiled
 from market.holds.folder import HoldFolder
-from market.holds.server import HoldThread
+from tests.market.holds.thread import HoldThread
 from tests.market.holds.town import CHAIN, ORGANISATIONS, deal, fill, running_town, soon, wait_for_series
 
 PAYEE = "south." + "ab" * 32

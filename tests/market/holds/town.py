@@ -16,11 +16,11 @@ from identity.tls import TlsIdentity
 from market.holds.folder import HoldFolder, Settings
 from market.holds.home import Home
 from market.holds.ordering import fill_purses, order_purses
-from market.holds.server import HoldThread
 from market.holds.wallet import Wallet
 from network.client import AsyncClient, Client
 from network.gateway import GatewayThread
 from network.solo.start import create_ledger
+from tests.market.holds.thread import HoldThread
 from tests.network.community import running
 from wattloom.ports import free_address
 

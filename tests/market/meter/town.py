@@ -9,12 +9,12 @@ from chaincode.governance.messages import AddManufacturer, CastVote, Proposal, P
 from chaincode.governance.records import ExistenceRules
 from identity.certificates import Authority
 from identity.service.folder import ServiceFolder, Settings
-from identity.service.server import IdentityThread
 from identity.tls import TlsIdentity
 from market.commands.meter.main import app
 from network.client import AsyncClient, Client
 from network.gateway import GatewayThread
 from network.identity_publishing import LedgerPublisher
+from tests.identity.service.thread import IdentityThread
 from tests.network.community import CHAIN_ID, Community, running
 
 START_S = int(time.time()) - 3_600

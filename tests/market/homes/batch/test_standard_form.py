@@ -1,10 +1,14 @@
 import numpy as np
 import pytest
 
-from market.homes.batch.standard_form import fixed_values
+from market.homes.batch.standard_form import _entries, _fixed_values
 from market.homes.devices.loads_and_renewables import MustRun, Renewable
 from market.homes.solver import HomeSolver
 from tests.market.homes.samples import SUN, home, hvac
+
+
+def fixed_values(program):
+    return _fixed_values(program, _entries(program.G), _entries(program.A))
 
 
 def test_what_the_sun_cannot_give_at_night_is_fixed_and_nothing_else():

@@ -4,7 +4,7 @@ from hypothesis import given, settings
 
 from market.homes.checks import BadHome
 from market.homes.devices.loads_and_renewables import MustRun, Renewable
-from market.homes.devices.storage import WEAR_MARGIN_PER_KWH, Battery, refuse_paid_waste
+from market.homes.devices.storage import WEAR_MARGIN_PER_KWH, Battery, least_wear
 from market.homes.home import SlotTariff
 from market.homes.solver import HomeSolver
 from tests.market.homes.samples import home, numbers, series
@@ -139,8 +139,7 @@ def test_below_a_price_of_zero_wear_must_outweigh_what_waste_would_earn():
     setting = home(cell, slots=2, tariff=SlotTariff([0.1, -0.1], 0.0)).setting
     assert cell.data(setting)["wear_per_kwh"] == pytest.approx(LEAST_WEAR + WEAR_MARGIN_PER_KWH)
     assert battery().data(setting)["wear_per_kwh"] == 0.01
-    with pytest.raises(BadHome, match=r"wasting energy .* would pay; give at least 0\.00512"):
-        refuse_paid_waste(setting, wear_per_kwh=cell.wear_per_kwh, efficiencies=cell.efficiencies)
+    assert least_wear(setting, cell.efficiencies) == pytest.approx(LEAST_WEAR)
 
 
 @pytest.mark.parametrize("cell", [battery(wear_per_kwh=LEAST_WEAR + 1e-4), battery(start_share=0.9)])

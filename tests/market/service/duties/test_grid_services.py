@@ -21,7 +21,6 @@ from market.grid.operator import read_board, read_event
 from market.replay.grid import GridScript, HomeOptIn, HomePromise, Step
 from market.service.duties.grid_services import (
     audit_event,
-    baselines_of,
     fix_baselines,
     keep_baselines,
     serve_grid,
@@ -131,7 +130,9 @@ async def test_earnings_are_the_same_on_ledger_read_model_invoice_table_bank_fil
         assert await serve_grid(market) == []
         assert await balance_nano(market, "grid-operator") == (10_000 - 526) * CENT
         event = await read_event(market.utility, EVENT)
-        assert baselines_of(market.records, town.settings, event, home="ann") == {"ann": [500] * 24}
+        stored = market.records.baselines(event.baselines.digest, home="ann")
+        found = {home: each.baseline_wh(event, town.settings.zone, 24) for home, each in stored.items()}
+        assert found == {"ann": [500] * 24}
         assert market.records.baselines_of_home("ann")[event.baselines.digest].workday.import_wh == 12_000
         assert await audit_event(market.utility, market.records, town.settings, event) == []
 

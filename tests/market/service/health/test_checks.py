@@ -8,10 +8,8 @@ import pytest
 
 from identity.certificates import Authority
 from identity.service.folder import ServiceFolder, Settings
-from identity.service.server import IdentityThread
 from market.agents.household import Household
 from market.billing.invoicing.documents import read_issued
-from market.holds.server import HoldThread
 from market.service.health import ledger
 from market.service.health.checks import town_checks
 from market.service.run import run
@@ -20,6 +18,8 @@ from market.town.agenda import Duty, events_of
 from market.town.folder import SIMULATED, Town
 from market.town.heartbeat import Heartbeat, beating, file_of, write_note
 from network.client import Description
+from tests.identity.service.thread import IdentityThread
+from tests.market.holds.thread import HoldThread
 from tests.market.holds.town import running_town
 from tests.market.service.duties.test_monthly_invoices import CUSTOMERS
 from tests.market.service.health.watched import RULES, promtool
