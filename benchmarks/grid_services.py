@@ -216,7 +216,7 @@ def replay_of(data: Path, days: int, homes: int, tariff: str, resale: bool, with
     """Replay a new town. No figure needs its homes alone, which would take as long again."""
     with (
         tempfile.TemporaryDirectory(prefix="wattloom-") as scratch,
-        patch("market.service.duties.bills.relive_alone"),
+        patch("market.service.duties.morning.relive_alone"),
     ):
         path = Path(scratch) / "town"
         replayed = open_town(path, data, days=days, tariff=tariff, most_homes=homes, live_balance=True)

@@ -34,7 +34,7 @@ MOVED: dict[str, str] = {
     **_modules(
         "market.service.office",
         "market.office.invoice_runs",
-        "run_job>job run_months>months run_plan>plan run_report>report runs>run",
+        "run_job>progress run_months>months run_plan>plan run_report>report runs>run",
     ),
     **_modules("market.service", "market.office.invoice_runs", "invoicing>process"),
     **_modules("market.service", "market", "office"),

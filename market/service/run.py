@@ -5,15 +5,16 @@ from collections.abc import Awaitable, Callable
 from typing import Final
 
 from market.office.bank import catch_up
-from market.service.duties.bills import bill_days
 from market.service.duties.grid_limits import check_limits
 from market.service.duties.monthly_invoices import write_held_back, write_invoices
+from market.service.duties.morning import run_morning
 from market.service.duties.opening import gather, open_days, prepare
 from market.service.duties.sessions import agree_on_day
 from market.service.duties.slots import live_slot
 from market.service.duties.spot_prices import PricesAwaited, await_prices, set_prices
+from market.service.duties.text_results import result_of, returning_text
 from market.service.market import Market
-from market.town.agenda import TOO_LATE, WAITS, Duty, Event, Incomplete, agenda, events_of, outcome_of
+from market.town.agenda import TOO_LATE, WAITS, Duty, DutyResult, Event, agenda, events_of
 from market.town.ledger import extend_certificate
 from wattloom.errors import WattloomError
 from wattloom.health import Part, is_foreseen, reason_of
@@ -96,7 +97,7 @@ async def _perform(market: Market, event: Event, *, until_s: int) -> str:
         try:
             await _await_ledger(market, event)
             await gather(market, market.day(event.subject_s))
-            note = await DUTIES[event.duty](market, event) or ""
+            result = result_of(await DUTIES[event.duty](market, event))
         except PricesAwaited as awaited:
             market.records.note(event, WAITS, str(awaited))
             return str(awaited)
@@ -114,8 +115,8 @@ async def _perform(market: Market, event: Event, *, until_s: int) -> str:
             await market.clock.wait_until(again_s)
             pause_s = min(2 * pause_s, LONGEST_PAUSE_S)
         else:
-            market.records.note(event, outcome_of(note), note)
-            return note
+            market.records.note(event, result.status, result.note)
+            return result.note
     market.records.note(event, "skipped", reason)
     return SKIPPED
 
@@ -134,23 +135,22 @@ async def _await_ledger(market: Market, event: Event) -> None:
         await asyncio.sleep(LOOK_AGAIN_S)
 
 
-async def _agree(market: Market, event: Event) -> str:
+async def _session_duty(market: Market, event: Event) -> DutyResult:
     extend_certificate(market.town)
     notes = await open_days(market)
     notes += await await_prices(market, market.day(event.subject_s))
     agreed = await agree_on_day(market, event)
-    return "; ".join([agreed, *await check_limits(market, event.at_s), *notes])
+    return DutyResult.join(map(DutyResult, [agreed, *await check_limits(market, event.at_s), *notes]))
 
 
-async def _live(market: Market, event: Event) -> str:
+async def _slot_duty(market: Market, event: Event) -> DutyResult:
     if market.lacks_days:  # a tariff that comes on the last evening is still in time
         await open_days(market)
     notes = await set_prices(market)
     with market.slot_work.timing():
         ordered = await live_slot(market, event)
     await check_limits(market, event.at_s)
-    told = "; ".join(filter(None, [ordered, *notes]))
-    return Incomplete(told) if isinstance(ordered, Incomplete) else told
+    return DutyResult.join([ordered, *map(DutyResult, notes)])
 
 
 async def _count_payments(market: Market) -> None:
@@ -162,18 +162,19 @@ async def _count_payments(market: Market) -> None:
         log.warning("payments are not counted", reason=reason_of(error))
 
 
-async def _bill(market: Market, event: Event) -> str:
+async def _bill_duty(market: Market, event: Event) -> DutyResult:
     if market.invoicing is not None:
         await market.invoicing.ended()  # bills would change what a run reads
-    note = await bill_days(market, event)
+    result = await run_morning(market, event)
     await _count_payments(market)
     await write_held_back(market, event)
-    return note
+    return result
 
 
 DUTIES: Final[dict[Duty, Callable[[Market, Event], Awaitable[str | None]]]] = {
-    Duty.SLOT: _live,
-    Duty.SESSION: _agree,
-    Duty.BILL: _bill,
+    Duty.SLOT: returning_text(_slot_duty),
+    Duty.SESSION: returning_text(_session_duty),
+    Duty.BILL: returning_text(_bill_duty),
     Duty.INVOICES: write_invoices,
 }
+"""The function that performs each duty; `market.service.duties` says how to add one."""

@@ -1,10 +1,10 @@
 """The agenda: what a utility has to do, and when; a function of its settings and the local calendar."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from datetime import date, datetime, timedelta
 from enum import IntEnum
-from typing import Final
+from typing import Final, Literal
 
 from market.local_time import day_start_s, local_time
 from market.town.settings import MarketSettings, since_midnight
@@ -41,36 +41,38 @@ class Event:
     latest_s: int
 
 
-WAITS: Final = "waits"
-"""What the journal says of a duty that fails or lacks prices: it is tried again after each other one."""
+Status = Literal["done", "incomplete", "waits"]
+"""How a duty has ended; the journal stores it as the entry's `outcome`."""
 
-UNDER_WAY: Final = "are being written"
-"""The note of invoices that a live service has begun. They wait until done, so no stop loses them."""
+DONE: Final = "done"
 
 INCOMPLETE: Final = "incomplete"
-"""What it says of one that has run, but has left homes without their bill or invoice."""
+"""The duty has run, but has left homes without their order, bill or invoice."""
+
+WAITS: Final = "waits"
+"""The duty has failed or lacks prices. It is tried again after each other duty."""
+
+UNDER_WAY: Final = "are being written"
+"""The note of invoices that a live service has begun. Their status is `WAITS`, so a restart resumes them."""
 
 TOO_LATE: Final = "it was too late"
-"""Why a duty is skipped that has not failed."""
+"""The note of a duty that is skipped because its deadline has passed."""
 
 
-class Incomplete(str):
-    """The note of a duty whose outcome is `INCOMPLETE`."""
+@dataclass(frozen=True, slots=True)
+class DutyResult:
+    """The result of a duty or of one of its steps: a note for people, and a status."""
 
-    __slots__ = ()
+    note: str = ""
+    status: Status = DONE
 
-
-class Waiting(str):
-    """The note of a duty whose outcome is `WAITS`."""
-
-    __slots__ = ()
-
-
-def outcome_of(note: str) -> str:
-    """Return what the journal says of a duty that has run."""
-    if isinstance(note, Waiting):
-        return WAITS
-    return INCOMPLETE if isinstance(note, Incomplete) else "done"
+    @classmethod
+    def join(cls, results: Iterable["DutyResult"]) -> "DutyResult":
+        """Return the notes that are not empty, joined by semicolons, with the worst status."""
+        parts = list(results)
+        statuses = {each.status for each in parts}
+        worst: Status = WAITS if WAITS in statuses else INCOMPLETE if INCOMPLETE in statuses else DONE
+        return cls("; ".join(each.note for each in parts if each.note), worst)
 
 
 SLOT_WITHIN_S = DAY_S

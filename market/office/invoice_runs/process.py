@@ -1,43 +1,102 @@
-"""A live service's runs of invoices: beside its agenda, and each in a process of its own.
+"""Runs of invoices in the background, each in a child process: for the service and for the portal.
 
-A large town's run takes many minutes of CPU. A thread would share the interpreter's lock with the agents, and
-could not be stopped. The process may be killed at any moment: the next run writes what is missing.
+A large market's run takes many minutes of CPU. A thread would share the interpreter's lock with agents and
+pages, and could not be stopped. The child ends with its parent, and may be killed at any moment: the next run
+writes what is missing.
 """
 
 import asyncio
 import os
+import subprocess
 import sys
 import threading
+import time
 from collections.abc import Awaitable, Callable, Sequence
-from contextlib import closing, suppress
+from contextlib import ExitStack, closing, suppress
 from dataclasses import replace
 from datetime import date
 from pathlib import Path
+from typing import Final
 
 import msgspec
 
 from market.billing.bills.key import BillingError
-from market.billing.invoicing.numbering import InvoicesBusy
+from market.billing.invoicing.numbering import InvoicesBusy, last_number
+from market.endpoint import Endpoint
 from market.office.invoice_runs.months import Office
+from market.office.invoice_runs.progress import Job, lock_job, progress_saver, save_job
 from market.office.invoice_runs.report import Run
-from market.office.invoice_runs.run import write_run
+from market.office.invoice_runs.run import clerks_run, write_run
 from market.town.folder import Town
 from market.town.ledger import endpoint_of
+from network.client import Client, ClientError
 from wattloom.health import is_foreseen, reason_of
 from wattloom.logs import configure, log
+
+LOCK_TRIES: Final = 10
+"""Attempts to lock a job: a page that only asks whether one runs holds the lock for an instant."""
 
 
 class _Request(msgspec.Struct, frozen=True):
     folder: str
     gateways: Sequence[str]
+
+
+class _ServiceRequest(_Request, frozen=True, tag=True):
+    """A run of the service; the child prints an `_Answer`."""
+
     through: date
     now_s: int
+
+
+class _PortalRequest(_Request, frozen=True, tag=True):
+    """A clerk's run or preview; the child inherits the job's lock, and saves its state.
+
+    Fields
+    ------
+    simulated_s : the time of a simulation when the job starts, Unix seconds; None in a live market
+    """
+
+    job: Job
+    lock_fd: int
+    simulated_s: float | None
 
 
 class _Answer(msgspec.Struct, frozen=True):
     run: Run | None = None
     problem: str = ""
     is_busy: bool = False
+    lacks_ledger: bool = False
+
+
+_job_processes: Final[set[subprocess.Popen[bytes]]] = set()
+"""Children of `start_job`. A child ends when its standard input closes, so the pipe must stay referenced."""
+
+
+def start_job(town: Town, ledger: Endpoint, *, is_preview: bool, wait_s: float) -> None:
+    """Start a clerk's run or preview, and wait at most `wait_s` for its end; `latest_job` has its state.
+
+    Raises
+    ------
+    InvoicesBusy : another job is running
+    """
+    job = Job(is_preview=is_preview, after_number=last_number(town.invoices))
+    if (lock := lock_job(town, tries=LOCK_TRIES)) is None:
+        raise InvoicesBusy
+    with lock:  # the child's copy of the descriptor keeps it locked
+        save_job(town.path, job)
+        simulated_s = None if ledger.clock is time.time else ledger.clock()
+        request = _PortalRequest(str(town.path), ledger.addresses, job, lock.fileno(), simulated_s)
+        process = subprocess.Popen(  # noqa: S603 - our own module
+            _command(request), stdin=subprocess.PIPE, pass_fds=[lock.fileno()], start_new_session=True
+        )
+    _job_processes.add(process)
+    with suppress(subprocess.TimeoutExpired):
+        process.wait(wait_s)
+    for each in _job_processes.copy():
+        if each.poll() is not None and each.stdin is not None:
+            each.stdin.close()
+            _job_processes.discard(each)
 
 
 class Invoicing:
@@ -80,9 +139,8 @@ class Invoicing:
 
     async def write_run(self, through: date, now_s: int) -> Run:
         """Do `write_run` in another process; raise `InvoicesBusy`, or `BillingError` for any other fault."""
-        request = msgspec.json.encode(_Request(str(self._town.path), self._gateways, through, now_s))
         process = await asyncio.create_subprocess_exec(
-            *(sys.executable, "-P", "-m", __name__, request),
+            *_command(_ServiceRequest(str(self._town.path), self._gateways, through, now_s)),
             stdin=asyncio.subprocess.PIPE,
             stdout=asyncio.subprocess.PIPE,
             start_new_session=True,  # Ctrl-C is for the service
@@ -90,7 +148,7 @@ class Invoicing:
         assert process.stdout is not None  # noqa: S101 - it is a pipe
         log.info("invoices begin", through=f"{through:%Y-%m}", pid=process.pid)
         try:
-            said = await process.stdout.read()
+            output = await process.stdout.read()
             code = await process.wait()
         except asyncio.CancelledError:
             with suppress(ProcessLookupError):
@@ -100,38 +158,62 @@ class Invoicing:
         if code:
             cause = "was killed, perhaps for lack of memory" if code < 0 else "has failed; see the log"
             raise BillingError(f"the process that writes invoices {cause}")
-        answer = msgspec.json.decode(said, type=_Answer)
+        answer = msgspec.json.decode(output, type=_Answer)
         if answer.run is None:
             raise InvoicesBusy if answer.is_busy else BillingError(answer.problem)
         log.info("invoices end", written=len(answer.run.invoices), held=len(answer.run.held))
         return answer.run
 
 
-async def _write(request: _Request) -> Run:
-    town = Town(Path(request.folder))
+def _command(request: _Request) -> list[str]:
+    return [sys.executable, "-P", "-m", __name__, msgspec.json.encode(request).decode()]
+
+
+async def _run(town: Town, request: _ServiceRequest | _PortalRequest) -> Run:
     ledger = replace(endpoint_of(town), addresses=request.gateways)
-    with closing(town.records()) as records:
-        async with ledger.client(town.member("utility")) as utility:
-            office = Office(town, records, utility, utility.acting_as(town.member("bank")), request.now_s)
-            return await write_run(office, through=request.through)
+    with ExitStack() as stack:
+        records = stack.enter_context(closing(town.records()))
+        if isinstance(request, _ServiceRequest):
+            async with ledger.client(town.member("utility")) as utility:
+                office = Office(town, records, utility, utility.acting_as(town.member("bank")), request.now_s)
+                return await write_run(office, through=request.through)
+        if (start_s := request.simulated_s) is not None:  # the parent's clock jumps, and its ledger follows
+            client = stack.enter_context(Client(ledger.addresses, ca_certificate=ledger.ca_certificate))
+            ledger = replace(ledger, clock=lambda: max(start_s, client.describe().block_time_s))
+        progress = progress_saver(town, request.job)
+        return await clerks_run(town, records, ledger, is_preview=request.job.is_preview, progress=progress)
 
 
-def _end_with_service() -> None:
-    """Wait for the end of the standard input, which even a killed service closes."""
+def _end_with_parent() -> None:
+    """Exit at the end of the standard input, which even a killed parent closes."""
     os.read(sys.stdin.fileno(), 1)
     os._exit(1)
 
 
 def _main() -> None:
     configure()
-    threading.Thread(target=_end_with_service, daemon=True).start()
+    threading.Thread(target=_end_with_parent, daemon=True).start()
+    request = msgspec.json.decode(sys.argv[1], type=_ServiceRequest | _PortalRequest)
+    folder = Path(request.folder)
     try:
-        answer = _Answer(asyncio.run(_write(msgspec.json.decode(sys.argv[1], type=_Request))))
-    except Exception as error:  # the journal gets the reason
+        answer = _Answer(asyncio.run(_run(Town(folder), request)))
+    except Exception as error:  # the journal or the page gets the reason
         if not is_foreseen(error):
             log.exception("a run of invoices fails")
-        answer = _Answer(problem=reason_of(error), is_busy=isinstance(error, InvoicesBusy))
-    sys.stdout.buffer.write(msgspec.json.encode(answer))
+        is_busy, lacks_ledger = isinstance(error, InvoicesBusy), isinstance(error, ClientError)
+        answer = _Answer(problem=reason_of(error), is_busy=is_busy, lacks_ledger=lacks_ledger)
+    if isinstance(request, _ServiceRequest):
+        sys.stdout.buffer.write(msgspec.json.encode(answer))
+        return
+    ended = msgspec.structs.replace(
+        request.job,
+        is_running=False,
+        problem=answer.problem,
+        lacks_ledger=answer.lacks_ledger,
+        preview=answer.run if request.job.is_preview else None,
+    )
+    save_job(folder, ended)
+    os.close(request.lock_fd)  # now, so that the next job need not wait for the interpreter to shut down
 
 
 if __name__ == "__main__":

@@ -13,7 +13,7 @@ from market.billing.bills.key import BillingError
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.months import months_later
 from market.billing.invoicing.numbering import state_format
-from market.town.agenda import Duty, Incomplete
+from market.town.agenda import DONE, INCOMPLETE, Duty, DutyResult
 from market.town.folder import Town
 from market.town.records import Records
 
@@ -108,23 +108,23 @@ class Run(msgspec.Struct, frozen=True, kw_only=True):
     open_months: list[date] = []
     by_hand: list[date] = []
 
-    def in_words(self) -> str:
-        """Return its entry in the journal; `Incomplete` if a home is held."""
+    def duty_result(self) -> DutyResult:
+        """Return the run's entry in the journal; it is incomplete if an invoice is held back."""
         written = Counter(each.month for each in self.invoices)
         corrections = Counter(each.month for each in self.invoices if each.corrects is not None)
-        told = [
+        parts = [
             f"{month:%Y-%m}: {count} invoices, {corrections[month]} of them corrections"
             for month, count in sorted(written.items())
         ]
-        told += [f"{each.month:%Y-%m}, {each.home}: {each.reasons[0]}" for each in self.held]
+        parts += [f"{each.month:%Y-%m}, {each.home}: {each.reasons[0]}" for each in self.held]
         if self.small:
-            told.append(f"{len(self.small)} small differences wait for the next invoice")
+            parts.append(f"{len(self.small)} small differences wait for the next invoice")
         if self.unpaid:
-            told.append(
+            parts.append(
                 f"have left, and have earnings to get: {', '.join(each.home for each in self.unpaid)}"
             )
-        words = "; ".join([*told, *self.notes]) or "no invoices: nothing is new"
-        return Incomplete(words) if self.held else words
+        note = "; ".join([*parts, *self.notes]) or "no invoices: nothing is new"
+        return DutyResult(note, INCOMPLETE if self.held else DONE)
 
 
 def last_run(town: Town) -> Run | None:

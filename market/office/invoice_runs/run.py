@@ -28,7 +28,7 @@ from market.office.invoice_runs.report import (
     last_change,
 )
 from market.tariffs.stored_prices import Stage
-from market.town.agenda import INCOMPLETE, Duty, Event, outcome_of
+from market.town.agenda import DONE, INCOMPLETE, Duty, DutyResult, Event
 from market.town.folder import Town
 from market.town.records import Records
 
@@ -43,7 +43,7 @@ async def clerks_run(
         office = Office(town, records, utility, utility.acting_as(town.member("bank")), now_s)
         run = await (preview_run if is_preview else write_run)(office, progress=progress)
     if not is_preview:
-        note_run(records, run.in_words())
+        note_run(records, run.duty_result())
     return run
 
 
@@ -109,11 +109,11 @@ async def write_run(
     return run
 
 
-def note_run(records: Records, note: str) -> None:
+def note_run(records: Records, result: DutyResult) -> None:
     """Put what came of a run between two monthly duties into the last one's entry in the journal."""
     entry = records.last_of(Duty.INVOICES)
-    if entry is not None and entry.outcome in ("done", INCOMPLETE):  # one that waits is tried again
-        records.note(Event(entry.at_s, entry.duty, entry.subject_s, entry.at_s), outcome_of(note), note)
+    if entry is not None and entry.outcome in (DONE, INCOMPLETE):  # one that waits is tried again
+        records.note(Event(entry.at_s, entry.duty, entry.subject_s, entry.at_s), result.status, result.note)
 
 
 def _last_month(office: Office) -> date:

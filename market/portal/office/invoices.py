@@ -13,8 +13,9 @@ from market.billing.invoicing.months import MOVE_WAITS, NO_BILL, NO_CUSTOMER
 from market.billing.invoicing.numbering import InvoicesBusy, last_number
 from market.office.bank_files import state_of
 from market.office.invoice_list import Listed, find_invoices, pack, read_listed, sent_invoices
-from market.office.invoice_runs.job import Job, latest_job, start_job
 from market.office.invoice_runs.months import NO_READINGS
+from market.office.invoice_runs.process import start_job
+from market.office.invoice_runs.progress import Job, latest_job
 from market.office.invoice_runs.report import Run, last_run
 from market.portal import answers
 from market.portal.answers import Answer, download
@@ -32,7 +33,7 @@ PAGE: Final = 50
 MOST_PACKED: Final = 5_000
 """PDFs in one ZIP file."""
 
-WAIT_S: Final = 2.0
+WAIT_S: Final = 5.0
 """Time that a request waits for its job, s, so that a small market sees no progress bar."""
 
 
@@ -81,7 +82,7 @@ def start() -> ResponseReturnValue:
         if not is_preview and (job is None or job.preview is None):
             raise Problem(gettext("This preview is out of date. Make a new one."), 409)
         try:
-            start_job(portal.town, portal.records, portal.ledger(), is_preview=is_preview).join(WAIT_S)
+            start_job(portal.town, portal.ledger(), is_preview=is_preview, wait_s=WAIT_S)
         except InvoicesBusy:
             raise Problem(gettext("Somebody else has just started a run. Wait until it ends."), 409) from None
     return redirect(url_for(".show"), 303)

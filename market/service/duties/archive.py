@@ -13,7 +13,7 @@ from chaincode.metering.records import PageOfPeriods, Period, PeriodRef
 from market.billing.bills.archive import COMMUNITY, copy_period
 from market.endpoint import LedgerClient
 from market.service.market import Market, submit_once
-from market.town.agenda import Incomplete
+from market.town.agenda import INCOMPLETE, DutyResult
 from market.town.folder import Town
 from market.town.records import Records
 from network.client import Refused, list_all_async, whole
@@ -34,11 +34,11 @@ async def list_archives(client: LedgerClient, organisation: str) -> list[Archive
         return None
 
 
-async def archive_days(market: Market) -> list[str]:
+async def archive_days(market: Market) -> list[DutyResult]:
     """Archive the days that nothing can change any more; return a note for each that fails."""
-    organisation, notes = market.settings.organisation, list[str]()
+    organisation, failures = market.settings.organisation, list[DutyResult]()
     if (archives := await list_archives(market.utility, organisation)) is None:
-        return notes
+        return failures
     await copy_again(market.town, market.records, market.utility)  # records may be restored by hand
     stated, now_s = {each.slot_start_s for each in archives}, market.clock.seconds()
     asked = PageOfPeriods(organisation=organisation, limit=PERIODS_PAGE)
@@ -51,8 +51,10 @@ async def archive_days(market: Market) -> list[str]:
                 await submit_once(market.utility, "metering:archive_period", request)
             except Refused as refusal:
                 if refusal.code != NotYetFinal.code:  # else the ledger's time lags; tomorrow will do
-                    notes.append(Incomplete(f"{market.day(start_s)} is not archived: {refusal}"))
-    return notes
+                    failures.append(
+                        DutyResult(f"{market.day(start_s)} is not archived: {refusal}", INCOMPLETE)
+                    )
+    return failures
 
 
 async def copy_again(town: Town, records: Records, utility: LedgerClient) -> list[date]:

@@ -24,7 +24,7 @@ from market.grid.operator import GridError, list_events, list_promises, read_boa
 from market.grid.proofs import make_proof
 from market.local_time import local_time
 from market.service.market import Market
-from market.town.agenda import Incomplete
+from market.town.agenda import INCOMPLETE, DutyResult
 from market.town.readings.day_readings import readings_of
 from market.town.records import Records
 from market.town.settings import MarketSettings
@@ -51,15 +51,15 @@ async def keep_baselines(market: Market) -> None:
         log.warning("baselines are not up to date", reason=str(error))
 
 
-async def serve_grid(market: Market) -> list[str]:
+async def serve_grid(market: Market) -> list[DutyResult]:
     """After the bills, prove the events that are over and fix new baselines; say what came of it."""
     board = await read_board(market.utility, market.settings.organisation)
     now_s = market.clock.seconds()
     over = [each for each in board.events if market.slots_of(market.day(each.start_s)).stop <= now_s]
-    notes = [await _prove(market, each) for each in over]
+    results = [await _prove(market, each) for each in over]
     if board.programmes:
         await fix_baselines(market)
-    return notes
+    return results
 
 
 async def fix_baselines(market: Market) -> None:
@@ -150,7 +150,7 @@ async def audit_event(
     return wrong
 
 
-async def _prove(market: Market, event: GridEvent) -> str:
+async def _prove(market: Market, event: GridEvent) -> DutyResult:
     named = f"{event.programme_id} of {local_time(event.start_s, market.settings.zone):%Y-%m-%d %H:%M}"
     try:
         event = await read_event(market.utility, event.ref)  # whole, unlike those of the board
@@ -158,7 +158,9 @@ async def _prove(market: Market, event: GridEvent) -> str:
         done = (await market.utility.submit("services:prove", proof, GridEvent)).result
     except (GridError, Refused) as error:
         if isinstance(error, Refused) and error.code == ReadingsAwaited.code:
-            return f"{named} waits for measured readings"
-        return Incomplete(f"{named} is not proven: {error}")
+            return DutyResult(f"{named} waits for measured readings")
+        return DutyResult(f"{named} is not proven: {error}", INCOMPLETE)
     delivered_kwh, asked_kwh = done.delivered_wh / WH_PER_KWH, done.asked_wh / WH_PER_KWH
-    return f"{named}: {delivered_kwh:.1f} of {asked_kwh:.1f} kWh delivered, {done.paid_nano / NANO:.2f} paid"
+    return DutyResult(
+        f"{named}: {delivered_kwh:.1f} of {asked_kwh:.1f} kWh delivered, {done.paid_nano / NANO:.2f} paid"
+    )

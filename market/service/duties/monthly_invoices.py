@@ -8,8 +8,9 @@ from market.office.customers import CUSTOMERS
 from market.office.invoice_runs.months import Office
 from market.office.invoice_runs.report import invoiced_through, last_change, last_run
 from market.office.invoice_runs.run import note_run, write_run
+from market.service.duties.text_results import as_text
 from market.service.market import Market
-from market.town.agenda import INCOMPLETE, UNDER_WAY, WAITS, Duty, Event, Incomplete, Waiting, outcome_of
+from market.town.agenda import INCOMPLETE, UNDER_WAY, WAITS, Duty, DutyResult, Event
 from wattloom.errors import WattloomError
 from wattloom.logs import log
 
@@ -17,24 +18,28 @@ from wattloom.logs import log
 async def write_invoices(market: Market, event: Event) -> str:
     """Write the invoices of the month that begins at `subject_s`, and of earlier ones what has changed.
 
-    Returns in words what came of it; raises as `write_run` does. A live service only begins them, and its
-    journal says that they wait until the run has ended.
+    Returns the note for the journal, and raises as `write_run` does. A live service only starts the run; the
+    journal says that the duty waits until the run has ended.
     """
+    return as_text(await _start_or_write(market, event))
+
+
+async def _start_or_write(market: Market, event: Event) -> DutyResult:
     if market.invoicing is None or not _has_customers(market):
         return await _write(market, market.day(event.subject_s))
     waiting = market.records.entries(WAITS, from_s=event.at_s)
     before = (each.note for each in waiting if (each.at_s, each.duty) == (event.at_s, event.duty))
     market.invoicing.begin(partial(_write_and_note, market, event))
-    return Waiting(next(before, UNDER_WAY))  # a failure shows until a run has got over it
+    return DutyResult(next(before, UNDER_WAY), WAITS)  # a failure's note stays until a run succeeds
 
 
 async def _write_and_note(market: Market, event: Event) -> None:
     try:
-        note = await _write(market, market.day(event.subject_s))
+        result = await _write(market, market.day(event.subject_s))
     except (WattloomError, OSError) as error:
         log.warning("duty fails", duty="invoices", reason=str(error))
-        note = Waiting(error)
-    market.records.note(event, outcome_of(note), note)
+        result = DutyResult(str(error), WAITS)
+    market.records.note(event, result.status, result.note)
 
 
 async def write_held_back(market: Market, bills: Event) -> None:
@@ -53,12 +58,12 @@ async def _write_unfinished(market: Market) -> None:
         through = invoiced_through(market.town, market.records)
         if through is None or not _is_unfinished(market):
             return
-        note = await _write(market, through)
+        result = await _write(market, through)
     except InvoicesBusy:
         return  # a clerk is at it
     except WattloomError as error:  # the bills are done all the same
-        note = Incomplete(error)
-    note_run(market.records, note)
+        result = DutyResult(str(error), INCOMPLETE)
+    note_run(market.records, result)
 
 
 def _is_unfinished(market: Market) -> bool:
@@ -74,9 +79,9 @@ def _has_customers(market: Market) -> bool:
     return (market.town.path / CUSTOMERS).is_file()
 
 
-async def _write(market: Market, through: date) -> str:
+async def _write(market: Market, through: date) -> DutyResult:
     if not _has_customers(market):
-        return f"no invoices: there is no {CUSTOMERS}"
+        return DutyResult(f"no invoices: there is no {CUSTOMERS}")
     now_s = int(market.clock.seconds())  # after a stop, not the duty's: invoices are due from their date on
     if market.invoicing is None:
         office = Office(market.town, market.records, market.utility, market.member("bank"), now_s)
@@ -85,4 +90,4 @@ async def _write(market: Market, through: date) -> str:
         run = await market.invoicing.write_run(through, now_s)
     for warning in run.warnings:
         log.warning(warning)
-    return run.in_words()
+    return run.duty_result()

@@ -12,7 +12,7 @@ from chaincode.auction.messages import OrderRef, PlaceOrder
 from chaincode.auction.records import MAX_ORDERS, Order, OrderTerms, Side
 from chaincode.metering.billing import prices_of
 from market.service.market import Market, in_turns
-from market.town.agenda import Incomplete
+from market.town.agenda import DONE, INCOMPLETE, DutyResult
 from network.client import Receipt, Refused
 from network.transactions import NONCE_BYTES, TransactionExpired, sign
 from wattloom.logs import log
@@ -26,7 +26,9 @@ TOO_LATE: Final = frozenset({BookClosed.code, TransactionExpired.code})
 """Refusals that every later order of the slot would get too."""
 
 
-async def place_orders(market: Market, slot_start_s: int, wanted_wh: Mapping[str, int], *, due_s: int) -> str:
+async def place_orders(
+    market: Market, slot_start_s: int, wanted_wh: Mapping[str, int], *, due_s: int
+) -> DutyResult:
     """Order what homes lack (positive) or have left in a slot; return a note unless all are in the book."""
     orders = await _orders_of(market, slot_start_s, wanted_wh)
     until_s = market.clock.machine_s(due_s) + ORDER_WITHIN_S
@@ -42,7 +44,7 @@ async def place_orders(market: Market, slot_start_s: int, wanted_wh: Mapping[str
 
     await in_turns(map(place, takewhile(lambda _: TOO_LATE.isdisjoint(refused), orders)))
     displaced = await _count_displaced(market, slot_start_s, placed)
-    return _note(len(orders), len(placed) - displaced, refused, displaced)
+    return _result(len(orders), len(placed) - displaced, refused, displaced)
 
 
 async def _orders_of(
@@ -98,10 +100,10 @@ async def _count_displaced(market: Market, slot_start_s: int, placed: Sequence[R
     return sum([event.read(OrderRef) in own async for event in events])
 
 
-def _note(wanted: int, in_book: int, refused: Counter[str], displaced: int) -> str:
-    """Say what became of orders; `Incomplete` unless each refusal is of a home's own making."""
+def _result(wanted: int, in_book: int, refused: Counter[str], displaced: int) -> DutyResult:
+    """Summarise a slot's orders; the result is incomplete if any came too late or found the book full."""
     if in_book == wanted:
-        return ""
+        return DutyResult()
     no_room = displaced + refused[BookFull.code]
     late = (
         wanted - in_book - displaced - sum(count for code, count in refused.items() if code not in TOO_LATE)
@@ -112,4 +114,4 @@ def _note(wanted: int, in_book: int, refused: Counter[str], displaced: int) -> s
         f"{refused[code]} refused with {code}" for code in sorted(refused.keys() - TOO_LATE - {BookFull.code})
     ]
     note = f"{in_book} of {wanted} orders are in the book: {', '.join(reasons)}"
-    return Incomplete(note) if no_room or late else note
+    return DutyResult(note, INCOMPLETE if no_room or late else DONE)

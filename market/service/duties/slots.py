@@ -3,10 +3,10 @@
 from market.service.duties.grid_services import keep_baselines
 from market.service.duties.orders import place_orders
 from market.service.market import Market
-from market.town.agenda import Event
+from market.town.agenda import DutyResult, Event
 
 
-async def live_slot(market: Market, event: Event) -> str:
+async def live_slot(market: Market, event: Event) -> DutyResult:
     """Close the slot that is over, let hosted agents plan on, and order for the slot after the next."""
     if market.before_planning is not None:
         await market.before_planning(event.at_s)
@@ -18,5 +18,5 @@ async def live_slot(market: Market, event: Event) -> str:
         if each.plan is not None and each.plan.from_s == event.at_s
     }
     if not (market.settings.trading.market and any(wanted_wh.values())):
-        return ""
+        return DutyResult()
     return await place_orders(market, event.at_s + market.settings.slot_s, wanted_wh, due_s=event.at_s)

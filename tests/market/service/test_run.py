@@ -8,7 +8,7 @@ from market.billing.bills.settlement import make_statements
 from market.service.run import DUTIES, run
 from market.town.agenda import Duty, events_of
 from market.town.folder import SIMULATED
-from tests.market.service.town import OPENS, make_town, opened, start_s
+from tests.market.service.town import FIRST, OPENS, make_town, opened, start_s
 from tests.releases.shell import attempt
 
 INVOICES = OPENS + timedelta(days=4)
@@ -77,3 +77,31 @@ async def test_status_shows_a_duty_that_fails_in_its_slots_until_it_is_done(tmp_
         for reason, exit_code in (("it was too late", 0), ("RESULT_TOO_LARGE", 1)):
             market.records.note(event, "skipped", reason)
             assert attempt("market status", market.town.path).exit_code == exit_code
+
+
+async def test_a_program_gets_strings_from_duties_and_may_wrap_or_replace_them(tmp_path, monkeypatch):
+    bill, returned, heard = DUTIES[Duty.BILL], [], []
+
+    async def wrapped(market, event):
+        returned.append(await bill(market, event))
+        return returned[-1]
+
+    async def own(*_: object) -> str:
+        return "my own slot"
+
+    monkeypatch.setitem(DUTIES, Duty.BILL, wrapped)
+    monkeypatch.setitem(DUTIES, Duty.SLOT, own)
+    async with opened(make_town(tmp_path / "town")) as market:
+        [*_, event] = (
+            each for each in events_of(market.settings, FIRST + timedelta(days=1)) if each.duty is Duty.BILL
+        )
+        await run(
+            market,
+            until_s=event.at_s,
+            told=lambda _, note: heard.append(note),
+            only=lambda each: each.at_s >= event.at_s,
+        )
+        slot, bills = map(market.records.last_of, (Duty.SLOT, Duty.BILL))
+    assert (slot.outcome, bills.outcome) == ("done", "incomplete")
+    assert heard == ["my own slot", *returned] == [slot.note, bills.note]
+    assert returned[0].startswith("no bills: no home's readings are complete")

@@ -6,7 +6,7 @@ from datetime import date, timedelta
 from chaincode.metering.records import HomeBill, HomePeriod
 from market.agents.household import Household
 from market.local_time import day_start_s, time_zone
-from market.service.duties.bills import bill_days
+from market.service.duties.morning import run_morning
 from market.service.duties.opening import gather, open_days, prepare
 from market.service.hosting import SilentHouses
 from market.service.market import Market
@@ -64,14 +64,18 @@ async def opened(town, clock=None):
 
 
 async def morning_after(market, day):
-    """Do what is due on the morning after a day; return what the journal says."""
+    """Do what is due on the morning after a day; return the journal's note."""
+    return (await result_of_morning_after(market, day)).note
+
+
+async def result_of_morning_after(market, day):
     event = next(
         each for each in events_of(market.settings, day + timedelta(days=1)) if each.duty is Duty.BILL
     )
     await market.clock.wait_until(event.at_s)
     await gather(market, day)
     await open_days(market)
-    return await bill_days(market, event)
+    return await run_morning(market, event)
 
 
 async def bill_of(market, home, day=FIRST):

@@ -2,7 +2,7 @@ from datetime import date
 from itertools import islice
 
 from market.local_time import local_time
-from market.town.agenda import Duty, agenda, events_of
+from market.town.agenda import DONE, INCOMPLETE, WAITS, Duty, DutyResult, agenda, events_of
 from market.town.settings import MarketSettings
 
 SETTINGS = MarketSettings(
@@ -33,3 +33,10 @@ def test_the_agenda_goes_on_after_the_event_that_was_done_last():
 def test_slots_of_a_short_stop_are_made_up_for():
     late = next(event for event in events_of(SETTINGS, date(2026, 12, 24)) if event.duty is Duty.SLOT)
     assert late.latest_s - late.at_s == 86_400
+
+
+def test_joined_results_keep_the_worst_status_and_drop_empty_notes():
+    done, incomplete = DutyResult("billed"), DutyResult("no readings", INCOMPLETE)
+    assert DutyResult.join([incomplete, DutyResult(), done]) == DutyResult("no readings; billed", INCOMPLETE)
+    assert DutyResult.join([incomplete, DutyResult(status=WAITS)]).status == WAITS
+    assert DutyResult.join([]) == DutyResult("", DONE)

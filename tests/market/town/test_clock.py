@@ -4,6 +4,7 @@ from chaincode.accounts.records import Party
 from chaincode.auction.messages import SlotRef
 from chaincode.auction.records import Slot
 from market.service.duties.orders import place_orders
+from market.town.agenda import DutyResult
 from market.town.clock import ReplayClock
 from tests.market.service.town import FIRST, OPENS, make_town, opened, start_s
 
@@ -50,7 +51,10 @@ async def test_a_short_jump_runs_the_timers_that_it_passes(tmp_path):
     async with resting(tmp_path) as market:
         now_s = int(market.clock.seconds())
         ref = SlotRef(market_id=market.settings.market_id, slot_start_s=now_s + HOUR_S)
-        assert await place_orders(market, ref.slot_start_s, {"ann": 100, "bob": -100}, due_s=now_s) == ""
+        assert (
+            await place_orders(market, ref.slot_start_s, {"ann": 100, "bob": -100}, due_s=now_s)
+            == DutyResult()
+        )
         before = await market.utility.evaluate("auction:read_slot", ref, Slot)
         await market.clock.wait_until(now_s + 60)
         await market.utility.describe()

@@ -9,6 +9,7 @@ from contextlib import AsyncExitStack, closing
 from datetime import date
 from unittest.mock import patch
 
+import psutil
 import pytest
 from msgspec.structs import replace
 from typer.testing import CliRunner
@@ -19,8 +20,9 @@ from market.billing.invoicing import documents
 from market.billing.invoicing.documents import read_issued
 from market.billing.invoicing.numbering import InvoicesBusy, writing
 from market.commands.market.main import app
-from market.office.invoice_runs.job import latest_job
+from market.office.invoice_runs import process
 from market.office.invoice_runs.months import NO_READINGS, Office
+from market.office.invoice_runs.progress import latest_job
 from market.office.invoice_runs.report import last_run
 from market.office.invoice_runs.run import preview_run, write_run
 from market.portal.app import create_app
@@ -28,11 +30,12 @@ from market.portal.context import Portal
 from market.portal.people.accounts import Accounts, Role
 from market.service.duties.monthly_invoices import write_held_back
 from market.service.duties.opening import prepare
+from market.service.duties.text_results import result_of
 from market.service.hosting import SilentHouses
 from market.service.market import Market
 from market.service.views import open_views
 from market.store.views import Views
-from market.town.agenda import Duty, events_of, outcome_of
+from market.town.agenda import Duty, events_of
 from market.town.clock import ReplayClock
 from market.town.folder import SETTINGS, Town
 from market.town.ledger import running_ledger
@@ -78,7 +81,7 @@ async def monthly_duty(market, day):
     """Write the invoices, and the journal's entry, as the service does."""
     note, issued = await invoices_of(market, day)
     [event] = [each for each in events_of(market.settings, day) if each.duty is Duty.INVOICES]
-    market.records.note(event, outcome_of(note), note)
+    market.records.note(event, result_of(note).status, note)
     return note, issued
 
 
@@ -294,8 +297,19 @@ def clerks_steps(portal):
     assert [each["total_nano"] for each in ann.get("/money.json").json["tariff_days"]] == [2_775_000_000] * 3
     assert "Days without sharing" in ann.get("/money").text
 
-    (town.path / "run/invoices.json").write_text(
-        '{"is_preview": false}'
-    )  # as a portal that was killed leaves it
+    with writing(town.invoices):  # as the service does
+        process.start_job(town, portal.ledger(), is_preview=False, wait_s=120)
+    assert "try again when that has ended" in latest_job(town).problem
+
+    others = set(psutil.Process().children())
+    process.start_job(town, portal.ledger(), is_preview=True, wait_s=0)
+    [child] = set(psutil.Process().children()) - others
+    child.suspend()
+    assert latest_job(town).is_running
+    with pytest.raises(InvoicesBusy):
+        process.start_job(town, portal.ledger(), is_preview=True, wait_s=0)
+    child.kill()
+    child.wait()
     assert latest_job(town).is_interrupted
     assert "Nothing is lost" in clerk.get("/office/invoices").text
+    assert "Nothing is lost" not in clerk.post("/office/invoices", follow_redirects=True).text

@@ -8,7 +8,7 @@ from chaincode.registry.records import Home, PageOfHomes
 from market.agents.household import Household
 from market.agents.store import Reading, Source
 from market.billing.bills.statement import audit
-from market.service.duties.bills import bill_days
+from market.service.duties.morning import run_morning
 from market.town.agenda import Duty, Event
 from network.client import AsyncClient, Refused
 from tests.market.service.town import (
@@ -92,7 +92,7 @@ async def test_a_stop_before_any_transaction_changes_no_bill(town, monkeypatch, 
         with monkeypatch.context() as patch:
             patch.setattr(AsyncClient, "submit", submit_or_stop)
             with pytest.raises(Stopped):
-                await bill_days(market, event)
+                await run_morning(market, event)
         assert "2 homes billed, 2 by their meters" in await morning_after(market, FIRST)
         assert await _amounts(market) == [BILLED_NANO] * 2
 

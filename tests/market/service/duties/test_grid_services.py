@@ -28,13 +28,21 @@ from market.service.duties.grid_services import (
 from market.service.views import keeping_views, open_views
 from market.store.records import Kind
 from market.store.views import Views
-from market.town.agenda import Incomplete
+from market.town.agenda import INCOMPLETE
 from market.town.clock import ReplayClock
 from market.town.ledger import running_ledger
 from market.town.proofs import latest_invoice, prove_bills
 from tests.chaincode.services.world import EVENING, RESERVE
 from tests.market.service.duties.test_monthly_invoices import CUSTOMERS, invoices_of
-from tests.market.service.town import FIRST, make_town, morning_after, opened, start_s, write_readings
+from tests.market.service.town import (
+    FIRST,
+    make_town,
+    morning_after,
+    opened,
+    result_of_morning_after,
+    start_s,
+    write_readings,
+)
 
 HOUR_S, CENT = 3_600, 10**7
 DAYS = [FIRST + timedelta(days=number) for number in range(5)]
@@ -224,7 +232,7 @@ async def test_an_event_whose_baselines_are_lost_is_not_proven_by_others(tmp_pat
         await announce(market)
         market.records.forget_baselines(before_s=2**40, but=())
         write_day(town, EVENT_DAY, AT1=KEPT)
-        note = await morning_after(market, EVENT_DAY)
-        assert isinstance(note, Incomplete)
-        assert "its baselines are not in the records" in note
+        result = await result_of_morning_after(market, EVENT_DAY)
+        assert result.status == INCOMPLETE
+        assert "its baselines are not in the records" in result.note
         assert (await read_event(market.utility, EVENT)).phase is Phase.FIRM

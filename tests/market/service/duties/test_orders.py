@@ -12,7 +12,7 @@ from market.service import market as markets
 from market.service.duties import orders
 from market.service.duties.orders import place_orders
 from market.service.run import run
-from market.town.agenda import INCOMPLETE, Duty, Incomplete
+from market.town.agenda import DONE, INCOMPLETE, Duty
 from tests.market.service.town import FIRST, make_town, opened, start_s
 
 NOON_S = start_s(FIRST) + 12 * 3_600
@@ -28,31 +28,31 @@ async def market(tmp_path, monkeypatch):
 
 
 async def order(market, slot_start_s, *energies_wh):
-    """Return the note, and the demand in the book."""
+    """Return the result, and the demand in the book."""
     wanted_wh = {each.home: energy_wh for each, energy_wh in zip(HOMES, energies_wh, strict=True)}
-    note = await place_orders(market, slot_start_s, wanted_wh, due_s=int(market.clock.seconds()))
+    result = await place_orders(market, slot_start_s, wanted_wh, due_s=int(market.clock.seconds()))
     slot = SlotRef(market_id=market.settings.market_id, slot_start_s=slot_start_s)
-    return note, (await market.utility.evaluate("auction:read_slot", slot, Slot)).demand_wh
+    return result, (await market.utility.evaluate("auction:read_slot", slot, Slot)).demand_wh
 
 
 async def test_the_note_counts_orders_that_are_refused_displaced_or_late(market, monkeypatch):
     assert await order(market, NOON_S, 100, 200, 300, 10, 0) == ("", 600)
 
-    note, demand_wh = await order(market, NOON_S + 3_600, 100, 900_000, 0, 0, 0)
-    assert (note, demand_wh) == ("1 of 2 orders are in the book: 1 refused with BEYOND_CAPACITY", 100)
-    assert not isinstance(note, Incomplete)
+    result, demand_wh = await order(market, NOON_S + 3_600, 100, 900_000, 0, 0, 0)
+    assert (result.note, demand_wh) == ("1 of 2 orders are in the book: 1 refused with BEYOND_CAPACITY", 100)
+    assert result.status == DONE
 
     for module in (places, orders):
         monkeypatch.setattr(module, "MAX_ORDERS", 3)
     for _ in range(2):  # as after a stop
-        note, demand_wh = await order(market, NOON_S + 7_200, 100, 200, 300, 400, 60)
-        assert note == "3 of 5 orders are in the book: 2 found no place among the 3 of a full book"
-        assert (demand_wh, type(note)) == (900, Incomplete)
+        result, demand_wh = await order(market, NOON_S + 7_200, 100, 200, 300, 400, 60)
+        assert result.note == "3 of 5 orders are in the book: 2 found no place among the 3 of a full book"
+        assert (demand_wh, result.status) == (900, INCOMPLETE)
 
     await market.clock.wait_until(NOON_S + 10_800)
     height = (await market.utility.describe()).height
-    note, demand_wh = await order(market, NOON_S + 10_800, 100, 200, 300, 400, 60)
-    assert (note, demand_wh) == ("0 of 5 orders are in the book: 5 came too late", 0)
+    result, demand_wh = await order(market, NOON_S + 10_800, 100, 200, 300, 400, 60)
+    assert (result.note, demand_wh) == ("0 of 5 orders are in the book: 5 came too late", 0)
     blocks = market.utility.blocks(height + 1, to_height=(await market.utility.describe()).height)
     assert sum([len(block.results) async for block in blocks]) == 1, "the others are not even sent"
 

@@ -1,0 +1,95 @@
+"""The progress of a run or preview that a clerk has started in the portal.
+
+The process that does the job writes its state to a file and holds a lock, so every portal process sees both.
+A job that is marked as running while its lock is free was interrupted.
+"""
+
+import time
+from pathlib import Path
+from typing import IO, Final
+
+import msgspec
+from msgspec.structs import replace
+
+from identity import files
+from market.office.invoice_runs.plan import Progress
+from market.office.invoice_runs.report import Run
+from market.town.folder import Town
+
+JOB_FILE: Final = "run/invoices.json"
+
+SAVE_EVERY_S: Final = 0.5
+
+RETRY_S: Final = 0.02
+"""Pause between attempts to take the lock, s."""
+
+
+class Job(msgspec.Struct, frozen=True, kw_only=True):
+    """The state of the latest run or preview that was started in the portal.
+
+    Fields
+    ------
+    is_drawing : True while it writes invoices, False while it checks months
+    done, of : the number of these invoices or months that are finished, and their total
+    is_interrupted : whether its process ended before the job was finished
+    problem, lacks_ledger : why it failed, and whether the cause was a ledger that did not answer
+    preview, after_number : the result of a preview, and the number of the last invoice at that time
+    """
+
+    is_preview: bool
+    is_running: bool = True
+    is_drawing: bool = False
+    done: int = 0
+    of: int = 0
+    is_interrupted: bool = False
+    problem: str = ""
+    lacks_ledger: bool = False
+    preview: Run | None = None
+    after_number: int = 0
+
+
+def latest_job(town: Town) -> Job | None:
+    """Return the state of the latest job; None if there was none."""
+    job = _read(town)
+    if job is not None and job.is_running and (lock := lock_job(town, tries=1)) is not None:
+        with lock:
+            job = _read(town)  # it may have ended just now
+        return replace(job, is_running=False, is_interrupted=True) if job and job.is_running else job
+    return job
+
+
+def save_job(folder: Path, job: Job) -> None:
+    """Write a job's state into a market folder, even one with faulty settings; the caller holds the lock."""
+    files.replace(folder / JOB_FILE, msgspec.json.encode(job), mode=files.PRIVATE)
+
+
+def progress_saver(town: Town, job: Job) -> Progress:
+    """Return a callback that saves a job's progress: after each month, and twice a second for invoices."""
+    saved_s = 0.0
+
+    def save(is_drawing: bool, done: int, of: int) -> None:
+        nonlocal saved_s
+        if not is_drawing or time.monotonic() > saved_s + SAVE_EVERY_S:
+            save_job(town.path, replace(job, is_drawing=is_drawing, done=done, of=of))
+            saved_s = time.monotonic()
+
+    return save
+
+
+def lock_job(town: Town, *, tries: int) -> IO[str] | None:
+    """Take the lock of the running job; None if another process holds it."""
+    files.make_folder((town.path / JOB_FILE).parent)
+    for tried in range(tries):
+        time.sleep(RETRY_S if tried else 0)
+        try:
+            return files.lock((town.path / JOB_FILE).with_suffix(".lock"))
+        except BlockingIOError:
+            continue
+    return None
+
+
+def _read(town: Town) -> Job | None:
+    try:
+        return msgspec.json.decode((town.path / JOB_FILE).read_bytes(), type=Job)
+    except (FileNotFoundError, msgspec.DecodeError):  # a new job finds out everything that it held
+        return None

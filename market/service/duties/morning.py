@@ -1,0 +1,191 @@
+"""The morning's duty: import meter files, estimate what is missing, bill, and archive. See `STEPS`."""
+
+import asyncio
+from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import dataclass
+from datetime import date, timedelta
+from typing import Final
+
+from chaincode.metering.records import Missed, PeriodRef
+from market.agents.alone import relive_alone
+from market.agents.consent import Purpose
+from market.agents.ledger import Alone
+from market.holds.declarations import PrivateTrade
+from market.office.invoice_runs.report import note_change
+from market.service.duties.archive import archive_days
+from market.service.duties.bills import bill_day, bills_on_ledger
+from market.service.duties.erasure import erase_due
+from market.service.duties.grid_services import serve_grid
+from market.service.duties.private_trades import billed_otherwise, declared_trades
+from market.service.market import Market
+from market.town.agenda import INCOMPLETE, DutyResult, Event
+from market.town.periods import LATE_DAYS
+from market.town.readings.estimates import estimate_day, estimated_on
+from market.town.readings.inbox import take_inbox
+from network.client import Refused, whole
+from wattloom import DAY_S
+from wattloom.errors import WattloomError
+from wattloom.logs import log
+
+RECENT_DAYS: Final = 3
+"""Number of mornings, once a day's estimates are due, on which even its billed homes are checked for gaps."""
+
+
+@dataclass(slots=True)
+class Morning:
+    """The state that the steps of one morning share.
+
+    Attributes
+    ----------
+    private_trades : those that homes have declared to the hold node; a step reads them for later steps
+    """
+
+    market: Market
+    event: Event
+    private_trades: Sequence[PrivateTrade] = ()
+
+    @property
+    def today(self) -> date:
+        """The day on which the duty is due; after a stop it may be in the past."""
+        return self.market.day(self.event.at_s)
+
+    @property
+    def yesterday(self) -> date:
+        """The day that is billed for the first time."""
+        return self.market.day(self.event.subject_s)
+
+
+Step = Callable[[Morning], Awaitable[list[DutyResult] | None]]
+"""A step of the morning; it returns its results for the journal, if it has any."""
+
+
+async def _import_meter_files(morning: Morning) -> list[DutyResult]:
+    notes = await asyncio.to_thread(take_inbox, morning.market.town, morning.market.records)
+    return list(map(DutyResult, notes))
+
+
+async def _erase_homes(morning: Morning) -> list[DutyResult]:
+    notes = await asyncio.to_thread(erase_due, morning.market.town, morning.market.records, morning.today)
+    return list(map(DutyResult, notes))
+
+
+async def _estimate_savings(morning: Morning) -> None:
+    """Simulate yesterday without the community, for each hosted home whose devices it may have affected."""
+    market, day = morning.market, morning.yesterday
+    plans_together = market.settings.trading.coordination != "none"
+    affected = [
+        each
+        for each in market.homes
+        if each.is_hosted
+        and (each.allows(Purpose.BALANCE) or (each.trades_on(day) and (plans_together or each.agent_orders)))
+    ]
+    ledger = Alone(market.settings.calendar, market.tariff)
+    try:
+        await asyncio.to_thread(relive_alone, affected, ledger, market.records, day)
+    except WattloomError as error:  # bills matter more
+        log.warning("a day has no estimate of savings", day=str(day), reason=str(error))
+
+
+async def _mark_private_trades_due(morning: Morning) -> None:
+    """Read the declared private trades, and mark the days for billing whose bills do not match them."""
+    market = morning.market
+    with declared_trades(market.town) as declared:
+        morning.private_trades = declared.list_complete() if declared else []
+    for day_start_s in billed_otherwise(market, morning.private_trades, at_s=morning.event.at_s):
+        market.records.make_due(day_start_s)
+
+
+async def _mark_missed_trades_due(morning: Morning) -> None:
+    """Mark earlier days for billing if another organisation has since reported missed trades on them."""
+    market = morning.market
+    if not market.settings.ledger.gateways:
+        return
+    for back in range(1, LATE_DAYS):
+        period = await market.period(morning.yesterday - timedelta(days=back))
+        if period is None or not period.by_meter:
+            continue
+        ref = PeriodRef(organisation=period.organisation, slot_start_s=period.slot_start_s)
+        if (await market.utility.evaluate("metering:read_missed", ref, whole(Missed))).changes_bills:
+            market.records.make_due(period.slot_start_s)
+
+
+async def _estimate_silent_meters(morning: Morning) -> None:
+    """Estimate the readings that are overdue, also on days that were never opened."""
+    market, today = morning.market, morning.today
+    settings, records = market.settings, market.records
+    opened = min(market.town.tariffs.first_days(), default=today)
+    homes, due = records.households(), records.due_days()
+    for day in (today - timedelta(days=back) for back in range(LATE_DAYS, 0, -1)):
+        waited = (today - estimated_on(settings, day)).days
+        if not settings.readings.estimate or day < opened or waited < 0:
+            continue
+        start_s = market.slots_of(day).start
+        unbilled = {each.home for each in homes if each.takes_part(day)} - records.billed_homes(start_s)
+        # A home with a statement may have lost its readings to a change of meters.
+        if unbilled or start_s in due or waited < RECENT_DAYS:
+            on_ledger = await bills_on_ledger(market, day) if unbilled else {}
+            lost = {home for home in unbilled if market.town.party(home) in on_ledger}  # by a restore
+            await asyncio.to_thread(estimate_day, market.town, records, day, but=lost)
+
+
+async def _delete_unassigned_readings(morning: Morning) -> None:
+    """Delete the readings that belong to no home, once they are too old for any bill."""
+    morning.market.records.forget_set_aside(before_s=morning.event.at_s - (LATE_DAYS + 2) * DAY_S)
+
+
+async def _bill_due_days(morning: Morning) -> list[DutyResult]:
+    """Bill yesterday and each day that is marked for billing, the oldest first."""
+    market, yesterday_s = morning.market, morning.event.subject_s
+    due, results = market.records.due_days(), []
+    for start_s in sorted({*due, yesterday_s}):
+        day = market.day(start_s)
+        if market.slots_of(day).stop > market.clock.seconds():
+            continue  # a file has the first hours of a day that is not over
+        try:
+            result = await bill_day(market, start_s, morning.private_trades)
+        except Refused as refusal:
+            log.warning("bills refused", day=str(day), reason=str(refusal))
+            market.records.make_due(start_s)
+            note = f"the ledger refuses the bills: {refusal.code}; they are tried again tomorrow"
+            result = DutyResult(note, INCOMPLETE)
+        else:
+            if start_s in due:
+                note_change(market.town, market.records, day)
+                market.records.settle_day(start_s, due[start_s])
+        results.append(
+            result if start_s == yesterday_s else DutyResult(f"{day}: {result.note}", result.status)
+        )
+    return results
+
+
+async def _settle_grid_events(morning: Morning) -> list[DutyResult]:
+    return await serve_grid(morning.market)
+
+
+async def _archive_closed_days(morning: Morning) -> list[DutyResult]:
+    return await archive_days(morning.market)
+
+
+STEPS: Final[Sequence[Step]] = (
+    _import_meter_files,
+    _erase_homes,
+    _estimate_savings,
+    _mark_private_trades_due,
+    _mark_missed_trades_due,
+    _estimate_silent_meters,
+    _delete_unassigned_readings,
+    _bill_due_days,
+    _settle_grid_events,
+    _archive_closed_days,
+)
+"""The morning's steps, in order. After a failure all run again, so each must be safe to repeat."""
+
+
+async def run_morning(market: Market, event: Event) -> DutyResult:
+    """Run all `STEPS`, and join their results."""
+    morning, results = Morning(market, event), list[DutyResult]()
+    for step in STEPS:
+        results += await step(morning) or []
+        if step is _bill_due_days:
+            results.reverse()  # the journal cuts long notes, so the newest day's bills come first
+    return DutyResult.join(results)

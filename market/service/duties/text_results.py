@@ -1,0 +1,39 @@
+"""Duties as programs see them: the entries of `DUTIES` and `write_invoices` return a note as a string.
+
+Only this border uses strings. Behind it, duties return a `DutyResult`.
+"""
+
+from collections.abc import Awaitable, Callable
+
+from market.service.market import Market
+from market.town.agenda import DutyResult, Event
+
+
+class _Note(str):
+    """A note that remembers its result, so that a program which wraps a duty does not lose the status."""
+
+    __slots__ = ("result",)
+    result: DutyResult
+
+
+def as_text(result: DutyResult) -> str:
+    """Return a result's note, from which `result_of` gets the result back."""
+    note = _Note(result.note)
+    note.result = result
+    return note
+
+
+def result_of(note: str | None) -> DutyResult:
+    """Return the result behind a note; a program's own duty that returns a plain string or None is done."""
+    return note.result if isinstance(note, _Note) else DutyResult(note or "")
+
+
+def returning_text(
+    duty: Callable[[Market, Event], Awaitable[DutyResult]],
+) -> Callable[[Market, Event], Awaitable[str]]:
+    """Return a duty in the form that `DUTIES` holds."""
+
+    async def perform(market: Market, event: Event) -> str:
+        return as_text(await duty(market, event))
+
+    return perform
