@@ -1,1 +1,1 @@
-"""A clerk's work on a town, for pages and commands alike: customers, moves, invoices and the bank."""
+"""A clerk's work, shared by pages and commands: customers, moves, invoices and the bank."""

@@ -1,7 +1,7 @@
 """The clerk's work with the bank: statements, movements in doubt, arrears, second debits and refunds.
 
 Each change holds the lock of the invoices, first asks the ledger what it has counted, then writes the
-journal, and last counts that on the ledger. The next one, or the service, does what a crash has left.
+journal, and last counts that on the ledger. After a crash, the next change or the service finishes it.
 """
 
 import asyncio
@@ -32,20 +32,20 @@ from wattloom.errors import WattloomError
 from wattloom.logs import log
 
 PATIENCE_S: Final = 5.0
-"""So long a change waits for another writer of the invoices."""
+"""Timeout for the lock on the invoices, s."""
 
 
 class Outcome(msgspec.Struct, frozen=True, kw_only=True):
-    """What a step books, or would book.
+    """The result of booking bank movements, or its preview.
 
     Fields
     ------
     lines : the new movements, or the one that the clerk has decided about
     items : the invoices that they touch, as these stand afterwards
     known, pending : movements that were booked before, and entries that the bank has not booked yet
-    other_accounts : their statements are left out
+    other_accounts : accounts that are not the utility's; their statements are ignored
     after_gap : statements before which one may be missing
-    waiting : what the ledger has not taken yet, and why
+    waiting : payments that the ledger has not counted yet, with the reasons
     """
 
     is_booked: bool
@@ -60,7 +60,7 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Ordered(msgspec.Struct, frozen=True, kw_only=True):
-    """A debit, or with negative cents a refund; for a debit this is what the customer must be told."""
+    """A debit, or with negative cents a refund, with the details that the customer's notice needs."""
 
     number: int
     home: str
@@ -83,9 +83,9 @@ class LaterOrders(msgspec.Struct, frozen=True, kw_only=True):
 
 @dataclass(frozen=True, slots=True)
 class BankDesk:
-    """A town's bank work on one day; `client` is its settlement agent, and `by` the clerk's account.
+    """The bank operations of one day; `client` is the settlement agent, and `by` the clerk's account.
 
-    Its methods raise `BillingError` for what they refuse, and `ClientError` without the ledger. Then nothing
+    Its methods raise `BillingError` for a refusal, and `ClientError` if the ledger is down. Then nothing
     is booked. A preview needs no ledger.
     """
 
@@ -122,13 +122,13 @@ class BankDesk:
             )
 
     async def assign(self, movement_id: str, numbers: Sequence[int], *, book: bool) -> Outcome:
-        """Let a movement pay invoices, in place of what was decided before."""
+        """Assign a bank movement to invoices, replacing any earlier decision."""
         async with self._books(will_write=book) as books:
             step = booking.plan_assignment(books, movement_id, numbers, self.today)
             return await self._finish(books, step, book=book)
 
     async def set_aside(self, movement_ids: Sequence[str], *, book: bool) -> Outcome:
-        """Let movements belong to no invoice."""
+        """Mark bank movements as belonging to no invoice."""
         async with self._books(will_write=book) as books:
             step = booking.plan_setting_aside(books, movement_ids, self.today)
             return await self._finish(books, step, book=book)
@@ -165,7 +165,7 @@ class BankDesk:
         return LaterOrders(is_written=write, file=file.name, creditor_id=creditor_id, orders=orders)
 
     async def arrears(self) -> tuple[Arrears, str]:
-        """Return what is overdue; and why, if so, payments that only the ledger knows may be missing."""
+        """Return the arrears, and an error message if the ledger could not be asked for its payments."""
         try:
             books, problem = await catch_up(self.folder, self.client, self.today, count=False), ""
         except (ClientError, WattloomError) as error:
@@ -207,7 +207,7 @@ async def catch_up(folder: Path, client: LedgerClient, today: date, *, count: bo
 
     Raises
     ------
-    BillingError, ClientError : another writer is at work, a file is damaged, or the ledger is away
+    BillingError, ClientError : another writer is at work, a file is damaged, or the ledger is down
     """
     if not (folder / BANK).is_dir() or read_gap(folder).held_since_s is not None:
         return None

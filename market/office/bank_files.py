@@ -1,4 +1,4 @@
-"""The clerk's work with the files for the bank: see them, add payments that have waited, and renew one."""
+"""The clerk's work with payment files for the bank: list them, add waiting payments, and renew a file."""
 
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable
@@ -25,7 +25,7 @@ from network.client import AsyncClient
 T = TypeVar("T")
 
 PATIENCE_S: Final = 5.0
-"""So long a step waits for the ledger, and for another writer of the invoices."""
+"""Timeout for the ledger, and for the lock on the invoices, s."""
 
 
 class Payment(msgspec.Struct, frozen=True, kw_only=True):
@@ -38,7 +38,7 @@ class Payment(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class WaitingPayment(msgspec.Struct, frozen=True, kw_only=True):
-    """A payment that is in no file; `faults` has for each field what is wrong with it, and the remedy."""
+    """A payment that is in no bank file; `faults` pairs each bad field with its problem and remedy."""
 
     number: int
     home: str
@@ -51,7 +51,7 @@ class BankFilesState(msgspec.Struct, frozen=True, kw_only=True):
 
     Fields
     ------
-    ready : those that the next files get, as far as the homes' accounts cover the payouts
+    ready : the payments that will go into the next files, as far as the homes' accounts cover the payouts
     """
 
     today: date
@@ -83,11 +83,11 @@ def state_of(town: Town, records: Records, today: date) -> BankFilesState:
 
 
 async def write_ready(town: Town, records: Records, client: LedgerClient, today: date) -> list[str]:
-    """Put the payments that wait no longer into new files, and return their names; as the settlement agent.
+    """Write the payments that are ready into new files, and return their names; `client` is the bank officer.
 
     Raises
     ------
-    BillingError, ClientError : a restore holds the invoices, another writer is at work, or the ledger is away
+    BillingError, ClientError : a restore holds the invoices, another writer is at work, or the ledger is down
     """
     folder, customers = town.invoices, customers_of(town, records)
     with writing(folder, patience_s=PATIENCE_S):
@@ -97,7 +97,7 @@ async def write_ready(town: Town, records: Records, client: LedgerClient, today:
 
 
 def release(town: Town, numbers: Iterable[int]) -> None:
-    """Let payments go into a file that are held since a restore or a return; raise `BillingError`."""
+    """Release payments that are held since a restore or a returned debit; raise `BillingError`."""
     folder = town.invoices
     with writing(folder, patience_s=PATIENCE_S):
         require_resumed(folder)
@@ -129,7 +129,7 @@ async def renew(
 
 
 def as_bank(town: Town, endpoint: Endpoint, act: Callable[[LedgerClient], Awaitable[T]]) -> T:
-    """Act on the ledger as the town's settlement agent, for a command or a page; raise `ClientError`."""
+    """Run a ledger call as the settlement agent, for a command or a page; raise `ClientError`."""
 
     async def run() -> T:
         async with AsyncClient(

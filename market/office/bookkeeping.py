@@ -1,4 +1,4 @@
-"""A town's month for bookkeeping, checked against its ledger, as tables for a spreadsheet."""
+"""Export a month for bookkeeping as CSV tables, checked against the ledger."""
 
 from collections.abc import Sequence
 from datetime import date
@@ -24,7 +24,7 @@ from network.client import ClientError
 
 
 def export_month(town: Town, endpoint: Endpoint, first: date) -> Export:
-    """Return the month that begins on a day; a ledger that is away is one of its problems.
+    """Return the export of the month that begins on `first`; an unreachable ledger is listed as a problem.
 
     Raises
     ------
@@ -46,7 +46,7 @@ def export_month(town: Town, endpoint: Endpoint, first: date) -> Export:
 async def ask_ledger(
     issued: Sequence[IssuedInvoice], books: Books, client: LedgerClient
 ) -> tuple[OnLedger, list[str]]:
-    """Return what the ledger has counted of all invoices, and in words where the books say otherwise."""
+    """Return the ledger's totals for all invoices, and a sentence for each difference from the books."""
     debts, banked = await counting.debts_on_ledger(books, client), last_banked(books.folder)
     payouts = {
         PaymentRef(party_id=each.party_id, reference=each.reference): each

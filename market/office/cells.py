@@ -1,7 +1,7 @@
-"""Cells as a clerk types them and a spreadsheet changes them: text, IDs, days, and what is wrong with them.
+"""Parse the cells of a table or form (text, IDs, dates), and detect the damage that spreadsheets do.
 
-Slip      one cell cannot be used, or deserves a second look
-BadCells  all slips of a row or a form
+CellProblem  one cell cannot be used, or should be checked
+BadCells     all problems of a row or a form
 """
 
 import re
@@ -21,7 +21,7 @@ Cells = Mapping[str, str]
 """Text by column. A column that is not there leaves its field as it is."""
 
 Say = Callable[..., str]
-"""Fills in a sentence's values, as `gettext` does."""
+"""A function that translates a sentence and fills in its values, as `gettext` does."""
 
 SCIENTIFIC: Final = re.compile(r"\d(?:[.,]\d+[eE][+-]?|[eE][+-])\d+")
 FORMATTED: Final = re.compile(r"[1-9]\d?([.,' ]\d{3})+|\d{3}([.,]\d{3})+|\d+[.,]0+")
@@ -46,7 +46,7 @@ class Slip(WattloomError):
         super().__init__(": ".join(filter(None, (column, self.said(in_english)))))
 
     def said(self, say: Say) -> str:
-        """Return the sentence in somebody's language."""
+        """Return the sentence, translated by `say`."""
         return say(self.sentence, **self.values)
 
 
@@ -60,7 +60,7 @@ class BadCells(WattloomError):
 
 @contextmanager
 def noting(slips: list[Slip]) -> Iterator[None]:
-    """Note what is wrong and go on, so that one round names every bad cell."""
+    """Collect cell problems instead of raising them, so that one pass reports every bad cell."""
     try:
         yield
     except Slip as slip:
@@ -137,7 +137,7 @@ def read_yes(cell: str, column: str) -> bool:
 
 
 def printable(text: str) -> str:
-    """Return a stranger's text so that it can neither steer a terminal nor hide what stands beside it."""
+    """Replace control and invisible characters in untrusted text, so that it is safe to display."""
     return "".join(each if each.isprintable() else "\N{REPLACEMENT CHARACTER}" for each in text)
 
 

@@ -69,7 +69,7 @@ def customer_from(cells: Cells, before: Customer | None = None) -> Customer:
 
 
 def cells_of(customer: Customer | None) -> dict[str, str]:
-    """Return the cells from which `customer_from` makes the same customer; blank ones for nobody."""
+    """Return the cells from which `customer_from` makes the same customer; blank cells for None."""
     if customer is None:
         return dict.fromkeys(cells_of(Customer(name="")), "")
     mandate, has_comma = customer.mandate, any("," in line for line in customer.address)
@@ -189,4 +189,4 @@ _FIELDS: Final[dict[str, tuple[str, Callable[[str, str], object]]]] = {
     "owes_vat": ("owes_vat", read_yes),
     "vat_since": ("vat_since", read_day),
 }
-"""Columns that are one field each: the field, and what reads the cell."""
+"""The columns that map to one field each: the field's name, and the function that parses the cell."""

@@ -1,4 +1,4 @@
-"""A town's customers, in one place: the records, and `customers.yaml` for the homes that the records lack.
+"""A market's customers: those in the records, plus those that only `customers.yaml` has.
 
 The file also names the utility. Imports and edits go to the records alone, so the file keeps its comments.
 """
@@ -16,11 +16,11 @@ from market.town.folder import Town
 from market.town.records import Records
 
 CUSTOMERS: Final = "customers.yaml"
-"""The utility as it stands on invoices, and customers kept by hand; without it nobody gets an invoice."""
+"""The file with the utility's invoice details and hand-kept customers; no invoice is written without it."""
 
 
 def customers_of(town: Town, records: Records) -> Customers:
-    """Return the utility and its customers, each with the days that both its home and the file have.
+    """Return the utility and its customers; a customer's days are limited by both its home and the file.
 
     Raises
     ------
@@ -33,11 +33,11 @@ def customers_of(town: Town, records: Records) -> Customers:
         )
     homes = written.homes | records.customers()
     for each in records.households():
-        if told := homes.get(each.home):
-            by_hand = written.homes.get(each.home, told)  # the records keep days in households alone
+        if customer := homes.get(each.home):
+            by_hand = written.homes.get(each.home, customer)  # the records keep days in households alone
             since = max(filter(None, (by_hand.since, each.since)), default=None)
             until = min(filter(None, (by_hand.until, each.until)), default=None)
-            homes[each.home] = replace(told, since=since, until=until)
+            homes[each.home] = replace(customer, since=since, until=until)
     return replace(written, homes=homes)
 
 
@@ -56,7 +56,7 @@ def customer_of(town: Town, records: Records, home: str) -> Customer | None:
 
 
 def customers_in_file(town: Town) -> Customers | None:
-    """Return what `customers.yaml` says, None without one; raise `BillingError` for a mistake."""
+    """Read `customers.yaml`; None if it is missing. Raise `BillingError` for a mistake."""
     file = town.path / CUSTOMERS
     if not file.is_file():
         return None

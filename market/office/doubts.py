@@ -1,4 +1,4 @@
-"""What a row of homes may be right about, and a clerk should still look at. No doubt stops an import."""
+"""Warnings about imported rows that may be correct, but that a clerk should check. None stops an import."""
 
 import re
 from collections import Counter
@@ -31,7 +31,7 @@ _BANK_FAULTS: Final = {
 
 
 def doubts_of_customer(customer: Customer, before: Customer | None, *, today: date) -> Iterator[Slip]:
-    """Yield what is unusual about a new or changed customer."""
+    """Yield warnings about a new or changed customer."""
     if before is not None and before.name != customer.name:
         yield Slip(
             "if another person has moved in, enter a move instead: this home's data would be theirs", "name"
@@ -51,7 +51,7 @@ def doubts_of_customer(customer: Customer, before: Customer | None, *, today: da
 
 
 def short_numbers(rows: Sequence[Row]) -> dict[int, list[Slip]]:
-    """Return, by line, numbers that are shorter than most in a column of which none begins with a zero."""
+    """Return, by line, warnings about numbers that may have lost leading zeros, being shorter than most."""
     found: dict[int, list[Slip]] = {}
     for column in ("meter", "feed_in_meter", "postcode"):
         numbers = {row.line: cell for row in rows if (cell := row.cells.get(column, "")).isdecimal()}

@@ -15,7 +15,7 @@ from market.office.cells import BadCells, Cells, Slip, noting, read_day, read_id
 
 
 def household_from(cells: Cells, name: str, before: Household | None, *, today: date) -> Household:
-    """Return the home that cells describe; a new one takes part from tomorrow unless they say more.
+    """Return the home that cells describe; a new one takes part from tomorrow unless they give a date.
 
     Raises
     ------

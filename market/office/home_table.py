@@ -52,7 +52,7 @@ HEADINGS: Final = {
     "owes_vat": "umsatzsteuerpflichtig, ust-pflichtig",
     "vat_since": "ust seit",
 }
-"""Each column, and its other headings; case, accents, spaces and signs do not count."""
+"""Each column, and its alternative headings; case, accents, spaces and punctuation are ignored."""
 
 DAYS: Final = ("since", "until", "mandate_signed_on", "mandate_last_used_on", "vat_since")
 IDS: Final = ("home", "meter", "feed_in_meter", "mandate_reference", "vat_id")
@@ -74,7 +74,7 @@ _COLUMNS: Final = {
 
 
 class Row(NamedTuple):
-    """A row's line in its file, its cells by column, and why they cannot be told apart."""
+    """A row's line number, its cells by column, and the problem if it cannot be split into cells."""
 
     line: int
     cells: dict[str, str]
@@ -83,7 +83,7 @@ class Row(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class HomeTable:
-    """A file's rows, its own heading of each column, and the headings that mean nothing here."""
+    """A file's rows, its own heading for each column, and the headings that are not imported."""
 
     rows: list[Row]
     headings: dict[str, str]
@@ -150,7 +150,7 @@ def _row(line: int, cells: list[str], columns: Sequence[str]) -> Row:
 
 
 def _settle_day_order(rows: Sequence[Row]) -> None:
-    """Write days such as 03/04/2026 year first, if others such as 25/04/2026 prove their order."""
+    """Rewrite dates such as 03/04/2026 as ISO dates, if others such as 25/04/2026 show the order."""
     open_days = [(row.cells, column) for row in rows for column in DAYS if "/" in row.cells.get(column, "")]
     readings = [_readings(cells[column]) for cells, column in open_days]
     if len(proven := {order for each in readings if len(each) == 1 for order in each}) == 1:
@@ -178,7 +178,7 @@ def write_table(
     writer = csv.writer(text, delimiter=separator)
     writer.writerow(columns)
     writer.writerows([_as_text(row.get(column, ""), column, separator) for column in columns] for row in rows)
-    return text.getvalue().encode("utf-8-sig")  # without the mark Excel reads Windows-1252
+    return text.getvalue().encode("utf-8-sig")  # without the byte order mark Excel reads Windows-1252
 
 
 def _as_text(cell: str | Decimal, column: str, separator: str) -> str:

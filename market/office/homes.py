@@ -22,7 +22,7 @@ from market.town.records import Records
 
 
 class HomeState(StrEnum):
-    """Where a home stands today."""
+    """Whether a home has yet to join, takes part, has a last day, or has left."""
 
     COMING = "coming"
     ACTIVE = "active"
@@ -35,9 +35,9 @@ class FoundHome(msgspec.Struct, frozen=True, kw_only=True):
 
     Fields
     ------
-    name, address : of its customer; empty if it has none, or for who may not see them
-    last_reading : the last day of which its meter's files have told
-    open_cents : what its invoices still ask for, negative if it is owed; None if they cannot be read
+    name, address : of its customer; empty if it has none, or if the reader may not see them
+    last_reading : the last day with a meter reading
+    open_cents : its unpaid amount, negative if it is owed money; None if invoices cannot be read
     """
 
     household: Household
@@ -64,7 +64,7 @@ def find_homes(
     state: HomeState | None = None,
     with_people: bool = True,
 ) -> FoundHomes:
-    """Return the homes in whose names, address or meter IDs each word of a search stands.
+    """Return the homes whose names, address or meter IDs contain every word of a search.
 
     Case and accents do not count. Without `with_people`, customers are neither searched nor returned.
     """
@@ -99,7 +99,7 @@ def find_homes(
 
 
 def state_of(home: Household, today: date) -> HomeState:
-    """Return where a home stands on a day."""
+    """Return a home's state on a day."""
     if home.until is not None and home.until < max(today, home.since or today):
         return HomeState.LEFT
     if home.since is not None and home.since > today:
@@ -108,7 +108,7 @@ def state_of(home: Household, today: date) -> HomeState:
 
 
 def _open_cents(folder: Path) -> dict[str, int]:
-    """Return the open amounts; a year of invoices takes seconds to read, so only after a file has come."""
+    """Return the open amounts; cached until a file is added, because a year of invoices takes seconds."""
     folders = filter(Path.is_dir, (folder / ISSUED, folder / BANK))
     versions = ((each.stat().st_mtime_ns, len(os.listdir(each))) for each in folders)  # noqa: PTH208 - faster
     return _read_open_cents(folder, *versions)
@@ -126,6 +126,6 @@ def _has(words: list[str], home: Household, customer: Customer) -> bool:
 
 
 def _plain(text: str) -> str:
-    """Return a text in small letters without accents and signs; `fold` takes too long for all homes."""
+    """Return a text in lower case, without accents and punctuation; `fold` is too slow for all homes."""
     bare = re.sub(r"[\u0300-\u036f]", "", unicodedata.normalize("NFKD", text.casefold()))
     return re.sub(r"[\W_]+", " ", bare)

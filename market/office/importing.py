@@ -38,7 +38,7 @@ TEMPLATE_COLUMNS: Final = (
 
 
 class Remark(msgspec.Struct, frozen=True):
-    """What is to be said of a cell; `column` is the file's own heading, and `line` 0 for the whole file."""
+    """An error or warning about a cell; `column` is the file's own heading, and `line` 0 the whole file."""
 
     line: int
     column: str
@@ -54,7 +54,7 @@ class FieldChange(msgspec.Struct, frozen=True):
 
 
 class HomeChange(msgspec.Struct, frozen=True, kw_only=True):
-    """What a row changes; `name` is the customer's."""
+    """The changes that one row makes to a home; `name` is the customer's."""
 
     line: int
     home: str
@@ -63,14 +63,14 @@ class HomeChange(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ImportResult(msgspec.Struct, kw_only=True):
-    """What an import would do, or has done.
+    """The result of an import, or its preview.
 
     Fields
     ------
     unchanged : homes that are as their rows say
-    faults : why rows cannot be taken
-    warnings : what is taken although a person should look at it
-    digest : of the changes; an import that is given it makes these changes or none
+    faults : why rows cannot be imported
+    warnings : remarks on cells that are imported, but should be checked
+    digest : a hash of the changes; an import that is given it makes these changes or none
     """
 
     new: list[HomeChange] = []
@@ -99,23 +99,23 @@ def import_homes(
     digest: str | None = None,
     say: Say = in_english,
 ) -> ImportResult:
-    """Return what a table changes, and with `apply` change it. Homes and customers are stored all at once.
+    """Return a table's changes, and with `apply` store them, all in one transaction.
 
     Parameters
     ----------
-    now_s : from when new homes' certificates hold
+    now_s : start of validity of the new homes' certificates
     skip_bad_rows : take the good rows of a table with faults; else such a table changes nothing
-    digest : of a preview; nothing is changed if the changes are other ones by now
-    say : puts remarks into a language
+    digest : the hash from a preview; nothing is stored if the changes now differ from it
+    say : translates remarks
 
     Raises
     ------
     BillingError : `customers.yaml` has a mistake
     """
     if not apply:
-        return _Plan(town, records, table, today, say).result
+        return _ImportPlan(town, records, table, today, say).result
     with files.lock(town.path / "import.lock", wait=True):
-        plan = _Plan(town, records, table, today, say)
+        plan = _ImportPlan(town, records, table, today, say)
         if (skip_bad_rows or not plan.result.faults) and digest in (None, plan.result.digest):
             town.change_periods(records, plan.homes, today=today, now_s=now_s, customers=plan.customers)
             plan.result.is_applied = True
@@ -135,12 +135,12 @@ def export_homes(town: Town, records: Records, *, separator: str = ",") -> bytes
 
 
 def template(*, separator: str = ",") -> bytes:
-    """Return a CSV file with the usual columns. It has no example, which somebody would import."""
+    """Return a CSV file with the usual columns. It has no example row, which might get imported."""
     return write_table(TEMPLATE_COLUMNS, (), separator=separator)
 
 
 @dataclass(frozen=True, slots=True)
-class _Taken:
+class _GoodRow:
     """A good row: the home and its customer, before and after."""
 
     home: Household
@@ -156,8 +156,8 @@ class _Taken:
         return [each for each in changed if each.before != each.after]
 
 
-class _Plan:
-    """What a table changes, for people in `result`, and for the records."""
+class _ImportPlan:
+    """The changes that a table makes: `result` for people, `homes` and `customers` for the records."""
 
     def __init__(self, town: Town, records: Records, table: HomeTable, today: date, say: Say) -> None:
         self.result = ImportResult()
@@ -168,7 +168,7 @@ class _Plan:
         self._roster = Roster(town, records, today, named={row.cells.get("home", "") for row in table.rows})
         self._rounded, self._lines = rounded_columns(table.rows), dict[str, int]()
         short = short_numbers(table.rows)
-        for row in sorted(table.rows, key=lambda row: not row.cells.get("until")):  # who leaves frees a meter
+        for row in sorted(table.rows, key=lambda row: not row.cells.get("until")):  # move-outs free meters
             slips = [row.slip] if row.slip else []
             if not slips:
                 with noting(slips):
@@ -181,14 +181,14 @@ class _Plan:
         self.result.digest = hashlib.sha256(changes).hexdigest()
 
     def homes(self, known: Mapping[str, Household]) -> list[Household]:
-        """Return the new and the changed homes; what a home has set since the plan was made stays."""
+        """Return the new and the changed homes; other fields that changed since planning are kept."""
         if taken := [each.home for each in self._added if each.home in known]:
             raise NameTaken(home=taken[0])
         changed = [replace(named(known, name), **fields) for name, fields in self._changes.items()]
         return [*changed, *self._added]
 
-    def _take(self, row: Row) -> _Taken:
-        """Return what a row says; raise `Slip` or `BadCells`."""
+    def _take(self, row: Row) -> _GoodRow:
+        """Parse and check a row; raise `Slip` or `BadCells`."""
         roster, slips = self._roster, list[Slip]()
         name = roster.home_of(row.cells)
         if name in self._lines:
@@ -213,39 +213,39 @@ class _Plan:
         if slips or home is None:
             raise BadCells(slips)
         home = replace(home, home=name or roster.new_name())
-        return _Taken(home, customer, before, customer_before)
+        return _GoodRow(home, customer, before, customer_before)
 
-    def _keep(self, line: int, taken: _Taken, short: Sequence[Slip]) -> None:
-        home, customer, name = taken.home, taken.customer, taken.home.home
+    def _keep(self, line: int, row: _GoodRow, short: Sequence[Slip]) -> None:
+        home, customer, name = row.home, row.customer, row.home.home
         self._lines[name] = line
-        if not (fields := taken.fields()):
+        if not (fields := row.fields()):
             self.result.unchanged.append(name)
             return
-        self.result.warnings += self._remarks(line, [*short, *self._doubts(taken)])
+        self.result.warnings += self._remarks(line, [*short, *self._doubts(row)])
         self._roster.put(home, customer)
         change = HomeChange(line=line, home=name, name=customer.name if customer else "", fields=fields)
-        (self.result.changed if taken.before else self.result.new).append(change)
-        if taken.before is None:
+        (self.result.changed if row.before else self.result.new).append(change)
+        if row.before is None:
             self._added.append(home)
         elif changed := {
             each.column: getattr(home, each.column) for each in fields if each.column in HOME_COLUMNS
         }:
             self._changes[name] = changed
-        if customer is not None and customer != taken.customer_before:
+        if customer is not None and customer != row.customer_before:
             self.customers[name] = replace(customer, since=None, until=None)
 
-    def _doubts(self, taken: _Taken) -> Iterator[Slip]:
-        if taken.before is None and self._roster.is_billed_afterwards(taken.home):
+    def _doubts(self, row: _GoodRow) -> Iterator[Slip]:
+        if row.before is None and self._roster.is_billed_afterwards(row.home):
             yield Slip(
                 "%(day)s is past; the days since then on which the market ran are billed afterwards",
                 "since",
-                day=taken.home.since,
+                day=row.home.since,
             )
-        if taken.customer is None:
+        if row.customer is None:
             yield Slip("is blank, so the home gets no invoice", "name")
-        elif taken.customer != taken.customer_before:
-            yield from doubts_of_customer(taken.customer, taken.customer_before, today=self._today)
-            if taken.before is None and (other := self._roster.namesake(taken.customer)):
+        elif row.customer != row.customer_before:
+            yield from doubts_of_customer(row.customer, row.customer_before, today=self._today)
+            if row.before is None and (other := self._roster.namesake(row.customer)):
                 yield Slip(
                     "%(home)s has the same name and address; if it has got this meter, enter a meter change",
                     "meter",
@@ -266,7 +266,7 @@ class _Plan:
 
 
 def _names_a_customer(cells: Cells) -> bool:
-    """Tell whether a row says more of a person than what a form's lists always send."""
+    """Tell whether a row has customer data, beyond the drop-down fields that a form always sends."""
     return any(
         cell for column, cell in cells.items() if column not in (*HOME_COLUMNS, "language", "owes_vat")
     )

@@ -17,7 +17,7 @@ PDF: Final = re.compile(r"(?P<home>.+)-(?P<number>[0-9]+)\.pdf")
 
 
 class Sent(NamedTuple):
-    """Where an invoice's PDF is; its table of slots lies beside it."""
+    """The location of a sent invoice's PDF; its CSV table of slots lies beside it."""
 
     number: int
     home: str
@@ -44,7 +44,7 @@ def sent_invoices(town: Town) -> list[Sent]:
 
 
 def find_invoices(town: Town, records: Records, query: str) -> list[Sent]:
-    """Return the invoices of which each word is the number, or a part of month, home or customer's name."""
+    """Return the invoices that match every word, by number or by a part of month, home or customer's name."""
     words = query.casefold().split()
     names = {home: each.name for home, each in homes_customers(town, records).items()} if words else {}
 
@@ -57,7 +57,7 @@ def find_invoices(town: Town, records: Records, query: str) -> list[Sent]:
 
 
 def read_listed(town: Town, found: Iterable[Sent]) -> list[Listed]:
-    """Return what some invoices say; raise `BillingError` for a damaged one."""
+    """Read the summaries of some invoices; raise `BillingError` for a damaged one."""
     listed = []
     for each in found:
         [issued] = read_invoices(town.invoices, [each.number])

@@ -22,13 +22,13 @@ from market.town.refusals import ChangeRefused, NameTaken, Reason, TooLate
 DAY: Final = timedelta(days=1)
 
 FIRST_YEAR, MOST_YEARS_AHEAD = 2000, 10
-"""Beyond these a date is a slip of the keyboard."""
+"""The range of plausible years; a date outside it is taken for a typing mistake."""
 
 LONGEST_METER: Final = 130
 
 
 class Move(msgspec.Struct, frozen=True, kw_only=True):
-    """What is reported of a home's tenant; what is None stays as it is.
+    """A reported move-in or move-out; a field that is None changes nothing.
 
     Fields
     ------
@@ -77,14 +77,14 @@ class Tenancy(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Outcome(msgspec.Struct, frozen=True, kw_only=True):
-    """What a change does.
+    """The result of a move or a meter change, or its preview.
 
     Fields
     ------
     homes : those that it changes, as they are afterwards
     new_homes : the names among them that had no home before
     days : days that are over, whose readings and bills follow
-    files : names of the meter files that were taken again
+    files : names of the meter files that were imported again
     """
 
     is_saved: bool
@@ -94,19 +94,19 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True):
     files: list[str]
 
 
-def move(town: Town, records: Records, told: Move, *, today: date, save: bool = True) -> Outcome:
+def move(town: Town, records: Records, reported: Move, *, today: date, save: bool = True) -> Outcome:
     """Enter a move-out, a move-in or both; raise `ChangeRefused`, and change nothing then."""
-    for day in filter(None, (told.first_day, told.last_day, told.next_first_day)):
+    for day in filter(None, (reported.first_day, reported.last_day, reported.next_first_day)):
         _require_plausible(day, today)
-    if told.stays and (told.last_day or told.next_home):
-        raise ChangeRefused(Reason.STAYS_AND_LEAVES, home=told.home)
-    if told.next_first_day and not told.next_home:
+    if reported.stays and (reported.last_day or reported.next_home):
+        raise ChangeRefused(Reason.STAYS_AND_LEAVES, home=reported.home)
+    if reported.next_first_day and not reported.next_home:
         raise ChangeRefused(Reason.NEXT_UNNAMED)
-    if told.next_home:
-        _require_name(town, told.next_home)
+    if reported.next_home:
+        _require_name(town, reported.next_home)
 
     def plan(known: Mapping[str, Household]) -> list[Household]:
-        homes = _moved(told, town.settings.calendar, known)
+        homes = _moved(reported, town.settings.calendar, known)
         earliest, opened = earliest_day(today), min(town.tariffs.first_days(), default=today)
         for each in homes:
             if each.home not in known and max(each.since or date.min, opened) < earliest:
@@ -118,7 +118,7 @@ def move(town: Town, records: Records, told: Move, *, today: date, save: bool = 
 
 
 def require_invoiced(town: Town, before: Household | None, after: Household) -> None:
-    """Raise `ChangeRefused` if a home gains days that its entry in `customers.yaml` keeps off invoices."""
+    """Raise `ChangeRefused` if a home gains days that its dates in `customers.yaml` exclude from invoices."""
     written = customers_in_file(town)  # its days count even where the records have the customer
     customer = written.homes.get(after.home) if written else None
     if customer is None or _is_taken_back(after):
@@ -131,21 +131,21 @@ def require_invoiced(town: Town, before: Household | None, after: Household) -> 
 
 
 def change_meter(
-    town: Town, records: Records, told: MeterChange, *, today: date, save: bool = True
+    town: Town, records: Records, change: MeterChange, *, today: date, save: bool = True
 ) -> Outcome:
     """Enter a new meter, also for later tenants; raise `ChangeRefused`, and change nothing then.
 
     The same meter at another time corrects the time, and another meter at the same time corrects the ID. The
     old meter at that time takes the change back.
     """
-    meter, calendar = told.meter.strip(), town.settings.calendar
-    if len(meter) > LONGEST_METER or not meter.isprintable() or not (meter or told.feed_in):
+    meter, calendar = change.meter.strip(), town.settings.calendar
+    if len(meter) > LONGEST_METER or not meter.isprintable() or not (meter or change.feed_in):
         raise ChangeRefused(Reason.NO_METER, most=LONGEST_METER)
-    _require_plausible(told.at.date(), today)
-    at_s = _slot_start_s(told.at, calendar)
+    _require_plausible(change.at.date(), today)
+    at_s = _slot_start_s(change.at, calendar)
 
     def plan(known: Mapping[str, Household]) -> list[Household]:
-        home = named(known, told.home)
+        home = named(known, change.home)
         homes = [home]
         while (after := next_tenant(known, homes[-1], calendar)) is not None and after not in homes:
             homes.append(after)
@@ -154,7 +154,7 @@ def change_meter(
         there = [each for each in homes if (each.until or date.max) >= calendar.day(at_s)]
         if not there:
             raise ChangeRefused(Reason.HAS_LEFT, home=home.home, until=homes[-1].until)
-        return [_with_meter(each, meter, at_s, feed_in=told.feed_in) for each in there]
+        return [_with_meter(each, meter, at_s, feed_in=change.feed_in) for each in there]
 
     outcome = _change(town, records, plan, today=today, save=save)
     return replace(outcome, files=take_again(town, records, has_new_meters=True)) if save else outcome
@@ -202,30 +202,32 @@ def _is_taken_back(home: Household) -> bool:
     return home.since is not None and home.until is not None and home.until < home.since
 
 
-def _moved(told: Move, calendar: SlotCalendar, known: Mapping[str, Household]) -> list[Household]:
+def _moved(reported: Move, calendar: SlotCalendar, known: Mapping[str, Household]) -> list[Household]:
     """Return the tenants that a move changes."""
-    was = named(known, told.home)
+    was = named(known, reported.home)
     after = next_tenant(known, was, calendar)
-    old = with_days(was, since=told.first_day, until=None if told.stays else told.last_day or was.until)
+    old = with_days(
+        was, since=reported.first_day, until=None if reported.stays else reported.last_day or was.until
+    )
     if after is not None and was.until is not None and (old.until or date.max) > was.until:
         old = _with_later_meters(old, after, calendar.slots_of(was.until).stop)
-    if told.stays and after is not None and after.since is not None:
+    if reported.stays and after is not None and after.since is not None:
         return [old, replace(after, until=after.since - DAY)]
-    if not told.next_home:
+    if not reported.next_home:
         return [old]
     if old.until is None:
-        raise ChangeRefused(Reason.NO_LAST_DAY, home=old.home, other=told.next_home)
-    since = told.next_first_day or old.until + DAY
+        raise ChangeRefused(Reason.NO_LAST_DAY, home=old.home, other=reported.next_home)
+    since = reported.next_first_day or old.until + DAY
     if since <= old.until:
         raise ChangeRefused(
-            Reason.BEGINS_BEFORE, home=told.next_home, since=since, until=old.until, other=old.home
+            Reason.BEGINS_BEFORE, home=reported.next_home, since=since, until=old.until, other=old.home
         )
-    new = known.get(told.next_home)
+    new = known.get(reported.next_home)
     if new is not None and new == after:
         return [old, with_days(new, since=since, until=new.until)]
     if new is not None and (new.home == old.home or not _is_taken_back(new)):
         raise NameTaken(home=new.home)
-    new = new or Household(home=told.next_home, meter=old.meter, connection_kw=old.connection_kw)
+    new = new or Household(home=reported.next_home, meter=old.meter, connection_kw=old.connection_kw)
     new = replace(new, meter=old.meter, feed_in_meter=old.feed_in_meter, former_meters=old.former_meters)
     return [old, with_days(new, since=since, until=None)]
 

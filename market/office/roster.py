@@ -1,4 +1,4 @@
-"""A town's homes and customers while an import is planned: each good row changes them for the next."""
+"""The homes and customers as they stand while an import is planned; each good row updates them."""
 
 import re
 from collections import defaultdict
@@ -20,7 +20,7 @@ METERS: Final = ("meter", "feed_in_meter")
 
 
 class Roster:
-    """Homes and customers as the records have them, with the rows that were taken so far."""
+    """The stored homes and customers, with the changes of the rows accepted so far."""
 
     def __init__(self, town: Town, records: Records, today: date, *, named: set[str]) -> None:
         self._town, self._today = town, today
@@ -39,7 +39,7 @@ class Roster:
         self._free: Iterator[str] = (each for each in names if each not in used and town.is_free_name(each))
 
     def put(self, home: Household, customer: Customer | None) -> None:
-        """Take a home as it is from here on."""
+        """Add or update a home and its customer, for the checks of later rows."""
         self.homes[home.home] = home
         for meter in (*home.meters, *(each.meter for each in home.former_meters)):
             self._by_meter[meter].add(home.home)
@@ -159,7 +159,7 @@ class Roster:
         return home.home in self._read or bool(home.former_meters) or self._is_past("since", home.since)
 
     def _is_past(self, column: str, *days: date | None) -> bool:
-        """Tell whether moving a first or last day touches a day that is traded: tomorrow is, today."""
+        """Tell whether moving a first or last day affects a day that is already traded, as tomorrow is."""
         if column == "until":
             return self._has_run and any(day and day <= self._today for day in days)
         return self._has_run and any((day or date.min) <= self._today + timedelta(days=1) for day in days)

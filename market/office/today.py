@@ -1,4 +1,4 @@
-"""The market's day, for work beside the service: its clock may be simulated."""
+"""The market's current day and time, for commands and pages; in a simulation they are not the machine's."""
 
 import time
 from collections.abc import Callable
@@ -22,6 +22,6 @@ def bank_today(town: Town, records: Records, clock: Callable[[], float]) -> date
 
 
 def market_now_s(town: Town, records: Records) -> int:
-    """Return a time that the ledger has reached, from which new certificates hold; Unix seconds."""
+    """Return a Unix time that the ledger has reached, as the start of validity of new certificates."""
     last, now_s = records.last_entry(), int(time.time())
     return now_s if last is None or not town.is_simulated else min(last.at_s, now_s)

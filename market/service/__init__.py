@@ -1,1 +1,1 @@
-"""The market that runs by itself: a utility's duties, each day at their times."""
+"""The service: the process of `wattloom market serve`, which performs a utility's duties on schedule."""

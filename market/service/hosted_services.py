@@ -16,7 +16,7 @@ from market.town.records import Records
 
 @dataclass(frozen=True, slots=True)
 class HostedServices:
-    """The `Services` of a town's hosted homes; `agent` gives the client of a home's agent."""
+    """The `Services` port of hosted homes; `agent` gives the client of a home's agent."""
 
     town: Town
     records: Records
@@ -24,7 +24,7 @@ class HostedServices:
     agent: Callable[[str], LedgerClient]
 
     async def invitations(self, homes: Sequence[Household], at_s: int, /) -> list[list[EventInvitation]]:
-        """Return each home's parts in events that are not over at a time."""
+        """Return each home's invitations to the events that have not ended at a time."""
         found: dict[str, list[EventInvitation]] = {self.town.party(each.home): [] for each in homes}
         for event in (await read_board(self.utility, self.town.settings.organisation)).events:
             if event.end_s > at_s:

@@ -32,7 +32,7 @@ TICKING: Final = Task(
 
 
 class Houses(Protocol):
-    """The way to hosted homes' devices."""
+    """Opens the links to hosted homes' devices."""
 
     def devices(self, home: Household, state: DeviceState, at_s: int, /) -> Devices | None:
         """Link to a home's devices, last known in `state`; None if it has none. Raise `DeviceError`."""
@@ -41,7 +41,7 @@ class Houses(Protocol):
 
 @runtime_checkable
 class SimulatedHouses(Houses, Protocol):
-    """Houses whose devices live through a slot once it is over, and whose meters are simulated too."""
+    """Homes with simulated devices and meters; each slot is simulated after it has ended."""
 
     @property
     def ends_s(self) -> int:
@@ -49,12 +49,12 @@ class SimulatedHouses(Houses, Protocol):
         ...
 
     async def counted_wh(self, homes: Sequence[Household], start_s: int, /) -> Mapping[str, int]:
-        """Return what meters have counted in a slot that hosted agents have just lived through, by home."""
+        """Return each home's metered energy in the slot that was just simulated, Wh."""
         ...
 
 
 class SilentHouses:
-    """Homes without a link to devices: their agents plan by what meters have counted, and steer nothing."""
+    """Homes without a link to devices: their agents plan from meter readings, and control nothing."""
 
     def devices(self, _home: Household, _state: DeviceState, _at_s: int, /) -> None:
         """Open nothing."""
@@ -84,7 +84,7 @@ class Hosting:
         return [self._agents[each.home] for each in homes]
 
     async def end_slot(self, homes: Sequence[Household], start_s: int) -> list[Agent]:
-        """Close a slot that is over, let the hosted ones of these homes plan on, and return their agents."""
+        """Close a slot that has ended, let the hosted homes plan again, and return their agents."""
         end_s = start_s + self._ledger.calendar.slot_s
         async with self._busy:
             agents = self._host(homes)
@@ -134,17 +134,17 @@ class Hosting:
     async def _simulate(
         self, houses: SimulatedHouses, agents: Sequence[Agent], homes: Sequence[Household], start_s: int
     ) -> None:
-        """Let simulated devices live through a slot, unless a stop has come after they did."""
+        """Simulate the devices for one slot, unless that was already done before a restart."""
         end_s = start_s + self._ledger.calendar.slot_s
         if start_s >= houses.ends_s:  # a replay goes on until its last day is billed
             for each in agents:
                 each.stop()
             return
-        is_lived = any(each.plan is not None and each.plan.from_s == end_s for each in agents)
-        at_s = end_s if is_lived else start_s
-        elsewhen = (each for each in agents if each.telemetry is None or each.telemetry.at_s != at_s)
-        self._link(list({*elsewhen, *filter(self._has_changed, agents)}), at_s)
-        if is_lived:
+        is_simulated = any(each.plan is not None and each.plan.from_s == end_s for each in agents)
+        at_s = end_s if is_simulated else start_s
+        out_of_date = (each for each in agents if each.telemetry is None or each.telemetry.at_s != at_s)
+        self._link(list({*out_of_date, *filter(self._has_changed, agents)}), at_s)
+        if is_simulated:
             batch.observe(agents, end_s)
         else:
             batch.live_through(agents, start_s, signal_of=self.balance.signal)
@@ -185,7 +185,7 @@ class Hosting:
 
 
 class _Unreachable:
-    """Devices to which no link could be opened; so the agent names the cause in its plans."""
+    """Stands in for devices whose link failed to open; each call raises, so the agent reports the cause."""
 
     def __init__(self, cause: str) -> None:
         self._cause = cause

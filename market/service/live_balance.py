@@ -32,7 +32,7 @@ METERING: Final = Task(
 
 
 def open_transformer(settings: MarketSettings, folder: Path) -> Devices | None:
-    """Return the meter that the settings name, to which nothing is ever sent; raise `DeviceError`."""
+    """Open the transformer's meter read-only, if the settings name one; raise `DeviceError`."""
     if settings.transformer is None:
         return None
     from market.devices.opening import open_devices
@@ -45,7 +45,7 @@ class LiveBalance:
 
     Attributes
     ----------
-    meter : at the transformer; None: reports alone make the balance
+    meter : the transformer's meter; without one, the balance is computed from homes' reports alone
     """
 
     def __init__(self, records: Records, tasks: Supervisor | None = None) -> None:
@@ -59,14 +59,14 @@ class LiveBalance:
         self._at_home = {each.home: each for each in homes if not each.is_hosted}
 
     def signal(self, agents: Sequence[Agent], at_s: int) -> Signal | None:
-        """Return the signal, and leave it for agents at home; this is a `SignalOf`."""
+        """Compute the signal, and store it for agents at home; this is a `SignalOf`."""
         uses_records = bool(self._at_home) or self._may_have_rows
         if uses_records:
             reports = self._records.fresh_reports(at_s - FRESH_S)
             self._may_have_rows = bool(reports)
-            for home, (told_s, report) in reports.items():
+            for home, (reported_s, report) in reports.items():
                 if known := self._at_home.get(home):
-                    self._balance.tell(home, report, at_s=told_s, connection_kw=known.connection_kw)
+                    self._balance.tell(home, report, at_s=reported_s, connection_kw=known.connection_kw)
         signal = signal_in(self._balance, agents, at_s)
         if self.meter is not None:
             with self._tasks.attempt(METERING):
@@ -77,6 +77,6 @@ class LiveBalance:
         return signal
 
     def close(self) -> None:
-        """Let the meter go."""
+        """Close the link to the meter."""
         if self.meter is not None:
             self.meter.close()

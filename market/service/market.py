@@ -1,4 +1,4 @@
-"""What all duties share: the town, its ledger through one connection, its homes, and the time."""
+"""The state that all duties share: market folder, ledger connection, homes and clock."""
 
 import asyncio
 import time
@@ -34,7 +34,7 @@ from wattloom.supervision import Supervisor
 T = TypeVar("T")
 
 AT_FIRST, AT_ONCE = 64, 512
-"""Homes whose transactions are under way together; the second is half of what a gateway takes of a member."""
+"""First and largest batch size of `in_turns`; the largest is half of a gateway's limit for one member."""
 
 TURN_S: Final = 8
 
@@ -45,16 +45,16 @@ class Market:
     Attributes
     ----------
     homes : those that take part on the day that is worked on, in the order of all arrays
-    hosting : the agents of those that have none of their own
-    tasks : supervises the service's background tasks; their checks stand in the town's list
+    hosting : the agents of the homes that run none themselves
+    tasks : supervises the service's background tasks; their checks join the health checks
     slot_work : times the duty of each slot
     on_ledger : names of the homes that the ledger knows
-    connections_kw : the connection of each of them, as the ledger was last told
+    connections_kw : each home's connection limit, as last sent to the ledger
     before_planning : awaited with the time at the end of each slot; a replay's grid operator acts then
     invoicing : writes a live service's invoices beside its agenda; without it, as in a replay, duties wait
     reader : runs the utility's queries that each slot repeats; a replay keeps their answers
-    lacks_days : whether one of the days to come could not be opened
-    spot_asked : when the source of spot prices was last asked in vain, and why it had none
+    lacks_days : whether one of the coming days could not be opened
+    spot_asked : when the source of spot prices was last asked without success, and the reason
     """
 
     def __init__(
@@ -89,18 +89,18 @@ class Market:
         self._members: dict[str, AsyncClient] = {}
 
     async def close(self) -> None:
-        """Return all devices to their normal mode, break off invoices, and let the connection go."""
+        """Return all devices to their normal mode, stop any run of invoices, and close the connection."""
         self.hosting.close()
         if self.invoicing is not None:
             await self.invoicing.close()
         await self.utility.close()
 
     def member(self, name: str) -> AsyncClient:
-        """Return an officer, or a home under its own key."""
+        """Return a ledger client that signs as an officer, or with a home's own key."""
         return self._acting(name, lambda: self.utility.acting_as(self.town.member(name)))
 
     def agent(self, home: str) -> AsyncClient:
-        """Return a home's agent."""
+        """Return a ledger client that signs as a home's agent."""
         return self._acting(f"agent of {home}", lambda: self.utility.acting_as(self.town.agent(home)))
 
     def _acting(self, name: str, make: Callable[[], AsyncClient]) -> AsyncClient:
@@ -117,7 +117,7 @@ class Market:
         return self.settings.slots_of(day)
 
     def place(self, at_s: int) -> tuple[int, int]:
-        """Return when the day of a slot begins, and which of its slots it is."""
+        """Return the start of a slot's day, and the slot's index in that day."""
         return self.settings.calendar.place(at_s)
 
     def tariffs(self, starts: range) -> list[SlotTariff]:
@@ -141,7 +141,7 @@ class Market:
         return found
 
     async def plans(self, day: date, homes: Sequence[Household] | None = None) -> Ints:
-        """Return what each home plans to get from neighbours on a day, (N, T) Wh; negative: to give them.
+        """Return each home's planned energy from neighbours on a day, (N, T) Wh; negative: to neighbours.
 
         A plan comes from the day's masked session, and binds nobody. Without one, or for a home with its own
         agent, it is zero.
@@ -171,7 +171,7 @@ class Market:
 
 
 class _KnownEnvelopes(NamedTuple):
-    """A day's envelopes, each home's row in them, and what they follow from; each slot asks again."""
+    """A cache of one day's envelopes, with each home's row and the inputs that they were computed from."""
 
     basis: tuple[DayLimits, int]
     rows: dict[str, int]
@@ -235,7 +235,7 @@ class HostedLedger:
 async def in_turns(
     calls: Iterable[Awaitable[T]], *, seconds: Callable[[], float] = time.monotonic
 ) -> list[T]:
-    """Await calls a turn at a time: twice as many after a turn within `TURN_S`, and else half as many.
+    """Await calls in batches, which double in size after one that took under `TURN_S`, and else halve.
 
     Too many would wait so long that their clients send them again, which makes a slow machine slower. Give it
     a generator: after a failure, no further call is begun.
@@ -250,7 +250,7 @@ async def in_turns(
 
 
 async def submit_once(client: AsyncClient, function: str, argument: Record) -> bool:
-    """Submit what may have been done before; tell whether it was new."""
+    """Submit a transaction, ignoring the refusal `ALREADY_EXISTS`; tell whether it was new."""
     try:
         await client.submit(function, argument)
     except Refused as refusal:

@@ -12,13 +12,13 @@ from wattloom.health import Check, Concern, Part, State
 from wattloom.supervision import Supervisor
 
 TICK_S: Final = 15
-"""So often hosted agents read and steer real devices."""
+"""Interval at which hosted agents read and control real devices, s."""
 
 SLOTS_JUDGED: Final = 5
-"""The median of so many slots counts: a single slow one does no harm."""
+"""Number of slots whose median duration is checked; a single slow one does no harm."""
 
 TICKS_JUDGED: Final = 3_600 // TICK_S
-"""An hour of ticks has at least one in which all homes plan."""
+"""Number of ticks that are checked: one hour, which includes a tick in which all homes plan."""
 
 _MORE_POWER: Final = "give the service a faster machine, or move homes to a second market."
 
@@ -44,7 +44,7 @@ def judge_slots(taken_s: Collection[float], slot_s: int) -> Check:
 
 
 def judge_ticks(taken_s: Collection[float]) -> Check:
-    """Return the check of the last ticks; in the longest, homes plan while set points run out."""
+    """Return the check of the last ticks; it fails if the longest one lets set points expire."""
     usual_s, longest_s = median_low(taken_s), max(taken_s)
     is_slow = usual_s > TICK_S or longest_s > HOLD_S / 2
     state = State.FAILING if longest_s > HOLD_S - TICK_S else State.WARNING if is_slow else State.OK
@@ -71,7 +71,7 @@ class Stopwatch:
 
     @contextmanager
     def timing(self) -> Iterator[None]:
-        """Time one round; one that fails does not count, for other checks tell of it."""
+        """Time one round; a round that raises is not counted, because other checks report it."""
         began_s = self._seconds()
         yield
         self._taken_s.append(self._seconds() - began_s)

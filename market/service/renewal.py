@@ -1,4 +1,4 @@
-"""Renew the certificates of a town before they end: its authority's, its members', and its ledger's for TLS.
+"""Renew a market's certificates before they expire: the CA's, the members', and the ledger's for TLS.
 
 Keys stay, so each renewal replaces one file, and an earlier backup can still prove who it is. The ledger
 binds a party to one certificate, and an agent to the certificate that has authorised it: both move to the new
@@ -48,32 +48,32 @@ from wattloom.errors import WattloomError
 R = TypeVar("R", bound=Record)
 
 PENDING: Final = "renewing-"
-"""A new certificate waits under this name, and that of the one before it, until the ledger has all of it."""
+"""File prefix of a new certificate until the ledger has fully switched; the old certificate's ID follows."""
 
 AT_ONCE: Final = 50
-"""Members that are renewed side by side: a network makes few blocks in a second."""
+"""Number of members renewed concurrently; a network makes only a few blocks a second."""
 
 LAST_MOMENTS_S: Final = 600
-"""A key that ends so soon is not authorised anew: the ledger would refuse it once it has ended."""
+"""Least remaining validity of an agent key that is authorised again, s; the ledger refuses expired ones."""
 
 
 class RenewalRefused(WattloomError):
-    """Certificates cannot be renewed as things stand."""
+    """The certificates cannot be renewed; the message says why."""
 
 
 class Outcome(StrEnum):
-    """What became of a member's certificate."""
+    """The result of renewing one member's certificate."""
 
     RENEWED = "renewed"
     IN_BROWSER = "in_browser"
     """The home keeps its key in a browser, which alone can authorise its agents anew."""
     UNKNOWN_KEY = "unknown_key"
-    """The home acts through a key that the town does not know, as after a restore."""
+    """The home acts through a key that the market folder lacks, as after a restore."""
     LEFT = "left"
 
 
 class Renewal:
-    """A town's authority at work on its ledger.
+    """Renews certificates with the market's CA, and registers them on the ledger.
 
     It acts under names and keys of its own, which last a day and are never stored. So it needs no officer's
     certificate to be the one that the ledger knows.
@@ -84,7 +84,7 @@ class Renewal:
         self.registrar: Final = endpoint.client(self._clerk("registrar"))
 
     async def aclose(self) -> None:
-        """Let the connection go."""
+        """Close the connection."""
         await self.registrar.close()
 
     async def read(self, key: str, kind: type[R]) -> R | None:
@@ -93,7 +93,7 @@ class Renewal:
         return next((decode(each.value.encode(), kind) for each in proof.values), None)
 
     async def follow_authority(self) -> bool:
-        """Take over a later certificate of the CA's key from the ledger; tell whether that key is the CA."""
+        """Adopt a newer certificate of our CA key from the ledger; tell whether that key is still the CA."""
         try:
             found = await self.read(keys.organisation(self._town.settings.organisation), Organisation)
         except Refused as refusal:
@@ -186,7 +186,7 @@ class Renewal:
     async def _bring_agents(
         self, home: Household, new: ClientIdentity, former: str, *, keeps_others: bool
     ) -> None:
-        """Authorise anew what the former certificate had authorised; only the home's agent gets more time."""
+        """Authorise the former certificate's agents again; only the home's own gets a longer validity."""
         client = self.registrar.acting_as(new)
         listed = await client.evaluate("registry:list_agents", PageOfAgents(), Page[Client])
         live = {each.public_key: each for each in listed.items if each.authorised_by == former}
@@ -215,7 +215,7 @@ class Renewal:
         return None
 
     async def _custody(self, old: ClientIdentity, bound: str | None) -> Outcome:
-        """Return what is to become of a member that acts through a certificate."""
+        """Decide whether a member can be renewed, given the certificate that the ledger binds it to."""
         stated = describe(old.certificate).membership
         if bound in (None, old.client_id) or stated is None or stated.role != HOME:
             return Outcome.RENEWED
@@ -267,7 +267,7 @@ class Renewal:
 
 
 def homes_with_keys(town: Town, records: Records) -> list[Household]:
-    """Return the homes but for those whose erasure has begun."""
+    """Return all homes except those whose keys an erasure has deleted."""
     return [
         each
         for each in records.households()
@@ -276,7 +276,7 @@ def homes_with_keys(town: Town, records: Records) -> list[Household]:
 
 
 def officers_of(town: Town, homes: Iterable[Household]) -> list[str]:
-    """Return the members that have a folder of keys in a town, and are no homes."""
+    """Return the names of the members with a key in the market folder that are not homes."""
     names = {file.parent.name for file in town.keys.glob("*/client.pem")} - {each.home for each in homes}
     roles = {name: describe(town.member(name).certificate).membership for name in sorted(names)}
     return [name for name, stated in roles.items() if stated is not None and stated.role != HOME]
@@ -285,16 +285,16 @@ def officers_of(town: Town, homes: Iterable[Household]) -> list[str]:
 async def renew_keys(
     town: Town, endpoint: Endpoint, *, authority: Authority | None = None, take_back: Collection[str] = ()
 ) -> dict[str, Outcome]:
-    """Renew all that ends in a town whose service is stopped; return what became of each member.
+    """Renew all certificates of a market whose service is stopped; return the result for each member.
 
     Parameters
     ----------
-    authority : the organisation's CA, if that has another key by now than the town's
-    take_back : homes that shall act through the town's key again
+    authority : the organisation's CA, if its key now differs from the one in the market folder
+    take_back : homes that shall act through their key in the market folder again
 
     Raises
     ------
-    RenewalRefused, ClientError : what was done stays good, and the rest is done by the next call
+    RenewalRefused, ClientError : finished steps remain valid, and the next call does the rest
     """
     with closing(town.records()) as records:
         homes = homes_with_keys(town, records)

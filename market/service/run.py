@@ -1,4 +1,4 @@
-"""The service: it works through the agenda, and goes on after a stop where it was."""
+"""The service's main loop: it works through the agenda, and after a restart resumes where it stopped."""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -23,10 +23,10 @@ from wattloom.supervision import Task
 
 RETRY_S: Final = 10
 LONGEST_PAUSE_S: Final = 600
-"""A duty that fails is tried again after the first, and each time after twice as long, up to the second."""
+"""Upper limit of the pause before a failed duty is retried, s; it starts at `RETRY_S` and doubles."""
 
 MOST_LAG_S, LOOK_AGAIN_S, LOOKS = 30, 0.25, 80
-"""A ledger whose time is further behind is awaited, for twenty seconds at most."""
+"""Lag of the ledger's time above which a late duty waits for it, s; then polling interval and count."""
 
 SKIPPED: Final = f"skipped: {TOO_LATE}"
 
@@ -39,7 +39,7 @@ AGENDA: Final = Task(
 )
 
 Told = Callable[[Event, str], None]
-"""Called after each event with what came of it, in words."""
+"""A callback that gets each event and its note once the event is done."""
 
 
 async def run(
@@ -52,9 +52,9 @@ async def run(
 ) -> None:
     """Do all duties at their times, until one would be due after `until_s`.
 
-    What was missed is made up for while it is not too late, and else skipped, which the journal says. A duty
+    Missed events are caught up until their deadline, and then recorded in the journal as skipped. A duty
     that fails, such as for a mistake in a file, holds up no other. With an empty journal the agenda begins
-    after `from_s`, or now. If the records are away this raises, and can be called again. A simulation may
+    after `from_s`, or now. If the database is down this raises, and can be called again. A simulation may
     do `only` some events.
     """
     last = market.records.last_entry()
@@ -71,10 +71,10 @@ async def run(
         await market.clock.wait_until(event.at_s - gate_s)  # a clock that jumps must close books first
         await market.clock.wait_until(event.at_s)
         together = (event, *_waiting(market))
-        for each in sorted(together, key=lambda one: (one.duty, one.at_s)):  # homes live slot after slot
+        for each in sorted(together, key=lambda one: (one.duty, one.at_s)):  # slots must run in order
             patience_s = market.settings.slot_s if each is event else 0
             note = await _perform(market, each, until_s=event.at_s + patience_s)
-            market.tasks.works(AGENDA)  # the journal has what came of it
+            market.tasks.works(AGENDA)  # a failure is in the journal by now
             told(each, note)
 
 
@@ -91,7 +91,7 @@ def _waiting(market: Market) -> list[Event]:
 
 
 async def _perform(market: Market, event: Event, *, until_s: int) -> str:
-    """Do a duty, again and again while it fails, until the next slot is over; keep what came of it."""
+    """Perform a duty, retrying failures until `until_s`; record the result, and return its note."""
     pause_s, reason = RETRY_S, TOO_LATE
     while market.clock.seconds() <= event.latest_s:
         try:

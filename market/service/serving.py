@@ -30,7 +30,7 @@ from wattloom.monitoring import serving_metrics
 from wattloom.supervision import Supervisor, Task, running
 
 LOOK_S: Final = 60
-"""So often the service makes all checks, so that a fault has its date even if nobody asks."""
+"""Interval at which the service runs all checks, s, so that a fault is dated even if nobody asks."""
 
 WATCHING: Final = Task(
     Part.MARKET,
@@ -43,16 +43,16 @@ WATCHING: Final = Task(
 
 
 def collect_garbage_rarely() -> None:
-    """Let the collector wait until a chunk's readings are gone, which saves a quarter of a slot's CPU."""
+    """Run the garbage collector less often, which saves a quarter of a slot's CPU time."""
     gc.set_threshold(YOUNG_OBJECTS)
 
 
 async def serve_market(
     town: Town, houses: Houses, *, metrics_port: int | None, tell: Callable[[str], None]
 ) -> None:
-    """Run a town's market until cancelled; the caller has taken its duties.
+    """Run a market until cancelled; the caller holds the service lock.
 
-    It starts only if records and ledger answer, so that a wrong setting is told at once. From then on no
+    It starts only if records and ledger answer, so that a wrong setting is reported at once. From then on no
     fault of theirs ends it.
     """
     collect_garbage_rarely()

@@ -25,7 +25,7 @@ READ_MODEL: Final = Task(
 
 
 def open_views(town: Town) -> ViewDatabase:
-    """Open the town's read model, with its tables up to date."""
+    """Open the market's read model, with its tables up to date."""
     database = ViewDatabase(town.views_url)
     database.migrate()
     return database
@@ -47,7 +47,7 @@ async def keeping_views(market: Market) -> AsyncIterator[Keeper]:
                 tasks.works(READ_MODEL)
 
     with closing(database):
-        with suppress(DatabaseUnusable):  # the market needs no read model; `follow` tells of it
+        with suppress(DatabaseUnusable):  # the market needs no read model; `follow` reports the fault
             database.migrate()
         async with running(tasks.keep(READ_MODEL, follow), keep_lineage(market.town, market.utility, tasks)):
             yield keeper

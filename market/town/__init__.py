@@ -1,1 +1,5 @@
-"""What a utility stores: a market's folder, with its settings, keys, ledger, records and readings."""
+"""What a utility stores: its settings, keys, ledger, records and readings.
+
+All of it lives in one directory, which the manual and these docstrings call the market folder. The class
+`Town`, variables named `town` and the option `--town` all stand for that directory.
+"""

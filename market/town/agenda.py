@@ -1,4 +1,4 @@
-"""The agenda: what a utility has to do, and when; a function of its settings and the local calendar."""
+"""The agenda: the service's duties and their times, computed from the settings and the local calendar."""
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
@@ -12,27 +12,27 @@ from wattloom import DAY_S
 
 
 class Duty(IntEnum):
-    """What is to be done; at the same second, in this order."""
+    """The kinds of scheduled work; duties that are due in the same second run in this order."""
 
     SLOT = 1
-    """Live through a slot that is over, plan again, and order for a later one."""
+    """Close the slot that has ended, plan again, and place orders for a later slot."""
     SESSION = 2
     """Let homes agree on the next day's trades."""
     BILL = 3
-    """Share a day that is over, and bill it."""
+    """Run the morning's steps, which bill the previous day."""
     INVOICES = 4
     """Write the invoices of a month that is over."""
 
 
 @dataclass(frozen=True, slots=True, order=True)
 class Event:
-    """One duty.
+    """One occurrence of a duty.
 
     Attributes
     ----------
     at_s : when it is due, Unix seconds
-    subject_s : when the slot, or the local day, that it is about begins
-    latest_s : after this it is too late
+    subject_s : start of the slot, day or month that it concerns
+    latest_s : the deadline; after it the event is skipped
     """
 
     at_s: int
@@ -76,14 +76,14 @@ class DutyResult:
 
 
 SLOT_WITHIN_S = DAY_S
-"""So long slots are made up for after a stop, so that no home's energy is missing from its day."""
+"""How long after it was due a missed slot is still caught up, s; so no energy is missing from a day."""
 
 BILL_WITHIN = timedelta(days=30)
-"""So long bills and invoices are made up for after a stop."""
+"""How long after they were due missed bills and invoices are still caught up."""
 
 
 def events_of(settings: MarketSettings, day: date) -> list[Event]:
-    """Return all that is due on a local day, in order."""
+    """Return the events of a local day, in order."""
     midnight, tomorrow, yesterday = (
         day_start_s(day + timedelta(days=number), settings.zone) for number in (0, 1, -1)
     )
@@ -105,7 +105,7 @@ def events_of(settings: MarketSettings, day: date) -> list[Event]:
 
 
 def agenda(settings: MarketSettings, *, after: tuple[int, Duty]) -> Iterator[Event]:
-    """Yield all events after one, given by its time and duty, without end."""
+    """Yield events without end, starting after the one with the given time and duty."""
     day = local_time(after[0], settings.zone).date()
     while True:
         yield from (event for event in events_of(settings, day) if (event.at_s, event.duty) > after)
@@ -113,6 +113,6 @@ def agenda(settings: MarketSettings, *, after: tuple[int, Duty]) -> Iterator[Eve
 
 
 def moment_s(day: date, at: str, settings: MarketSettings) -> int:
-    """Return when the clock shows a time of day; a time that the clock skips is the next one."""
+    """Return the Unix time of a local time of day; a time that daylight saving skips moves forward."""
     shown = datetime.combine(day, datetime.min.time()) + since_midnight(at)
     return int(shown.replace(tzinfo=settings.zone).timestamp())

@@ -1,4 +1,4 @@
-"""The clock that the market runs by: life's, or one that is moved to whatever comes next."""
+"""The clocks that a market can run on: real time, a test ledger's fast time, or a replay's jumping time."""
 
 import asyncio
 import time
@@ -16,7 +16,7 @@ class Clock(Protocol):
 
     Attributes
     ----------
-    pace : seconds of it that pass in one second while the service works
+    pace : market seconds per real second while the service works
     """
 
     pace: int
@@ -26,7 +26,7 @@ class Clock(Protocol):
         ...
 
     def machine_s(self, time_s: int) -> int:
-        """Return when it is `time_s` by the clock that the validity of transactions goes by."""
+        """Convert a market time to the time by which the ledger checks the validity of transactions."""
         ...
 
     async def wait_until(self, time_s: int) -> None:
@@ -35,7 +35,7 @@ class Clock(Protocol):
 
 
 class LiveClock:
-    """The machine's."""
+    """Real time, from the machine's clock."""
 
     pace = 1
 
@@ -54,7 +54,7 @@ class LiveClock:
 
 
 class LedgerClock:
-    """The time in which the contracts of a test ledger live; it waits for nobody."""
+    """The accelerated time of a test ledger; it runs on even while the service is busy."""
 
     def __init__(self, clock: MarketClock) -> None:
         self.rule, self.pace = clock, clock.speed
@@ -74,7 +74,7 @@ class LedgerClock:
 
 
 class ReplayClock:
-    """Stands still while anything is done, and then jumps; with a `speed` it takes so much of life's time.
+    """A simulated clock that stands still during work, and then jumps to the next event.
 
     Parameters
     ----------
@@ -93,7 +93,7 @@ class ReplayClock:
         self._engine: SoloEngine | None = None
 
     async def drive(self, engine: SoloEngine) -> None:
-        """Let a ledger follow each jump at once; after a stop it may be ahead of the journal."""
+        """Make a ledger follow each jump; after a restart, skip ahead to the ledger's time."""
         self._engine = engine
         self._now_ns = max(self._now_ns, engine.resumed_at_s * NS)
         await self.wait_until(engine.resumed_at_s)

@@ -1,4 +1,4 @@
-"""A town: the folder of a utility's market, with its settings, keys, ledger and records."""
+"""The market folder: a utility's settings, keys, ledger and records on disk."""
 
 import fcntl
 import hashlib
@@ -46,7 +46,7 @@ SIMULATED: Final = "town-replay"
 SALT_KEY: Final = "salt.key"
 
 KEY_DAYS: Final = AUTHORITY_DAYS
-"""Keys lie beside the authority's own, so to end them earlier would stop the market and protect nothing."""
+"""Validity of members' certificates, days. Their keys lie beside the CA's, so less would protect nothing."""
 
 OFFICERS: Final = {
     "utility": "utility",
@@ -59,11 +59,11 @@ OFFICERS: Final = {
 """Name and role of each of a utility's officers; each has its key in `keys/NAME`."""
 
 GRID_OPERATOR: Final = "grid-operator"
-"""Name and role of a grid operator whose key the town keeps."""
+"""Name and role of the grid operator whose key is stored in the market folder."""
 
 
 class Town:
-    """One utility's market on disk."""
+    """A market folder: one utility's market on disk."""
 
     def __init__(self, path: Path) -> None:
         self.path: Final = path
@@ -72,10 +72,10 @@ class Town:
         self._require_same_clock()
 
     def _require_same_clock(self) -> None:
-        """Refuse a changed time zone: a day keeps its tariff, which had to go by the market's clock."""
+        """Refuse a changed time zone: stored tariffs and days on the ledger depend on the old one."""
         try:
             kept = self.tariffs.newest()
-        except TariffError:  # whoever needs the tariff says so
+        except TariffError:  # reported later, by the code that needs the tariff
             return
         if kept is None or kept.time_zone == self.settings.time_zone:
             return
@@ -133,7 +133,7 @@ class Town:
 
     @property
     def keys(self) -> Path:
-        """Where each member's key is."""
+        """The folder of the members' keys."""
         return self.path / "keys"
 
     @property
@@ -147,11 +147,11 @@ class Town:
         return self.path / "invoices"
 
     def ledger(self) -> LedgerFolder:
-        """Return the town's own ledger."""
+        """Return the folder of the market's own ledger."""
         return LedgerFolder(self.path / "ledger")
 
     def take_duties(self, tell: Callable[[str], None]) -> IO[str]:
-        """Return a lock on the market's duties, once no other service has it."""
+        """Take the service lock, waiting while another service holds it."""
         path = self.path / "service.lock"
         try:
             return files.lock(path)
@@ -160,12 +160,12 @@ class Town:
             return files.lock(path, wait=True)
 
     def is_served(self) -> bool:
-        """Tell whether a service has the market's duties now."""
+        """Tell whether a service holds the service lock."""
         try:
             with (self.path / "service.lock").open("rb") as lock:
                 fcntl.flock(
                     lock, fcntl.LOCK_SH | fcntl.LOCK_NB
-                )  # shared: two who ask must not see each other
+                )  # shared, so that two callers do not block each other
         except BlockingIOError:
             return True
         except FileNotFoundError:
@@ -174,7 +174,7 @@ class Town:
 
     @property
     def is_simulated(self) -> bool:
-        """Whether a replay or the demo has made it: then nobody waits for its service."""
+        """Whether the market is a replay or the demo; then a stopped service is not a fault."""
         return self.settings.chain_id == SIMULATED
 
     def records(self) -> Records:
@@ -211,7 +211,7 @@ class Town:
         return (self.tariffs.joined(before=before) or self.stated_tariff()).with_spot(self.spot_prices)
 
     def stated_tariff(self) -> Tariff:
-        """Read the tariff for days to come: a file of the town, or a published one; raise `TariffError`."""
+        """Read the tariff for days to come: a local file or a published one; raise `TariffError`."""
         beside = self.path / self.settings.tariff
         found = read_tariff(self.settings.tariff if self.settings.tariff in published_names() else beside)
         require_clock(found, self.settings.zone)
@@ -227,17 +227,17 @@ class Town:
         return f"{self.settings.organisation}.{name}"
 
     def secret_of(self, subject: str) -> str:
-        """Return 16 bytes, hexadecimal: the same each time, and known to the utility alone."""
+        """Derive a secret for a subject from the salt key: 16 bytes, hexadecimal, the same on each call."""
         secret = files.read_private(self.keys / SALT_KEY)
         return hmac.new(secret, subject.encode(), hashlib.sha256).hexdigest()[:32]
 
     def session_of(self, day: date) -> str:
-        """Return the id of a day's session: no other organisation can know it, and take it first."""
+        """Return the ID of a day's session; other organisations cannot guess it and take it first."""
         name = f"{self.settings.organisation}-{day}"
         return f"{name}-{self.secret_of(name)[:8]}"
 
     def member(self, name: str) -> ClientIdentity:
-        """Return an officer's or a home's own key."""
+        """Return the identity of an officer or a home."""
         return ClientIdentity.load(self.keys / name)
 
     def grid_operator(self) -> ClientIdentity:
@@ -253,7 +253,7 @@ class Town:
         return authority.issue_client(name, role=GRID_OPERATOR, not_before_s=since_s, days=KEY_DAYS)
 
     def agent(self, home: str) -> AgentIdentity:
-        """Return the key that trades for a home."""
+        """Return the identity of the agent that trades for a home."""
         return AgentIdentity(SigningKey.load(self.keys / home / "agent.key"), self.party(home))
 
     def add_homes(
@@ -293,7 +293,7 @@ class Town:
         Parameters
         ----------
         plan : is given all homes by name, and returns those that are new or changed
-        now_s : from when the certificates of new homes hold
+        now_s : start of validity of the new homes' certificates
         save : False only checks, and tells what would change
 
         Raises
@@ -303,7 +303,7 @@ class Town:
         change = self._checked({each.home: each for each in records.households()}, plan, today)
         if not save:
             return change
-        # Keys take seconds for many homes, so they are made before others have to wait for the records.
+        # Keys take seconds for many homes, so they are made before the records are locked.
         if new := [each.home for each in change.homes if not (self.keys / each.home).exists()]:
             self._make_keys([name for name in new if name not in change.before], now_s=now_s)
         with records.transaction() as transaction:
@@ -325,16 +325,16 @@ class Town:
         return PeriodChange(known, homes, periods.changed_days(known, homes, calendar, today=today))
 
     def is_free_name(self, name: str) -> bool:
-        """Tell whether a name that no home's record has is neither an officer's nor an erased home's.
+        """Tell whether a name without a home's record is free: not an officer's, and not an erased home's.
 
-        A stop between keys and record leaves a home's keys, which the next attempt uses.
+        A crash between keys and record leaves a home's keys, which the next attempt uses.
         """
         if name == GRID_OPERATOR:  # its key is made at first use
             return False
         return not (self.keys / name).exists() or (self.keys / name / "agent.key").exists()
 
     def _make_keys(self, names: Sequence[str], *, now_s: int) -> None:
-        """Give homes their keys. A folder gets its name once it is whole, so no stop leaves half of one."""
+        """Create homes' keys. A folder is renamed into place when complete, so a crash leaves no half."""
         authority, draft = Authority.load(self.keys / "ca"), self.keys / "home.new"
         with files.lock(self.path / "keys.lock", wait=True):
             shutil.rmtree(draft, ignore_errors=True)
@@ -353,7 +353,7 @@ class Town:
     ) -> Household:
         """Change a home's last day, or correct the ID of its newest meter; None leaves either as it is.
 
-        The readings that the home has stay its own under the new ID.
+        The home keeps its readings under the new ID.
 
         Raises
         ------

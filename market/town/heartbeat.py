@@ -1,6 +1,6 @@
-"""Heartbeats: the service and the portal leave their tasks' checks in the town's `run/`, for other processes.
+"""Heartbeats: the service and the portal write their health checks to `run/`, for other processes to read.
 
-The files lie outside every database, so that they tell of one that is away. They may be deleted at any time.
+The files lie outside every database, so they can report one that is down. They may be deleted at any time.
 """
 
 import os
@@ -23,18 +23,18 @@ Process = Literal["service", "portal"]
 
 BEAT_S, STALE_S = 10, 60
 LOOK_S: Final = 0.5
-"""A change is written so soon."""
+"""Interval at which a changed heartbeat is noticed and written, s."""
 
 
 class Heartbeat(msgspec.Struct, kw_only=True):
-    """What a process said last.
+    """The state that a process last reported.
 
     Attributes
     ----------
     at_s : when, Unix seconds by the machine's clock
-    has_ended : whether it has stopped in good order
+    has_ended : whether it has shut down cleanly
     gateways : where the service reaches its ledger; a simulation's takes any free port
-    clock : of a test ledger
+    clock : the clock of a test ledger
     simulated_s : the time of a simulation's own ledger, Unix seconds
     """
 
@@ -47,7 +47,7 @@ class Heartbeat(msgspec.Struct, kw_only=True):
     simulated_s: int | None = None
 
     def is_fresh(self, now_s: float) -> bool:
-        """Tell whether its process can be taken to run."""
+        """Tell whether the heartbeat is recent enough to show that its process is running."""
         return not self.has_ended and now_s - self.at_s < STALE_S
 
 
@@ -62,7 +62,7 @@ def read_heartbeat(town: Town, process: Process) -> Heartbeat | None:
 
 
 def read_note(file: Path, kind: type[T]) -> T | None:
-    """Return what a file of health holds; None if it is missing, damaged or of another format."""
+    """Read a heartbeat or a list of checks; None if the file is missing, damaged or of another format."""
     try:
         return msgspec.json.decode(file.read_bytes(), type=kind)
     except (OSError, msgspec.DecodeError):
@@ -70,12 +70,12 @@ def read_note(file: Path, kind: type[T]) -> T | None:
 
 
 def write_note(file: Path, note: msgspec.Struct) -> None:
-    """Replace a file of health at once, if that can be done: checks must work on a full disk too."""
+    """Replace a heartbeat or a list of checks atomically; ignore failures, such as a full disk."""
     beside = file.with_name(f".{file.name}.{os.urandom(4).hex()}")  # several processes write the same file
     try:
         _make_folder(file.parent)
         beside.write_bytes(msgspec.json.encode(note))
-        beside.chmod(0o644)  # root may run `status`; the town's folder keeps others out
+        beside.chmod(0o644)  # root may run `status`; the market folder keeps others out
         beside.replace(file)
     except OSError:
         with suppress(OSError):
@@ -94,7 +94,7 @@ def _make_folder(folder: Path) -> None:
 def beating(town: Town, process: Process, tasks: Supervisor) -> Iterator[Heartbeat]:
     """Write a process's heartbeat while the context lasts; the caller fills in what it learns of the ledger.
 
-    A thread writes it, because planning many homes keeps the event loop for minutes.
+    A thread writes it, because planning many homes blocks the event loop for minutes.
     """
     file, ended = file_of(town, process), threading.Event()
     last = read_heartbeat(town, process)

@@ -1,4 +1,4 @@
-"""What a town knows of its last backup, and of a restore that is not finished."""
+"""The record of the last backup, and the health checks of backups and of an unfinished restore."""
 
 from collections.abc import Iterator
 from typing import Final, Literal
@@ -14,7 +14,10 @@ from wattloom.health import Check, Concern, Part
 LAST_BACKUP: Final = "last-backup.json"
 
 LATE_S, TOO_LATE_S = 36 * 3_600, 7 * DAY_S
-"""A daily backup was missed; and the days that a backup has opened on its ledger have run out."""
+"""Age of the last backup at which the check warns, and at which it fails, s.
+
+After a week, the days that were opened in advance on the backup's ledger have run out.
+"""
 
 BACKUP: Final = Concern(
     Part.MARKET,
@@ -39,7 +42,7 @@ class LastBackup(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def note_backup(town: Town, *, made_at_s: int, last_invoice: int) -> None:
-    """Write down that a whole backup exists."""
+    """Record that a complete backup exists."""
     note = LastBackup(made_at_s=made_at_s, last_invoice=last_invoice)
     files.replace(town.path / LAST_BACKUP, msgspec.json.encode(note), mode=files.PRIVATE)
 

@@ -19,12 +19,12 @@ from wattloom.logs import log
 from wattloom.rpc.server import ANY_PORT
 
 HEARTBEAT_S: Final = 3_600
-"""Of a market's own ledger; a block every five minutes would take as much disk as 100 homes do."""
+"""Interval of idle blocks on a market's own ledger, s; five minutes would cost the disk of 100 homes."""
 
 
 @asynccontextmanager
 async def running_ledger(town: Town, clock: Clock) -> AsyncIterator[Endpoint]:
-    """Run the town's own ledger, or reach its network's; yield how to reach it."""
+    """Start the market's own ledger, unless it uses a network; yield the endpoint."""
     settings = town.settings.ledger
     if settings.gateways:
         yield Endpoint(settings.gateways, load_roots(town.path / settings.gateway_ca))
@@ -36,8 +36,8 @@ async def running_ledger(town: Town, clock: Clock) -> AsyncIterator[Endpoint]:
         folder, heartbeat_s=HEARTBEAT_S, clock=present_ns if replayed is None else replayed.ns
     )
     try:
-        if told := engine.take_up_rules():
-            log.warning(told)
+        if notice := engine.take_up_rules():
+            log.warning(notice)
     except UpgradePlanned as plan:
         log.warning("the ledger keeps its rules for now", reason=str(plan))
     with engine:
@@ -50,7 +50,7 @@ async def running_ledger(town: Town, clock: Clock) -> AsyncIterator[Endpoint]:
 
 
 def extend_certificate(town: Town) -> None:
-    """Keep the TLS certificate of the town's own ledger from ending; a running gateway takes the new one."""
+    """Renew the TLS certificate of the market's own ledger in time; a running gateway picks it up."""
     if town.settings.ledger.gateways:
         return
     try:
@@ -70,7 +70,7 @@ def endpoint_of(town: Town) -> Endpoint:
 
 
 async def clock_of(town: Town, endpoint: Endpoint) -> Clock:
-    """Return the clock that the ledger's contracts go by: life's, unless it is a test ledger."""
+    """Return the clock of the ledger's contracts: real time, unless it is a test ledger."""
     async with endpoint.client(town.member("utility")) as client:
         found = (await client.describe()).market_clock
     return LiveClock() if found is None else LedgerClock(found)

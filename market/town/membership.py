@@ -21,7 +21,7 @@ CLEARING_TAKES_S = 4
 
 @dataclass(frozen=True, slots=True)
 class Membership:
-    """What an organisation's market needs of its network.
+    """The data that an organisation's market needs to join a network.
 
     Attributes
     ----------
@@ -37,7 +37,7 @@ class Membership:
     pace: int = 1
 
     def settings(self, text: str) -> str:
-        """Return the text of `market.toml` with the network in the place of a ledger of its own."""
+        """Return the text of `market.toml`, changed to use the network instead of its own ledger."""
         before, _, rest = text.partition("[ledger]\n")
         _, _, after = rest.partition("\n[day]")
         closure = f"gate_closure_minutes = {min(60, max(5, CLEARING_TAKES_S * self.pace // 60))} "
@@ -50,7 +50,7 @@ class Membership:
 
 
 def membership(network: Path, organisation: str) -> Membership:
-    """Return an organisation's place in the network of a folder.
+    """Return an organisation's membership of a network whose folder is on this machine.
 
     Raises
     ------
@@ -72,7 +72,7 @@ def membership(network: Path, organisation: str) -> Membership:
 
 
 def remote_membership(authority: Path, gateways: Sequence[str], gateway_ca: Path) -> Membership:
-    """Return an organisation's place in a network that runs on other machines.
+    """Return an organisation's membership of a network that runs on other machines.
 
     Parameters
     ----------

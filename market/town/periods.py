@@ -1,4 +1,4 @@
-"""Periods of homes and meters: whose readings a meter counts at which time, and what a change does to them.
+"""Periods of homes and meters: which home a meter's readings belong to, and how a change reassigns them.
 
 A change may be entered afterwards. Readings then go to the home that had the meter. Those that count for no
 home are set aside, so that the next change, or the correction of a wrong one, finds them.
@@ -22,17 +22,18 @@ from market.town.refusals import NameTaken as NameTaken
 from market.town.refusals import TooLate as TooLate
 
 LATE_DAYS: Final = 58
-"""So far back a change corrects bills: the ledger takes them for 60 days, and they are made next morning."""
+"""Number of past days whose bills a change can correct; the ledger takes 60, but billing is next morning."""
 
 FOR_EVER_S: Final = 2**40
 
 METERS: Final = (Source.METER, Source.FEED_IN_METER)
-"""By `MeterPeriod.feed_in`."""
+"""The sources of meter readings, indexed by `MeterPeriod.feed_in`."""
 
 DEVICES: Final = (Source.LIVE, Source.ALONE)
 
 
 Plan = Callable[[Mapping[str, Household]], Sequence[Household]]
+"""Takes all homes by name, and returns those that are new or changed."""
 
 
 class PeriodChange(NamedTuple):
@@ -75,7 +76,7 @@ def with_days(home: Household, *, until: date | None, since: date | None = None)
 def own_meters(
     home: Household, calendar: SlotCalendar, start_s: int = 0, end_s: int = FOR_EVER_S
 ) -> list[MeterPeriod]:
-    """Return a home's meters within a time, as far as it takes part then."""
+    """Return a home's meter periods within a time span, limited to the days on which it takes part."""
     if home.since is not None:
         start_s = max(start_s, calendar.slots_of(home.since).start)
     if home.until is not None and home.until < date.max:
@@ -84,10 +85,10 @@ def own_meters(
 
 
 def require_own_meters(homes: Iterable[Household], calendar: SlotCalendar) -> None:
-    """Raise `MeterTaken` if a meter counts twice at any time."""
-    having = [(period, each.home) for each in homes for period in own_meters(each, calendar)]
+    """Raise `MeterTaken` if a meter is assigned twice at any time."""
+    assigned = [(period, each.home) for each in homes for period in own_meters(each, calendar)]
     last: dict[str, tuple[int, str]] = {}
-    for period, home in sorted(having, key=lambda both: both[0].start_s):
+    for period, home in sorted(assigned, key=lambda both: both[0].start_s):
         end_s, other = last.get(period.meter, (0, ""))
         if end_s > period.start_s:
             until = "" if end_s == FOR_EVER_S else _shown_end(end_s, calendar)
@@ -114,7 +115,7 @@ def require_correctable(
 def changed_days(
     before: Mapping[str, Household], after: Sequence[Household], calendar: SlotCalendar, *, today: date
 ) -> dict[date, list[Household]]:
-    """Return the correctable days up to today on which homes have other meters, or none, and these homes."""
+    """Return the correctable days up to today that a change affects, each with the affected homes."""
     found = {}
     for day in (today - timedelta(days=back) for back in range(LATE_DAYS, -1, -1)):
         slots = calendar.slots_of(day)
@@ -136,12 +137,12 @@ def _on_day(home: Household | None, day: date, slots: range) -> list[MeterPeriod
 def reassign(
     records: Transaction, before: Mapping[str, Household], homes: Sequence[Household], day: date, slots: range
 ) -> None:
-    """Let a day's readings follow homes whose periods have changed, and have the day billed again."""
+    """Reassign a day's readings to homes whose periods have changed, and mark the day for billing."""
     with records.day(slots.start, [each.home for each in homes], tuple(Source)) as rows:
-        told = homes if rows else ()  # most days of new homes have no readings at all
-        for each in told:
+        affected = homes if rows else ()  # most days of new homes have no readings at all
+        for each in affected:
             _release(rows, each.home, _on_day(before.get(each.home), day, slots), slots)
-        for each in told:
+        for each in affected:
             _claim(rows, each.home, _on_day(each, day, slots), slots)
     if records.is_billed(slots.start):
         records.make_due(slots.start)
@@ -152,30 +153,32 @@ def _release(rows: DayRows, home: str, periods: Sequence[MeterPeriod], slots: ra
     for source in (Source.ESTIMATE, Source.FEED_IN_ESTIMATE):
         rows.pop(Owner(source, home), None)
     for source in DEVICES:  # they are never another home's
-        if (told := rows.pop(Owner(source, home), None)) is not None:
-            rows[Owner(source, home, is_aside=True)] = told
+        if (reading := rows.pop(Owner(source, home), None)) is not None:
+            rows[Owner(source, home, is_aside=True)] = reading
     counted = {source: rows.pop(Owner(source, home), None) for source in METERS}
     for period in periods:
         source = METERS[period.feed_in]
-        if (told := counted[source]) is not None:
-            _improve(rows, Owner(source, meter=period.meter, is_aside=True), _split(told, period, slots)[0])
+        if (reading := counted[source]) is not None:
+            _improve(
+                rows, Owner(source, meter=period.meter, is_aside=True), _split(reading, period, slots)[0]
+            )
 
 
 def _claim(rows: DayRows, home: str, periods: Sequence[MeterPeriod], slots: range) -> None:
-    """Give a home what was set aside of its devices and its meters."""
+    """Give a home the readings of its devices and meters that were set aside."""
     for source in DEVICES if periods else ():
-        if (told := rows.pop(Owner(source, home, is_aside=True), None)) is not None:
-            rows[Owner(source, home)] = told
+        if (reading := rows.pop(Owner(source, home, is_aside=True), None)) is not None:
+            rows[Owner(source, home)] = reading
     for period in periods:
-        for source in METERS[: 1 + period.feed_in]:  # what was taken for feed-in has lost its sign
+        for source in METERS[: 1 + period.feed_in]:  # a reading stored as feed-in has lost its sign
             aside = Owner(source, meter=period.meter, is_aside=True)
-            if (told := rows.pop(aside, None)) is not None:
-                _improve(rows, aside, _give(rows, home, period, told, slots))
+            if (reading := rows.pop(aside, None)) is not None:
+                _improve(rows, aside, _give(rows, home, period, reading, slots))
 
 
 def keep_readings(
     rows: DayRows,
-    told: Mapping[str, Reading],
+    readings: Mapping[str, Reading],
     homes: Iterable[Household],
     day: date,
     slots: range,
@@ -183,22 +186,22 @@ def keep_readings(
     sets_aside: bool,
     replaces: bool = True,
 ) -> set[str]:
-    """Keep what meters say of a day, each slot for the home that had the meter; return these homes.
+    """Store a day's meter readings, each slot for the home that had the meter; return these homes.
 
     Parameters
     ----------
-    told : by meter ID
-    sets_aside : whether slots that are no home's are kept
-    replaces : whether they go before known ones of the same quality
+    readings : by meter ID
+    sets_aside : whether slots that belong to no home are stored too
+    replaces : whether they replace stored readings of the same quality
     """
-    having = defaultdict(list)
+    assigned = defaultdict(list)
     for each in homes:
         for period in _on_day(each, day, slots):
-            having[period.meter].append((each.home, period))
+            assigned[period.meter].append((each.home, period))
     found = set()
-    for meter, reading in told.items():
+    for meter, reading in readings.items():
         rest = reading
-        for home, period in having[meter]:
+        for home, period in assigned[meter]:
             before, rest = rest, _give(rows, home, period, rest, slots, replaces=replaces)
             if rest != before:
                 found.add(home)
@@ -208,20 +211,20 @@ def keep_readings(
 
 
 def _give(
-    rows: DayRows, home: str, period: MeterPeriod, told: Reading, slots: range, *, replaces: bool = True
+    rows: DayRows, home: str, period: MeterPeriod, reading: Reading, slots: range, *, replaces: bool = True
 ) -> Reading:
     """Give a home the slots of a meter's period, and return the others."""
-    own, rest = _split(told, period, slots)
-    if period.feed_in:  # files may call it use
+    own, rest = _split(reading, period, slots)
+    if period.feed_in:  # files may label feed-in as consumption
         own = Reading(net_wh=[-abs(wh) for wh in own.net_wh], quality=own.quality)
     _improve(rows, Owner(METERS[period.feed_in], home), own, replaces=replaces)
     return rest
 
 
-def _split(told: Reading, period: MeterPeriod, slots: range) -> tuple[Reading, Reading]:
+def _split(reading: Reading, period: MeterPeriod, slots: range) -> tuple[Reading, Reading]:
     """Return a reading's slots within a period, and those outside; each lacks the other's."""
     first, end = ((at_s - slots.start) // slots.step for at_s in (period.start_s, period.end_s))
-    rows = told.net_wh, told.quality or [Quality.ESTIMATED] * len(told.net_wh)
+    rows = reading.net_wh, reading.quality or [Quality.ESTIMATED] * len(reading.net_wh)
     inside, outside = [], []
     for row in rows:  # 0 is also `Quality.MISSING`
         inside.append([0] * len(row[:first]) + row[first:end] + [0] * len(row[end:]))
@@ -229,9 +232,13 @@ def _split(told: Reading, period: MeterPeriod, slots: range) -> tuple[Reading, R
     return Reading(net_wh=inside[0], quality=inside[1]), Reading(net_wh=outside[0], quality=outside[1])
 
 
-def _improve(rows: DayRows, owner: Owner, told: Reading, *, replaces: bool = True) -> None:
-    if any(told.quality):
+def _improve(rows: DayRows, owner: Owner, reading: Reading, *, replaces: bool = True) -> None:
+    if any(reading.quality):
         known = rows.get(owner)
         rows[owner] = (
-            told if known is None else known.improved_by(told) if replaces else told.improved_by(known)
+            reading
+            if known is None
+            else known.improved_by(reading)
+            if replaces
+            else reading.improved_by(known)
         )

@@ -1,4 +1,4 @@
-"""Proofs of a town's bills, and the changes of validators that they need after nodes have pruned them."""
+"""Proofs of bills, and the history of validators that proofs need once nodes have pruned old blocks."""
 
 import asyncio
 from collections.abc import Sequence
@@ -79,8 +79,8 @@ def prove_bills(
 
 
 def latest_invoice(town: Town, home: str, month: date) -> Invoiced | None:
-    """Return what a home's invoices of a month have asked for; None if it has none."""
-    from market.billing.invoicing.documents import invoices_of  # draws: loads slowly
+    """Return a summary of a home's invoices for a month; None if it has none."""
+    from market.billing.invoicing.documents import invoices_of  # slow to import: PDF libraries
 
     standing = standing_of(invoices_of(town.invoices, home), month.replace(day=1))
     if standing is None or not standing.days:
@@ -98,7 +98,7 @@ def latest_invoice(town: Town, home: str, month: date) -> Invoiced | None:
 
 
 def read_lineage(town: Town) -> Lineage | None:
-    """Return what is kept of a network's validators; with None, proofs may need an archive node."""
+    """Return the stored history of validators; None if there is none, so proofs may need an archive node."""
     try:
         return decode((town.path / LINEAGE).read_bytes(), Lineage)
     except FileNotFoundError:
@@ -109,7 +109,7 @@ def read_lineage(town: Town) -> Lineage | None:
 
 
 async def update_lineage(town: Town, client: AsyncClient) -> None:
-    """Keep the changes of validators up to now; raise `ClientError`."""
+    """Bring the stored history of validators up to date; raise `ClientError`."""
     known = read_lineage(town)
     lineage = (await client.prove_state((), known)).lineage
     if known is None or known.genesis != lineage.genesis or len(lineage.handovers) > len(known.handovers):

@@ -7,7 +7,7 @@ from market.town.settings import SettingsError
 
 
 class Reason(StrEnum):
-    """A sentence with its remedy."""
+    """The message of each refusal, with its remedy."""
 
     NO_HOME = "%(home)s: is not a home of this market; check the name in the list of homes"
     NAME_TAKEN = "%(home)s: this name is taken; choose another"
@@ -69,7 +69,7 @@ class MeterTaken(ChangeRefused):
 
 
 class TooLate(ChangeRefused):
-    """A change would touch days whose bills the ledger takes no more."""
+    """A change would affect days whose bills the ledger no longer corrects."""
 
     def __init__(self, *, home: str, earliest: date) -> None:
         super().__init__(Reason.TOO_LATE, home=home, earliest=earliest)

@@ -1,4 +1,4 @@
-"""`market.toml`: what a utility decides about its community's market."""
+"""`market.toml`: the settings of a utility's market."""
 
 import re
 from collections.abc import Iterator
@@ -43,7 +43,7 @@ class SettingsError(WattloomError):
 
 
 class _Section(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """Refuses names that it does not know."""
+    """A section of the file; unknown keys are refused."""
 
 
 class LedgerSettings(_Section, frozen=True, kw_only=True):
@@ -61,7 +61,7 @@ class LedgerSettings(_Section, frozen=True, kw_only=True):
 
 
 class DatabaseSettings(_Section, frozen=True, kw_only=True):
-    """A URL for each database, as in `wattloom.databases`; empty: an SQLite file in the town's folder."""
+    """A URL for each database, as in `wattloom.databases`; empty: an SQLite file in the market folder."""
 
     records: str = ""
     views: str = ""
@@ -99,9 +99,9 @@ class TradingSettings(_Section, frozen=True, kw_only=True):
     coordination : how they find the next day's trades: together before the session, by ADMM in it, or not at
         all: then neighbours only share
     settlement : metered: sessions only plan, and homes pay their tariff less a rebate; firm: sessions trade
-    battery_resale : whether batteries may buy energy to sell it to neighbours; else they sell only own sun
+    battery_resale : whether batteries may buy energy to sell it to neighbours; else only solar energy
     may_raise_peak : whether joint plans may draw more than the same homes at their peak alone, without limits
-    gate_closure_minutes : how long before delivery that is
+    gate_closure_minutes : how long before delivery an order book closes
     market : the utility in whose order books agents trade what newer forecasts change; empty: in none
     hold_node : folder of the utility's hold node, to which homes declare private trades; empty: it has none
     """
@@ -135,12 +135,12 @@ Port = Annotated[int, Meta(ge=1, le=65_535)]
 
 
 class MonitoringSettings(_Section, frozen=True, kw_only=True):
-    """What the checks of `wattloom market status` need to know.
+    """Settings for the health checks of `wattloom market status`.
 
     Fields
     ------
     identity_port, hold_node_port : the `--metrics-port` of these servers on this machine; None: not checked
-    block_age_s : if the ledger's time is further behind, it stands still or a clock is wrong
+    block_age_s : the largest normal lag of the ledger's time; more is a stall or a wrong clock
     """
 
     identity_port: Port | None = None
@@ -149,7 +149,7 @@ class MonitoringSettings(_Section, frozen=True, kw_only=True):
 
 
 class ReadingsSettings(_Section, frozen=True, kw_only=True):
-    """What meter files leave open, as in the reader's `Answers`, and how long they are awaited.
+    """Defaults for ambiguous meter files, and how long to wait for readings before estimating them.
 
     Fields
     ------
@@ -166,7 +166,7 @@ class ReadingsSettings(_Section, frozen=True, kw_only=True):
 
     @property
     def answers(self) -> Answers:
-        """What is added to a file that needs it."""
+        """The defaults in the form that the reader of meter files takes."""
         return Answers(time_zone=self.time_zone, label=self.label, unit=self.unit, dates=self.dates)
 
 
@@ -303,7 +303,7 @@ def read_settings(file: Path) -> MarketSettings:
 
 
 def parse_settings(text: bytes, file: Path) -> MarketSettings:
-    """Understand the text of a `market.toml`; raises as `read_settings` does."""
+    """Parse the text of a `market.toml`; raises as `read_settings` does."""
     try:
         settings = parse_form(text, MarketSettings)
     except FieldError as error:
@@ -314,7 +314,7 @@ def parse_settings(text: bytes, file: Path) -> MarketSettings:
 
 
 def _doubts(settings: MarketSettings) -> Iterator[WrongField]:
-    """Yield slips with which a market may run all the same: gRPC has a default port, meter files a zone."""
+    """Yield mistakes that are only warnings: gRPC has a default port, and meter files may name their zone."""
     ledger = settings.ledger
     for address in ledger.gateways or (ledger.address,):
         if not re.search(r":[0-9]{1,5}\Z", address):

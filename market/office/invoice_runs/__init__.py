@@ -1,1 +1,5 @@
-"""A run of invoices: its months, its plan, its report, and the process that does it."""
+"""Runs of invoices: `run.py` has the steps, and `process.py` runs them in the background.
+
+`months.py` reads a month's bills, `plan.py` makes the invoices, and `report.py` describes the result. An
+invoice gets its number from the `Issuer` in `market.billing.invoicing.issuer`.
+"""

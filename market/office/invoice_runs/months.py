@@ -1,4 +1,4 @@
-"""What a town knows of a month: the ledger's bills, and the readings of the days that it cannot bill."""
+"""Read a month's input for invoices: the ledger's bills, and the readings of days that it cannot bill."""
 
 import asyncio
 from collections import defaultdict
@@ -35,11 +35,11 @@ NO_READINGS: Final = "readings are missing; import them"
 
 @dataclass(frozen=True, slots=True)
 class Office:
-    """What a run of invoices works with.
+    """The market folder, records and ledger clients that a run of invoices uses.
 
     Attributes
     ----------
-    utility, bank : the ledger, as these officers
+    utility, bank : ledger clients that sign as these officers
     now_s : the market's time
     """
 
@@ -51,7 +51,7 @@ class Office:
 
     @property
     def archive(self) -> LedgerClient:
-        """The ledger as the utility, with the days that it has dropped."""
+        """The utility's ledger client, which also answers for archived days from the records."""
         return WithArchive(self.utility, self.records)
 
     @property
@@ -62,7 +62,7 @@ class Office:
 
 @dataclass(frozen=True, slots=True)
 class MorePrices:
-    """The `SpotPrices` that a town keeps, and those that were `fetched` for days which it never opened."""
+    """The stored `SpotPrices`, plus those that were `fetched` for days that were never opened."""
 
     kept: StoredPrices
     fetched: dict[date, DayPrices] = field(default_factory=dict)
@@ -82,7 +82,7 @@ class TownMonth(NamedTuple):
 
 
 def first_closed_day(town: Town) -> date:
-    """Return from when days that were never opened are invoiced; another system has billed earlier ones."""
+    """Return the first never-opened day that may be invoiced; another system has billed earlier ones."""
     return town.settings.day.bill_closed_days_from or min(town.tariffs.first_days(), default=date.max)
 
 
@@ -101,7 +101,7 @@ async def read_known_accounts(office: Office, homes: Iterable[str]) -> dict[str,
 async def read_month(
     office: Office, first: date, prices: MorePrices, *, is_by_hand: bool, invoiced: Container[date]
 ) -> TownMonth:
-    """Return a month that is over.
+    """Return the bills and readings of a month that is over.
 
     Parameters
     ----------
@@ -180,7 +180,10 @@ def _require_prices(town: Town, tariff: Tariff, day: date, prices: MorePrices) -
 async def _tariff_days(
     office: Office, day: date, homes: Sequence[str], period: Period | None
 ) -> dict[str, TariffDay]:
-    """Return a day of those of the homes whose readings are complete; one never opened has no period."""
+    """Return a day to be billed by the tariff, for each home with complete readings.
+
+    `period` is None if the day was never opened.
+    """
     town, slots = office.town, office.town.settings.slots_of(day)
     known = (await asyncio.to_thread(readings_of, town, office.records, day)).known
     ledger, read = office.archive, [home for home in homes if home in known]

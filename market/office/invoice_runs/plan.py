@@ -33,18 +33,18 @@ from market.town.agenda import INCOMPLETE, Duty
 from market.town.folder import SETTINGS
 
 MONTHS: Final = 3
-"""So many months that are over may still have corrections: the ledger takes them for 60 days."""
+"""Number of past months that may still get corrections; the ledger accepts them for 60 days."""
 
 BY_HAND: Final = "bill by hand the days on which the market was closed"
-"""What the journal of earlier releases has told the clerk."""
+"""The words with which earlier releases asked the clerk, in the journal, to bill closed days by hand."""
 
 Progress = Callable[[bool, int, int], None]
-"""Is told whether invoices are being written, else months checked; how many are done, and of how many."""
+"""A callback: whether invoices are being written (else months checked), the number done, and the total."""
 
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """A run with its invoices, each month's tariff, and the spot prices that it has fetched."""
+    """The invoices that a run will write, with its report, each month's tariff, and fetched spot prices."""
 
     run: Run
     new: list[NewInvoice]
@@ -53,8 +53,8 @@ class Plan:
 
 
 async def make_plan(office: Office, customers: Customers, through: date, progress: Progress) -> Plan:
-    """Make what is new up to the month that begins on `through`; raise `InvoicesHeld` after a restore."""
-    from market.billing.invoicing.documents import read_issued  # draws: loads slowly
+    """Make the new invoices up to the month of `through`; raise `InvoicesHeld` after a restore."""
+    from market.billing.invoicing.documents import read_issued  # slow to import: PDF libraries
 
     town, folder, last = office.town, office.town.invoices, last_run(office.town)
     through = through if last is None else max(through, last.through)
@@ -88,9 +88,9 @@ async def make_plan(office: Office, customers: Customers, through: date, progres
         lost = _lost_on_ledger(issuer, found)
         made = await asyncio.to_thread(issuer.add, found.month, without=lost)
         plan.tariffs[first] = found.month.tariff
-        run.held.extend(Held(home=home, month=first, reasons=told) for home, told in made.wrong.items())
+        run.held.extend(Held(home=home, month=first, reasons=reasons) for home, reasons in made.wrong.items())
         if first >= oldest:  # older statements may be erased
-            run.notes.extend(f"{day}: {told[0]}" for day, told in made.imbalances.items())
+            run.notes.extend(f"{day}: {reasons[0]}" for day, reasons in made.imbalances.items())
         if lost:
             run.notes.append(
                 f"{first:%Y-%m}: the ledger lacks days of {len(lost)} invoices, which stay as they are"
@@ -128,14 +128,14 @@ def _months(through: date, last: Run | None, customers: Customers) -> list[date]
 def _months_by_hand(
     office: Office, months: Sequence[date], issued: Sequence[IssuedInvoice], last: Run | None
 ) -> list[date]:
-    """Return the months that an earlier release has invoiced, or has told the clerk to finish by hand."""
+    """Return the months that an earlier release has invoiced, or has asked the clerk to finish by hand."""
     found = {each.first.replace(day=1) for each in issued if each.format <= 2}
     from_s = office.town.settings.slots_of(months[0]).start
     entries = (
         each for outcome in ("done", INCOMPLETE) for each in office.records.entries(outcome, from_s=from_s)
     )
-    told = "; ".join(each.note for each in entries if each.duty is Duty.INVOICES)
-    found.update(first for first in months if f"{first:%Y-%m}: {BY_HAND}" in told)
+    notes = "; ".join(each.note for each in entries if each.duty is Duty.INVOICES)
+    found.update(first for first in months if f"{first:%Y-%m}: {BY_HAND}" in notes)
     return sorted(found.union(last.by_hand if last else ()).intersection(months))
 
 
@@ -151,7 +151,7 @@ def _lost_on_ledger(issuer: Issuer, found: TownMonth) -> set[str]:
 
 
 def _left_out(office: Office, issuer: Issuer, found: TownMonth, *, is_by_hand: bool) -> Iterator[str]:
-    """Yield which days of homes no invoice has, and why."""
+    """Yield a note for the days that no invoice covers, with the reason."""
     month, homes = found.month, office.records.households()
     standings = [before for sent in issuer.sent.values() if (before := standing_of(sent, month.first))]
     invoiced = {each.day for before in standings for each in before.days}

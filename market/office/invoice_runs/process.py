@@ -100,7 +100,7 @@ def start_job(town: Town, ledger: Endpoint, *, is_preview: bool, wait_s: float) 
 
 
 class Invoicing:
-    """Does a town's work on invoices in the background, one piece after the other."""
+    """Runs the service's invoice work in the background, one task at a time."""
 
     def __init__(self, town: Town, gateways: Sequence[str]) -> None:
         self._town, self._gateways = town, gateways
@@ -113,13 +113,13 @@ class Invoicing:
         return bool(self._tasks)
 
     def begin(self, work: Callable[[], Awaitable[None]]) -> None:
-        """Begin work and return at once. Its failure is only logged, so what is due must be stored."""
+        """Start a task and return at once. A failure is only logged, so the caller must store what is due."""
 
         async def in_turn() -> None:
             async with self._turn:
                 try:
                     await work()
-                except Exception as error:  # such as records that are away
+                except Exception as error:  # such as a database that is down
                     log.warning("invoices fail", reason=reason_of(error), exc_info=not is_foreseen(error))
 
         task = asyncio.create_task(in_turn())
@@ -132,7 +132,7 @@ class Invoicing:
             await asyncio.wait(self._tasks)
 
     async def close(self) -> None:
-        """Break off all work, and return once nothing writes any more."""
+        """Cancel all tasks, and return once nothing writes any more."""
         for task in self._tasks:
             task.cancel()
         await self.ended()

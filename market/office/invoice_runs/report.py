@@ -1,4 +1,4 @@
-"""What a run of invoices has done or would do, and what the next one must know of the last."""
+"""The report of a run of invoices, and the state that one run leaves for the next."""
 
 import secrets
 from collections import Counter
@@ -20,16 +20,16 @@ from market.town.records import Records
 LAST_RUN: Final = "last-run.json"
 
 CHANGED: Final = "changed"
-"""A file that is there from when a day of an invoiced month is billed again, until a run has seen that."""
+"""A marker file: a day of an invoiced month was billed again, and no run has handled that yet."""
 
 
 class Document(msgspec.Struct, frozen=True, kw_only=True):
-    """An invoice or a correction in short; amounts are positive where the home pays.
+    """The summary of an invoice or a correction; amounts are positive where the home pays.
 
     Fields
     ------
     month : its first day
-    asked_cents, due_cents : what it adds to earlier invoices, and what the bank moves for it
+    asked_cents, due_cents : the amount that it adds to earlier invoices, and the amount that the bank moves
     differences_cents : the part of `asked_cents` that corrects earlier months
     tariff_days : how many of its days are billed by the tariff, without sharing
     """
@@ -46,7 +46,7 @@ class Document(msgspec.Struct, frozen=True, kw_only=True):
 
     @classmethod
     def of(cls, issued: IssuedInvoice) -> "Document":
-        """Return an invoice in short."""
+        """Return an invoice's summary."""
         return cls(
             number=issued.number,
             home=issued.home,
@@ -77,7 +77,7 @@ class Pending(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Run(msgspec.Struct, frozen=True, kw_only=True):
-    """A run of invoices, or its preview; months are given by their first day.
+    """The report of a run of invoices, or of its preview; months are given by their first day.
 
     Fields
     ------
@@ -85,10 +85,10 @@ class Run(msgspec.Struct, frozen=True, kw_only=True):
     is_finished : False while it writes, and if it was interrupted
     small : differences that wait for the home's next invoice
     unpaid : earnings that are still in the account of a home that has left
-    notes : what is not invoiced, and what does not add up
-    warnings : what invoices lack, and what is about to change
+    notes : days that are not invoiced, and sums that do not balance
+    warnings : details that invoices lack, and days whose bills are about to change
     payments_waiting : why payments are in no bank file
-    bank_files : those that it has written
+    bank_files : names of the bank files that it has written
     open_months : later runs look at these, however old they are
     by_hand : months whose closed days an earlier release has left to the clerk
     """
@@ -139,7 +139,7 @@ def last_run(town: Town) -> Run | None:
 
 
 def keep_run(town: Town, run: Run) -> None:
-    """Keep a run in the place of the last; the caller holds `writing`."""
+    """Store a run as the last one; the caller holds the lock `writing`."""
     state_format(town.invoices)
     files.replace(town.invoices / LAST_RUN, msgspec.json.encode(run), mode=files.PRIVATE)
 
@@ -152,9 +152,9 @@ def invoiced_through(town: Town, records: Records) -> date | None:
 
 
 def note_change(town: Town, records: Records, day: date) -> None:
-    """Tell the next run that a day's bills or readings have changed, if its month has had a run."""
+    """Leave a marker for the next run that a day has changed, if its month is already invoiced."""
     through = None
-    with suppress(BillingError):  # the next run says so; bills go on
+    with suppress(BillingError):  # the next run reports it; bills go on
         through = invoiced_through(town, records)
     if through is not None and day < months_later(through, 1) and town.invoices.is_dir():
         files.replace(town.invoices / CHANGED, secrets.token_hex(8).encode(), mode=files.PRIVATE)

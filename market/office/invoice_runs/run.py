@@ -36,7 +36,7 @@ from market.town.records import Records
 async def clerks_run(
     town: Town, records: Records, ledger: Endpoint, *, is_preview: bool, progress: Progress = lambda *_: None
 ) -> Run:
-    """Preview or write a run beside the service, whose journal hears of it; raises as `write_run` does."""
+    """Preview or write a run for a clerk, and note a written one in the journal; raises as `write_run`."""
     last = records.last_entry()
     now_s = max(int(ledger.clock()), 0 if last is None else last.at_s)  # a test ledger's time runs ahead
     async with ledger.client(town.member("utility")) as utility:
@@ -48,7 +48,7 @@ async def clerks_run(
 
 
 async def preview_run(office: Office, *, progress: Progress = lambda *_: None) -> Run:
-    """Return what `write_run` would do now, and change nothing; raises as that does, but takes no lock."""
+    """Return the run that `write_run` would write now, without changing or locking anything."""
     customers = await asyncio.to_thread(customers_of, office.town, office.records)
     plan = await make_plan(office, customers, _last_month(office), progress)
     waiting = await _payments_waiting(office, customers, [each.issued for each in plan.new])
@@ -58,7 +58,7 @@ async def preview_run(office: Office, *, progress: Progress = lambda *_: None) -
 async def write_run(
     office: Office, *, through: date | None = None, progress: Progress = lambda *_: None
 ) -> Run:
-    """Write all that is new up to the month that begins on `through`; by default, the last that is over.
+    """Write all new invoices up to the month that begins on `through`; by default, up to last month.
 
     Raises
     ------
@@ -66,7 +66,7 @@ async def write_run(
     BillingError, TariffError : a file has a mistake
     ClientError : the ledger does not answer
     """
-    # Drawing takes a second to load, which nothing else should wait for.
+    # The PDF libraries take a second to import, which nothing else should wait for.
     from market.billing.bank.files import book_payouts, write_bank_files
     from market.billing.invoicing.documents import remove_unsent, write_invoice
 
@@ -75,7 +75,7 @@ async def write_run(
     with writing(folder):
         require_resumed(folder)
         change = last_change(town)
-        # (1) Finish what a restore or a crash has left, so that accounts have no money that is paid out.
+        # (1) Finish what a restore or a crash has left, so that accounts no longer hold money that was paid out.
         remove_unsent(folder)
         unbooked = await book_payouts(folder, office.bank)
         earlier = await write_bank_files(folder, office.bank, today=office.today, customers=customers)
@@ -110,7 +110,7 @@ async def write_run(
 
 
 def note_run(records: Records, result: DutyResult) -> None:
-    """Put what came of a run between two monthly duties into the last one's entry in the journal."""
+    """Record the result of an extra run in the journal entry of the last monthly duty."""
     entry = records.last_of(Duty.INVOICES)
     if entry is not None and entry.outcome in (DONE, INCOMPLETE):  # one that waits is tried again
         records.note(Event(entry.at_s, entry.duty, entry.subject_s, entry.at_s), result.status, result.note)

@@ -1,4 +1,4 @@
-"""Closed days: the service copies their rows into its records, and then lets the ledger drop them."""
+"""Archive closed days: the service copies their rows into its records, and then lets the ledger drop them."""
 
 import asyncio
 from collections.abc import Container
@@ -22,7 +22,7 @@ PERIODS_PAGE = 50
 
 
 async def list_archives(client: LedgerClient, organisation: str) -> list[Archive] | None:
-    """Return what the ledger keeps of an organisation's archived periods; None under rules 1."""
+    """Return the ledger's entries for an organisation's archived periods; None under rules 1."""
     asked = PageOfPeriods(organisation=organisation, limit=MAX_PAGE)
     try:
         return [
@@ -35,7 +35,7 @@ async def list_archives(client: LedgerClient, organisation: str) -> list[Archive
 
 
 async def archive_days(market: Market) -> list[DutyResult]:
-    """Archive the days that nothing can change any more; return a note for each that fails."""
+    """Archive the days that are final; return a result for each that fails."""
     organisation, failures = market.settings.organisation, list[DutyResult]()
     if (archives := await list_archives(market.utility, organisation)) is None:
         return failures
@@ -45,7 +45,7 @@ async def archive_days(market: Market) -> list[DutyResult]:
     async for period in list_all_async(market.utility, "metering:list_periods", asked, whole(Period)):
         start_s, is_own = period.slot_start_s, period.utility == market.town.party("utility")
         if is_own and period.by_meter and start_s not in stated and final_s(period) < now_s:
-            try:  # the copy comes first, so that a stop between the two loses nothing
+            try:  # the copy comes first, so that a crash between the two loses nothing
                 root = await _keep_copy(market.town, market.records, market.utility, start_s)
                 request = ArchivePeriod(slot_start_s=start_s, root=root)
                 await submit_once(market.utility, "metering:archive_period", request)
@@ -72,7 +72,7 @@ async def copy_again(town: Town, records: Records, utility: LedgerClient) -> lis
 
 
 async def _keep_copy(town: Town, records: Records, utility: LedgerClient, start_s: int) -> str:
-    """Put a day's rows into the records, but for those of erased homes; return the root of all."""
+    """Copy a day's rows into the records, except those of erased homes; return the root of all rows."""
     copy = await copy_period(
         utility, PeriodRef(organisation=town.settings.organisation, slot_start_s=start_s)
     )
@@ -83,6 +83,6 @@ async def _keep_copy(town: Town, records: Records, utility: LedgerClient, start_
 
 
 def _is_erased(town: Town, home: str, known: Container[str]) -> bool:
-    """Tell whether all that is left of a home is the empty folder that keeps its name taken."""
+    """Tell whether a home is erased: only the empty key folder that reserves its name is left."""
     folder = town.keys / home
     return home != COMMUNITY and home not in known and folder.is_dir() and not any(folder.iterdir())

@@ -1,4 +1,4 @@
-"""The day after: neighbours share what is left, and each home is billed; again when better readings come."""
+"""Bill one day: turn its readings into statements, and settle them on the ledger."""
 
 import asyncio
 from collections.abc import Mapping, Sequence
@@ -31,12 +31,12 @@ from market.units import NANO
 from network.client import Refused, list_all_async, whole
 
 MARGIN_S: Final = 3_600
-"""Bills are corrected until so long before the ledger stops taking corrections."""
+"""Safety margin before the ledger stops accepting a day's corrections, s."""
 
 TOO_LATE: Final = "readings came too late to correct the bills; homes without one pay the tariff"
 
 MOST_NAMED: Final = 20
-"""Meters or homes that a note of the journal names."""
+"""Largest number of meters or homes that a note in the journal lists."""
 
 
 async def bills_on_ledger(market: Market, day: date) -> dict[str, HomeBill]:
@@ -48,7 +48,7 @@ async def bills_on_ledger(market: Market, day: date) -> dict[str, HomeBill]:
 
 
 async def bill_day(market: Market, day_start_s: int, private: Sequence[PrivateTrade]) -> DutyResult:
-    """Bill all homes of a day of which enough is known, or correct their bills; return what came of it."""
+    """Bill all homes that have complete readings for a day, or correct their bills."""
     day = market.day(day_start_s)
     try:
         slots, period = market.slots_of(day), await market.period(day, to_bill=True)
@@ -70,8 +70,8 @@ async def bill_day(market: Market, day_start_s: int, private: Sequence[PrivateTr
     warning = f"; no readings of {_some(['/'.join(each.meters) for each in missing])}" if missing else ""
     households, before = market.records.households(), await bills_on_ledger(market, day)
     absent = await _absent_but_billed(market, households, period, before)
-    nothing = Reading(net_wh=[0] * len(slots), quality=[Quality.PROVISIONAL] * len(slots))
-    known |= dict.fromkeys(absent, nothing)
+    no_energy = Reading(net_wh=[0] * len(slots), quality=[Quality.PROVISIONAL] * len(slots))
+    known |= dict.fromkeys(absent, no_energy)
     new = [each for each in households if each.home in known and market.town.party(each.home) not in before]
     if refused := await admit_late(market, new, day):
         known = {home: reading for home, reading in known.items() if home not in refused}
@@ -139,9 +139,9 @@ def _some(names: Sequence[str]) -> str:
 
 
 async def _withdraw(market: Market, unmeasured: Sequence[Statement], bills: Mapping[str, HomeBill]) -> None:
-    """Take back the measured readings that statements replace: a move or another meter has made them void.
+    """Withdraw measured readings that a move or a meter change has made void.
 
-    Only those that the records know: after a restore, the ledger's may be the better ones.
+    Readings that the records lack stay on the ledger: after a restore they may be the better ones.
     """
     measured = {
         party_id: each.digest for party_id, each in bills.items() if each.quality is Vouching.MEASURED

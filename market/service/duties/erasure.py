@@ -1,4 +1,4 @@
-"""Erasure: once a home that has left is billed for good, the utility forgets who it was.
+"""Erasure: once a former home's bills are final, the utility deletes its personal data.
 
 The ledger keeps trades and amounts under the pseudonym. Invoices and the bank's files stay for tax law, and
 so do the meter files, which hold many homes. Source: GDPR, articles 17(1) and 17(3)(b).
@@ -41,12 +41,12 @@ def erasure_day(last: date) -> date:
 
 
 def ask_for_erasure(records: Records, household: Household, today: date) -> None:
-    """Let a home leave, and have the service erase it when that is due."""
+    """Set a home's last day, and mark it to be erased when its bills are final."""
     records.change_household(household.home, until=last_day(household, today), wants_erasure=True)
 
 
 def erase_due(town: Town, records: Records, today: date) -> list[str]:
-    """Erase the homes whose day has come; say what came of it. What waits or fails is tried each day."""
+    """Erase the homes that are due, and return a note for each. One that is blocked is tried again daily."""
     notes = []
     for each in records.households():
         if each.wants_erasure and each.until is not None and erasure_day(each.until) <= today:
@@ -63,7 +63,7 @@ def erase_due(town: Town, records: Records, today: date) -> list[str]:
 
 
 def _unsettled(town: Town, home: str, until: date) -> Iterator[str]:
-    """Yield what still needs a home's readings, address or bank account, with the remedy."""
+    """Yield each reason why a home's readings, address or bank account are still needed, with the remedy."""
     if (run := last_run(town)) is not None:
         if not run.is_finished or run.through < until.replace(day=1):
             yield "its last invoices are not written; run `wattloom market invoices`"
@@ -80,7 +80,7 @@ def _unsettled(town: Town, home: str, until: date) -> Iterator[str]:
 
 
 def _erase(town: Town, records: Records, home: str) -> None:
-    """Erase a home; its record goes last, so that the service does the rest again after a stop."""
+    """Erase a home; its record goes last, so that the service repeats the erasure after a crash."""
     _remove_customer(town.path / CUSTOMERS, home)
     for folder in (town.inbox / HOMES / home, town.keys / home):
         if folder.exists():

@@ -1,4 +1,4 @@
-"""The check that warns of a limit of the grid that cannot be kept."""
+"""The health check that warns when plans exceed a limit of the grid."""
 
 from datetime import timedelta
 from typing import Final

@@ -1,7 +1,7 @@
 """The utility's duties for services to the grid: it fixes baselines, and proves what homes have delivered.
 
-Both can be repeated after a stop. Baselines are stored before the ledger hears of their hash, and the ledger
-takes one proof of an event.
+Both are safe to repeat after a crash. Baselines are stored before their hash goes to the ledger, and the
+ledger accepts only one proof of an event.
 """
 
 import asyncio
@@ -34,14 +34,14 @@ from wattloom import DAY_S
 from wattloom.logs import log
 
 STALE_S: Final = 2 * DAY_S
-"""Baselines are fixed with each day's bills; older ones are fixed anew at the end of a slot."""
+"""Age at which baselines are fixed again after a slot, s; normally each morning fixes them."""
 
 KEPT_S: Final = 400 * DAY_S
-"""So long the baselines of an event are kept for auditors."""
+"""Retention of an event's baselines for auditors, s."""
 
 
 async def keep_baselines(market: Market) -> None:
-    """Fix baselines if a programme lacks recent ones; a ledger that is away holds up no slot."""
+    """Fix baselines if a programme lacks recent ones; a ledger failure is only logged."""
     try:
         board = await read_board(market.reader, market.settings.organisation)
         is_stale = board.baselines is None or board.baselines.fixed_s < market.clock.seconds() - STALE_S
@@ -52,7 +52,7 @@ async def keep_baselines(market: Market) -> None:
 
 
 async def serve_grid(market: Market) -> list[DutyResult]:
-    """After the bills, prove the events that are over and fix new baselines; say what came of it."""
+    """Prove the events that are over, and fix new baselines; return a result for each event."""
     board = await read_board(market.utility, market.settings.organisation)
     now_s = market.clock.seconds()
     over = [each for each in board.events if market.slots_of(market.day(each.start_s)).stop <= now_s]
@@ -63,10 +63,10 @@ async def serve_grid(market: Market) -> list[DutyResult]:
 
 
 async def fix_baselines(market: Market) -> None:
-    """Make each home's baseline from the days that are over, keep them, and put their hash on the ledger.
+    """Compute each home's baseline from past days, store them, and put their hash on the ledger.
 
-    Habits go on from the last baselines. They are taken anew only after five weeks without a programme, so
-    no home can pad for the next one while it earns in this one.
+    A home's habits carry over from the last baselines, and are learnt afresh only after five weeks without a
+    programme. So no home can inflate its baseline for the next programme while it earns in this one.
     """
     now_s = int(market.clock.seconds())
     listed = list_events(market.utility, market.settings.organisation, from_s=now_s - KEPT_S)
@@ -134,7 +134,7 @@ async def proof_of(
 async def audit_event(
     client: LedgerClient, records: Records, settings: MarketSettings, event: GridEvent
 ) -> list[str]:
-    """Return in sentences where a settled event differs from what the records make of it now."""
+    """Recompute a settled event from the records, and return a sentence for each difference."""
     if digest_of(records.baselines(event.baselines.digest)) != event.baselines.digest:
         return ["the baselines in the records do not have the ledger's hash: one is changed, or erased"]
     client = WithArchive(client, records)

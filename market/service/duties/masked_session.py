@@ -33,13 +33,13 @@ from market.transactive.waiting import until_ended
 from market.units import NANO, WH_PER_KWH
 
 WITHIN_S: Final = 600
-"""The service's other duties wait for the session, so slow agents get no more iterations after this."""
+"""Time limit for a session's iterations, s; the service's other duties wait for the session."""
 
 LONGEST_STEP_S, LONGEST_SESSION_S = 3_600, 6 * 3_600
-"""Where contracts live faster than life, all steps must still fit between noon and midnight."""
+"""Upper limits on an accelerated test ledger, s; all steps must fit between noon and midnight."""
 
 PATIENCE_S: Final = 20.0
-"""So long, in life, agents in other processes may take for a step before a replay's clock jumps past it."""
+"""Real time that agents in other processes get for a step before a replay's clock jumps past it, s."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,7 +54,7 @@ class _Memory:
 
 
 async def plan_day(market: Market, period: Period, hosted: Sequence[Home], at_home: Sequence[str]) -> str:
-    """Let hosted homes plan a day with the homes that have their own agent; return what came of it."""
+    """Let hosted homes plan a day with the homes that have their own agent; return a note for the journal."""
     day, party = market.day(period.slot_start_s), market.town.party
     session_id, coordinator = market.town.session_of(day), market.member("coordinator")
     agents = sorted(map(party, at_home))
@@ -66,7 +66,7 @@ async def plan_day(market: Market, period: Period, hosted: Sequence[Home], at_ho
         await asyncio.sleep(PATIENCE_S)
         await market.clock.wait_until(deadline_s + 1)
 
-    if not market.records.day_plans(period.slot_start_s):  # else a stop came between them and the journal
+    if not market.records.day_plans(period.slot_start_s):  # else they were stored just before a crash
         start_price = await _yesterdays_prices(market, day, period)
         slots = market.slots_of(day)
         terms = masked_terms(
@@ -116,7 +116,7 @@ async def plan_day(market: Market, period: Period, hosted: Sequence[Home], at_ho
 
 
 async def _yesterdays_prices(market: Market, day: date, period: Period) -> FloatArray:
-    """Return the dual price of the day before within this day's tariff, or the middle price; (T,), $/kWh."""
+    """Return start prices, (T,) $/kWh: yesterday's dual price, clipped to the tariff, or the middle price."""
     prices, before = prices_of(period), await market.period(day - timedelta(days=1))
     start = np.array([price.inside for price in prices])
     if before is not None and before.plan_nano_per_wh:

@@ -16,7 +16,7 @@ from wattloom.logs import log
 
 
 async def write_invoices(market: Market, event: Event) -> str:
-    """Write the invoices of the month that begins at `subject_s`, and of earlier ones what has changed.
+    """Write the invoices of the month that begins at `subject_s`, and corrections of earlier months.
 
     Returns the note for the journal, and raises as `write_run` does. A live service only starts the run; the
     journal says that the duty waits until the run has ended.
@@ -43,10 +43,10 @@ async def _write_and_note(market: Market, event: Event) -> None:
 
 
 async def write_held_back(market: Market, bills: Event) -> None:
-    """After a morning's bills, write what was held back or interrupted, and corrections."""
+    """After a morning's bills, write corrections and the invoices that were held back or interrupted."""
     today = market.day(int(market.clock.seconds()))
     if market.day(bills.at_s) < today or today.day == market.settings.day.invoices_on:
-        return  # a later duty writes them, with all days that are made up for
+        return  # a later duty writes them, once all missed days are billed
     if market.invoicing is None:
         await _write_unfinished(market)
     else:
@@ -60,7 +60,7 @@ async def _write_unfinished(market: Market) -> None:
             return
         result = await _write(market, through)
     except InvoicesBusy:
-        return  # a clerk is at it
+        return  # a clerk's run is in progress
     except WattloomError as error:  # the bills are done all the same
         result = DutyResult(str(error), INCOMPLETE)
     note_run(market.records, result)
@@ -82,7 +82,7 @@ def _has_customers(market: Market) -> bool:
 async def _write(market: Market, through: date) -> DutyResult:
     if not _has_customers(market):
         return DutyResult(f"no invoices: there is no {CUSTOMERS}")
-    now_s = int(market.clock.seconds())  # after a stop, not the duty's: invoices are due from their date on
+    now_s = int(market.clock.seconds())  # not the duty's time: payment terms run from the real date
     if market.invoicing is None:
         office = Office(market.town, market.records, market.utility, market.member("bank"), now_s)
         run = await write_run(office, through=through)

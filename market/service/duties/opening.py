@@ -1,4 +1,4 @@
-"""What a day needs before it begins: homes on the ledger, prices, the sharing key, and a book for orders."""
+"""Prepare the coming days on the ledger: register homes, and publish prices, sharing key and order books."""
 
 from collections.abc import Awaitable, Iterator, Sequence
 from datetime import date, timedelta
@@ -33,17 +33,17 @@ from wattloom import DAY_S
 from wattloom.logs import log
 
 AHEAD: Final = 7
-"""Days whose prices stand on the ledger: so many may a service be away without a day that nobody can bill."""
+"""Number of days opened in advance; the service can be down this long before a day cannot be billed."""
 
 SPOT_NANO_PER_WH: Final = 500_000
 """50 cents per kWh: ten times this is about the most that European day-ahead markets allow."""
 
 HOMES_OWED: Final = 1_000
-"""A utility's own credit covers that of all its homes, and at least of so many."""
+"""Smallest number of homes that the utility's own credit limit is sized for."""
 
 
 async def prepare(market: Market) -> None:
-    """Bring new homes to the ledger, and open the days to come; all of it may have been done before."""
+    """Register new homes on the ledger, and open the coming days; safe to repeat."""
     await submit_once(market.utility, "accounts:open", Party(party_id=market.town.party("utility")))
     await _match_homes(market)
     if market.settings.market_id == market.settings.organisation:
@@ -52,7 +52,7 @@ async def prepare(market: Market) -> None:
 
 
 async def gather(market: Market, day: date) -> None:
-    """Let those homes take part that do on a day; tell the ledger of homes that come and leave."""
+    """Set `market.homes` to the homes that take part on a day, and register arrivals and departures."""
     households = market.records.households()
     if market.connections_kw != _present(market, households):
         await _match_homes(market)
@@ -61,7 +61,7 @@ async def gather(market: Market, day: date) -> None:
 
 
 async def admit_late(market: Market, homes: Sequence[Household], day: date) -> list[str]:
-    """Let the ledger take bills of homes that it has closed before a day, or has never known.
+    """Make homes billable on a day on which the ledger has them as closed, or does not know them.
 
     Such a home is registered, and closed again if it has left. Returns those that the ledger refuses.
     """
@@ -82,7 +82,7 @@ async def admit_late(market: Market, homes: Sequence[Household], day: date) -> l
 async def open_days(market: Market) -> list[str]:
     """Put the prices and the sharing key of the days to come on the ledger, as far as the tariff goes.
 
-    Returns what the utility should know of that, in words.
+    Returns notes for the journal, such as a tariff change or the reason why a day stays closed.
     """
     notes: list[str] = []
     try:
@@ -117,7 +117,7 @@ async def _stated_tariff(market: Market) -> Tariff:
 
 
 async def _open_day(market: Market, day: date, stated: Tariff | None) -> bool:
-    """Open a day by the stated tariff once that has begun, else by the last; tell whether it is new."""
+    """Open a day under the stated tariff if that has begun, else the last; tell whether it changed."""
     town, settings = market.town, market.settings
     kept = town.tariffs.newest()
     tariff = stated if stated and stated.valid_from <= day else kept or town.stated_tariff()
@@ -136,7 +136,7 @@ async def _open_day(market: Market, day: date, stated: Tariff | None) -> bool:
         fallback = np.full(len(quarters_of(day, settings.zone)), tariff.spot.fallback_nano_per_wh)
         town.spot_prices.write(day, Stage.PROVISIONAL, DayPrices(fallback, Origin.FALLBACK))
     if tariff != kept:
-        town.tariffs.add(tariff, day)  # first, so that no stop leaves a day without its tariff
+        town.tariffs.add(tariff, day)  # first, so that no crash leaves a day without its tariff
     market.tariff = town.tariff()
     if (await market.utility.describe()).rules_version >= 2:
         period = replace(period, tariff_digest=digest_of(sealed_tariff(town, day, None)))
@@ -193,7 +193,7 @@ def _present(market: Market, households: Sequence[Household]) -> dict[str, float
 
 
 async def _match_homes(market: Market) -> None:
-    """Register homes that are new, tell of changed connections, and close those that have left."""
+    """Bring the ledger in line with the records: register, update and close homes."""
     registrar = market.member("registrar")
     asked = PageOfHomes(organisation=market.settings.organisation, limit=1_000)
     listed = list_all_async(registrar, "registry:list_homes", asked, Home)

@@ -1,4 +1,4 @@
-"""The orders of hosted homes for one slot, and what the journal says of those that are not in its book."""
+"""Place the hosted homes' orders for one slot, and report those that did not get into the book."""
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
@@ -20,7 +20,7 @@ from wattloom.logs import log
 SMALLEST_ORDER_WH: Final = 50
 
 ORDER_WITHIN_S: Final = 300
-"""Orders of a slot that could not be placed for so long, by the machines' time, are not placed any more."""
+"""Validity of a slot's order transactions, s of machine time from when the slot's duty was due."""
 
 TOO_LATE: Final = frozenset({BookClosed.code, TransactionExpired.code})
 """Refusals that every later order of the slot would get too."""
@@ -29,7 +29,7 @@ TOO_LATE: Final = frozenset({BookClosed.code, TransactionExpired.code})
 async def place_orders(
     market: Market, slot_start_s: int, wanted_wh: Mapping[str, int], *, due_s: int
 ) -> DutyResult:
-    """Order what homes lack (positive) or have left in a slot; return a note unless all are in the book."""
+    """Place an order for each home's shortfall (positive) or surplus; the note is empty if all succeed."""
     orders = await _orders_of(market, slot_start_s, wanted_wh)
     until_s = market.clock.machine_s(due_s) + ORDER_WITHIN_S
     placed: list[Receipt[Order]] = []
@@ -72,7 +72,7 @@ async def _orders_of(
 
 
 async def _send(market: Market, home: str, order: PlaceOrder, until_s: int) -> Receipt[Order]:
-    """Place an order once: after a stop, and from another service, it is the same transaction."""
+    """Place an order exactly once: a restarted or second service signs the same transaction."""
     tx = sign(
         market.town.agent(home),
         chain_id=market.settings.chain_id,

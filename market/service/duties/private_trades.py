@@ -32,7 +32,7 @@ def declared_trades(town: Town) -> Iterator[DeclaredTrades | None]:
 
 
 def trades_of_day(market: Market, trades: Sequence[PrivateTrade], day: date) -> list[PrivateTrade]:
-    """Return the trades that count on a day: none whose seller is the utility's own, and gets no bill.
+    """Return the private trades that count on a day, without those whose seller here is not billed.
 
     Else a home that has left could sell to a neighbour what the utility delivers, and nobody would pay.
     """
@@ -46,12 +46,12 @@ def trades_of_day(market: Market, trades: Sequence[PrivateTrade], day: date) -> 
 
 
 def billed_otherwise(market: Market, trades: Sequence[PrivateTrade], *, at_s: int) -> Iterator[int]:
-    """Yield when days begin whose statements lack some of these trades."""
+    """Yield the start of each day whose statements do not match these private trades."""
     for back in range(1, LATE_DAYS + 1):
         day = market.day(at_s) - timedelta(days=back)
         if own := trades_of_day(market, trades, day):
             slots = market.slots_of(day)
-            told = market.records.statements(slots.start, slots.start + 1)
-            billed = [list(each.private_wh) or [0] * len(slots) for each in told]
-            if billed != per_slot(own, [each.party_id for each in told], slots).tolist():
+            statements = market.records.statements(slots.start, slots.start + 1)
+            billed = [list(each.private_wh) or [0] * len(slots) for each in statements]
+            if billed != per_slot(own, [each.party_id for each in statements], slots).tolist():
                 yield slots.start

@@ -27,7 +27,7 @@ from market.units import NANO, WH_PER_KWH
 from network.client import Refused
 
 LONGEST_STEP_S: Final = 3 * 3_600
-"""A session has from noon to midnight."""
+"""Upper limit of one step on an accelerated test ledger, s; a session has from noon to midnight."""
 
 ASKED_AT_ONCE: Final = 1_000
 
@@ -35,7 +35,7 @@ NOTHING_KNOWN: Final = "no session: nothing is known of the homes yet"
 
 
 async def agree_on_day(market: Market, event: Event) -> str:
-    """Let homes plan or trade the next day; return in words what came of it."""
+    """Let homes plan or trade the next day; return a note for the journal."""
     if market.settings.trading.coordination == "none":
         return "no session: neighbours share after delivery"
     day = market.day(event.subject_s)
@@ -106,7 +106,7 @@ def _within(home: Home, limit_kwh: float) -> Home:
 
 
 async def _limits_wh(market: Market, homes: Sequence[str]) -> dict[str, int]:
-    """Return what each home lets the utility's agent trade in a slot; nothing if the ledger refuses that."""
+    """Return the energy that each home's mandate lets its agent trade in a slot, Wh; 0 without a mandate."""
     mandates: list[Mandate | None] = []
     for first in range(0, len(homes), ASKED_AT_ONCE):
         some = homes[first : first + ASKED_AT_ONCE]
@@ -133,7 +133,7 @@ async def _own_mandate(market: Market, home: str, client_id: str) -> Mandate | N
 
 
 def _at_pace(terms: Terms, pace: int) -> Terms:
-    """Let the steps of a session last as long as in life where contracts live faster."""
+    """Stretch a session's timeouts on an accelerated test ledger, so that they last as long in real time."""
     wait_s = min(terms.round_s * pace, max(terms.round_s, LONGEST_STEP_S))
     return replace(terms, join_s=wait_s, round_s=wait_s, confirm_s=wait_s)
 

@@ -1,4 +1,4 @@
-"""How a town's days are settled: by metered energy at the community price, or by firm trades."""
+"""How a market's days are settled: by metered energy at the community price, or by firm trades."""
 
 from collections.abc import Mapping
 from datetime import date, timedelta
@@ -17,9 +17,9 @@ def plans_only(trading: TradingSettings, period: Period) -> bool:
 
 
 async def with_community_price(market: Market, period: OpenPeriod) -> OpenPeriod:
-    """Return a new day with the community price, where the town's settings and the ledger's rules give one.
+    """Return a new day with the community price, where the settings and the ledger's rules give one.
 
-    A town that only shares keeps its even split, and a key with a fixed price keeps that.
+    A market that only shares keeps its even split, and a key with a fixed price keeps that.
     """
     trading, key = market.settings.trading, market.town.sharing_key()
     is_wanted = trading.settlement == "metered" and trading.coordination != "none"
@@ -31,7 +31,7 @@ async def with_community_price(market: Market, period: OpenPeriod) -> OpenPeriod
 
 
 async def change_over(market: Market, day: date) -> list[str]:
-    """Say in words what changes for homes on a day that has just been opened; nothing if nothing does."""
+    """Return a note if a day that has just been opened is settled differently from the day before."""
     periods = {each: await market.period(each) for each in (day - timedelta(days=1), day)}
     return describe_days(market.settings.trading, periods)[1:]
 

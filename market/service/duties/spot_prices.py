@@ -30,7 +30,7 @@ from wattloom.logs import log
 DAY: Final = timedelta(days=1)
 
 ASK_AGAIN_S: Final = 60
-"""A source that lacks a day is left alone so long: after a stop many duties come at once."""
+"""Pause before a source that lacked a day is asked again, s; after a restart many duties come at once."""
 
 CLOCKS_DIFFER: Final = {"TRANSACTION_EXPIRED", "VALIDITY_TOO_FAR"}
 """Refusals that say nothing about the prices, so the duty tries again."""
@@ -43,11 +43,11 @@ BILLED_BY: Final = {
 
 
 class PricesAwaited(WattloomError):
-    """A day's spot prices have not come, and there is still time."""
+    """A day's spot prices have not arrived, and their deadline has not passed."""
 
 
 async def set_prices(market: Market) -> list[str]:
-    """Set the prices of the days that are due, as far as they are known; return what went wrong, in words."""
+    """Set the spot prices of the days that are due, where known; return a note for each problem."""
     notes = []
     for day in market.town.spot_prices.waiting_days():
         try:
@@ -70,7 +70,7 @@ async def await_prices(market: Market, day: date) -> list[str]:
 
 
 async def _set_day(market: Market, day: date) -> list[str]:
-    """Give a day its final prices; each step may have been done before a stop."""
+    """Give a day its final prices; each step may have been done before a crash."""
     kept, notes = market.town.spot_prices, list[str]()
     eve_s = moment_s(day - DAY, "00:00", market.settings)
     if market.clock.seconds() < eve_s:
@@ -105,7 +105,7 @@ async def _set_day(market: Market, day: date) -> list[str]:
 async def _find(
     market: Market, tariff: Tariff, spot: Spot, day: date, opening: DayPrices
 ) -> tuple[DayPrices, list[str]]:
-    """Return a day's prices from the source, or the tariff's rule's and why; raise `PricesAwaited`."""
+    """Return a day's prices from the source, or substitutes with a note; raise `PricesAwaited`."""
     town, now_s = market.town, market.clock.seconds()
     with suppress(TariffError):  # a source that has moved or was mistyped is mended at once, not in a week
         if stated := town.stated_tariff().spot:

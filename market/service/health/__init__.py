@@ -1,1 +1,1 @@
-"""The checks of a town: `checks.Health` gives the one list that commands, pages and metrics present."""
+"""The health checks of a market: `checks.Health` gives the one list that commands, pages and metrics show."""

@@ -1,4 +1,4 @@
-"""The check of money that should have come back: direct debits without a statement, and the ledger's part."""
+"""The health check of incoming payments: overdue bank statements, and payments that the ledger lacks."""
 
 from collections.abc import Iterator
 from datetime import date
@@ -32,7 +32,7 @@ def check_bank(moment: Moment) -> Iterator[Check]:
 
 @lru_cache(maxsize=1)
 def _statements(folder: Path, today: date, _changed_ns: tuple[int, ...]) -> Check:
-    """Judge each state of the folder once: anybody may ask for the checks, and years of invoices are many."""
+    """Check the bank statements; cached, because anybody may ask and years of invoices are slow to read."""
     found = find_arrears(Books(folder), today)
     until = found.statements_until
     if late := [each.item for each in found.overdue if is_unanswered(each.item, today)]:

@@ -1,4 +1,4 @@
-"""The one list of a town's checks. It works while the service is down, and while a database is away."""
+"""Collect all health checks of a market. This works while the service or a database is down."""
 
 import threading
 import time
@@ -24,7 +24,7 @@ from wattloom.health import Check, Concern, Part, dated, is_foreseen, reason_of
 from wattloom.logs import log
 
 FRESH_S: Final = 1.0
-"""So long a list is given again: anybody may ask the portal's `/healthz`."""
+"""How long the list of checks is cached, s; anybody may request the portal's `/healthz`."""
 
 START_DATABASE: Final = "Start the database server, or mend its connection or disk. No restart is needed."
 
@@ -50,18 +50,18 @@ PROBES: Final[dict[str, Callable[[Moment], Iterable[Check]]]] = {
     "bank": bank.check_bank,
     "other_servers": servers.check_others,
 }
-"""The checks that need no database of the town."""
+"""The checks that need none of the market's databases."""
 
 
 class _Seen(msgspec.Struct, frozen=True):
-    """Each check as it was seen last, without its words: this is where `since_s` is kept."""
+    """The last state of each check, without its text; this stores `since_s`."""
 
     checks: dict[str, Check]
     format: Literal[1] = 1
 
 
 class Health:
-    """Gives the checks of a town to a process that keeps its databases open; any thread may ask."""
+    """The health checks, for a process that keeps its databases open; thread-safe."""
 
     def __init__(self, town: Town, records: Records, views: Views) -> None:
         self._look = partial(_look, town, lambda: records, lambda: views)
@@ -70,7 +70,7 @@ class Health:
         self._found_s = 0.0
 
     def checks(self) -> list[Check]:
-        """Return the list, the worst first; the last one while another thread waits for a silent server."""
+        """Return the checks, the worst first; the cached list while another thread is refreshing it."""
         if self._looking.acquire(blocking=not self._found):
             try:
                 if not self._found or time.monotonic() - self._found_s > FRESH_S:
@@ -81,7 +81,7 @@ class Health:
 
 
 def town_checks(town: Town) -> list[Check]:
-    """Return the checks of a town once, the worst first."""
+    """Open the databases, and return a market's checks once, the worst first."""
     with ExitStack() as stack:
         return _look(
             town,
@@ -138,7 +138,7 @@ def _work(moment: Moment, records: Records, views: Views | None) -> Iterator[Che
 
 
 def _guarded(name: str, probe: Callable[[], Iterable[Check]]) -> Iterator[Check]:
-    """Yield what a probe finds; if it breaks off, that is a check too."""
+    """Yield a probe's checks; an exception becomes a failing check."""
     try:
         yield from probe()
     except Exception as error:
@@ -154,7 +154,7 @@ def _guarded(name: str, probe: Callable[[], Iterable[Check]]) -> Iterator[Check]
 
 
 def _dated(moment: Moment, checks: list[Check]) -> list[Check]:
-    """Date checks by what any process has seen before; one that cannot be made now keeps its date."""
+    """Set each check's `since_s` from the states that any process has seen, and store the new states."""
     file = file_of(moment.town, "checks")
     before = (read_note(file, _Seen) or _Seen({})).checks
     found = dated(checks, before, now_s=moment.now_s)

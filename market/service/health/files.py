@@ -1,4 +1,4 @@
-"""Checks of what a town keeps in files: its keys, tariff, spot prices, customers and meter files."""
+"""Health checks of the market folder's files: keys, tariff, spot prices, customers and meter files."""
 
 from collections.abc import Iterator, Sequence
 from datetime import date, timedelta
@@ -93,27 +93,27 @@ def _ends_s(certificate: bytes) -> int:
 
 
 def tariff_standing(town: Town) -> tuple[str, date | None]:
-    """Return in words which tariff holds, and the last day that has prices; raise `TariffError`."""
+    """Return a description of the tariff in force, and the last day with prices; raise `TariffError`."""
     town.tariff()  # reads each copy
     stated = town.stated_tariff()
     kept = town.tariffs.newest() or stated
     since = max(town.tariffs.first_days(), default=stated.valid_from)
-    told = f"{kept.name} from {since}" + ("" if stated == kept else f"; a change waits: {stated.name}")
+    summary = f"{kept.name} from {since}" + ("" if stated == kept else f"; a change waits: {stated.name}")
     last = kept.valid_until if kept.end < stated.first else stated.valid_until
-    return told if last is None else f"{told}; without new prices the market closes after {last}", last
+    return summary if last is None else f"{summary}; without new prices the market closes after {last}", last
 
 
 def _tariff(moment: Moment) -> Check:
     try:
-        told, last = tariff_standing(moment.town)
+        summary, last = tariff_standing(moment.town)
     except TariffError as error:
         return TARIFF.failing(f"cannot be used: {error}")
     left = timedelta.max if last is None else last - moment.today
-    return TARIFF.found(state_by_days_left(left.days), told)
+    return TARIFF.found(state_by_days_left(left.days), summary)
 
 
 def check_customers(town: Town, records: Records, homes: Sequence[Household]) -> Check | None:
-    """Judge the customers long before invoices are due; None if the town keeps none."""
+    """Check the customer data well before invoices are due; None if the market has none."""
     try:
         written = customers_in_file(town)
     except BillingError as error:

@@ -1,4 +1,4 @@
-"""Checks of a town's ledger, as its gateways show it: blocks, clocks, validators and TLS certificates."""
+"""Health checks of the ledger, through its gateways: blocks, clocks, validators and TLS certificates."""
 
 import socket
 import ssl
@@ -25,13 +25,13 @@ from wattloom.health import GB, Check, Concern, Part, State, check_certificates,
 
 PATIENCE_S: Final = 3.0
 NEXT_BLOCK_S, LOOK_AGAIN_S = 4.0, 0.25
-"""So long a ledger that seems to stand still is watched for its time to go on."""
+"""How long a ledger that seems stalled is watched for progress, and the polling interval, s."""
 
 AHEAD_S: Final = 15
-"""The ledger's time is in the past. If it is so far in the future, this machine's clock is behind."""
+"""Largest normal lead of the ledger's time over this machine's clock, s."""
 
 BLOCKS: Final = 8
-"""A late vote is missing from one block; a validator that is missing from so many in a row is down."""
+"""Number of blocks in a row that a validator must miss to count as down; one miss is only a late vote."""
 
 GATEWAYS: Final = Concern(
     Part.LEDGER,
@@ -80,7 +80,7 @@ TLS: Final = Concern(
 
 @dataclass(frozen=True, slots=True)
 class Gateway:
-    """What one gateway has answered; `lag_s` is how far the ledger's time was behind then."""
+    """One gateway's answers; `lag_s` is how far the ledger's time was behind this machine's clock."""
 
     address: str
     certificate_ends_s: int | None = None
@@ -90,7 +90,7 @@ class Gateway:
 
 
 def check_ledger(moment: Moment) -> Iterator[Check]:
-    """Yield the checks of a town's network, or of its own ledger while the service runs that."""
+    """Yield the checks of the market's network, or of its own ledger while the service runs that."""
     town, is_own = moment.town, not moment.town.settings.ledger.gateways
     beat = moment.service if moment.is_served and moment.service and not moment.service.has_ended else None
     if (is_own or town.is_simulated) and (beat is None or not beat.gateways):
@@ -123,12 +123,12 @@ def check_ledger(moment: Moment) -> Iterator[Check]:
         if not is_own:
             with connect(identity=town.member("utility")) as utility:
                 yield from _locked_out(utility)
-            with suppress(ClientError):  # a wrong clock or a lost gateway, of which the others tell
+            with suppress(ClientError):  # a wrong clock or a lost gateway, which other checks report
                 yield _validators(client, newest.found.height)
 
 
 def ask_gateway(roots: bytes, gateway: str, *, member: ClientIdentity | None = None) -> Gateway:
-    """Ask one gateway, whose TLS roots are `roots` (PEM); a member also hears of its node."""
+    """Query one gateway, whose TLS roots are `roots` (PEM); with a `member`, also query its node."""
     try:
         ends_s = _certificate_ends_s(gateway)
     except ConnectionRefusedError:  # a client would go on trying
@@ -181,7 +181,7 @@ def _reach(gateways: list[Gateway], *, is_own: bool) -> Check:
 
 
 def _disks(nodes: list[NodeDescription]) -> Check:
-    """Only warn: a node is its own organisation's to mend, and the ledger goes on without it."""
+    """Check the nodes' disks. This only warns: the ledger goes on without a node, and its owner must act."""
     full = [
         f"{each.name} ({each.disk_free_bytes / GB:.1f} GB free)"
         for each in nodes
@@ -193,7 +193,7 @@ def _disks(nodes: list[NodeDescription]) -> Check:
 
 
 def _time(client: Client, found: Description, lag_s: float, block_age_s: int) -> Iterator[Check]:
-    """Tell a stall from a wrong clock: the ledger's time stands still only while it owes a block."""
+    """Check progress and clock. In a stall the ledger's time stands still; with a wrong clock it moves on."""
     if lag_s > block_age_s:
         later = _gone_on(client, found)
         if later is None:
@@ -234,7 +234,7 @@ def _locked_out(utility: Client) -> Iterator[Check]:
             yield LOCKED_OUT.failing(
                 "the ledger refuses this folder's certificates: others have replaced them"
             )
-    except ClientError:  # a lost gateway, of which another check tells
+    except ClientError:  # a lost gateway, which another check reports
         return
 
 
@@ -251,6 +251,8 @@ def _validators(client: Client, height: int) -> Check:
         for vote in client.commit(earlier).signatures:
             if vote.flag is not Flag.ABSENT:
                 silent.pop(vote.validator_address, None)
-    told = [f"{some_of(sorted(silent.values()))} signed none of the last {BLOCKS} blocks"] if silent else []
-    told += [f"{each.node} is suspended" for each in seats if each.status is not SeatStatus.ACTIVE]
-    return VALIDATORS.warning("; ".join(told)) if told else VALIDATORS.ok(f"all {len(seats)} sign")
+    problems = (
+        [f"{some_of(sorted(silent.values()))} signed none of the last {BLOCKS} blocks"] if silent else []
+    )
+    problems += [f"{each.node} is suspended" for each in seats if each.status is not SeatStatus.ACTIVE]
+    return VALIDATORS.warning("; ".join(problems)) if problems else VALIDATORS.ok(f"all {len(seats)} sign")

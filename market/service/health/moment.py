@@ -1,4 +1,4 @@
-"""What all probes of one round share: the town, its heartbeats, and the time."""
+"""The input that all probes of one round of health checks share."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -15,13 +15,13 @@ NAMED: Final = 5
 
 @dataclass(frozen=True, slots=True)
 class Moment:
-    """A town at one instant.
+    """A market's state at the instant when its health is checked.
 
     Attributes
     ----------
     now_s : by the machine's clock, Unix seconds
-    service : its last heartbeat
-    last : the journal's newest entry; None if there is none, or the records are away
+    service : the service's last heartbeat
+    last : the journal's newest entry; None if there is none, or the database is down
     """
 
     town: Town

@@ -40,12 +40,12 @@ def check_payments(moment: Moment, records: Records) -> Iterator[Check]:
 
 @lru_cache(maxsize=1)
 def _waiting(folder: Path, today: date, customers: bytes, _changed_ns: int) -> Check:
-    """Judge each state once: anybody may ask for the checks, and years of invoices are many."""
+    """Check waiting payments; cached, because anybody may ask and years of invoices are slow to read."""
     plan = preview(folder, today=today, customers=decode(customers, Customers))
-    told = [str(each) for each in plan.waiting[:NAMED]]
+    problems = [str(each) for each in plan.waiting[:NAMED]]
     if (more := len(plan.waiting) - NAMED) > 0:
-        told.append(f"{more} more payments wait")
+        problems.append(f"{more} more payments wait")
     named = {each.invoice.number for each in plan.waiting}
     if ready := [each.invoice.number for each in plan.ready if each.invoice.number not in named]:
-        told.append(f"ready for a new file: invoices {some_of(ready)}")
-    return PAYMENTS.warning(". ".join(told)) if told else PAYMENTS.ok("no payment waits")
+        problems.append(f"ready for a new file: invoices {some_of(ready)}")
+    return PAYMENTS.warning(". ".join(problems)) if problems else PAYMENTS.ok("no payment waits")

@@ -1,4 +1,4 @@
-"""Checks of a town's servers: whether service and portal run, and what the others say of themselves."""
+"""Health checks of the market's servers: service, portal, identity service and hold node."""
 
 from collections.abc import Iterator
 from contextlib import closing
@@ -13,7 +13,7 @@ from wattloom.health import Check, Concern, Part, State
 from wattloom.monitoring import HEALTHZ, Report
 
 RESTART_S: Final = 300
-"""A server that is stopped for no longer is only a warning: it may be restarting."""
+"""Downtime up to which a stopped server is only a warning, s; it may be restarting."""
 
 PATIENCE_S: Final = 3.0
 LONGEST_REPORT: Final = 1 << 20
@@ -59,14 +59,14 @@ def check_service(moment: Moment) -> Iterator[Check]:
         yield SERVICE.ok("is a simulation, and not running")
     elif beat is not None:
         yield _stopped(SERVICE, moment, beat.at_s, has_ended=beat.has_ended)
-    elif moment.last is not None:  # a restored town, or one of an earlier release
+    elif moment.last is not None:  # a restored market, or one of an earlier release
         yield _stopped(SERVICE, moment, moment.last.at_s, has_ended=True)
     else:
         yield SERVICE.warning("has not run yet")
 
 
 def check_portal(moment: Moment) -> Iterator[Check]:
-    """Yield whether the portal runs, and if so how its tasks stand; a town need not have one."""
+    """Yield whether the portal runs, and if so how its tasks stand; a market need not have one."""
     beat = read_heartbeat(moment.town, "portal")
     if beat is not None and beat.is_fresh(moment.now_s):
         yield from (PORTAL.ok("runs"), *beat.checks)

@@ -17,16 +17,16 @@ from wattloom import DAY_S
 from wattloom.health import Check, Concern, Part, State
 
 OPEN_DAYS: Final = 60
-"""So long the ledger takes a day's bills."""
+"""Number of days for which the ledger accepts a day's bills."""
 
 BILLING_S: Final = 3_600
-"""So long after their time, bills are expected even if the journal does not have the duty."""
+"""Delay after which bills count as overdue even if the journal has no entry for their duty, s."""
 
 LATE_DAYS: Final = 3
-"""Single homes without a bill are a warning for so many days: some meters always report late."""
+"""Number of days for which a few unbilled homes are only a warning; some meters always report late."""
 
 LATE_SLOTS, STUCK_S = 2, 3 * 3_600
-"""Duties wait for each other, so a late one is a warning after the first, and failing after the second."""
+"""Delay of a duty at which the check warns, in slots, and at which it fails, s."""
 
 DUTIES: Final = Concern(
     Part.MARKET,
@@ -61,7 +61,7 @@ INVOICES: Final = Concern(
 
 
 class FailingDuty(NamedTuple):
-    """A duty that has failed so many times; `first_s` is when the first was due."""
+    """A failing duty, the number of its failed events, when the first was due, and the last reason."""
 
     duty: Duty
     times: int
@@ -109,12 +109,12 @@ def _under_way(moment: Moment, entry: Entry) -> Check:
 
 def _duties(moment: Moment, last: Entry, failing: Sequence[FailingDuty]) -> Check:
     if failing:
-        told = (
+        failures = (
             f"{each.duty.name.lower()}, {'at' if each.times == 1 else f'{each.times} times from'} "
             f"{moment.shown(each.first_s)}{'' if each.times == 1 else ' on'}: {each.reason}"
             for each in failing
         )
-        return DUTIES.failing("; ".join(told), since_s=min(each.first_s for each in failing))
+        return DUTIES.failing("; ".join(failures), since_s=min(each.first_s for each in failing))
     slot_s, sentence = moment.town.settings.slot_s, f"the last was that of {moment.shown(last.at_s)}"
     late_s = moment.market_s - last.at_s - slot_s
     if not moment.is_served or late_s < LATE_SLOTS * slot_s:
@@ -149,9 +149,9 @@ def check_days(moment: Moment, records: Records, views: Views, homes: Sequence[H
         yield BILLS.ok("every day that is due is billed")
         return
     is_urgent = any(not billed[day] or (today - day).days > LATE_DAYS for day in unbilled)
-    told = [f"{day} ({count} of {count + billed[day]} homes)" for day, count in sorted(unbilled.items())]
+    counts = [f"{day} ({count} of {count + billed[day]} homes)" for day, count in sorted(unbilled.items())]
     state, since_s = State.FAILING if is_urgent else State.WARNING, _due_s(moment, min(unbilled))
-    yield BILLS.found(state, f"not billed: {some_of(told)}", since_s=since_s)
+    yield BILLS.found(state, f"not billed: {some_of(counts)}", since_s=since_s)
 
 
 def _due_s(moment: Moment, day: date) -> int:
@@ -171,15 +171,15 @@ def _opened(closed: Sequence[date], today: date) -> Check:
 def _readings(
     moment: Moment, records: Records, homes: Sequence[Household], unbilled: Sequence[date]
 ) -> Check:
-    """Judge the newest days that lack bills: to read all days of all homes would take seconds."""
+    """Check the readings of only the newest unbilled days; all days of all homes would take seconds."""
     missing = {day: readings_of(moment.town, records, day).missing for day in unbilled[-LATE_DAYS:]}
     days = [day for day, lacking in missing.items() if lacking]
     estimated = estimated_days(moment.town, records, moment.today)
-    guessed = sorted({day for each in estimated.values() for day in each})
-    if not days and not guessed:
+    estimated_on = sorted({day for each in estimated.values() for day in each})
+    if not days and not estimated_on:
         return READINGS.ok("none are missing of the newest days")
     meters = sorted({"/".join(each.meters) for lacking in missing.values() for each in lacking})
     silent = sorted("/".join(each.meters) for each in homes if each.home in estimated)
-    told = [f"no readings of {some_of(meters)} on {some_of(days)}"] if days else []
-    told += [f"{some_of(silent)} estimated on {some_of(guessed)}"] if guessed else []
-    return READINGS.warning("; ".join(told), since_s=_due_s(moment, min([*days, *guessed])))
+    problems = [f"no readings of {some_of(meters)} on {some_of(days)}"] if days else []
+    problems += [f"{some_of(silent)} estimated on {some_of(estimated_on)}"] if estimated_on else []
+    return READINGS.warning("; ".join(problems), since_s=_due_s(moment, min([*days, *estimated_on])))

@@ -1,4 +1,4 @@
-"""What a day is billed by: each home's meters, else its devices, else estimates."""
+"""The readings that a day is billed by: from each home's meters, else its devices, else estimates."""
 
 from collections.abc import Sequence
 from datetime import date
@@ -13,12 +13,12 @@ from market.town.records import Records
 
 
 class DayReadings(NamedTuple):
-    """By what a day is billed.
+    """The readings of one day, and the homes that lack them.
 
     Attributes
     ----------
-    known : readings by home, with the quality of each slot; what homes' devices told counts as an estimate
-    missing : homes that take part, and of which too little is known
+    known : readings by home, with the quality of each slot; telemetry from devices counts as an estimate
+    missing : homes that take part, but have no value for some slot
     """
 
     known: dict[str, Reading]
@@ -28,10 +28,10 @@ class DayReadings(NamedTuple):
 def readings_of(
     town: Town, records: Records, day: date, *, homes: Sequence[Household] | None = None
 ) -> DayReadings:
-    """Return what is known of a day's homes, or some: by their meters, else their devices, else estimates."""
+    """Return the best readings of a day for all homes, or for some: meters, else devices, else estimates."""
     slots = town.settings.slots_of(day)
     names = None if homes is None else [each.home for each in homes]
-    told: dict[Source, dict[str, Reading]] = {
+    by_source: dict[Source, dict[str, Reading]] = {
         source: records.readings(slots.start, slots.start + 1, source=source, homes=names).get(
             slots.start, {}
         )
@@ -42,12 +42,14 @@ def readings_of(
     for household in records.households() if homes is None else homes:
         if household.takes_part(day):
             home = household.home
-            counted = metered(household, told[Source.METER], told[Source.FEED_IN_METER], slots)
-            best = whole_day(told[Source.LIVE].get(home), len(slots)).improved_by(counted)
-            if Quality.MISSING in best.quality and home in told[Source.ESTIMATE]:
+            counted = metered(household, by_source[Source.METER], by_source[Source.FEED_IN_METER], slots)
+            best = whole_day(by_source[Source.LIVE].get(home), len(slots)).improved_by(counted)
+            if Quality.MISSING in best.quality and home in by_source[Source.ESTIMATE]:
                 drawn, fed_in = (
-                    {home: _filled(told[real].get(home), told[guessed].get(home), len(slots))}
-                    for real, guessed in zip(METERS, (Source.ESTIMATE, Source.FEED_IN_ESTIMATE), strict=True)
+                    {home: _filled(by_source[real].get(home), by_source[estimated].get(home), len(slots))}
+                    for real, estimated in zip(
+                        METERS, (Source.ESTIMATE, Source.FEED_IN_ESTIMATE), strict=True
+                    )
                 )
                 best = metered(household, drawn, fed_in, slots).improved_by(best)
             if Quality.MISSING in best.quality:

@@ -1,4 +1,4 @@
-"""Estimates for silent meters, so that no invoice waits for them. A real reading replaces one.
+"""Estimate missing meter readings, so that no invoice waits for them. A real reading replaces an estimate.
 
 A slot gets the mean of the same time of day on the home's last four measured days of the same kind (Monday
 to Friday, or weekend) within eight weeks; without such a day, of any kind. A home without measured days gets
@@ -40,7 +40,7 @@ def estimated_on(settings: MarketSettings, day: date) -> date:
 
 
 def estimate_day(town: Town, records: Records, day: date, *, but: Container[str] = ()) -> list[str]:
-    """Estimate the homes that lack readings on a day, and make it due; return their names."""
+    """Estimate the homes that lack readings on a day, and mark it for billing; return their names."""
     calendar, (known, missing) = town.settings.calendar, readings_of(town, records, day)
     silent, slots = [each for each in missing if each.home not in but], calendar.slots_of(day)
     if not silent:
@@ -58,26 +58,26 @@ def estimate_day(town: Town, records: Records, day: date, *, but: Container[str]
         for each in silent
         if any(period.feed_in for period in each.meters_between(slots.start, slots.stop))
     }
-    records.make_due(slots.start)  # first: after a stop the day is still silent, or is billed
+    records.make_due(slots.start)  # first, so that a crash leaves no estimate unbilled
     records.put_readings(slots.start, fed_in, source=Source.FEED_IN_ESTIMATE)
     records.put_readings(slots.start, drawn, source=Source.ESTIMATE)
     return list(drawn)
 
 
 def usual_use(measured_wh: Sequence[Sequence[int]], slots: range) -> list[int]:
-    """Return what a home without history is taken to draw, from its neighbours' day, (N, T) Wh."""
+    """Estimate the consumption of a home without history, Wh, from its neighbours' readings, (N, T) Wh."""
     if len(measured_wh) < LEAST_NEIGHBOURS:
         return [FLAT_W * slots.step // 3_600] * len(slots)
     return [int(wh) for wh in np.median(np.maximum(measured_wh, 0), axis=0)]
 
 
 def mean_of_like_days(calendar: SlotCalendar, day: date, history: Mapping[date, Reading]) -> list[int] | None:
-    """Return a day's slots by earlier days of the same meter, Wh; None if none of them was measured."""
+    """Estimate a day's slots as the mean of similar earlier days, Wh; None if none was fully measured."""
     times = _times(calendar, day)
     measured = [
         each
-        for each, told in sorted(history.items(), reverse=True)
-        if told.quality == [Quality.MEASURED] * len(_times(calendar, each))
+        for each, reading in sorted(history.items(), reverse=True)
+        if reading.quality == [Quality.MEASURED] * len(_times(calendar, each))
         and set(times) <= set(_times(calendar, each))  # the day on which clocks skip lacks an hour
     ]
     alike = [each for each in measured if (each.weekday() < SATURDAY) == (day.weekday() < SATURDAY)]
@@ -93,7 +93,7 @@ def _like_before(
 ) -> list[int] | None:
     span = (calendar.slots_of(each).start for each in (day - LOOKS_BACK, day))
     found = records.readings(*span, source=source, home=home.home)
-    history = {calendar.day(start_s): told[home.home] for start_s, told in found.items()}
+    history = {calendar.day(start_s): by_home[home.home] for start_s, by_home in found.items()}
     return mean_of_like_days(calendar, day, history)
 
 
@@ -103,7 +103,7 @@ def _times(calendar: SlotCalendar, day: date) -> tuple[time, ...]:
 
 
 def _within(home: Household, slots: range, net_wh: Sequence[int]) -> Reading:
-    """Return an estimate that the home's grid connection could have carried."""
+    """Return an estimate, clipped to the limit of the home's grid connection."""
     most_wh = int(home.connection_kw * WH_PER_KWH) * slots.step // 3_600
     cut_wh = [max(min(wh, most_wh), -most_wh) for wh in net_wh]
     return Reading(net_wh=cut_wh, quality=[Quality.ESTIMATED] * len(slots))

@@ -1,7 +1,7 @@
-"""The inbox: files of grid operators and members, which become readings of homes.
+"""The inbox folder: import the meter files in it, and move each to `done/` or `refused/` with a note.
 
-A file is moved only when its readings are in the records, and taking it again changes nothing. So a stop at
-any instant loses none and counts none twice.
+A file is moved only after its readings are stored, and importing it again changes nothing. So a crash at any
+instant loses no reading and counts none twice.
 """
 
 import fcntl
@@ -37,39 +37,41 @@ from wattloom.logs import log
 DONE, REFUSED = "done", "refused"
 
 HOMES: Final = "homes"
-"""Has a folder for each home that hands in files itself."""
+"""The inbox's subfolder with one folder for each home that uploads its own files."""
 
 LAYOUTS: Final = "layouts"
-"""The town's folder of layout files, each of which describes the files whose header it fits."""
+"""The folder of layout files; each describes the meter files whose header it matches."""
 
 NOTE: Final = ".txt"
-"""Added to a file's name for what is to be said of it."""
+"""The suffix of the note that lies beside an imported or refused file."""
 
 UNFINISHED: Final = (".part", ".tmp", ".crdownload")
-"""Names of files that somebody is still writing."""
+"""Suffixes of files that are still being written."""
 
 LONGEST_NAME: Final = 200
-"""Bytes of a file's name that are kept: notes and later files of the same name add some."""
+"""Longest file name that is kept, bytes; this leaves room for a note's suffix and a serial number."""
 
 MOST_NAMED: Final = 50
-"""Meters that a note names; a whole city's file may have many that are not ours."""
+"""Largest number of meters that a note lists; a whole city's file may have many that are not ours."""
 
 UNKNOWN: Final = "no home has the meter"
+"""Never reword this: the inbox finds unknown meters by it in stored notes, also of earlier releases."""
+
 _AGAIN: Final = re.compile(r"When this is mended, put the file into (.*) again\.")
-"""By these words notes tell, also those of earlier releases, what a file lacks and where it came from."""
+"""Finds the folder that a file came from in its stored note, also in notes of earlier releases."""
 
 
 @dataclass(slots=True)
 class Taken:
-    """What a file has brought.
+    """The result of importing one meter file.
 
     Attributes
     ----------
-    understood : how it was read, in words
-    homes : whose readings it has
-    days : when the days begin whose readings have changed
-    left_out : what was not used, in sentences
-    warnings : what was used although a person should look at it, in sentences
+    understood : a description of the detected format
+    homes : the homes that got readings
+    days : the start of each day whose readings have changed
+    left_out : a sentence for each part that was not imported
+    warnings : a sentence for each part that was imported, but should be checked
     layout : name of the layout by which it was read; empty if none
     """
 
@@ -82,7 +84,7 @@ class Taken:
 
 
 class FileNote(NamedTuple):
-    """What the service has said of a file that it took out of the inbox; `path` is the note's own."""
+    """The note on an imported or refused file; `path` is that of the note."""
 
     path: Path
     is_refused: bool
@@ -94,31 +96,31 @@ def take_file(
     records: Records,
     file: Path,
     *,
-    told_by: str = "",
+    uploaded_by: str = "",
     layouts: Sequence[Path] = (),
     replaces: bool = True,
 ) -> Taken:
-    """Keep what a file says of the town's homes, as far as it is no worse than what is known.
+    """Import a meter file; its readings replace stored ones of the same or a lower quality.
 
     Parameters
     ----------
-    told_by : a home that hands in the file itself: it counts for its meters alone, and as an estimate
-    layouts : layout files that go before the town's own
+    uploaded_by : the home that sent the file, if any; then only its meters count, and as estimates
+    layouts : layout files that take precedence over the stored ones
     replaces : False for an old file, which must not undo later corrections
 
     Raises
     ------
-    DataError : the file cannot be read, or has no meter of the town
+    DataError : the file cannot be read, or has none of the market's meters
     """
-    by_meter = _by_meter(each for each in records.households() if told_by in ("", each.home))
+    by_meter = _by_meter(each for each in records.households() if uploaded_by in ("", each.home))
     connections_kw = {meter: max(each.connection_kw for each in homes) for meter, homes in by_meter.items()}
     try:
         found = _read(town, file, layouts, connections_kw)
     except DataError as fault:
         raise _advised(town, fault, by_meter) from None
-    taken, told = Taken(found.understood), dict[int, dict[str, Reading]]()
-    taken.layout = found.findings.layout
-    taken.warnings = [
+    imported, by_day = Taken(found.understood), dict[int, dict[str, Reading]]()
+    imported.layout = found.findings.layout
+    imported.warnings = [
         f"{file}: {each.text}"
         for each in found.findings.warnings
         if not each.home or (each.home in by_meter and each.home not in found.faults)
@@ -128,22 +130,22 @@ def take_file(
         filled = (
             f"gaps of up to {MOST_BRIDGED_S // 3600} hours are estimated, longer ones wait for a later file"
         )
-        taken.warnings.append(f"{file}: values are missing of {_named(gaps)}; {filled}")
-    best = Quality.ESTIMATED if told_by else Quality.MEASURED
+        imported.warnings.append(f"{file}: values are missing of {_named(gaps)}; {filled}")
+    best = Quality.ESTIMATED if uploaded_by else Quality.MEASURED
     for home in ours:
         try:
             for day in days_of(file, home, town.settings.zone, slot_s=town.settings.slot_s):
                 reading = Reading(net_wh=day.net_wh.tolist(), quality=np.minimum(day.quality, best).tolist())
-                told.setdefault(day.day_start_s, {})[home.home_id] = reading
+                by_day.setdefault(day.day_start_s, {})[home.home_id] = reading
         except DataError as fault:
-            taken.left_out.append(str(fault))
-    taken.left_out += [
+            imported.left_out.append(str(fault))
+    imported.left_out += [
         str(_advised(town, fault, by_meter)) for meter, fault in found.faults.items() if meter in by_meter
     ]
     meters = [*(home.home_id for home in found.homes), *found.faults]
     if unknown := [meter for meter in meters if meter not in by_meter]:
         named = _named(unknown)
-        problem = f"{told_by} has no meter {named}" if told_by else f"{UNKNOWN} {named}"
+        problem = f"{uploaded_by} has no meter {named}" if uploaded_by else f"{UNKNOWN} {named}"
         remedy = (
             "add its home (wattloom market add-home TOWN NAME --meter METER), or enter the change of meters "
             "(wattloom market change-meter TOWN NAME METER --at TIME)"
@@ -152,12 +154,12 @@ def take_file(
             remedy = "the file names none: call it as the meter of its home, such as AT0010001.csv"
         if len(unknown) == len(meters):
             raise DataError(file=file, problem=problem, remedy=remedy)
-        taken.left_out.append(f"{problem}; {remedy}")
-    taken.homes, taken.days = _keep(town, records, told, told_by=told_by, replaces=replaces)
-    if not taken.homes and not taken.left_out:
+        imported.left_out.append(f"{problem}; {remedy}")
+    imported.homes, imported.days = _keep(town, records, by_day, uploaded_by=uploaded_by, replaces=replaces)
+    if not imported.homes and not imported.left_out:
         remedy = f"see their first and last days: wattloom market homes {town.path}"
-        taken.left_out.append(f"{file}: none of its homes takes part on its days; {remedy}")
-    return taken
+        imported.left_out.append(f"{file}: none of its homes takes part on its days; {remedy}")
+    return imported
 
 
 def _by_meter(homes: Iterable[Household]) -> dict[str, list[Household]]:
@@ -183,19 +185,26 @@ def _has_gaps(town: Town, meter: MeteredHome, homes: Sequence[Household]) -> boo
 
 
 def _keep(
-    town: Town, records: Records, told: Mapping[int, Mapping[str, Reading]], *, told_by: str, replaces: bool
+    town: Town,
+    records: Records,
+    by_day: Mapping[int, Mapping[str, Reading]],
+    *,
+    uploaded_by: str,
+    replaces: bool,
 ) -> tuple[set[str], set[int]]:
-    """Keep readings, which stand by day and meter ID; return their homes, and the days that have changed."""
+    """Store readings, given by day and meter ID; return their homes, and the days that have changed."""
     found, calendar = set[str](), town.settings.calendar
     with records.transaction() as transaction:  # a move may have been entered while the file was read
-        by_meter = _by_meter(each for each in transaction.households().values() if told_by in ("", each.home))
-        for start_s, meters in told.items():
+        by_meter = _by_meter(
+            each for each in transaction.households().values() if uploaded_by in ("", each.home)
+        )
+        for start_s, meters in by_day.items():
             homes = {each.home: each for meter in meters for each in by_meter.get(meter, ())}
             day = calendar.day(start_s)
             with transaction.day(start_s, list(homes), METERS) as rows:
                 slots = calendar.slots_of(day)
                 found |= keep_readings(
-                    rows, meters, homes.values(), day, slots, sets_aside=not told_by, replaces=replaces
+                    rows, meters, homes.values(), day, slots, sets_aside=not uploaded_by, replaces=replaces
                 )
     return found, transaction.changed_days
 
@@ -205,23 +214,23 @@ def _named(meters: Sequence[str]) -> str:
 
 
 def _read(town: Town, file: Path, layouts: Sequence[Path], connections_kw: Mapping[str, float]) -> MeterFile:
-    """Read a file, if it leaves anything open with what the settings say of it; raise `DataError`."""
+    """Read a file, using the defaults in the settings only if it is ambiguous; raise `DataError`."""
     known = (*layouts, *filter(Path.is_dir, [town.path / LAYOUTS]))
-    said = town.settings.readings.answers
+    defaults = town.settings.readings.answers
 
     def read(answers: Answers) -> MeterFile:
         answers = replace(answers, layouts=known)
         return read_meter_file(file, answers, leave_out_faults=True, connections_kw=connections_kw)
 
     try:
-        with suppress(*(() if said == Answers() else (Unclear,))):
+        with suppress(*(() if defaults == Answers() else (Unclear,))):
             found = read(Answers())
-            if said == Answers() or not any(isinstance(each, Unclear) for each in found.faults.values()):
+            if defaults == Answers() or not any(isinstance(each, Unclear) for each in found.faults.values()):
                 return found
-        return read(said)
+        return read(defaults)
     except DataError:
         raise
-    except WattloomError as fault:  # a layout file of the town
+    except WattloomError as fault:  # a faulty layout file
         raise DataError(file=file, problem=f"cannot be read: {fault}", remedy="correct this") from fault
     except Exception as failure:  # a stranger's file must never end the service
         log.exception("the reader of meter files fails", file=file.name)
@@ -230,7 +239,7 @@ def _read(town: Town, file: Path, layouts: Sequence[Path], connections_kw: Mappi
 
 
 def _advised(town: Town, fault: DataError, by_meter: Mapping[str, Sequence[Household]]) -> DataError:
-    """Return a fault with the remedy that a town has for it."""
+    """Return a fault with a remedy that names this market's commands and files."""
     if isinstance(fault, BeyondConnection):
         home = by_meter[fault.home_id][-1].home
         command = f"wattloom market change-home {shlex.join([str(town.path), home])} --connection-kw KW"
@@ -252,7 +261,7 @@ def _advised(town: Town, fault: DataError, by_meter: Mapping[str, Sequence[House
 
 
 def take_inbox(town: Town, records: Records) -> list[str]:
-    """Take all files of the inbox, the oldest first; return in sentences what people should look at."""
+    """Import all files in the inbox, the oldest first; return a note for each that needs attention."""
     inbox, notes = town.inbox, [f"{name} is taken again" for name in take_again(town, records)]
     by_home = [inbox / HOMES / each.home for each in records.households()]
     with _sorting(town):
@@ -275,24 +284,25 @@ def take_inbox(town: Town, records: Records) -> list[str]:
 
 
 def hand_in(town: Town, records: Records, name: str, content: bytes) -> Taken:
-    """Take a file at once; one that is refused is kept only if it awaits a meter.
+    """Import an uploaded file at once; a refused one is kept only if it has a meter that is still unknown.
 
     Its sender has the file and sees the refusal. A copy would be a warning that no page can clear.
     """
     with _sorting(town):
         file = _free_place(town.inbox, _plain(name))
         files.replace(file, content, mode=files.PRIVATE)
-        taken = _take_waiting(town, records, file, keeps_faulty=False)
-    taken.left_out, taken.warnings = (
-        [each.replace(str(file), _plain(name)) for each in told] for told in (taken.left_out, taken.warnings)
+        imported = _take_waiting(town, records, file, keeps_faulty=False)
+    imported.left_out, imported.warnings = (
+        [each.replace(str(file), _plain(name)) for each in sentences]
+        for sentences in (imported.left_out, imported.warnings)
     )
-    return taken
+    return imported
 
 
 def take_again(town: Town, records: Records, *, has_new_meters: bool = False) -> list[str]:
-    """Take the files again that were left out for a meter which is known by now; return their names.
+    """Import again the files whose unknown meters are known by now; return their names.
 
-    A note names only some of many meters: such a file is taken again if the town `has_new_meters`.
+    A note names only some of many meters: such a file is imported again if `has_new_meters` is set.
     """
     known, names = _by_meter(records.households()).keys(), []
     with _sorting(town):
@@ -311,10 +321,10 @@ def take_again(town: Town, records: Records, *, has_new_meters: bool = False) ->
 
 
 def _awaits(town: Town, note: FileNote, known: Collection[str], has_new_meters: bool) -> bool:
-    """Tell whether a note is of a file from the inbox itself, and misses a meter that is known."""
+    """Tell whether a note is on a grid operator's file, and lists an unknown meter that is known by now."""
     came_from = _AGAIN.fullmatch(note.sentences[-1] if note.sentences else "")
     if came_from is None or Path(came_from[1]).parts[-3:-1] == (town.inbox.name, HOMES):
-        return False  # what a home has handed in must not come back as the grid operator's
+        return False  # a home's own upload must not be imported as the grid operator's
     found = (re.search(f"{UNKNOWN} (.*?); ", each) for each in note.sentences)
     named = {meter for each in found if each for meter in each[1].split(", ")}
     return any(meter in known for meter in named) or (has_new_meters and "..." in named)
@@ -322,7 +332,7 @@ def _awaits(town: Town, note: FileNote, known: Collection[str], has_new_meters: 
 
 @contextmanager
 def _sorting(town: Town) -> Iterator[None]:
-    """Keep other processes from moving the inbox's files meanwhile."""
+    """Lock the inbox, so that no other process moves its files."""
     for folder in (town.inbox, town.inbox / DONE, town.inbox / REFUSED):
         folder.mkdir(exist_ok=True)
     handle = os.open(town.inbox, os.O_RDONLY)
@@ -334,37 +344,37 @@ def _sorting(town: Town) -> Iterator[None]:
 
 
 def _plain(name: str) -> str:
-    """Return a file's name as notes can hold it; other computers may write it in other letters."""
+    """Return a file name as valid UTF-8 of limited length; other computers may use other encodings."""
     return os.fsencode(name).decode(errors="replace").encode()[:LONGEST_NAME].decode(errors="ignore")
 
 
 def _take_waiting(
     town: Town, records: Records, file: Path, *, is_old: bool = False, keeps_faulty: bool = True
 ) -> Taken:
-    """Take a file, and move it to those that are done or refused, with its note."""
+    """Import a file, and move it to `done/` or `refused/` with its note."""
     origin = town.inbox if is_old else file.parent
     try:
-        told_by = "" if origin == town.inbox else origin.name
-        taken = take_file(town, records, file, told_by=told_by, replaces=not is_old)
+        uploaded_by = "" if origin == town.inbox else origin.name
+        imported = take_file(town, records, file, uploaded_by=uploaded_by, replaces=not is_old)
     except DataError as fault:
-        taken = Taken("", left_out=[str(fault)])
-    again = [f"When this is mended, put the file into {origin} again."] if taken.left_out else []
-    if taken.homes:
-        _move(file, town.inbox / DONE, [*taken.left_out, *taken.warnings, *again])
-        log.info("readings taken", file=file.name, homes=len(taken.homes), days=len(taken.days))
-    elif keeps_faulty or any(UNKNOWN in each for each in taken.left_out):
-        _move(file, town.inbox / REFUSED, [*taken.left_out, *again])
+        imported = Taken("", left_out=[str(fault)])
+    again = [f"When this is mended, put the file into {origin} again."] if imported.left_out else []
+    if imported.homes:
+        _move(file, town.inbox / DONE, [*imported.left_out, *imported.warnings, *again])
+        log.info("readings taken", file=file.name, homes=len(imported.homes), days=len(imported.days))
+    elif keeps_faulty or any(UNKNOWN in each for each in imported.left_out):
+        _move(file, town.inbox / REFUSED, [*imported.left_out, *again])
     else:
         file.unlink()
     if is_old and not file.exists():
         file.with_name(f"{file.name}{NOTE}").unlink(missing_ok=True)
-    return taken
+    return imported
 
 
-def _verdict(taken: Taken) -> str:
-    if not taken.homes:
+def _verdict(imported: Taken) -> str:
+    if not imported.homes:
         return "is refused"
-    return "is used in part" if taken.left_out else "has warnings" if taken.warnings else ""
+    return "is used in part" if imported.left_out else "has warnings" if imported.warnings else ""
 
 
 def file_notes(town: Town, most: int) -> tuple[list[FileNote], int]:
@@ -384,11 +394,11 @@ def file_notes(town: Town, most: int) -> tuple[list[FileNote], int]:
 
 
 def keep_layout(town: Town, layout: Path) -> Path:
-    """Copy a layout file into the town, and return where it is.
+    """Copy a layout file into the market folder, and return its new path.
 
     Raises
     ------
-    DataError : the town has another layout of this name
+    DataError : there is another layout of this name
     """
     to, content = town.path / LAYOUTS / f"{layout.stem}.yaml", layout.read_bytes()
     if to.exists() and to.read_bytes() != content:
@@ -400,7 +410,7 @@ def keep_layout(town: Town, layout: Path) -> Path:
 
 
 def _move(file: Path, folder: Path, sentences: Sequence[str]) -> None:
-    """Move a file, with what is to be said of it beside it."""
+    """Move a file into a folder, and write its note beside it."""
     to = file if file.parent == folder else _free_place(folder, file.name)
     note, text = to.with_name(f"{to.name}{NOTE}"), "\n".join(sentences).replace(str(file), str(to))
     if text:
@@ -411,7 +421,7 @@ def _move(file: Path, folder: Path, sentences: Sequence[str]) -> None:
 
 
 def _free_place(folder: Path, name: str) -> Path:
-    """Return where a file of this name can go: an earlier one stays, and none is taken for another's note."""
+    """Return a free path for a file: one that overwrites nothing, and is not mistaken for a note."""
     place, number = folder / name, 1
     while any(
         (folder / each).exists()

@@ -15,12 +15,12 @@ from market.town.records import Records
 
 
 class SilentMeter(msgspec.Struct, frozen=True, kw_only=True):
-    """A home whose meters have not told of some days that can still be corrected.
+    """A home whose meters have delivered no readings for some days that can still be corrected.
 
     Fields
     ------
     meters : those that it has on these days
-    missing, estimated : days that wait for readings, and days with an estimate, whoever has made it
+    missing, estimated : days that wait for readings, and days with an estimate from any source
     next_estimate : the morning on which the first missing day is estimated; None if none will be
     """
 
@@ -37,8 +37,10 @@ def silent_meters(town: Town, records: Records, today: date) -> list[SilentMeter
     found: dict[str, tuple[list[date], list[date]]] = {}
     for day in _open_days(town, today):
         start_s = settings.slots_of(day).start
-        told = records.statements(start_s, start_s + 1) if estimated_on(settings, day) <= today else []
-        read = {each.home for each in told if not each.estimated}  # a day that still waits may lose readings
+        statements = records.statements(start_s, start_s + 1) if estimated_on(settings, day) <= today else []
+        read = {
+            each.home for each in statements if not each.estimated
+        }  # a day that still waits may lose readings
         doubted = [each for name, each in homes.items() if name not in read and each.takes_part(day)]
         known, lacking = readings_of(town, records, day, homes=doubted)
         for each in lacking:
@@ -68,7 +70,7 @@ def estimated_days(town: Town, records: Records, today: date) -> dict[str, list[
     """Return the days that the market has estimated and that readings can still correct, by home."""
     found: dict[str, list[date]] = {}
     span = (town.settings.slots_of(each).start for each in (today - timedelta(days=LATE_DAYS), today))
-    households = records.households()  # by name, the index alone tells that most have no estimates
+    households = records.households()  # a query by name uses the index; most have no estimates
     estimates = records.readings(*span, source=Source.ESTIMATE, homes=[each.home for each in households])
     for start_s, made in sorted(estimates.items()):
         day, homes = town.settings.calendar.day(start_s), [each for each in households if each.home in made]

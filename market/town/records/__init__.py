@@ -1,6 +1,6 @@
-"""The utility's own records: households, customers, readings, plans, and the journal of what was done.
+"""The utility's database: households, customers, readings, plans, and the journal of duties.
 
-They exist nowhere else: back them up.
+These records exist nowhere else: back them up.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
@@ -36,7 +36,7 @@ class Records(BillRecords, PlanRecords, JournalRecords):
         self._database.migrate()
 
     def close(self) -> None:
-        """Let the database go."""
+        """Close the database."""
         self._database.close()
 
     def households(self) -> list[Household]:
@@ -56,7 +56,7 @@ class Records(BillRecords, PlanRecords, JournalRecords):
         return msgspec.json.decode(rows[0].household, type=Household) if rows else None
 
     def households_of(self, homes: Collection[str]) -> dict[str, Household]:
-        """Return the homes that have some names."""
+        """Return the homes with the given names."""
         rows = self._rows_of(homes, _HOUSEHOLDS, {})
         return {home: msgspec.json.decode(household, type=Household) for home, household in rows}
 
@@ -73,7 +73,7 @@ class Records(BillRecords, PlanRecords, JournalRecords):
         return {row.home: msgspec.json.decode(row.customer, type=Customer) for row in rows}
 
     def change_household(self, home: str, **fields: object) -> Household:
-        """Change some fields of a home, and none that somebody else changes at the same time."""
+        """Change some fields of a home, without overwriting concurrent changes of other fields."""
         with self._database.writing() as connection:
             known = connection.execute(select(households.c.household).where(households.c.home == home))
             changed = replace(msgspec.json.decode(known.scalar_one(), type=Household), **fields)

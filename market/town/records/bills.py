@@ -1,4 +1,4 @@
-"""What homes are billed by: readings, the days that are due, statements, baselines and archived periods."""
+"""The records behind bills: readings, days marked for billing, statements, baselines and archived periods."""
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Final
@@ -66,7 +66,7 @@ class BillRecords(RecordsPart):
         home: str | None = None,
         homes: Collection[str] | None = None,
     ) -> dict[int, dict[str, Reading]]:
-        """Return the days that begin within a time, of all homes, one or some; by day and home."""
+        """Return the readings of days that begin in a time span, by day and home; of all homes or some."""
         found: dict[int, dict[str, Reading]] = {}
         span = {"first_s": first_s, "end_s": end_s, "source": source.value}
         if home is None and homes is not None:
@@ -78,12 +78,12 @@ class BillRecords(RecordsPart):
         return found
 
     def last_read_days(self) -> dict[str, int]:
-        """Return, by home, when the last day begins of which its meter's files have told."""
+        """Return, by home, the start of the last day with a meter reading."""
         rows = self._database.rows(_LAST_READ)
         return {row.home: row.day_start_s for row in rows if row.day_start_s is not None}
 
     def put_readings(self, day_start_s: int, found: Mapping[str, Reading], *, source: Source) -> None:
-        """Keep what homes have used on a day, in the place of what was known before."""
+        """Store homes' readings of a day, replacing earlier ones from the same source."""
         day = {"day_start_s": day_start_s, "source": source.value}
         self._put(readings, [{"home": home, "reading": _encode(each), **day} for home, each in found.items()])
 
@@ -93,17 +93,17 @@ class BillRecords(RecordsPart):
             connection.execute(delete(set_aside).where(set_aside.c.day_start_s < before_s))
 
     def due_days(self) -> dict[int, int]:
-        """Return when days begin that are to be billed anew, and how often their readings have changed."""
+        """Return the start of each day that is marked for billing, with the number of its latest change."""
         with self._database.reading() as connection:
             return {row.day_start_s: row.changes for row in connection.execute(select(due_days))}
 
     def make_due(self, day_start_s: int) -> None:
-        """Let a day be billed again."""
+        """Mark a day for billing."""
         with self._database.writing() as connection:
             count_change(connection, day_start_s)
 
     def settle_day(self, day_start_s: int, changes: int) -> None:
-        """Strike a day off those that are due, unless its readings have changed since."""
+        """Clear a day's mark for billing, unless it has changed again since `due_days` returned `changes`."""
         same = due_days.c.day_start_s == day_start_s, due_days.c.changes == changes
         with self._database.writing() as connection:
             connection.execute(delete(due_days).where(*same))
@@ -120,14 +120,14 @@ class BillRecords(RecordsPart):
         return {row.home for row in self._database.rows(asked)}
 
     def put_statements(self, told: Iterable[Statement]) -> None:
-        """Keep what homes are billed by; before the ledger hears of it."""
+        """Store the statements that homes are billed by; call this before they go to the ledger."""
         rows: list[dict[str, object]] = [
             {"home": each.home, "slot_start_s": each.slot_start_s, "statement": encode(each)} for each in told
         ]
         self._put(statements, rows)
 
     def baselines(self, digest: str, *, home: str | None = None) -> dict[str, Baseline]:
-        """Return the baselines that have a hash together, or that of one home among them."""
+        """Return the set of baselines with a given hash, or one home's baseline from that set."""
         asked = select(baselines).where(baselines.c.digest == digest)
         rows = self._database.rows(asked if home is None else asked.where(baselines.c.home == home))
         return {row.home: decode(row.baseline, Baseline) for row in rows}
@@ -138,7 +138,7 @@ class BillRecords(RecordsPart):
         return {row.digest: decode(row.baseline, Baseline) for row in rows}
 
     def put_baselines(self, digest: str, made: Mapping[str, Baseline], *, made_s: int) -> None:
-        """Keep homes' baselines; before the ledger hears of their hash."""
+        """Store homes' baselines; call this before their hash goes to the ledger."""
         rows: list[dict[str, object]] = [
             {"digest": digest, "home": home, "made_s": made_s, "baseline": encode(each)}
             for home, each in made.items()
@@ -146,7 +146,7 @@ class BillRecords(RecordsPart):
         self._put(baselines, rows)
 
     def forget_baselines(self, *, before_s: int, but: Iterable[str]) -> None:
-        """Delete baselines that were made before a time, unless they have one of some hashes."""
+        """Delete baselines that were made before a time, except the sets whose hashes are in `but`."""
         with self._database.writing() as connection:
             old = baselines.c.made_s < before_s, baselines.c.digest.not_in(sorted(but))
             connection.execute(delete(baselines).where(*old))
@@ -181,7 +181,7 @@ class BillRecords(RecordsPart):
         return [each for row in self._database.rows(asked) for each in decode(row.leaves, list[Leaf])]
 
     def put_archived(self, slot_start_s: int, copy: PeriodCopy) -> None:
-        """Keep a period's copy in the place of an earlier one; before the ledger hears of its root."""
+        """Store a period's copy, replacing an earlier one; call this before its root goes to the ledger."""
         whole = {"slot_start_s": slot_start_s, "root": copy.root, "hashes": b"".join(copy.hashes)}
         rows = [
             {"home": home, "slot_start_s": slot_start_s, "leaves": encode(own)}

@@ -1,4 +1,4 @@
-"""Changes of the utility's records that belong together: homes, their readings, and the days to bill anew."""
+"""Transactions on the records: homes, their readings and the days marked for billing change together."""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -24,7 +24,7 @@ _encode = msgspec.json.encode
 
 
 class Owner(NamedTuple):
-    """Whose reading it is: a home's; or, if it is set aside, a meter's or that of a home's devices."""
+    """The owner of a reading: a home, or for a reading that is set aside, a meter or a home's devices."""
 
     source: Source
     home: str = ""
@@ -35,7 +35,7 @@ class Owner(NamedTuple):
 DayRows = dict[Owner, Reading]
 
 FEW_HOMES: Final = 100
-"""Rows of so many homes are asked for by name; for more it is as fast to read the whole day."""
+"""Largest number of homes whose rows are selected by name; for more, reading the whole day is as fast."""
 
 
 class Transaction:
@@ -61,12 +61,12 @@ class Transaction:
         return self._connection.execute(asked).first() is not None
 
     def make_due(self, day_start_s: int) -> None:
-        """Let a day be billed again."""
+        """Mark a day for billing."""
         count_change(self._connection, day_start_s)
 
     @contextmanager
     def day(self, day_start_s: int, homes: Sequence[str], sources: Sequence[Source]) -> Iterator[DayRows]:
-        """Give a day's readings of some homes, and all that are set aside, and keep what is changed in them.
+        """Yield some homes' readings of a day, and all that are set aside; on exit, store the changes.
 
         The day is due to be billed if a home's readings change; `changed_days` then has it.
         """
@@ -115,6 +115,6 @@ def put_homes(connection: Connection, homes: Iterable[Household], people: Mappin
 
 
 def count_change(connection: Connection, day_start_s: int) -> None:
-    """Make a day due, and count one more change; the number tells one that comes while the day is billed."""
+    """Mark a day for billing under a new change number, which reveals a change made during billing."""
     newest = connection.execute(select(func.max(due_days.c.changes))).scalar() or 0
     put_rows(connection, due_days, [{"day_start_s": day_start_s, "changes": newest + 1}])

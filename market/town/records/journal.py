@@ -1,4 +1,4 @@
-"""The journal: what became of each event of the service's agenda."""
+"""The journal: the result of each event of the service's agenda."""
 
 from typing import Final, NamedTuple
 
@@ -12,7 +12,7 @@ _LAST_ENTRY: Final = select(journal).order_by(journal.c.at_s.desc(), journal.c.d
 
 
 class Entry(NamedTuple):
-    """What became of an event."""
+    """The result of one event; `outcome` is a `Status` of the agenda, or "skipped"."""
 
     at_s: int
     duty: Duty
@@ -22,7 +22,7 @@ class Entry(NamedTuple):
 
 
 class JournalRecords(RecordsPart):
-    """The part of `Records` that tells the service where to go on, and people what was done."""
+    """The part of `Records` that holds the journal; the service resumes after its last entry."""
 
     def last_entry(self) -> Entry | None:
         """Return the newest entry of the journal."""
@@ -30,7 +30,7 @@ class JournalRecords(RecordsPart):
         return None if row is None else Entry(row.at_s, Duty(row.duty), row.subject_s, row.outcome, row.note)
 
     def journal(self, most: int, *, without: Duty) -> list[Entry]:
-        """Return the newest entries but for those of one duty, the last first."""
+        """Return the newest entries, newest first, leaving out those of one duty."""
         newest = select(journal).where(journal.c.duty != int(without))
         newest = newest.order_by(journal.c.at_s.desc(), journal.c.duty.desc()).limit(most)
         with self._database.reading() as connection:
@@ -49,7 +49,7 @@ class JournalRecords(RecordsPart):
             return [Entry(row.at_s, Duty(row.duty), *row[2:]) for row in connection.execute(found)]
 
     def note(self, event: Event, outcome: str, note: str = "") -> None:
-        """Write down what became of an event."""
+        """Record the result of an event."""
         row = {
             "at_s": event.at_s,
             "duty": int(event.duty),

@@ -1,4 +1,4 @@
-"""What the parts of the utility's records have in common; `market.town.records` joins them."""
+"""The base class of the parts of `Records`."""
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from itertools import islice
@@ -10,7 +10,7 @@ from market.town.records.tables import put_rows
 from wattloom import databases
 
 NAMES_AT_ONCE: Final = 500
-"""Homes that one statement names; databases limit the number of parameters."""
+"""Largest number of homes in one SQL statement; databases limit the number of parameters."""
 
 
 class RecordsPart:
@@ -28,7 +28,7 @@ class RecordsPart:
             yield from self._database.rows(asked, homes=some, **values)
 
     def _put(self, table: Table, rows: Sequence[Mapping[str, object]]) -> None:
-        """Write rows in the place of those with the same key, in one transaction."""
+        """Insert or replace rows, in one transaction."""
         if rows:
             with self._database.writing() as connection:
                 put_rows(connection, table, rows)

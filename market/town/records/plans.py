@@ -1,4 +1,4 @@
-"""What hosted agents keep: their plans, their part in the day's session, and the live balance."""
+"""The records of hosted agents: their plans, their state in the day's session, and the live balance."""
 
 from collections.abc import Mapping, Sequence
 from typing import Final
@@ -12,11 +12,11 @@ from market.town.records.part import RecordsPart
 from market.town.records.tables import day_plans, live_reports, live_signal, plans, put_rows, session_memory
 
 DAY_PLANS_KEPT_S: Final = 4 * 86_400
-"""Slots are made up for within a day, so nothing asks for an older plan."""
+"""Retention of day plans, s. Missed slots are caught up within a day, so no older plan is needed."""
 
 
 class _DayPlan(msgspec.Struct, frozen=True):
-    """A row of `day_plans` whose session has added up the home's flow; else the row is the plan alone."""
+    """A row of `day_plans` with the home's net flow; a row without a flow is a plain list."""
 
     plan_wh: list[int]
     flow_wh: list[int]
@@ -33,7 +33,7 @@ class PlanRecords(RecordsPart):
 
     Attributes
     ----------
-    sessions_kept : how often this object has kept day plans; only the service does, so it may remember them
+    sessions_kept : counts this object's writes of day plans; the service, their only writer, caches by it
     """
 
     sessions_kept = 0
@@ -44,7 +44,7 @@ class PlanRecords(RecordsPart):
         return {row.home: msgspec.json.decode(row.plan, type=Plan) for row in rows}
 
     def put_plans(self, made: Mapping[str, Plan]) -> None:
-        """Keep homes' new plans."""
+        """Store homes' new plans."""
         self._put(plans, [{"home": home, "plan": _encode(plan)} for home, plan in made.items()])
 
     def forget_plan(self, home: str) -> None:
@@ -53,12 +53,12 @@ class PlanRecords(RecordsPart):
             connection.execute(delete(plans).where(plans.c.home == home))
 
     def day_plans(self, day_start_s: int) -> dict[str, list[int]]:
-        """Return what hosted homes plan to get from neighbours in the slots of a day, Wh."""
+        """Return the energy that hosted homes plan to get from neighbours in each slot of a day, Wh."""
         kept = self._day_plans(day_start_s).items()
         return {home: each if isinstance(each, list) else each.plan_wh for home, each in kept}
 
     def day_flows(self, day_start_s: int) -> dict[str, list[int]]:
-        """Return the import less export that hosted homes plan in the slots of a day, Wh."""
+        """Return the net import that hosted homes plan in each slot of a day, Wh."""
         kept = self._day_plans(day_start_s).items()
         return {home: each.flow_wh for home, each in kept if not isinstance(each, list)}
 
@@ -72,7 +72,7 @@ class PlanRecords(RecordsPart):
         made: Mapping[str, Sequence[int]],
         flows: Mapping[str, list[int]] | None = None,
     ) -> None:
-        """Keep the plans and flows of a day's session, and forget that session's memory and old plans."""
+        """Store the plans and flows of a day's session; delete that session's state and old plans."""
         kept = {**made, **{home: _DayPlan(list(made[home]), each) for home, each in (flows or {}).items()}}
         rows: list[dict[str, object]] = [
             {"home": home, "day_start_s": day_start_s, "plan": _encode(plan)} for home, plan in kept.items()
@@ -90,11 +90,11 @@ class PlanRecords(RecordsPart):
         return next((row.state for row in self._database.rows(select(session_memory))), None)
 
     def put_session_memory(self, state: bytes) -> None:
-        """Keep them, before the ledger hears of them."""
+        """Store the hosted homes' session state; call this before their answers go to the ledger."""
         self._put(session_memory, [{"number": 1, "state": state}])
 
     def put_reports(self, told: Mapping[str, tuple[int, BalanceReport]]) -> None:
-        """Keep the reports of some homes with their times, in one transaction."""
+        """Store homes' live reports with their times, in one transaction."""
         rows = [{"home": home, "at_s": at_s, "report": _encode(each)} for home, (at_s, each) in told.items()]
         self._put(live_reports, rows)
 
@@ -111,7 +111,7 @@ class PlanRecords(RecordsPart):
         return msgspec.json.decode(rows[0].signal, type=Signal) if rows else None
 
     def put_signal(self, signal: Signal | None) -> None:
-        """Keep the community's signal in the place of the last; None: there is none."""
+        """Replace the community's signal; None deletes it."""
         with self._database.writing() as connection:
             connection.execute(delete(live_signal))
             if signal is not None:

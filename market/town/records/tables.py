@@ -131,7 +131,7 @@ journal = Table(
 
 
 def put_rows(connection: Connection, table: Table, rows: Sequence[Mapping[str, object]]) -> None:
-    """Write whole rows in the place of those with the same primary key.
+    """Insert whole rows, replacing those with the same primary key.
 
     Each slot writes three rows for each home. SQLite and PostgreSQL share this statement; as text it
     saves SQLAlchemy's work for each row.
