@@ -23,7 +23,7 @@ from market.billing.bills.key import BillingError, SharingKey, make_period
 from market.endpoint import Endpoint
 from market.local_time import local_time
 from market.service.duties.archive import copy_again
-from market.service.renewal import Outcome, Renewal, homes_with_keys, officers_of
+from market.service.renewal import KeyRenewal, RenewalResult, homes_with_keys, officers_of
 from market.tariffs.sealed import digest_of, seal
 from market.tariffs.spot import quarters_of
 from market.tariffs.stored_prices import DayPrices, Origin, Stage
@@ -68,7 +68,7 @@ async def catch_up(town: Town, endpoint: Endpoint, facts: Facts, *, last_invoice
     BackupError, RenewalRefused : the ledger is not the backup's, or says otherwise; it was not changed
     ClientError : it does not answer; this can be done again
     """
-    async with aclosing(Renewal(town, endpoint, Authority.load(town.keys / "ca"))) as renewal:
+    async with aclosing(KeyRenewal(town, endpoint, Authority.load(town.keys / "ca"))) as renewal:
         ledger = await renewal.registrar.describe()
         if facts.genesis_hash not in ("", ledger.genesis_hash.hex()):
             raise BackupError(
@@ -110,7 +110,7 @@ async def _seen_number(town: Town, client: AsyncClient, since: int, until: int) 
     return seen
 
 
-async def _match_homes(town: Town, records: Records, renewal: Renewal, missed: Missed) -> None:
+async def _match_homes(town: Town, records: Records, renewal: KeyRenewal, missed: Missed) -> None:
     """Find the homes that have come, gone or changed their key; one that has gone gets its last day."""
     asked = PageOfHomes(organisation=town.settings.organisation, limit=1_000)
     listed = list_all_async(renewal.registrar, "registry:list_homes", asked, whole(Home))
@@ -118,9 +118,9 @@ async def _match_homes(town: Town, records: Records, renewal: Renewal, missed: M
     missed.new_homes = sorted({each.party_id.partition(".")[2] async for each in listed} - homes.keys())
     refused = [name for name in homes if not await renewal.is_accepted(name)]
     for name, outcome in (await renewal.renew_members(refused, homes.values())).items():
-        if outcome is Outcome.UNKNOWN_KEY:
+        if outcome is RenewalResult.UNKNOWN_KEY:
             missed.other_keys.append(name)
-        elif outcome is Outcome.LEFT:
+        elif outcome is RenewalResult.LEFT:
             former = await renewal.read(keys.former_home(town.party(name)), FormerHome)
             closed_on = local_time(former.until_s if former else missed.now_s, town.settings.zone).date()
             last = closed_on - timedelta(days=2)  # a home stays on the ledger until its last day is billed

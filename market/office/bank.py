@@ -35,7 +35,7 @@ PATIENCE_S: Final = 5.0
 """Timeout for the lock on the invoices, s."""
 
 
-class Outcome(msgspec.Struct, frozen=True, kw_only=True):
+class BookingResult(msgspec.Struct, frozen=True, kw_only=True):
     """The result of booking bank movements, or its preview.
 
     Fields
@@ -100,7 +100,7 @@ class BankDesk:
         """The folder of invoices."""
         return self.town.invoices
 
-    async def statement(self, files: list[tuple[str, bytes]], *, book: bool) -> Outcome:
+    async def statement(self, files: list[tuple[str, bytes]], *, book: bool) -> BookingResult:
         """Show or book the bank's files, given by name and content."""
         async with self._books(will_write=book) as books:
             if not books.heads:
@@ -121,19 +121,19 @@ class BankDesk:
                 after_gap=plan.after_gap,
             )
 
-    async def assign(self, movement_id: str, numbers: Sequence[int], *, book: bool) -> Outcome:
+    async def assign(self, movement_id: str, numbers: Sequence[int], *, book: bool) -> BookingResult:
         """Assign a bank movement to invoices, replacing any earlier decision."""
         async with self._books(will_write=book) as books:
             step = booking.plan_assignment(books, movement_id, numbers, self.today)
             return await self._finish(books, step, book=book)
 
-    async def set_aside(self, movement_ids: Sequence[str], *, book: bool) -> Outcome:
+    async def set_aside(self, movement_ids: Sequence[str], *, book: bool) -> BookingResult:
         """Mark bank movements as belonging to no invoice."""
         async with self._books(will_write=book) as books:
             step = booking.plan_setting_aside(books, movement_ids, self.today)
             return await self._finish(books, step, book=book)
 
-    async def settle(self, numbers: Sequence[int], note: str, *, book: bool) -> Outcome:
+    async def settle(self, numbers: Sequence[int], note: str, *, book: bool) -> BookingResult:
         """Close invoices without the bank, as for cash or a write-off."""
         async with self._books(will_write=book) as books:
             step = booking.plan_settlement(books, numbers, note, self.today)
@@ -183,7 +183,7 @@ class BankDesk:
             await counting.learn(books, self.client, self.today)
             yield books
 
-    async def _finish(self, books: Books, step: Step, *, book: bool) -> Outcome:
+    async def _finish(self, books: Books, step: Step, *, book: bool) -> BookingResult:
         waiting = []
         if book:
             state_format(self.folder)
@@ -199,7 +199,7 @@ class BankDesk:
         )
         numbers = sorted({number for each in ever for number in each.shares})
         items = [books.claims[each].item() for each in numbers]
-        return Outcome(is_booked=book, lines=lines, items=items, waiting=waiting)
+        return BookingResult(is_booked=book, lines=lines, items=items, waiting=waiting)
 
 
 async def catch_up(folder: Path, client: LedgerClient, today: date, *, count: bool = True) -> Books | None:

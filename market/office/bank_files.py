@@ -28,7 +28,7 @@ PATIENCE_S: Final = 5.0
 """Timeout for the ledger, and for the lock on the invoices, s."""
 
 
-class Payment(msgspec.Struct, frozen=True, kw_only=True):
+class ReadyPayment(msgspec.Struct, frozen=True, kw_only=True):
     """The debit of an invoice, or with negative cents its payout."""
 
     number: int
@@ -56,7 +56,7 @@ class BankFilesState(msgspec.Struct, frozen=True, kw_only=True):
 
     today: date
     files: list[BankFile]
-    ready: list[Payment]
+    ready: list[ReadyPayment]
     waiting: list[WaitingPayment]
 
 
@@ -65,7 +65,7 @@ class Renewed(msgspec.Struct, frozen=True, kw_only=True):
 
     name: str
     is_written: bool
-    payments: list[Payment]
+    payments: list[ReadyPayment]
     waiting: list[WaitingPayment]
     left_out: list[int]
 
@@ -144,9 +144,9 @@ def as_bank(town: Town, endpoint: Endpoint, act: Callable[[LedgerClient], Awaita
     return asyncio.run(run())
 
 
-def _payments(ready: Iterable[Instruction]) -> list[Payment]:
+def _payments(ready: Iterable[Instruction]) -> list[ReadyPayment]:
     return [
-        Payment(number=each.invoice.number, home=each.invoice.home, cents=each.cents, day=each.day)
+        ReadyPayment(number=each.invoice.number, home=each.invoice.home, cents=each.cents, day=each.day)
         for each in ready
     ]
 

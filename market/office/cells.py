@@ -37,7 +37,7 @@ def in_english(sentence: str, **values: object) -> str:
     return sentence % values if values else sentence
 
 
-class Slip(WattloomError):
+class CellProblem(WattloomError):
     """A cell's fault and its remedy; pages translate `sentence` before they fill in its values."""
 
     def __init__(self, sentence: str, column: str = "", **values: object) -> None:
@@ -53,56 +53,58 @@ class Slip(WattloomError):
 class BadCells(WattloomError):
     """A row or a form cannot be used."""
 
-    def __init__(self, slips: list[Slip]) -> None:
-        super().__init__("; ".join(map(str, slips)))
-        self.slips = slips
+    def __init__(self, problems: list[CellProblem]) -> None:
+        super().__init__("; ".join(map(str, problems)))
+        self.problems = problems
 
 
 @contextmanager
-def noting(slips: list[Slip]) -> Iterator[None]:
+def noting(problems: list[CellProblem]) -> Iterator[None]:
     """Collect cell problems instead of raising them, so that one pass reports every bad cell."""
     try:
         yield
-    except Slip as slip:
-        slips.append(slip)
+    except CellProblem as problem:
+        problems.append(problem)
     except BadCells as bad:
-        slips.extend(bad.slips)
+        problems.extend(bad.problems)
 
 
 def read_text(cell: str, column: str, *, longest: int) -> str:
-    """Return one line of text with single spaces; raise `Slip`."""
+    """Return one line of text with single spaces; raise `CellProblem`."""
     text = unicodedata.normalize("NFC", " ".join(cell.split()))
     if not all(each.isprintable() or each in JOINERS for each in text):
-        raise Slip("%(text)s holds an invisible character; type it again", column, text=text)
+        raise CellProblem("%(text)s holds an invisible character; type it again", column, text=text)
     if text.startswith("#") and text.endswith(("!", "?", "N/A", "NV", "##")):
-        raise Slip("%(text)s is a spreadsheet's error; correct the cell's formula", column, text=text)
+        raise CellProblem("%(text)s is a spreadsheet's error; correct the cell's formula", column, text=text)
     if len(text) > longest:
-        raise Slip("%(text)s is longer than %(most)s characters; shorten it", column, text=text, most=longest)
+        raise CellProblem(
+            "%(text)s is longer than %(most)s characters; shorten it", column, text=text, most=longest
+        )
     return text
 
 
 def read_id(cell: str, column: str, *, longest: int = 64) -> str:
-    """Return an ID, empty for a dash or the like; raise `Slip` if a spreadsheet took it for a number."""
+    """Return an ID, empty for a dash or the like; raise `CellProblem` if it was saved as a number."""
     text = read_text(cell, column, longest=longest)
     if SCIENTIFIC.fullmatch(text):
         raise rounded(text, column)
     if FORMATTED.fullmatch(text):
-        raise Slip("%(text)s is formatted as a number; format the column as text", column, text=text)
+        raise CellProblem("%(text)s is formatted as a number; format the column as text", column, text=text)
     return "" if text.lower() in GAPS else text
 
 
-def rounded(text: str, column: str) -> Slip:
-    """Return the slip of a long ID that has lost its last digits."""
-    return Slip(
+def rounded(text: str, column: str) -> CellProblem:
+    """Return the problem of a long ID that has lost its last digits."""
+    return CellProblem(
         "%(text)s was rounded by a spreadsheet; format the column as text, and paste the IDs again",
         column,
         text=text,
     )
 
 
-def lost_zeros(text: str, known: str, column: str) -> Slip:
-    """Return the slip of an ID that is a known one without its leading zeros."""
-    return Slip(
+def lost_zeros(text: str, known: str, column: str) -> CellProblem:
+    """Return the problem of an ID that is a known one without its leading zeros."""
+    return CellProblem(
         "%(text)s is %(known)s without its leading zeros; format the column as text, and write them again",
         column,
         text=text,
@@ -111,7 +113,7 @@ def lost_zeros(text: str, known: str, column: str) -> Slip:
 
 
 def read_day(cell: str, column: str) -> date | None:
-    """Return a day, None for a blank cell or for 31.12.9999, which means "no end"; raise `Slip`."""
+    """Return a day, None for a blank cell or for 31.12.9999, which means "no end"; raise `CellProblem`."""
     text = re.sub(r"(?<=\d\.) +", "", cell.strip())
     if read_text(text, column, longest=64).lower() in GAPS or re.fullmatch(
         r"31.12.[29]999|[29]999-12-31( .*)?", text
@@ -121,18 +123,20 @@ def read_day(cell: str, column: str) -> date | None:
         if not text.isdecimal() or is_day_number(text):
             return date(1970, 1, 1) + timedelta(days=read_moment(text, None).clock_s // DAY_S)
     except UnknownOrder:
-        raise Slip(
+        raise CellProblem(
             "%(text)s may begin with the day or with the month; write it as 2026-05-04", column, text=text
         ) from None
     except NotAMoment:
         pass
-    raise Slip("%(text)s is no day from 1990 to 2100; write it as 2026-05-04 or 4.5.2026", column, text=text)
+    raise CellProblem(
+        "%(text)s is no day from 1990 to 2100; write it as 2026-05-04 or 4.5.2026", column, text=text
+    )
 
 
 def read_yes(cell: str, column: str) -> bool:
-    """Return whether a cell says yes; raise `Slip`."""
+    """Return whether a cell says yes; raise `CellProblem`."""
     if (word := fold(cell.casefold())) not in YES | NO:
-        raise Slip("%(text)s is unclear; write yes or no", column, text=cell)
+        raise CellProblem("%(text)s is unclear; write yes or no", column, text=cell)
     return word in YES
 
 

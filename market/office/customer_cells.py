@@ -12,8 +12,8 @@ from market.billing.customers import Customer, Language, Mandate
 from market.data.meter_table.words import fold
 from market.office.cells import (
     BadCells,
+    CellProblem,
     Cells,
-    Slip,
     lost_zeros,
     noting,
     read_day,
@@ -43,26 +43,26 @@ def customer_from(cells: Cells, before: Customer | None = None) -> Customer:
 
     Raises
     ------
-    BadCells : with a slip for each cell that cannot be used
+    BadCells : with a problem for each cell that cannot be used
     """
     fields: dict[str, Any] = asdict(before or Customer(name=""))
-    known, slips = cells_of(before), list[Slip]()
+    known, problems = cells_of(before), list[CellProblem]()
     for column, (field, read) in _FIELDS.items():
         if column in cells and cells[column] != known[column]:
-            with noting(slips):
+            with noting(problems):
                 fields[field] = read(cells[column], column)
-    with noting(slips):
+    with noting(problems):
         fields["name"] = _name(cells, known["name"])
-    with noting(slips):
+    with noting(problems):
         fields["address"] = _address(cells, fields["address"], fields["country"])
-    with noting(slips):
+    with noting(problems):
         fields["language"] = _language(cells.get("language", "")) or fields["language"]
-    with noting(slips):
+    with noting(problems):
         fields["mandate"] = _mandate({**known, **cells}, fields["mandate"])
-    if fields["mandate"] and not fields["iban"] and all(each.column != "iban" for each in slips):
-        slips.append(Slip("a mandate needs its IBAN; add it, or empty the mandate's cells", "iban"))
-    if slips:
-        raise BadCells(slips)
+    if fields["mandate"] and not fields["iban"] and all(each.column != "iban" for each in problems):
+        problems.append(CellProblem("a mandate needs its IBAN; add it, or empty the mandate's cells", "iban"))
+    if problems:
+        raise BadCells(problems)
     if before is not None and fields["iban"] == stdnum.iban.compact(before.iban):
         fields["iban"] = before.iban  # customers.yaml may have it in groups
     return Customer(**fields)
@@ -97,7 +97,7 @@ def _name(cells: Cells, before: str) -> str:
     if before and parts in ([], [before]):
         return before
     if not (name := read_text(" ".join(parts), "name", longest=LONGEST_LINE)):
-        raise Slip("is blank; write the name that stands on invoices", "name")
+        raise CellProblem("is blank; write the name that stands on invoices", "name")
     return name
 
 
@@ -107,7 +107,9 @@ def _address(cells: Cells, before: tuple[str, ...], country: str) -> tuple[str, 
         return before
     whole, postcode = cells.get("address", ""), read_id(cells.get("postcode", ""), "postcode")
     if country in FIVE_DIGITS and re.fullmatch(r"\d{4}", postcode):
-        raise Slip("%(text)s has lost its leading zero; format the column as text", "postcode", text=postcode)
+        raise CellProblem(
+            "%(text)s has lost its leading zero; format the column as text", "postcode", text=postcode
+        )
     lines = whole.splitlines() if "\n" in whole else whole.split(", ")
     lines.append(f"{cells.get('street', '')} {cells.get('house_number', '')}")
     lines.append(f"{postcode} {cells.get('town', '')}")
@@ -115,14 +117,14 @@ def _address(cells: Cells, before: tuple[str, ...], country: str) -> tuple[str, 
     if "\n" not in whole and ", ".join(found) == " ".join(", ".join(before).split()):
         return before  # its only line may have a comma
     if len(found) > MOST_LINES:
-        raise Slip("has more than %(most)s lines; join some", "address", most=MOST_LINES)
+        raise CellProblem("has more than %(most)s lines; join some", "address", most=MOST_LINES)
     return found
 
 
 def _language(cell: str) -> Language | None:
     word = fold(cell.casefold()).partition(" ")[0]  # de-AT
     if word and word not in LANGUAGES:
-        raise Slip("%(text)s is no language of invoices; write en or de", "language", text=cell)
+        raise CellProblem("%(text)s is no language of invoices; write en or de", "language", text=cell)
     return LANGUAGES.get(word)
 
 
@@ -133,12 +135,12 @@ def _mandate(cells: Cells, before: Mandate | None) -> Mandate | None:
     if not reference and signed_on is None:
         return None
     if not re.fullmatch(r"[A-Za-z0-9+?/:().,'-]+", reference):
-        raise Slip(
+        raise CellProblem(
             "write the mandate's reference as it was signed, without spaces or umlauts, such as M-0001",
             "mandate_reference",
         )
     if signed_on is None:
-        raise Slip("is blank; write the day on which the mandate was signed", "mandate_signed_on")
+        raise CellProblem("is blank; write the day on which the mandate was signed", "mandate_signed_on")
     if before is not None and _lost_zeros(reference, before.reference):
         raise lost_zeros(reference, before.reference, "mandate_reference")
     if before is not None and before.reference != reference and used_on == before.last_used_on:
@@ -153,28 +155,34 @@ def _lost_zeros(text: str, known: str) -> bool:
 def _iban(cell: str, column: str) -> str:
     iban = str(stdnum.iban.compact(read_id(cell, column)))
     if iban and not stdnum.iban.is_valid(iban):
-        raise Slip("%(text)s is no valid IBAN; compare it with the bank's card", column, text=cell)
+        raise CellProblem("%(text)s is no valid IBAN; compare it with the bank's card", column, text=cell)
     return iban
 
 
 def _bic(cell: str, column: str) -> str:
     bic = str(stdnum.bic.compact(read_id(cell, column)))
     if bic and not re.fullmatch(r"[A-Z]{6}[A-Z0-9]{2}([A-Z0-9]{3})?", bic):
-        raise Slip("%(text)s is no BIC; write 8 or 11 letters and digits, or nothing", column, text=cell)
+        raise CellProblem(
+            "%(text)s is no BIC; write 8 or 11 letters and digits, or nothing", column, text=cell
+        )
     return bic
 
 
 def _email(cell: str, column: str) -> str:
     address = read_id(cell, column, longest=254).removeprefix("mailto:")
     if address and not re.match(MAIL_ADDRESS, address):
-        raise Slip("%(text)s is no e-mail address; write one, such as name@example.org", column, text=cell)
+        raise CellProblem(
+            "%(text)s is no e-mail address; write one, such as name@example.org", column, text=cell
+        )
     return address
 
 
 def _country(cell: str, column: str) -> str:
     word = fold(read_id(cell, column).casefold())
     if not re.fullmatch(r"([A-Z]{2})?", code := COUNTRIES.get(word, word.upper())):
-        raise Slip("%(text)s is unknown; write the country's two letters, such as AT", column, text=cell)
+        raise CellProblem(
+            "%(text)s is unknown; write the country's two letters, such as AT", column, text=cell
+        )
     return code
 
 

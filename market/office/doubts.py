@@ -10,49 +10,59 @@ import stdnum.iban
 
 from market.billing.bank.checks import check_account, check_customer
 from market.billing.customers import Customer
-from market.office.cells import Slip
+from market.office.cells import CellProblem
 from market.office.home_table import Row
 
 _BANK_FAULTS: Final = {
-    "iban": Slip("is outside SEPA, so payments wait; name an account in SEPA, or none", "iban"),
-    "bic": Slip("is needed for a bank outside the EEA; payments wait for it", "bic"),
-    "account_holder": Slip("banks need a name in Latin letters; payments wait for it", "account_holder"),
-    "address": Slip(
+    "iban": CellProblem("is outside SEPA, so payments wait; name an account in SEPA, or none", "iban"),
+    "bic": CellProblem("is needed for a bank outside the EEA; payments wait for it", "bic"),
+    "account_holder": CellProblem(
+        "banks need a name in Latin letters; payments wait for it", "account_holder"
+    ),
+    "address": CellProblem(
         "a bank outside the EEA needs street, postcode and town; payments wait for them", "address"
     ),
-    "mandate.reference": Slip("banks refuse a / at its start or end, and two in a row", "mandate_reference"),
-    "mandate.signed_on": Slip(
+    "mandate.reference": CellProblem(
+        "banks refuse a / at its start or end, and two in a row", "mandate_reference"
+    ),
+    "mandate.signed_on": CellProblem(
         "is in the future, or over 36 months ago, so debits wait; correct it, or give mandate_last_used_on",
         "mandate_signed_on",
     ),
-    "mandate.last_used_on": Slip("is in the future, so debits wait; correct it", "mandate_last_used_on"),
+    "mandate.last_used_on": CellProblem(
+        "is in the future, so debits wait; correct it", "mandate_last_used_on"
+    ),
 }
 """The bank's checks by field, in sentences that pages can translate."""
 
 
-def doubts_of_customer(customer: Customer, before: Customer | None, *, today: date) -> Iterator[Slip]:
+def doubts_of_customer(customer: Customer, before: Customer | None, *, today: date) -> Iterator[CellProblem]:
     """Yield warnings about a new or changed customer."""
     if before is not None and before.name != customer.name:
-        yield Slip(
+        yield CellProblem(
             "if another person has moved in, enter a move instead: this home's data would be theirs", "name"
         )
     if not customer.address:
-        yield Slip("is blank, so invoices and letters have no address", "address")
+        yield CellProblem("is blank, so invoices and letters have no address", "address")
     for column, text in (("name", customer.name), ("address", " ".join(customer.address))):
         if re.search("Ã[^A-Z ]|[?\N{REPLACEMENT CHARACTER}]", text):
-            yield Slip("%(text)s seems to have lost letters; save the file as CSV UTF-8", column, text=text)
+            yield CellProblem(
+                "%(text)s seems to have lost letters; save the file as CSV UTF-8", column, text=text
+            )
     has_old_mandate = before is not None and before.mandate is not None and before.mandate == customer.mandate
     if before and has_old_mandate and stdnum.iban.compact(before.iban) != stdnum.iban.compact(customer.iban):
-        yield Slip("the mandate stays; see that the customer has agreed to debits from this account", "iban")
+        yield CellProblem(
+            "the mandate stays; see that the customer has agreed to debits from this account", "iban"
+        )
     # Whether a known mandate has lapsed depends on the market's own debits; bank files check that.
     faults = check_account(customer, None) if has_old_mandate else check_customer(customer, today=today)
     for each in faults:
-        yield _BANK_FAULTS.get(each.field) or Slip(each.what, each.field.replace(".", "_"))
+        yield _BANK_FAULTS.get(each.field) or CellProblem(each.what, each.field.replace(".", "_"))
 
 
-def short_numbers(rows: Sequence[Row]) -> dict[int, list[Slip]]:
+def short_numbers(rows: Sequence[Row]) -> dict[int, list[CellProblem]]:
     """Return, by line, warnings about numbers that may have lost leading zeros, being shorter than most."""
-    found: dict[int, list[Slip]] = {}
+    found: dict[int, list[CellProblem]] = {}
     for column in ("meter", "feed_in_meter", "postcode"):
         numbers = {row.line: cell for row in rows if (cell := row.cells.get(column, "")).isdecimal()}
         if not numbers or any(each.startswith("0") for each in numbers.values()):
@@ -60,8 +70,10 @@ def short_numbers(rows: Sequence[Row]) -> dict[int, list[Slip]]:
         usual = max(Counter(map(len, numbers.values())).items(), key=lambda each: (each[1], each[0]))[0]
         for line, number in numbers.items():
             if len(number) < usual:
-                slip = Slip("%(text)s is shorter than most; has it lost leading zeros?", column, text=number)
-                found.setdefault(line, []).append(slip)
+                problem = CellProblem(
+                    "%(text)s is shorter than most; has it lost leading zeros?", column, text=number
+                )
+                found.setdefault(line, []).append(problem)
     return found
 
 

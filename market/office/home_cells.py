@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from market.agents.household import Household
 from market.data.curves.plausibility import LARGEST_CONNECTION_KW
 from market.data.tables.numbers import GAPS, NotANumber, Notation
-from market.office.cells import BadCells, Cells, Slip, noting, read_day, read_id, read_text
+from market.office.cells import BadCells, CellProblem, Cells, noting, read_day, read_id, read_text
 
 
 def household_from(cells: Cells, name: str, before: Household | None, *, today: date) -> Household:
@@ -19,10 +19,10 @@ def household_from(cells: Cells, name: str, before: Household | None, *, today: 
 
     Raises
     ------
-    BadCells : with a slip for each cell that cannot be used
+    BadCells : with a problem for each cell that cannot be used
     """
     fields: dict[str, Any] = {}
-    known, slips = home_cells(before) if before else {}, list[Slip]()
+    known, problems = home_cells(before) if before else {}, list[CellProblem]()
     readers: dict[str, Callable[[str, str], object]] = {
         "meter": read_id,
         "feed_in_meter": read_id,
@@ -31,13 +31,13 @@ def household_from(cells: Cells, name: str, before: Household | None, *, today: 
         "until": read_day,
     }
     for column, read in readers.items():
-        with noting(slips):
+        with noting(problems):
             if (cell := cells.get(column, "")) != known.get(column) and (value := read(cell, column)):
                 fields[column] = value
-    if before is None and "meter" not in fields and all(each.column != "meter" for each in slips):
-        slips.append(Slip("is blank; write the meter ID as the meter files have it", "meter"))
-    if slips:
-        raise BadCells(slips)
+    if before is None and "meter" not in fields and all(each.column != "meter" for each in problems):
+        problems.append(CellProblem("is blank; write the meter ID as the meter files have it", "meter"))
+    if problems:
+        raise BadCells(problems)
     for former in before.former_meters if before else ():  # the list may be older than a change of meters
         if fields.get(column := "feed_in_meter" if former.feed_in else "meter") == former.meter:
             del fields[column]
@@ -61,11 +61,13 @@ def home_cells(home: Household) -> dict[str, str]:
 
 def _require_sound(home: Household, *, is_new: bool, today: date) -> None:
     if home.feed_in_meter == home.meter:
-        raise Slip("is the home's meter; leave it blank if one meter counts both directions", "feed_in_meter")
+        raise CellProblem(
+            "is the home's meter; leave it blank if one meter counts both directions", "feed_in_meter"
+        )
     if is_new and home.until and home.until < today:
-        raise Slip("%(day)s is over, so the home has left; delete its row", "until", day=home.until)
+        raise CellProblem("%(day)s is over, so the home has left; delete its row", "until", day=home.until)
     if home.since and home.until and home.until < home.since:
-        raise Slip(
+        raise CellProblem(
             "%(day)s is before the first day, %(first)s; correct one of them",
             "until",
             day=home.until,
@@ -79,7 +81,7 @@ def _connection_kw(cell: str, column: str) -> float | None:
     with suppress(NotANumber):
         if 0.1 <= (found := Notation(None).read(re.sub(r"(?i) ?kW$", "", text))) <= LARGEST_CONNECTION_KW:
             return found
-    raise Slip(
+    raise CellProblem(
         "%(text)s is no connection limit; write 0.1 to %(most)s kW, such as 14",
         column,
         text=text,

@@ -16,7 +16,7 @@ from market.data.meter_table.words import fold
 from market.data.tables.moments import DateOrder, NotAMoment, read_moment
 from market.data.tables.sources import parts_of
 from market.data.tables.table import HEADER_WITHIN_LINES, Line, NoReadings, lines_of, reading
-from market.office.cells import Slip, printable
+from market.office.cells import CellProblem, printable
 from wattloom import DAY_S
 
 MOST_ROWS: Final = 20_000
@@ -78,7 +78,7 @@ class Row(NamedTuple):
 
     line: int
     cells: dict[str, str]
-    slip: Slip | None = None
+    problem: CellProblem | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,7 +96,7 @@ def read_home_table(file: Path) -> HomeTable:
     Raises
     ------
     DataError : the file cannot be read
-    Slip : it has no table of homes, or more than one
+    CellProblem : it has no table of homes, or more than one
     """
     found = {}
     with reading(file):
@@ -104,12 +104,16 @@ def read_home_table(file: Path) -> HomeTable:
             if not isinstance(part.content, str | NoReadings) and (table := _table(lines_of(part.content))):
                 found[part.name] = table
     if not found:
-        raise Slip("is no table of homes; give a CSV file or a workbook with the columns meter and name")
+        raise CellProblem(
+            "is no table of homes; give a CSV file or a workbook with the columns meter and name"
+        )
     if len(found) > 1:
-        raise Slip("has homes in several sheets (%(names)s); import one at a time", names=", ".join(found))
+        raise CellProblem(
+            "has homes in several sheets (%(names)s); import one at a time", names=", ".join(found)
+        )
     [table] = found.values()
     if not table.rows:
-        raise Slip("has no rows below its heading; add a row for each home")
+        raise CellProblem("has no rows below its heading; add a row for each home")
     return table
 
 
@@ -123,14 +127,16 @@ def _table(lines: Iterator[Line]) -> HomeTable | None:
     headings: dict[str, str] = {}
     for column, heading in zip(columns, map(printable, header), strict=True):
         if column in headings:
-            raise Slip("%(one)s and %(other)s mean the same; rename one", one=headings[column], other=heading)
+            raise CellProblem(
+                "%(one)s and %(other)s mean the same; rename one", one=headings[column], other=heading
+            )
         if column:
             headings[column] = heading
     if {"house_number", "postcode", "town"} & set(columns) and not {"address", "street"} & set(columns):
-        raise Slip("has parts of addresses without their streets; call that column street")
+        raise CellProblem("has parts of addresses without their streets; call that column street")
     rows = [_row(line, cells, columns) for line, cells in islice(lines, MOST_ROWS + 1) if cells != header]
     if len(rows) > MOST_ROWS or next(lines, None):
-        raise Slip("has more than %(most)s rows; split it", most=MOST_ROWS)
+        raise CellProblem("has more than %(most)s rows; split it", most=MOST_ROWS)
     _settle_day_order(rows)
     ignored = [printable(cell[:100]) for column, cell in zip(columns, header, strict=True) if not column]
     return HomeTable(rows, headings, list(filter(None, ignored)))
@@ -138,13 +144,13 @@ def _table(lines: Iterator[Line]) -> HomeTable | None:
 
 def _row(line: int, cells: list[str], columns: Sequence[str]) -> Row:
     if any("\n" in cell and max(map(cell.count, ",;\t")) >= len(columns) for cell in cells):
-        return Row(line, {}, Slip("a quotation mark is not closed, and hides other rows; remove it"))
+        return Row(line, {}, CellProblem("a quotation mark is not closed, and hides other rows; remove it"))
     if any(cells[len(columns) :]):
         return Row(
-            line, {}, Slip("has more cells than the heading; put text with a comma in quotation marks")
+            line, {}, CellProblem("has more cells than the heading; put text with a comma in quotation marks")
         )
     if any(columns[len(cells) :]):
-        return Row(line, {}, Slip("has fewer cells than the heading; check that the file is whole"))
+        return Row(line, {}, CellProblem("has fewer cells than the heading; check that the file is whole"))
     texts = (re.sub(f"{_CELL_START}'{_FORMULA}", r"\1", cell) for cell in cells)
     return Row(line, {column: text for column, text in zip(columns, texts, strict=False) if column})
 

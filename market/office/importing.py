@@ -15,13 +15,13 @@ from msgspec.structs import replace
 from identity import files
 from market.agents.household import Household
 from market.billing.customers import Customer
-from market.office.cells import BadCells, Cells, Say, Slip, in_english, noting, rounded
+from market.office.cells import BadCells, CellProblem, Cells, Say, in_english, noting, rounded
 from market.office.customer_cells import cells_of, customer_from
 from market.office.customers import CUSTOMERS, homes_customers
 from market.office.doubts import doubts_of_customer, is_long_number, rounded_columns, short_numbers
 from market.office.home_cells import home_cells, household_from
 from market.office.home_table import HomeTable, Row, write_table
-from market.office.roster import Roster
+from market.office.roster import ImportRoster
 from market.town.folder import Town
 from market.town.periods import NameTaken, named
 from market.town.records import Records
@@ -165,15 +165,17 @@ class _ImportPlan:
         self._added: list[Household] = []
         self._changes: dict[str, dict[str, object]] = {}
         self._table, self._today, self._say = table, today, say
-        self._roster = Roster(town, records, today, named={row.cells.get("home", "") for row in table.rows})
+        self._roster = ImportRoster(
+            town, records, today, named={row.cells.get("home", "") for row in table.rows}
+        )
         self._rounded, self._lines = rounded_columns(table.rows), dict[str, int]()
         short = short_numbers(table.rows)
         for row in sorted(table.rows, key=lambda row: not row.cells.get("until")):  # move-outs free meters
-            slips = [row.slip] if row.slip else []
-            if not slips:
-                with noting(slips):
+            problems = [row.problem] if row.problem else []
+            if not problems:
+                with noting(problems):
                     self._keep(row.line, self._take(row), short.get(row.line, []))
-            self.result.faults += self._remarks(row.line, slips)
+            self.result.faults += self._remarks(row.line, problems)
         self.result.warnings += self._remarks(0, list(self._doubts_of_file(town)))
         for each in (self.result.new, self.result.changed, self.result.faults, self.result.warnings):
             each.sort(key=lambda each: each.line)
@@ -188,11 +190,11 @@ class _ImportPlan:
         return [*changed, *self._added]
 
     def _take(self, row: Row) -> _GoodRow:
-        """Parse and check a row; raise `Slip` or `BadCells`."""
-        roster, slips = self._roster, list[Slip]()
+        """Parse and check a row; raise `CellProblem` or `BadCells`."""
+        roster, problems = self._roster, list[CellProblem]()
         name = roster.home_of(row.cells)
         if name in self._lines:
-            raise Slip(
+            raise CellProblem(
                 "line %(line)s has the same home; leave one row, or give two tenants of a meter their days",
                 "home" if row.cells.get("home") else "meter",
                 line=self._lines[name],
@@ -201,21 +203,21 @@ class _ImportPlan:
         known = (home_cells(before) if before else {}) | cells_of(customer_before)
         for column in sorted(self._rounded):
             if is_long_number(cell := row.cells[column]) and cell != known.get(column):
-                slips.append(rounded(cell, column))
+                problems.append(rounded(cell, column))
         home, customer = before, customer_before
-        with noting(slips):
+        with noting(problems):
             home = household_from(row.cells, name, before, today=self._today)
-            slips += roster.slips_of_home(home, before) if home != before else ()
-        with noting(slips):
+            problems += roster.problems_of_home(home, before) if home != before else ()
+        with noting(problems):
             if customer_before or _names_a_customer(row.cells):
                 customer = customer_from(row.cells, customer_before)
-                slips += roster.slips_of_mandate(name, customer) if customer != customer_before else ()
-        if slips or home is None:
-            raise BadCells(slips)
+                problems += roster.problems_of_mandate(name, customer) if customer != customer_before else ()
+        if problems or home is None:
+            raise BadCells(problems)
         home = replace(home, home=name or roster.new_name())
         return _GoodRow(home, customer, before, customer_before)
 
-    def _keep(self, line: int, row: _GoodRow, short: Sequence[Slip]) -> None:
+    def _keep(self, line: int, row: _GoodRow, short: Sequence[CellProblem]) -> None:
         home, customer, name = row.home, row.customer, row.home.home
         self._lines[name] = line
         if not (fields := row.fields()):
@@ -234,35 +236,37 @@ class _ImportPlan:
         if customer is not None and customer != row.customer_before:
             self.customers[name] = replace(customer, since=None, until=None)
 
-    def _doubts(self, row: _GoodRow) -> Iterator[Slip]:
+    def _doubts(self, row: _GoodRow) -> Iterator[CellProblem]:
         if row.before is None and self._roster.is_billed_afterwards(row.home):
-            yield Slip(
+            yield CellProblem(
                 "%(day)s is past; the days since then on which the market ran are billed afterwards",
                 "since",
                 day=row.home.since,
             )
         if row.customer is None:
-            yield Slip("is blank, so the home gets no invoice", "name")
+            yield CellProblem("is blank, so the home gets no invoice", "name")
         elif row.customer != row.customer_before:
             yield from doubts_of_customer(row.customer, row.customer_before, today=self._today)
             if row.before is None and (other := self._roster.namesake(row.customer)):
-                yield Slip(
+                yield CellProblem(
                     "%(home)s has the same name and address; if it has got this meter, enter a meter change",
                     "meter",
                     home=other,
                 )
 
-    def _doubts_of_file(self, town: Town) -> Iterator[Slip]:
+    def _doubts_of_file(self, town: Town) -> Iterator[CellProblem]:
         for heading in self._table.ignored:
-            yield Slip("the column %(heading)s is not imported", heading=heading)
+            yield CellProblem("the column %(heading)s is not imported", heading=heading)
         if self._added and self.customers and "language" not in self._table.headings:
-            yield Slip("there is no column language, so new customers get English invoices")
+            yield CellProblem("there is no column language, so new customers get English invoices")
         if self._added and self.customers and not (town.path / CUSTOMERS).is_file():
-            yield Slip("invoices need the utility's name, address and IBAN in customers.yaml")
+            yield CellProblem("invoices need the utility's name, address and IBAN in customers.yaml")
 
-    def _remarks(self, line: int, slips: Sequence[Slip]) -> list[Remark]:
+    def _remarks(self, line: int, problems: Sequence[CellProblem]) -> list[Remark]:
         headings: Mapping[str, str] = self._table.headings
-        return [Remark(line, headings.get(each.column, each.column), each.said(self._say)) for each in slips]
+        return [
+            Remark(line, headings.get(each.column, each.column), each.said(self._say)) for each in problems
+        ]
 
 
 def _names_a_customer(cells: Cells) -> bool:

@@ -14,10 +14,10 @@ from market.local_time import SlotCalendar, local_time
 from market.office.customers import customers_in_file
 from market.office.today import market_now_s
 from market.town.folder import Town
-from market.town.periods import Plan, earliest_day, named, own_meters, with_days
+from market.town.periods import HomesEdit, earliest_day, named, own_meters, with_days
 from market.town.readings.inbox import take_again
 from market.town.records import Records
-from market.town.refusals import ChangeRefused, NameTaken, Reason, TooLate
+from market.town.refusals import ChangeRefused, ChangeTooLate, NameTaken, RefusalReason
 
 DAY: Final = timedelta(days=1)
 
@@ -76,7 +76,7 @@ class Tenancy(msgspec.Struct, frozen=True, kw_only=True):
     meters: list[MeterTime]
 
 
-class Outcome(msgspec.Struct, frozen=True, kw_only=True):
+class ChangeResult(msgspec.Struct, frozen=True, kw_only=True):
     """The result of a move or a meter change, or its preview.
 
     Fields
@@ -94,14 +94,14 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True):
     files: list[str]
 
 
-def move(town: Town, records: Records, reported: Move, *, today: date, save: bool = True) -> Outcome:
+def move(town: Town, records: Records, reported: Move, *, today: date, save: bool = True) -> ChangeResult:
     """Enter a move-out, a move-in or both; raise `ChangeRefused`, and change nothing then."""
     for day in filter(None, (reported.first_day, reported.last_day, reported.next_first_day)):
         _require_plausible(day, today)
     if reported.stays and (reported.last_day or reported.next_home):
-        raise ChangeRefused(Reason.STAYS_AND_LEAVES, home=reported.home)
+        raise ChangeRefused(RefusalReason.STAYS_AND_LEAVES, home=reported.home)
     if reported.next_first_day and not reported.next_home:
-        raise ChangeRefused(Reason.NEXT_UNNAMED)
+        raise ChangeRefused(RefusalReason.NEXT_UNNAMED)
     if reported.next_home:
         _require_name(town, reported.next_home)
 
@@ -110,7 +110,7 @@ def move(town: Town, records: Records, reported: Move, *, today: date, save: boo
         earliest, opened = earliest_day(today), min(town.tariffs.first_days(), default=today)
         for each in homes:
             if each.home not in known and max(each.since or date.min, opened) < earliest:
-                raise TooLate(home=each.home, earliest=earliest)
+                raise ChangeTooLate(home=each.home, earliest=earliest)
             require_invoiced(town, known.get(each.home), each)
         return homes
 
@@ -125,14 +125,14 @@ def require_invoiced(town: Town, before: Household | None, after: Household) -> 
         return
     first, last = after.since or date.min, after.until or date.max
     if first < (customer.since or first) and (before is None or first < (before.since or date.min)):
-        raise ChangeRefused(Reason.DAYS_IN_FILE, home=after.home, field="since", day=customer.since)
+        raise ChangeRefused(RefusalReason.DAYS_IN_FILE, home=after.home, field="since", day=customer.since)
     if last > (customer.until or last) and (before is None or last > (before.until or date.max)):
-        raise ChangeRefused(Reason.DAYS_IN_FILE, home=after.home, field="until", day=customer.until)
+        raise ChangeRefused(RefusalReason.DAYS_IN_FILE, home=after.home, field="until", day=customer.until)
 
 
 def change_meter(
     town: Town, records: Records, change: MeterChange, *, today: date, save: bool = True
-) -> Outcome:
+) -> ChangeResult:
     """Enter a new meter, also for later tenants; raise `ChangeRefused`, and change nothing then.
 
     The same meter at another time corrects the time, and another meter at the same time corrects the ID. The
@@ -140,7 +140,7 @@ def change_meter(
     """
     meter, calendar = change.meter.strip(), town.settings.calendar
     if len(meter) > LONGEST_METER or not meter.isprintable() or not (meter or change.feed_in):
-        raise ChangeRefused(Reason.NO_METER, most=LONGEST_METER)
+        raise ChangeRefused(RefusalReason.NO_METER, most=LONGEST_METER)
     _require_plausible(change.at.date(), today)
     at_s = _slot_start_s(change.at, calendar)
 
@@ -153,7 +153,7 @@ def change_meter(
             homes.insert(0, before)
         there = [each for each in homes if (each.until or date.max) >= calendar.day(at_s)]
         if not there:
-            raise ChangeRefused(Reason.HAS_LEFT, home=home.home, until=homes[-1].until)
+            raise ChangeRefused(RefusalReason.HAS_LEFT, home=home.home, until=homes[-1].until)
         return [_with_meter(each, meter, at_s, feed_in=change.feed_in) for each in there]
 
     outcome = _change(town, records, plan, today=today, save=save)
@@ -216,11 +216,11 @@ def _moved(reported: Move, calendar: SlotCalendar, known: Mapping[str, Household
     if not reported.next_home:
         return [old]
     if old.until is None:
-        raise ChangeRefused(Reason.NO_LAST_DAY, home=old.home, other=reported.next_home)
+        raise ChangeRefused(RefusalReason.NO_LAST_DAY, home=old.home, other=reported.next_home)
     since = reported.next_first_day or old.until + DAY
     if since <= old.until:
         raise ChangeRefused(
-            Reason.BEGINS_BEFORE, home=reported.next_home, since=since, until=old.until, other=old.home
+            RefusalReason.BEGINS_BEFORE, home=reported.next_home, since=since, until=old.until, other=old.home
         )
     new = known.get(reported.next_home)
     if new is not None and new == after:
@@ -259,11 +259,11 @@ def _with_meter(home: Household, meter: str, at_s: int, *, feed_in: bool) -> Hou
     return replace(home, feed_in_meter=kept[-1][1]) if feed_in else replace(home, meter=kept[-1][1])
 
 
-def _change(town: Town, records: Records, plan: Plan, *, today: date, save: bool) -> Outcome:
+def _change(town: Town, records: Records, plan: HomesEdit, *, today: date, save: bool) -> ChangeResult:
     now_s = min(market_now_s(town, records), town.settings.slots_of(today).start)
     change = town.change_periods(records, plan, today=today, now_s=now_s, save=save)
     changed: Sequence[Household] = [each for each in change.homes if each != change.before.get(each.home)]
-    return Outcome(
+    return ChangeResult(
         is_saved=save,
         homes=[tenancy_of(each, town.settings.calendar) for each in changed],
         new_homes=[each.home for each in changed if each.home not in change.before],
@@ -277,11 +277,11 @@ def _slot_start_s(at: datetime, calendar: SlotCalendar) -> int:
     first, second = (at if at.tzinfo else at.replace(tzinfo=calendar.zone, fold=fold) for fold in (0, 1))
     shown = f"{at:%Y-%m-%d %H:%M}"
     if first.utcoffset() != second.utcoffset():
-        raise ChangeRefused(Reason.CLOCKS_CHANGE, time=shown, example=f"{first:%Y-%m-%dT%H:%M%z}")
+        raise ChangeRefused(RefusalReason.CLOCKS_CHANGE, time=shown, example=f"{first:%Y-%m-%dT%H:%M%z}")
     at_s = int(first.timestamp())
     if (start_s := calendar.start_of(at_s)) != at_s:
         raise ChangeRefused(
-            Reason.WITHIN_SLOT,
+            RefusalReason.WITHIN_SLOT,
             time=shown,
             minutes=calendar.slot_s // 60,
             example=f"{local_time(start_s, calendar.zone):%Y-%m-%d %H:%M}",
@@ -291,11 +291,13 @@ def _slot_start_s(at: datetime, calendar: SlotCalendar) -> int:
 
 def _require_plausible(day: date, today: date) -> None:
     if not FIRST_YEAR <= day.year <= today.year + MOST_YEARS_AHEAD:
-        raise ChangeRefused(Reason.WRONG_YEAR, day=day, first=FIRST_YEAR, last=today.year + MOST_YEARS_AHEAD)
+        raise ChangeRefused(
+            RefusalReason.WRONG_YEAR, day=day, first=FIRST_YEAR, last=today.year + MOST_YEARS_AHEAD
+        )
 
 
 def _require_name(town: Town, name: str) -> None:
     try:
         msgspec.convert(town.party(name), PartyId)
     except msgspec.ValidationError:
-        raise ChangeRefused(Reason.NO_NAME, home=repr(name[:70])) from None
+        raise ChangeRefused(RefusalReason.NO_NAME, home=repr(name[:70])) from None

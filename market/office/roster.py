@@ -10,7 +10,7 @@ from typing import Final
 from market.agents.household import Household
 from market.billing.bank.checks import shared_mandates
 from market.billing.customers import Customer
-from market.office.cells import Cells, Slip, lost_zeros, read_day, read_id
+from market.office.cells import CellProblem, Cells, lost_zeros, read_day, read_id
 from market.office.customers import homes_customers
 from market.town.folder import Town
 from market.town.periods import LATE_DAYS, MeterTaken, require_own_meters
@@ -19,7 +19,7 @@ from market.town.records import Records
 METERS: Final = ("meter", "feed_in_meter")
 
 
-class Roster:
+class ImportRoster:
     """The stored homes and customers, with the changes of the rows accepted so far."""
 
     def __init__(self, town: Town, records: Records, today: date, *, named: set[str]) -> None:
@@ -54,17 +54,17 @@ class Roster:
 
         Raises
         ------
-        Slip : the name cannot be used, or the row fits several homes
+        CellProblem : the name cannot be used, or the row fits several homes
         """
         if name := cells.get("home", ""):
             if not re.fullmatch(r"[a-z0-9-]{1,64}", name):
-                raise Slip(
+                raise CellProblem(
                     "%(text)s cannot be a name on the ledger; write a pseudonym such as home0007, or nothing",
                     "home",
                     text=name,
                 )
             if name not in self.homes and not self._town.is_free_name(name):
-                raise Slip("%(text)s is taken, or was erased; choose another name", "home", text=name)
+                raise CellProblem("%(text)s is taken, or was erased; choose another name", "home", text=name)
             return name
         meter = read_id(cells.get("meter", ""), "meter")
         first, last = (read_day(cells.get(column, ""), column) for column in ("since", "until"))
@@ -78,7 +78,7 @@ class Roster:
         if len(found) > 1:
             found = [each for each in found if first and each.since == first] or found
         if len(found) > 1:
-            raise Slip(
+            raise CellProblem(
                 "%(homes)s have had this meter; add the column home, and name one",
                 "meter",
                 homes=", ".join(each.home for each in found),
@@ -93,14 +93,14 @@ class Roster:
         """Return a home whose customer has the same name and address."""
         return self._by_person.get((customer.name, *customer.address)) if customer.address else None
 
-    def slips_of_home(self, home: Household, before: Household | None) -> Iterator[Slip]:
+    def problems_of_home(self, home: Household, before: Household | None) -> Iterator[CellProblem]:
         """Yield why a new or changed home would rewrite the past, or take another's meter."""
         for column in METERS:
             meter = getattr(home, column)
             if meter in self._padded and meter not in self._by_meter:
                 yield lost_zeros(meter, self._padded[meter], column)
             elif before and meter != getattr(before, column) and self._has_past(before):
-                yield Slip(
+                yield CellProblem(
                     "the home has %(meter)s, and bills rest on it; enter a meter change with its time, on "
                     "the customer's page or by wattloom market change-meter",
                     column,
@@ -110,17 +110,17 @@ class Roster:
                 yield from self._others_with(meter, home, column)
         earliest = self._today - timedelta(days=LATE_DAYS)
         if before is None and max(home.since or date.min, self._opened) < earliest:
-            yield Slip(
+            yield CellProblem(
                 "days before %(day)s cannot be billed any more; write a later one", "since", day=earliest
             )
         if before and before.wants_erasure and (home.until or date.max) > (before.until or date.max):
-            yield Slip(
+            yield CellProblem(
                 "the home has asked for erasure; leave its last day, %(day)s", "until", day=before.until
             )
         for column in ("since", "until") if before else ():
             old, new = getattr(before, column), getattr(home, column)
             if old != new and self._is_past(column, old, new):
-                yield Slip(
+                yield CellProblem(
                     "the home has %(day)s, and bills rest on it; enter a move, on the customer's page or by "
                     "wattloom market move",
                     column,
@@ -131,24 +131,24 @@ class Roster:
         """Tell whether a new home takes part on days of the market that are over."""
         return max(home.since or date.min, self._opened) < self._today
 
-    def slips_of_mandate(self, name: str, customer: Customer) -> Iterator[Slip]:
-        """Yield a slip if another home's mandate has the same reference, and another account or day."""
+    def problems_of_mandate(self, name: str, customer: Customer) -> Iterator[CellProblem]:
+        """Yield a problem if another home's mandate has the same reference, and another account or day."""
         reference = customer.mandate.reference.upper() if customer.mandate else ""
         for other in sorted(self._by_mandate.get(reference, set()) - {name}):
             if shared_mandates({name: customer, other: self.customers[other]}):
-                yield Slip(
+                yield CellProblem(
                     "%(home)s has another mandate with this reference; each needs its own",
                     "mandate_reference",
                     home=other,
                 )
                 return
 
-    def _others_with(self, meter: str, home: Household, column: str) -> Iterator[Slip]:
+    def _others_with(self, meter: str, home: Household, column: str) -> Iterator[CellProblem]:
         for other in sorted(self._by_meter.get(meter, set()) - {home.home}):
             try:
                 require_own_meters([self.homes[other], home], self._town.settings.calendar)
             except MeterTaken:
-                yield Slip(
+                yield CellProblem(
                     "%(home)s has this meter on these days; correct the ID, or give that home its last day",
                     column,
                     home=other,

@@ -61,7 +61,7 @@ class RenewalRefused(WattloomError):
     """The certificates cannot be renewed; the message says why."""
 
 
-class Outcome(StrEnum):
+class RenewalResult(StrEnum):
     """The result of renewing one member's certificate."""
 
     RENEWED = "renewed"
@@ -72,7 +72,7 @@ class Outcome(StrEnum):
     LEFT = "left"
 
 
-class Renewal:
+class KeyRenewal:
     """Renews certificates with the market's CA, and registers them on the ledger.
 
     It acts under names and keys of its own, which last a day and are never stored. So it needs no officer's
@@ -134,11 +134,11 @@ class Renewal:
 
     async def renew_members(
         self, names: Iterable[str], homes: Iterable[Household], *, take_back: Collection[str] = ()
-    ) -> dict[str, Outcome]:
+    ) -> dict[str, RenewalResult]:
         """Renew officers and homes; those in `take_back` even if they act through another key."""
         by_name, turn = {each.home: each for each in homes}, asyncio.Semaphore(AT_ONCE)
 
-        async def renew(name: str) -> tuple[str, Outcome]:
+        async def renew(name: str) -> tuple[str, RenewalResult]:
             async with turn:
                 return name, await self._renew(name, by_name.get(name), take_back=name in take_back)
 
@@ -149,7 +149,7 @@ class Renewal:
         own = Binding(party_id=self._town.party(name), client_id=self._town.member(name).client_id)
         return (await self.registrar.evaluate("registry:read_standing", own, CertificateStanding)).accepted
 
-    async def _renew(self, name: str, home: Household | None, *, take_back: bool) -> Outcome:
+    async def _renew(self, name: str, home: Household | None, *, take_back: bool) -> RenewalResult:
         folder, old = self._town.keys / name, self._town.member(name)
         for pending in folder.glob(f"{PENDING}*.pem"):
             await self._move(name, home, pending, keeps_others=True)
@@ -157,11 +157,15 @@ class Renewal:
         new = self._certify(old)
         bound = await self._bound_to(name, new)
         outcome = (
-            Outcome.RENEWED if take_back and bound != NO_CERTIFICATE else await self._custody(old, bound)
+            RenewalResult.RENEWED
+            if take_back and bound != NO_CERTIFICATE
+            else await self._custody(old, bound)
         )
         if bound is None:  # else a copy of the old one could still take the party
             await submit_once(self.registrar, "registry:revoke_client", ClientId(client_id=old.client_id))
-        if bound is None or outcome is not Outcome.RENEWED:  # it serves once the home gives its key back
+        if (
+            bound is None or outcome is not RenewalResult.RENEWED
+        ):  # it serves once the home gives its key back
             files.replace(folder / "client.pem", to_pem(new.chain), mode=files.PUBLIC)
             return outcome
         pending = folder / f"{PENDING}{bound}.pem"
@@ -214,18 +218,18 @@ class Renewal:
             return str(refusal.details["client_id"])
         return None
 
-    async def _custody(self, old: ClientIdentity, bound: str | None) -> Outcome:
+    async def _custody(self, old: ClientIdentity, bound: str | None) -> RenewalResult:
         """Decide whether a member can be renewed, given the certificate that the ledger binds it to."""
         stated = describe(old.certificate).membership
         if bound in (None, old.client_id) or stated is None or stated.role != HOME:
-            return Outcome.RENEWED
+            return RenewalResult.RENEWED
         if bound == NO_CERTIFICATE:
-            return Outcome.LEFT
+            return RenewalResult.LEFT
         if (self._town.keys / parse(old.certificate).common_name / f"{bound}.der").exists():
-            return Outcome.IN_BROWSER
+            return RenewalResult.IN_BROWSER
         found = await self.read(keys.client(str(bound)), Client)
         is_ours = found is not None and found.public_key == old.public_key.spki  # renewed after a backup
-        return Outcome.RENEWED if is_ours else Outcome.UNKNOWN_KEY
+        return RenewalResult.RENEWED if is_ours else RenewalResult.UNKNOWN_KEY
 
     def _certify(self, old: ClientIdentity) -> ClientIdentity:
         stated = describe(old.certificate).membership
@@ -284,7 +288,7 @@ def officers_of(town: Town, homes: Iterable[Household]) -> list[str]:
 
 async def renew_keys(
     town: Town, endpoint: Endpoint, *, authority: Authority | None = None, take_back: Collection[str] = ()
-) -> dict[str, Outcome]:
+) -> dict[str, RenewalResult]:
     """Renew all certificates of a market whose service is stopped; return the result for each member.
 
     Parameters
@@ -304,7 +308,7 @@ async def renew_keys(
         )
     if authority is not None and authority.organisation != town.settings.organisation:
         raise RenewalRefused(f"--authority: is of {authority.organisation}, not {town.settings.organisation}")
-    async with aclosing(Renewal(town, endpoint, authority or Authority.load(town.keys / "ca"))) as renewal:
+    async with aclosing(KeyRenewal(town, endpoint, authority or Authority.load(town.keys / "ca"))) as renewal:
         if not await renewal.follow_authority():
             raise RenewalRefused(
                 "the organisation has handed over to another authority; name its folder with --authority"

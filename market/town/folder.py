@@ -27,7 +27,7 @@ from market.tariffs.stored_prices import StoredPrices
 from market.tariffs.tariff import Tariff, TariffError
 from market.town import periods
 from market.town.membership import GATEWAY_CA, Membership
-from market.town.periods import NameTaken, PeriodChange, Plan
+from market.town.periods import HomesEdit, NameTaken, PeriodChange
 from market.town.records import Records
 from market.town.settings import SettingsError, parse_settings, read_settings
 from network.solo.folder import LedgerFolder
@@ -281,7 +281,7 @@ class Town:
     def change_periods(
         self,
         records: Records,
-        plan: Plan,
+        plan: HomesEdit,
         *,
         today: date,
         now_s: int = 0,
@@ -313,7 +313,7 @@ class Town:
                 periods.reassign(transaction, change.before, homes, day, self.settings.slots_of(day))
         return change
 
-    def _checked(self, known: Mapping[str, Household], plan: Plan, today: date) -> PeriodChange:
+    def _checked(self, known: Mapping[str, Household], plan: HomesEdit, today: date) -> PeriodChange:
         homes, calendar = plan(known), self.settings.calendar
         opened = min(self.tariffs.first_days(), default=today)
         periods.require_own_meters({**known, **{each.home: each for each in homes}}.values(), calendar)

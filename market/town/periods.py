@@ -16,10 +16,10 @@ from market.agents.store import Reading, Source
 from market.data.curves.quality import Quality
 from market.local_time import SlotCalendar, local_time
 from market.town.records.changes import DayRows, Owner, Transaction
-from market.town.refusals import ChangeRefused, Reason
+from market.town.refusals import ChangeRefused, RefusalReason
+from market.town.refusals import ChangeTooLate as ChangeTooLate
 from market.town.refusals import MeterTaken as MeterTaken
 from market.town.refusals import NameTaken as NameTaken
-from market.town.refusals import TooLate as TooLate
 
 LATE_DAYS: Final = 58
 """Number of past days whose bills a change can correct; the ledger takes 60, but billing is next morning."""
@@ -32,7 +32,7 @@ METERS: Final = (Source.METER, Source.FEED_IN_METER)
 DEVICES: Final = (Source.LIVE, Source.ALONE)
 
 
-Plan = Callable[[Mapping[str, Household]], Sequence[Household]]
+HomesEdit = Callable[[Mapping[str, Household]], Sequence[Household]]
 """Takes all homes by name, and returns those that are new or changed."""
 
 
@@ -59,7 +59,7 @@ def earliest_day(today: date) -> date:
 def named(known: Mapping[str, Household], name: str) -> Household:
     """Return a home; raise `ChangeRefused` if there is none of this name."""
     if name not in known:
-        raise ChangeRefused(Reason.NO_HOME, home=name)
+        raise ChangeRefused(RefusalReason.NO_HOME, home=name)
     return known[name]
 
 
@@ -67,9 +67,9 @@ def with_days(home: Household, *, until: date | None, since: date | None = None)
     """Return a home with another last day, and first day if one is given; raise `ChangeRefused`."""
     since = since or home.since
     if since and until and (since - until).days > 1:
-        raise ChangeRefused(Reason.ENDS_BEFORE, home=home.home, until=until, since=since)
+        raise ChangeRefused(RefusalReason.ENDS_BEFORE, home=home.home, until=until, since=since)
     if home.wants_erasure and (until or date.max) > (home.until or date.max):
-        raise ChangeRefused(Reason.ERASED, home=home.home, until=home.until)
+        raise ChangeRefused(RefusalReason.ERASED, home=home.home, until=home.until)
     return replace(home, since=since, until=until)
 
 
@@ -105,11 +105,11 @@ def _shown_end(end_s: int, calendar: SlotCalendar) -> str:
 def require_correctable(
     before: Household, after: Household, calendar: SlotCalendar, *, opened: date, today: date
 ) -> None:
-    """Raise `TooLate` if a change touches a day from `opened` on that can no longer be billed again."""
+    """Raise `ChangeTooLate` if a change touches a day from `opened` on that can no longer be billed again."""
     earliest = earliest_day(today)
     closed = calendar.slots_of(opened).start, calendar.slots_of(earliest).start
     if own_meters(before, calendar, *closed) != own_meters(after, calendar, *closed):
-        raise TooLate(home=after.home, earliest=earliest)
+        raise ChangeTooLate(home=after.home, earliest=earliest)
 
 
 def changed_days(

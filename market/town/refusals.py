@@ -6,7 +6,7 @@ from enum import StrEnum
 from market.town.settings import SettingsError
 
 
-class Reason(StrEnum):
+class RefusalReason(StrEnum):
     """The message of each refusal, with its remedy."""
 
     NO_HOME = "%(home)s: is not a home of this market; check the name in the list of homes"
@@ -46,7 +46,7 @@ class Reason(StrEnum):
 class ChangeRefused(SettingsError):
     """A move or a change of meters cannot be entered; nothing was changed."""
 
-    def __init__(self, reason: Reason, **values: object) -> None:
+    def __init__(self, reason: RefusalReason, **values: object) -> None:
         super().__init__(reason % values)
         self.reason, self.values = reason, values
 
@@ -55,7 +55,7 @@ class NameTaken(ChangeRefused):
     """A new home would have the name of another, of an erased one, or of an officer."""
 
     def __init__(self, *, home: str) -> None:
-        super().__init__(Reason.NAME_TAKEN, home=home)
+        super().__init__(RefusalReason.NAME_TAKEN, home=home)
         self.home = home
 
 
@@ -63,14 +63,14 @@ class MeterTaken(ChangeRefused):
     """Two homes would have the same meter at the same time; `until` is empty if no end is known."""
 
     def __init__(self, *, home: str, other: str, meter: str, until: str) -> None:
-        reason = Reason.METER_TAKEN if until else Reason.METER_KEPT
+        reason = RefusalReason.METER_TAKEN if until else RefusalReason.METER_KEPT
         super().__init__(reason, home=home, other=other, meter=meter, until=until)
         self.home, self.other, self.meter = home, other, meter
 
 
-class TooLate(ChangeRefused):
+class ChangeTooLate(ChangeRefused):
     """A change would affect days whose bills the ledger no longer corrects."""
 
     def __init__(self, *, home: str, earliest: date) -> None:
-        super().__init__(Reason.TOO_LATE, home=home, earliest=earliest)
+        super().__init__(RefusalReason.TOO_LATE, home=home, earliest=earliest)
         self.home, self.earliest = home, earliest

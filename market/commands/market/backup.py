@@ -18,7 +18,7 @@ if TYPE_CHECKING:  # they load SQLAlchemy and the portal, which other commands s
     from market.backup.archive import Facts
     from market.backup.lost_invoices import Resumed
     from market.backup.restoring import Restored
-    from market.service.renewal import Outcome
+    from market.service.renewal import RenewalResult
 
 Folder = Annotated[Path, typer.Argument(help="Folder of the market, such as town.")]
 File = Annotated[
@@ -217,7 +217,7 @@ def renew_keys(
 
     town, issuer = Town(folder), None if authority is None else Authority.load(authority)
 
-    async def main() -> "dict[str, Outcome]":
+    async def main() -> "dict[str, RenewalResult]":
         async with running_ledger(town, LiveClock()) as endpoint:
             return await renewal.renew_keys(town, endpoint, authority=issuer, take_back=take_back or ())
 
@@ -228,10 +228,10 @@ def renew_keys(
     with lock, show_progress() as shown:
         shown.show("certificates are renewed on the ledger")
         outcomes = asyncio.run(main())
-    by = {kind: [name for name in outcomes if outcomes[name] is kind] for kind in renewal.Outcome}
-    in_browser, unknown = by[renewal.Outcome.IN_BROWSER], by[renewal.Outcome.UNKNOWN_KEY]
+    by = {kind: [name for name in outcomes if outcomes[name] is kind] for kind in renewal.RenewalResult}
+    in_browser, unknown = by[renewal.RenewalResult.IN_BROWSER], by[renewal.Outcome.UNKNOWN_KEY]
     ends = describe(town.member("utility").certificate).not_after[:10]
-    facts: dict[str, object] = {"keys_end": ends, "renewed": len(by[renewal.Outcome.RENEWED])}
+    facts: dict[str, object] = {"keys_end": ends, "renewed": len(by[renewal.RenewalResult.RENEWED])}
     show_facts(
         facts | ({"in_browser": in_browser, "unknown_key": unknown} if as_json else {}), as_json=as_json
     )

@@ -11,7 +11,7 @@ from market.billing.bank.arrears import AGES, Arrear, Line, lines_of
 from market.billing.bank.delivery import read_file
 from market.billing.bank.items import Books, State
 from market.billing.bank.reasons import reason_in_words
-from market.office.bank import BankDesk, LaterOrders, Outcome
+from market.office.bank import BankDesk, BookingResult, LaterOrders
 from market.office.bank_files import as_bank
 from market.office.today import bank_today
 from market.town.folder import Town
@@ -167,7 +167,7 @@ def _at_desk(folder: Path, act: Callable[[BankDesk], Awaitable[T]]) -> T:
         fail(f"nothing is changed, because the ledger fails: {error}; see that the market runs", exit_code=1)
 
 
-def _show_outcome(found: Outcome, *, as_json: bool) -> None:
+def _show_outcome(found: BookingResult, *, as_json: bool) -> None:
     if as_json:
         show_json(found)
     else:

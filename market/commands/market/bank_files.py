@@ -18,7 +18,7 @@ from network.client import ClientError
 from wattloom.terminal import AsJson, fail, require_folder, show_json, show_table, warn
 
 if TYPE_CHECKING:
-    from market.office.bank_files import BankFilesState, Payment, Renewed, WaitingPayment
+    from market.office.bank_files import BankFilesState, ReadyPayment, Renewed, WaitingPayment
 
 T = TypeVar("T")
 
@@ -182,7 +182,7 @@ def _show_renewed(renewed: "Renewed") -> None:
         typer.echo(f"{renewed.name} is removed: no payment is left in it")
 
 
-def _show_payments(payments: Sequence["Payment"]) -> None:
+def _show_payments(payments: Sequence["ReadyPayment"]) -> None:
     rows = [(each.number, each.home, money(each.cents), each.day) for each in payments]
     show_table(("invoice", "home", "amount", "paid on"), rows)
 

@@ -11,7 +11,7 @@ import typer
 from identity import files
 from market.billing.bank.items import open_items
 from market.office import importing
-from market.office.cells import Slip, printable
+from market.office.cells import CellProblem, printable
 from market.office.customer_cells import cells_of
 from market.office.customers import customer_of
 from market.office.home_cells import home_cells
@@ -54,8 +54,8 @@ def import_homes(
     town = Town(folder)
     try:
         table = read_home_table(file)
-    except Slip as slip:
-        fail(f"{file}: {slip}")
+    except CellProblem as problem:
+        fail(f"{file}: {problem}")
     with closing(town.records()) as records, show_progress() as shown:
         shown.show(f"{len(table.rows)} rows")
         result = importing.import_homes(

@@ -16,7 +16,7 @@ from market.office.moves import require_invoiced
 from market.office.today import market_today
 from market.town.folder import Town
 from market.town.readings.day_readings import readings_of
-from market.town.readings.inbox import UNKNOWN, keep_layout, take_file
+from market.town.readings.file_import import UNKNOWN, keep_layout, take_file
 from market.town.readings.silent_meters import SilentMeter, silent_meters
 from market.town.records import Records
 from wattloom.terminal import AsJson, fail, show_table, warn

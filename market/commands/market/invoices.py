@@ -14,7 +14,7 @@ from network.client import ClientError
 from wattloom.terminal import AsJson, fail, show_json, show_progress, show_table, warn
 
 if TYPE_CHECKING:
-    from market.office.invoice_runs.report import Document, Run
+    from market.office.invoice_runs.report import Document, RunReport
 
 COLUMNS = ("invoice", "home", "month", "corrects", "amount", "by bank", "due on")
 
@@ -75,7 +75,7 @@ def invoices(
     raise typer.Exit(1 if run.held else 0)
 
 
-def _show_run(run: "Run", town: Town) -> None:
+def _show_run(run: "RunReport", town: Town) -> None:
     if run.invoices:
         show_table(COLUMNS, map(_row, run.invoices))
     for sentence in _sentences(run):
@@ -92,7 +92,7 @@ def _show_run(run: "Run", town: Town) -> None:
     typer.echo(f"{told}; nothing is written without --write" if run.is_preview and amounts else told)
 
 
-def _sentences(run: "Run") -> Sequence[str]:
+def _sentences(run: "RunReport") -> Sequence[str]:
     by_tariff = sum(bool(each.tariff_days) for each in run.invoices)
     return [
         *(

@@ -9,7 +9,7 @@ import typer
 
 from market.local_time import local_time
 from market.office import moves
-from market.office.moves import MeterChange, MeterTime, Move, Outcome
+from market.office.moves import ChangeResult, MeterChange, MeterTime, Move
 from market.office.today import market_today
 from market.town.folder import Town
 from wattloom.terminal import AsJson, fail, show_json
@@ -108,7 +108,7 @@ def change_meter(
     _show(town, outcome, as_json=as_json)
 
 
-def _show(town: Town, outcome: Outcome, *, as_json: bool) -> None:
+def _show(town: Town, outcome: ChangeResult, *, as_json: bool) -> None:
     if as_json:
         show_json(outcome)
         return

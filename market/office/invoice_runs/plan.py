@@ -25,7 +25,7 @@ from market.office.invoice_runs.report import (
     Document,
     Held,
     Pending,
-    Run,
+    RunReport,
     last_run,
 )
 from market.tariffs.tariff import Tariff
@@ -43,16 +43,16 @@ Progress = Callable[[bool, int, int], None]
 
 
 @dataclass(frozen=True, slots=True)
-class Plan:
+class RunPlan:
     """The invoices that a run will write, with its report, each month's tariff, and fetched spot prices."""
 
-    run: Run
+    run: RunReport
     new: list[NewInvoice]
     tariffs: dict[date, Tariff]
     prices: MorePrices
 
 
-async def make_plan(office: Office, customers: Customers, through: date, progress: Progress) -> Plan:
+async def make_plan(office: Office, customers: Customers, through: date, progress: Progress) -> RunPlan:
     """Make the new invoices up to the month of `through`; raise `InvoicesHeld` after a restore."""
     from market.billing.invoicing.documents import read_issued  # slow to import: PDF libraries
 
@@ -73,8 +73,8 @@ async def make_plan(office: Office, customers: Customers, through: date, progres
         ),
     )
     by_hand = _months_by_hand(office, months, issued, last)
-    plan = Plan(
-        Run(today=office.today, through=through, by_hand=by_hand), [], {}, MorePrices(town.spot_prices)
+    plan = RunPlan(
+        RunReport(today=office.today, through=through, by_hand=by_hand), [], {}, MorePrices(town.spot_prices)
     )
     run, invoiced = plan.run, {day for each in issued for day in each.tariff_days}
     for done, first in enumerate(months):
@@ -112,7 +112,7 @@ async def make_plan(office: Office, customers: Customers, through: date, progres
     return plan
 
 
-def _months(through: date, last: Run | None, customers: Customers) -> list[date]:
+def _months(through: date, last: RunReport | None, customers: Customers) -> list[date]:
     """Return the months that may be corrected, and older ones that no run has finished."""
     months = {months_later(through, -back) for back in range(MONTHS)}
     if last is not None:
@@ -126,7 +126,7 @@ def _months(through: date, last: Run | None, customers: Customers) -> list[date]
 
 
 def _months_by_hand(
-    office: Office, months: Sequence[date], issued: Sequence[IssuedInvoice], last: Run | None
+    office: Office, months: Sequence[date], issued: Sequence[IssuedInvoice], last: RunReport | None
 ) -> list[date]:
     """Return the months that an earlier release has invoiced, or has asked the clerk to finish by hand."""
     found = {each.first.replace(day=1) for each in issued if each.format <= 2}

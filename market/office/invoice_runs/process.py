@@ -25,7 +25,7 @@ from market.billing.invoicing.numbering import InvoicesBusy, last_number
 from market.endpoint import Endpoint
 from market.office.invoice_runs.months import Office
 from market.office.invoice_runs.progress import Job, lock_job, progress_saver, save_job
-from market.office.invoice_runs.report import Run
+from market.office.invoice_runs.report import RunReport
 from market.office.invoice_runs.run import clerks_run, write_run
 from market.town.folder import Town
 from market.town.ledger import endpoint_of
@@ -63,7 +63,7 @@ class _PortalRequest(_Request, frozen=True, tag=True):
 
 
 class _Answer(msgspec.Struct, frozen=True):
-    run: Run | None = None
+    run: RunReport | None = None
     problem: str = ""
     is_busy: bool = False
     lacks_ledger: bool = False
@@ -137,7 +137,7 @@ class Invoicing:
             task.cancel()
         await self.ended()
 
-    async def write_run(self, through: date, now_s: int) -> Run:
+    async def write_run(self, through: date, now_s: int) -> RunReport:
         """Do `write_run` in another process; raise `InvoicesBusy`, or `BillingError` for any other fault."""
         process = await asyncio.create_subprocess_exec(
             *_command(_ServiceRequest(str(self._town.path), self._gateways, through, now_s)),
@@ -169,7 +169,7 @@ def _command(request: _Request) -> list[str]:
     return [sys.executable, "-P", "-m", __name__, msgspec.json.encode(request).decode()]
 
 
-async def _run(town: Town, request: _ServiceRequest | _PortalRequest) -> Run:
+async def _run(town: Town, request: _ServiceRequest | _PortalRequest) -> RunReport:
     ledger = replace(endpoint_of(town), addresses=request.gateways)
     with ExitStack() as stack:
         records = stack.enter_context(closing(town.records()))

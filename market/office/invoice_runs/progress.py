@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from identity import files
 from market.office.invoice_runs.plan import Progress
-from market.office.invoice_runs.report import Run
+from market.office.invoice_runs.report import RunReport
 from market.town.folder import Town
 
 JOB_FILE: Final = "run/invoices.json"
@@ -44,7 +44,7 @@ class Job(msgspec.Struct, frozen=True, kw_only=True):
     is_interrupted: bool = False
     problem: str = ""
     lacks_ledger: bool = False
-    preview: Run | None = None
+    preview: RunReport | None = None
     after_number: int = 0
 
 

@@ -76,7 +76,7 @@ class Pending(msgspec.Struct, frozen=True, kw_only=True):
     cents: int
 
 
-class Run(msgspec.Struct, frozen=True, kw_only=True):
+class RunReport(msgspec.Struct, frozen=True, kw_only=True):
     """The report of a run of invoices, or of its preview; months are given by their first day.
 
     Fields
@@ -127,18 +127,18 @@ class Run(msgspec.Struct, frozen=True, kw_only=True):
         return DutyResult(note, INCOMPLETE if self.held else DONE)
 
 
-def last_run(town: Town) -> Run | None:
+def last_run(town: Town) -> RunReport | None:
     """Return the last run that has written, or begun to; raise `BillingError` if its file is damaged."""
     file = town.invoices / LAST_RUN
     try:
-        return msgspec.json.decode(file.read_bytes(), type=Run)
+        return msgspec.json.decode(file.read_bytes(), type=RunReport)
     except FileNotFoundError:
         return None
     except msgspec.DecodeError as error:
         raise BillingError(f"{file}: is damaged: {error}; restore it from a backup") from error
 
 
-def keep_run(town: Town, run: Run) -> None:
+def keep_run(town: Town, run: RunReport) -> None:
     """Store a run as the last one; the caller holds the lock `writing`."""
     state_format(town.invoices)
     files.replace(town.invoices / LAST_RUN, msgspec.json.encode(run), mode=files.PRIVATE)

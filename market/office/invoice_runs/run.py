@@ -23,7 +23,7 @@ from market.office.invoice_runs.months import (
 from market.office.invoice_runs.plan import Progress, make_plan
 from market.office.invoice_runs.report import (
     CHANGED,
-    Run,
+    RunReport,
     keep_run,
     last_change,
 )
@@ -35,7 +35,7 @@ from market.town.records import Records
 
 async def clerks_run(
     town: Town, records: Records, ledger: Endpoint, *, is_preview: bool, progress: Progress = lambda *_: None
-) -> Run:
+) -> RunReport:
     """Preview or write a run for a clerk, and note a written one in the journal; raises as `write_run`."""
     last = records.last_entry()
     now_s = max(int(ledger.clock()), 0 if last is None else last.at_s)  # a test ledger's time runs ahead
@@ -47,7 +47,7 @@ async def clerks_run(
     return run
 
 
-async def preview_run(office: Office, *, progress: Progress = lambda *_: None) -> Run:
+async def preview_run(office: Office, *, progress: Progress = lambda *_: None) -> RunReport:
     """Return the run that `write_run` would write now, without changing or locking anything."""
     customers = await asyncio.to_thread(customers_of, office.town, office.records)
     plan = await make_plan(office, customers, _last_month(office), progress)
@@ -57,7 +57,7 @@ async def preview_run(office: Office, *, progress: Progress = lambda *_: None) -
 
 async def write_run(
     office: Office, *, through: date | None = None, progress: Progress = lambda *_: None
-) -> Run:
+) -> RunReport:
     """Write all new invoices up to the month that begins on `through`; by default, up to last month.
 
     Raises
@@ -75,7 +75,7 @@ async def write_run(
     with writing(folder):
         require_resumed(folder)
         change = last_change(town)
-        # (1) Finish what a restore or a crash has left, so that accounts no longer hold money that was paid out.
+        # (1) Finish what a restore or a crash has left, so that payouts are booked on the accounts.
         remove_unsent(folder)
         unbooked = await book_payouts(folder, office.bank)
         earlier = await write_bank_files(folder, office.bank, today=office.today, customers=customers)

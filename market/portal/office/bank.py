@@ -18,7 +18,7 @@ from market.billing.bank.items import Books
 from market.billing.bank.reasons import reason_in_words
 from market.billing.bank.waiting import waiting_numbers
 from market.billing.bills.key import BillingError
-from market.office.bank import BankDesk, Outcome
+from market.office.bank import BankDesk, BookingResult
 from market.office.bank_files import as_bank
 from market.portal.answers import Answer, show
 from market.portal.context import the_account, the_portal
@@ -135,7 +135,7 @@ def _figures() -> Bank:
     return Bank(arrears=arrears, problem=problem, in_no_file=sorted(waiting))
 
 
-def _book(act: Callable[[BankDesk], Awaitable[Outcome]], **words: object) -> ResponseReturnValue:
+def _book(act: Callable[[BankDesk], Awaitable[BookingResult]], **words: object) -> ResponseReturnValue:
     try:
         outcome = _at_desk(act)
     except BillingError as error:

@@ -7,7 +7,7 @@ from flask import Blueprint, Response, render_template, request
 from flask.typing import ResponseReturnValue
 
 from market.data.tables.table import DataError
-from market.office.cells import Slip
+from market.office.cells import CellProblem
 from market.office.home_table import HEADINGS, MOST_ROWS, HomeTable, read_home_table
 from market.office.importing import ImportResult, export_homes, import_homes, template
 from market.office.today import market_now_s
@@ -47,8 +47,8 @@ def upload() -> ResponseReturnValue:
     try:
         with sent.as_file() as file:
             table = read_home_table(file)
-    except (Slip, DataError) as fault:
-        why = fault.said(gettext) if isinstance(fault, Slip) else _unreadable(fault)
+    except (CellProblem, DataError) as fault:
+        why = fault.said(gettext) if isinstance(fault, CellProblem) else _unreadable(fault)
         return render_template("import.html", figures=ImportPage(), problem=f"{sent.name}: {why}"), 422
     result = preview_or_apply(table)
     page = render_template("import.html", figures=ImportPage(), result=result, upload=sent, most=SHOWN)

@@ -16,7 +16,7 @@ from market.office.invoice_list import Listed, find_invoices, pack, read_listed,
 from market.office.invoice_runs.months import NO_READINGS
 from market.office.invoice_runs.process import start_job
 from market.office.invoice_runs.progress import Job, latest_job
-from market.office.invoice_runs.report import Run, last_run
+from market.office.invoice_runs.report import RunReport, last_run
 from market.portal import answers
 from market.portal.answers import Answer, download
 from market.portal.console.words import Problem
@@ -44,7 +44,7 @@ class InvoicesPage(msgspec.Struct, frozen=True, kw_only=True):
     """
 
     job: Job | None
-    last_run: Run | None
+    last_run: RunReport | None
     found: int
     page: int
     pages: int
@@ -129,7 +129,7 @@ def _job() -> Job | None:
     return job if is_today and job.after_number == last_number(portal.town.invoices) else None
 
 
-def _left_of(run: Run) -> tuple[list[str], int]:
+def _left_of(run: RunReport) -> tuple[list[str], int]:
     """Return a run's files that the bank has not booked, and how many payments are in no file today."""
     portal = the_portal()
     try:

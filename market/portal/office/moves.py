@@ -8,7 +8,7 @@ from flask import Blueprint, abort, render_template, request
 from flask.typing import ResponseReturnValue
 
 from market.office import moves
-from market.office.moves import MeterChange, Move, Outcome, Tenancy, next_tenant, tenancy_of
+from market.office.moves import ChangeResult, MeterChange, Move, Tenancy, next_tenant, tenancy_of
 from market.portal.answers import Answer, show
 from market.portal.console.words import Problem, day_of_text
 from market.portal.context import the_portal
@@ -47,7 +47,7 @@ def move_form(name: str) -> Answer[PeriodsPage]:
 def enter_move(name: str) -> ResponseReturnValue:
     """Show what a move would change; with `save`, enter it."""
 
-    def enter(save: bool) -> Outcome:
+    def enter(save: bool) -> ChangeResult:
         portal, form = the_portal(), request.form
         first_day, last_day, next_first_day = (
             day_of_text(form.get(field, "").strip()) for field in ("first_day", "last_day", "next_first_day")
@@ -76,7 +76,7 @@ def meter_form(name: str) -> Answer[PeriodsPage]:
 def enter_meter(name: str) -> ResponseReturnValue:
     """Show what a new meter would change; with `save`, enter it."""
 
-    def enter(save: bool) -> Outcome:
+    def enter(save: bool) -> ChangeResult:
         portal, form = the_portal(), request.form
         try:
             at = datetime.fromisoformat(form.get("at", "").strip())
@@ -88,7 +88,7 @@ def enter_meter(name: str) -> ResponseReturnValue:
     return _answer("change_meter.html", name, enter)
 
 
-def _answer(template: str, name: str, enter: Callable[[bool], Outcome]) -> ResponseReturnValue:
+def _answer(template: str, name: str, enter: Callable[[bool], ChangeResult]) -> ResponseReturnValue:
     """Return the outcome, or the form with what was typed and what is wrong with it."""
     figures, typed = _figures(name), request.form
     try:

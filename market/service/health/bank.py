@@ -10,7 +10,7 @@ from market.billing.bank.arrears import STATEMENT_DAYS, find_arrears, is_unanswe
 from market.billing.bank.counting import COUNTED
 from market.billing.bank.items import Books
 from market.billing.invoicing.numbering import BANK, ISSUED
-from market.service.health.moment import Moment, some_of
+from market.service.health.moment import CheckMoment, some_of
 from wattloom.health import Check, Concern, Part
 
 STATEMENTS: Final = Concern(
@@ -21,7 +21,7 @@ STATEMENTS: Final = Concern(
 )
 
 
-def check_bank(moment: Moment) -> Iterator[Check]:
+def check_bank(moment: CheckMoment) -> Iterator[Check]:
     """Yield whether statements are overdue; nothing before the first bank files."""
     folder = moment.town.invoices
     if (folder / BANK).is_dir() and (moment.last or not moment.town.is_simulated):  # else no day is known

@@ -12,7 +12,7 @@ from sqlalchemy.exc import SQLAlchemyError
 
 from market.service.duties.private_trades import declared_trades
 from market.service.health import bank, files, ledger, payments, release, servers, work
-from market.service.health.moment import Moment
+from market.service.health.moment import CheckMoment
 from market.service.views import open_views
 from market.store.views import Views
 from market.town.folder import Town
@@ -42,7 +42,7 @@ DECLARED: Final = Concern(
     Part.HOLDS, "declared_trades", "All homes: bills wait for the hold node's database.", START_DATABASE
 )
 
-PROBES: Final[dict[str, Callable[[Moment], Iterable[Check]]]] = {
+PROBES: Final[dict[str, Callable[[CheckMoment], Iterable[Check]]]] = {
     "service": servers.check_service,
     "portal": servers.check_portal,
     "ledger": ledger.check_ledger,
@@ -108,7 +108,7 @@ def _look(town: Town, open_records: Callable[[], Records], open_model: Callable[
     found.append(ACCOUNTS.judge(partial(_accounts, town)))
     if town.settings.trading.hold_node:
         found.append(DECLARED.judge(partial(_declared, town)))
-    moment = Moment(town, int(time.time()), town.is_served(), read_heartbeat(town, "service"), last)
+    moment = CheckMoment(town, int(time.time()), town.is_served(), read_heartbeat(town, "service"), last)
     for name, probe in PROBES.items():
         found += _guarded(name, partial(probe, moment))
     if records is not None:
@@ -127,7 +127,7 @@ def _declared(town: Town) -> Check:
         return DECLARED.ok("the database answers")
 
 
-def _work(moment: Moment, records: Records, views: Views | None) -> Iterator[Check]:
+def _work(moment: CheckMoment, records: Records, views: Views | None) -> Iterator[Check]:
     homes = records.households()
     yield from work.check_journal(moment, records)
     if views is not None:
@@ -153,7 +153,7 @@ def _guarded(name: str, probe: Callable[[], Iterable[Check]]) -> Iterator[Check]
         yield blind.failing(f"break off: {reason_of(error)}")
 
 
-def _dated(moment: Moment, checks: list[Check]) -> list[Check]:
+def _dated(moment: CheckMoment, checks: list[Check]) -> list[Check]:
     """Set each check's `since_s` from the states that any process has seen, and store the new states."""
     file = file_of(moment.town, "checks")
     before = (read_note(file, _Seen) or _Seen({})).checks

@@ -13,7 +13,7 @@ from identity.parsing import load_certificate, to_seconds
 from market.agents.household import Household
 from market.billing.bills.key import BillingError
 from market.office.customers import CUSTOMERS, customers_in_file
-from market.service.health.moment import Moment, some_of
+from market.service.health.moment import CheckMoment, some_of
 from market.tariffs.tariff import TariffError
 from market.town.folder import OFFICERS, Town
 from market.town.last_backup import check_backup
@@ -55,7 +55,7 @@ METER_FILES: Final = Concern(
 )
 
 
-def check_files(moment: Moment) -> Iterator[Check]:
+def check_files(moment: CheckMoment) -> Iterator[Check]:
     """Yield the checks that need no database and no ledger."""
     town = moment.town
     folders = (town.path, town.path / "ledger", town.invoices, town.inbox)
@@ -74,7 +74,7 @@ def check_files(moment: Moment) -> Iterator[Check]:
     )
 
 
-def _keys(moment: Moment) -> Check:
+def _keys(moment: CheckMoment) -> Check:
     now_s = min(moment.market_s, moment.now_s) if moment.town.is_simulated else moment.now_s
     return check_certificates(KEYS, key_ends_s(moment.town), now_s=now_s)
 
@@ -103,7 +103,7 @@ def tariff_standing(town: Town) -> tuple[str, date | None]:
     return summary if last is None else f"{summary}; without new prices the market closes after {last}", last
 
 
-def _tariff(moment: Moment) -> Check:
+def _tariff(moment: CheckMoment) -> Check:
     try:
         summary, last = tariff_standing(moment.town)
     except TariffError as error:

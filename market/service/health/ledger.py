@@ -17,7 +17,7 @@ from chaincode.governance.records import SeatStatus
 from chaincode.registry.errors import ClientRevoked, PartyBound
 from identity.credentials import ClientIdentity
 from identity.parsing import load_certificate, to_seconds
-from market.service.health.moment import Moment, some_of
+from market.service.health.moment import CheckMoment, some_of
 from market.town.ledger import endpoint_of
 from network.chain.validators import Flag, address
 from network.client import Client, ClientError, Description, NodeDescription, Refused
@@ -89,7 +89,7 @@ class Gateway:
     node: NodeDescription | None = None
 
 
-def check_ledger(moment: Moment) -> Iterator[Check]:
+def check_ledger(moment: CheckMoment) -> Iterator[Check]:
     """Yield the checks of the market's network, or of its own ledger while the service runs that."""
     town, is_own = moment.town, not moment.town.settings.ledger.gateways
     beat = moment.service if moment.is_served and moment.service and not moment.service.has_ended else None

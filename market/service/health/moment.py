@@ -14,7 +14,7 @@ NAMED: Final = 5
 
 
 @dataclass(frozen=True, slots=True)
-class Moment:
+class CheckMoment:
     """A market's state at the instant when its health is checked.
 
     Attributes

@@ -12,7 +12,7 @@ from market.billing.bank.waiting import WAITING
 from market.billing.customers import Customers
 from market.billing.invoicing.numbering import BANK
 from market.office.customers import customers_of
-from market.service.health.moment import NAMED, Moment, some_of
+from market.service.health.moment import NAMED, CheckMoment, some_of
 from market.town.records import Records
 from wattloom.health import Check, Concern, Part
 
@@ -24,7 +24,7 @@ PAYMENTS: Final = Concern(
 )
 
 
-def check_payments(moment: Moment, records: Records) -> Iterator[Check]:
+def check_payments(moment: CheckMoment, records: Records) -> Iterator[Check]:
     """Yield which payments wait, and why; nothing before the first bank files."""
     folder = moment.town.invoices
 

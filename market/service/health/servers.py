@@ -7,7 +7,7 @@ from typing import Final
 
 import msgspec
 
-from market.service.health.moment import Moment
+from market.service.health.moment import CheckMoment
 from market.town.heartbeat import read_heartbeat
 from wattloom.health import Check, Concern, Part, State
 from wattloom.monitoring import HEALTHZ, Report
@@ -44,7 +44,7 @@ HOLDS: Final = Concern(
 )
 
 
-def check_service(moment: Moment) -> Iterator[Check]:
+def check_service(moment: CheckMoment) -> Iterator[Check]:
     """Yield whether the service runs, and if so how its tasks stand."""
     beat = moment.service
     if moment.is_served:
@@ -65,7 +65,7 @@ def check_service(moment: Moment) -> Iterator[Check]:
         yield SERVICE.warning("has not run yet")
 
 
-def check_portal(moment: Moment) -> Iterator[Check]:
+def check_portal(moment: CheckMoment) -> Iterator[Check]:
     """Yield whether the portal runs, and if so how its tasks stand; a market need not have one."""
     beat = read_heartbeat(moment.town, "portal")
     if beat is not None and beat.is_fresh(moment.now_s):
@@ -74,13 +74,13 @@ def check_portal(moment: Moment) -> Iterator[Check]:
         yield _stopped(PORTAL, moment, beat.at_s, has_ended=beat.has_ended)
 
 
-def _stopped(concern: Concern, moment: Moment, at_s: int, *, has_ended: bool) -> Check:
+def _stopped(concern: Concern, moment: CheckMoment, at_s: int, *, has_ended: bool) -> Check:
     state = State.WARNING if moment.now_s - at_s < RESTART_S else State.FAILING
     sentence = "is stopped" if has_ended else "has crashed, or was killed"
     return concern.found(state, sentence, since_s=at_s)
 
 
-def check_others(moment: Moment) -> Iterator[Check]:
+def check_others(moment: CheckMoment) -> Iterator[Check]:
     """Yield the checks of the identity service and the hold node, where the settings name them."""
     ports = moment.town.settings.monitoring
     for concern, port in ((IDENTITY, ports.identity_port), (HOLDS, ports.hold_node_port)):

@@ -5,7 +5,7 @@ from datetime import date, timedelta
 from typing import Final, NamedTuple
 
 from market.agents.household import Household
-from market.service.health.moment import Moment, some_of
+from market.service.health.moment import CheckMoment, some_of
 from market.store.views import Views
 from market.town.agenda import INCOMPLETE, TOO_LATE, UNDER_WAY, WAITS, Duty, moment_s
 from market.town.folder import Town
@@ -84,7 +84,7 @@ def failing_duties(town: Town, records: Records) -> list[FailingDuty]:
     return [FailingDuty(duty, len(own), own[0].at_s, own[-1].note) for duty, own in by_duty.items() if own]
 
 
-def check_journal(moment: Moment, records: Records) -> Iterator[Check]:
+def check_journal(moment: CheckMoment, records: Records) -> Iterator[Check]:
     """Yield whether duties are done on time, and whether invoices are held back."""
     if moment.last is None:
         return
@@ -100,14 +100,14 @@ def check_journal(moment: Moment, records: Records) -> Iterator[Check]:
             yield INVOICES.failing(f"are not written: {entry.note}", since_s=entry.at_s)
 
 
-def _under_way(moment: Moment, entry: Entry) -> Check:
+def _under_way(moment: CheckMoment, entry: Entry) -> Check:
     if moment.market_s - entry.at_s < STUCK_S:
         return INVOICES.ok(UNDER_WAY)
     remedy = "After a stop, wait while the service writes the rest. If no new invoice appears, restart it."
     return INVOICES.warning(f"are late, and {UNDER_WAY}", since_s=entry.at_s + STUCK_S, remedy=remedy)
 
 
-def _duties(moment: Moment, last: Entry, failing: Sequence[FailingDuty]) -> Check:
+def _duties(moment: CheckMoment, last: Entry, failing: Sequence[FailingDuty]) -> Check:
     if failing:
         failures = (
             f"{each.duty.name.lower()}, {'at' if each.times == 1 else f'{each.times} times from'} "
@@ -126,7 +126,9 @@ def _duties(moment: Moment, last: Entry, failing: Sequence[FailingDuty]) -> Chec
     return DUTIES.found(state, f"are late: {sentence}", since_s=last.at_s + slot_s, remedy=remedy)
 
 
-def check_days(moment: Moment, records: Records, views: Views, homes: Sequence[Household]) -> Iterator[Check]:
+def check_days(
+    moment: CheckMoment, records: Records, views: Views, homes: Sequence[Household]
+) -> Iterator[Check]:
     """Yield whether days were opened, and whether each home has its readings and its bill."""
     settings, today = moment.town.settings, moment.today
     first, end = today - timedelta(days=OPEN_DAYS - 1), today + timedelta(days=2)
@@ -154,7 +156,7 @@ def check_days(moment: Moment, records: Records, views: Views, homes: Sequence[H
     yield BILLS.found(state, f"not billed: {some_of(counts)}", since_s=since_s)
 
 
-def _due_s(moment: Moment, day: date) -> int:
+def _due_s(moment: CheckMoment, day: date) -> int:
     settings = moment.town.settings
     return moment_s(day + timedelta(days=1), settings.day.bills, settings)
 
@@ -169,7 +171,7 @@ def _opened(closed: Sequence[date], today: date) -> Check:
 
 
 def _readings(
-    moment: Moment, records: Records, homes: Sequence[Household], unbilled: Sequence[date]
+    moment: CheckMoment, records: Records, homes: Sequence[Household], unbilled: Sequence[date]
 ) -> Check:
     """Check the readings of only the newest unbilled days; all days of all homes would take seconds."""
     missing = {day: readings_of(moment.town, records, day).missing for day in unbilled[-LATE_DAYS:]}

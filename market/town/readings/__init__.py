@@ -1,1 +1,1 @@
-"""Meter readings: the inbox of files, the readings that a day is billed by, and estimates."""
+"""Meter readings: the inbox, the import of a file, the readings that a day is billed by, and estimates."""

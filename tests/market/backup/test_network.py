@@ -16,7 +16,7 @@ from market.backup.taking import back_up
 from market.service.duties.opening import open_days
 from market.service.duties.spot_prices import set_prices
 from market.service.health.checks import town_checks
-from market.service.renewal import Outcome, renew_keys
+from market.service.renewal import RenewalResult, renew_keys
 from market.service.views import keeping_views
 from market.town.clock import LiveClock, ReplayClock
 from market.town.folder import Town
@@ -128,7 +128,7 @@ async def test_it_learns_of_homes_keys_and_a_tariff_that_came_after_the_backup(t
         assert (new.keys / "ca/ca.pem").read_bytes() == (old.keys / "ca/ca.pem").read_bytes()
 
         new.add_homes([Household(home="cleo", meter="AT3")], now_s=int(clock.seconds()))
-        assert (await renew_keys(new, endpoint_at(new, clock)))["cleo"] is Outcome.UNKNOWN_KEY
+        assert (await renew_keys(new, endpoint_at(new, clock)))["cleo"] is RenewalResult.UNKNOWN_KEY
         await renew_keys(new, endpoint_at(new, clock), take_back=["cleo"])
         async with connected(new, clock) as market:
             assert market.records.household("bob").until == DAYS[0]

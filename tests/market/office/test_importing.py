@@ -11,7 +11,7 @@ from market.agents.household import FormerMeter, HomeBattery
 from market.agents.store import Reading, Source
 from market.billing.customers import Customer, Language, Mandate
 from market.commands.market.main import app
-from market.office.cells import Slip
+from market.office.cells import CellProblem
 from market.office.customers import customers_of
 from market.office.home_table import read_home_table
 from market.office.homes import HomeState, find_homes
@@ -191,7 +191,7 @@ def test_files_that_are_no_table_of_homes_are_refused(take):
         ("meter,name,PLZ\n1,A,4020\n", "without their streets"),
         ("meter,name\n" + "1,A\n" * 20_001, "more than 20000 rows"),
     ):
-        with pytest.raises(Slip, match=sentence):
+        with pytest.raises(CellProblem, match=sentence):
             take(content)
     assert "not closed" in take('meter,name,note\n1,A,"5 inch\n2,B,\n3,C,\n').faults[0].sentence
 

@@ -15,8 +15,9 @@ from market.local_time import SlotCalendar, time_zone
 from market.office.moves import MeterChange, Move, _slot_start_s, change_meter, move
 from market.town.agenda import Duty, Event
 from market.town.readings.day_readings import readings_of
-from market.town.readings.inbox import file_notes, take_file, take_inbox
-from market.town.refusals import ChangeRefused, Reason
+from market.town.readings.file_import import take_file
+from market.town.readings.inbox import file_notes, take_inbox
+from market.town.refusals import ChangeRefused, RefusalReason
 from tests.market.service.duties.test_monthly_invoices import CUSTOMERS
 from tests.market.service.town import FIRST, ZONE, make_town, start_s, write_readings
 
@@ -110,15 +111,15 @@ def test_a_home_that_is_added_late_gets_what_its_meter_counted_while_the_flat_wa
 @pytest.mark.parametrize(
     ("told", "reason"),
     [
-        ({"home": "nobody", "last_day": FIRST}, Reason.NO_HOME),
-        ({"last_day": FIRST, "next_home": "bob"}, Reason.NAME_TAKEN),
-        ({"last_day": FIRST, "next_home": "utility"}, Reason.NAME_TAKEN),
-        ({"last_day": FIRST, "next_home": "../ca"}, Reason.NO_NAME),
-        ({"last_day": FIRST - timedelta(days=2)}, Reason.ENDS_BEFORE),
-        ({"last_day": DAYS[1], "next_home": "cleo", "next_first_day": DAYS[1]}, Reason.BEGINS_BEFORE),
-        ({"next_home": "cleo"}, Reason.NO_LAST_DAY),
-        ({"last_day": date(9999, 12, 31)}, Reason.WRONG_YEAR),
-        ({"last_day": FIRST, "today": FIRST + timedelta(days=60)}, Reason.TOO_LATE),
+        ({"home": "nobody", "last_day": FIRST}, RefusalReason.NO_HOME),
+        ({"last_day": FIRST, "next_home": "bob"}, RefusalReason.NAME_TAKEN),
+        ({"last_day": FIRST, "next_home": "utility"}, RefusalReason.NAME_TAKEN),
+        ({"last_day": FIRST, "next_home": "../ca"}, RefusalReason.NO_NAME),
+        ({"last_day": FIRST - timedelta(days=2)}, RefusalReason.ENDS_BEFORE),
+        ({"last_day": DAYS[1], "next_home": "cleo", "next_first_day": DAYS[1]}, RefusalReason.BEGINS_BEFORE),
+        ({"next_home": "cleo"}, RefusalReason.NO_LAST_DAY),
+        ({"last_day": date(9999, 12, 31)}, RefusalReason.WRONG_YEAR),
+        ({"last_day": FIRST, "today": FIRST + timedelta(days=60)}, RefusalReason.TOO_LATE),
     ],
 )
 def test_a_refused_move_changes_nothing(clerk, told, reason):

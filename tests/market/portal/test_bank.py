@@ -20,7 +20,7 @@ from market.billing.bank.collection import Collection, read_accounts, record_rec
 from market.billing.bank.files import write_bank_files
 from market.commands.market.main import app as commands
 from market.office.bank_files import as_bank
-from market.office.invoice_runs.report import Run, keep_run
+from market.office.invoice_runs.report import RunReport, keep_run
 from market.portal.app import create_app
 from market.portal.context import Portal
 from market.portal.notices.due import FINDERS
@@ -125,7 +125,7 @@ def test_a_clerk_books_statements_and_collects_again_and_the_family_sees_it(offi
         "This would be booked" in staff.post("/office/bank/statement", data={"file": upload(COLLECTED)}).text
     )
     assert balances(office) == [0, 0]
-    keep_run(office.town, Run(today=FIRST, through=date(2024, 4, 1), bank_files=["debits-1-2.xml"]))
+    keep_run(office.town, RunReport(today=FIRST, through=date(2024, 4, 1), bank_files=["debits-1-2.xml"]))
     assert "debits-1-2.xml" in staff.get("/office/invoices").text
     confirmed(staff, "statement", file=upload(COLLECTED))
     assert "debits-1-2.xml" not in staff.get("/office/invoices").text  # nobody is to hand it in twice

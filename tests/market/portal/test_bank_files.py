@@ -18,7 +18,7 @@ from market.portal.notices.due import FINDERS
 from market.portal.notices.subscriptions import Topic
 from market.portal.people.accounts import Role
 from market.service.health.checks import town_checks
-from market.service.health.moment import Moment
+from market.service.health.moment import CheckMoment
 from market.service.health.payments import check_payments
 from market.town.agenda import Duty, events_of
 from tests.market.backup.towns import WITH_BANKS, june_town, live, restored
@@ -70,7 +70,7 @@ def mend(town):
 
 def check_of(town):
     with closing(town.records()) as records:
-        [check] = check_payments(Moment(town, start_s(JULY), False, None, None), records)
+        [check] = check_payments(CheckMoment(town, start_s(JULY), False, None, None), records)
     return check
 
 

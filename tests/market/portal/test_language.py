@@ -10,10 +10,10 @@ from market.at_home.balance_link import BalanceStatus
 from market.billing.bank.journal import Doubt
 from market.billing.bank.reasons import REASONS, UNKNOWN
 from market.portal.language import LOCALES, catalogue
-from market.town.refusals import Reason
+from market.town.refusals import RefusalReason
 from market.transactive.participant import Standing
 
-WORDS = {"gettext": None, "_": None, "AccountError": None, "Slip": None}
+WORDS = {"gettext": None, "_": None, "AccountError": None, "CellProblem": None}
 VALUE = r"%\(\w+\)s"
 READERS = [("**.py", "python"), ("**.html", "jinja2")]
 
@@ -23,7 +23,7 @@ def test_every_sentence_has_a_translation_and_no_translation_is_left_over():
     sentences = {found[2] for each in folders for found in extract_from_dir(each, READERS, keywords=WORDS)}
     sentences |= {each.sentence for each in (*Standing, *BalanceStatus)}
     sentences |= {*REASONS.values(), UNKNOWN, *(each.sentence for each in Doubt)}
-    sentences |= {each.value for each in Reason}
+    sentences |= {each.value for each in RefusalReason}
     assert len(sentences) > 50
     for language in LOCALES.keys() - {"en"}:
         assert catalogue(language).keys() == sentences

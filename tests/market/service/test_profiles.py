@@ -14,7 +14,7 @@ from market.agents.store import Reading, Source
 from market.service.duties.slots import live_slot
 from market.service.run import run
 from market.town.agenda import Duty, Event
-from market.town.readings.inbox import take_file
+from market.town.readings.file_import import take_file
 from tests.market.service.town import FIRST, HOMES, OPENS, make_town, opened, start_s, write_readings
 
 ANN = Household(home="ann", meter="AT1", feed_in_meter="AT9", battery=HomeBattery(capacity_kwh=5, power_kw=2))
@@ -48,7 +48,7 @@ def test_no_neighbour_no_own_file_and_no_single_live_slot_changes_a_forecast(tmp
         for days_ago in (3, 2, 1):
             take(days_ago, "AT2", "0.5")
         take(1, "AT1", "0.1")
-        take(1, "AT9", "2.5", told_by="ann")
+        take(1, "AT9", "2.5", uploaded_by="ann")
         live = Reading(net_wh=[1], load_wh=[1], sun_wh=[0])
         records.put_readings(start_s(OPENS), {"ann": live}, source=Source.LIVE)
         profile, _ = expected_of(town.settings.calendar, records, records.households(), FIRST)

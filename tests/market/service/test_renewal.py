@@ -13,7 +13,7 @@ from identity.credentials import AgentIdentity, SigningKey
 from identity.digests import succession_statement
 from market.agents.household import Household
 from market.billing.bills.proof import check_proof
-from market.service.renewal import Outcome, Renewal, RenewalRefused, renew_keys
+from market.service.renewal import KeyRenewal, RenewalRefused, RenewalResult, renew_keys
 from network.client import NotSubmitted, Refused
 from tests.market.backup.towns import balance_nano
 from tests.market.service.town import FIRST, OPENS, make_town, morning_after, opened, start_s, write_readings
@@ -56,7 +56,7 @@ async def test_accounts_mandates_and_proofs_outlive_the_first_certificates(tmp_p
         market.records.change_household("bob", own_agent=at_home.public_key.spki.hex())
         await market.clock.wait_until(start_s(LAST_MONTH))
         before = await balance_nano(market, "ann")
-        assert set((await renew_keys(town, endpoint_of(market))).values()) == {Outcome.RENEWED}
+        assert set((await renew_keys(town, endpoint_of(market))).values()) == {RenewalResult.RENEWED}
         assert (town.ledger().tls_path / "tls-ca.pem").read_bytes() != old_root
         async with replace(endpoint_of(market), ca_certificate=old_root).client(
             town.member("bank")
@@ -102,11 +102,11 @@ async def test_a_renewal_that_breaks_off_is_finished_by_the_next_and_leaves_a_br
             raise NotSubmitted("the ledger is away")
 
         with monkeypatch.context() as patch:
-            patch.setattr(Renewal, "_bring_agents", lose_the_ledger)
+            patch.setattr(KeyRenewal, "_bring_agents", lose_the_ledger)
             with pytest.raises(NotSubmitted):
                 await renew_keys(town, endpoint_of(market))
         outcomes = await renew_keys(town, endpoint_of(market))
-        assert (outcomes["ann"], outcomes["bob"]) == (Outcome.RENEWED, Outcome.IN_BROWSER)
+        assert (outcomes["ann"], outcomes["bob"]) == (RenewalResult.RENEWED, RenewalResult.IN_BROWSER)
     async with opened(town) as market:
         for home in ("ann", "bob"):
             await as_agent(market, home, town.agent(home).key)

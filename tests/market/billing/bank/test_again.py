@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from market.billing.bills.key import BillingError
 from market.billing.customers import Mandate
 from market.service.health.bank import check_bank
-from market.service.health.moment import Moment
+from market.service.health.moment import CheckMoment
 from tests.market.billing.bank.office import ACCOUNTS, CUSTOMERS, TODAY, collected, returned
 from tests.market.billing.bank.statements import detail, entry, transfer
 from tests.market.service.town import start_s
@@ -36,7 +36,7 @@ async def test_arrears_have_their_age_and_leave_out_debits_that_are_on_their_way
 
 async def test_a_check_warns_while_debits_are_long_due_and_no_statement_came(office):
     def check(day):
-        [found] = check_bank(Moment(office.town, start_s(day), False, None, None))
+        [found] = check_bank(CheckMoment(office.town, start_s(day), False, None, None))
         return found.state.value, found.sentence
 
     assert check(TODAY) == ("ok", "none is due yet")

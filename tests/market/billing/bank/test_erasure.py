@@ -7,7 +7,7 @@ import pytest
 
 from market.agents.household import Household
 from market.billing.bank.waiting import WaitingList, write_waiting
-from market.office.invoice_runs.report import Held, Pending, Run, keep_run
+from market.office.invoice_runs.report import Held, Pending, RunReport, keep_run
 from market.service.duties.erasure import erase_due
 from tests.market.billing.bank.office import UTILITY, Office
 from tests.market.billing.bank.statements import detail, entry
@@ -26,7 +26,7 @@ async def leaving(tmp_path, sample):
 
 
 def erase(office, **run):
-    keep_run(office.town, Run(**{"today": JULY, "through": MARCH} | run))
+    keep_run(office.town, RunReport(**{"today": JULY, "through": MARCH} | run))
     [note] = erase_due(office.town, office.records, JULY)
     assert (office.records.household("sun") is None) == (note == "sun is erased")
     return note

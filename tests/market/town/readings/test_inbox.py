@@ -14,7 +14,8 @@ from market.data.tables.table import DataError
 from market.town.agenda import Duty, Event
 from market.town.folder import Town
 from market.town.readings.day_readings import readings_of
-from market.town.readings.inbox import take_file, take_inbox
+from market.town.readings.file_import import take_file
+from market.town.readings.inbox import take_inbox
 from market.town.settings import SettingsError
 from tests.market.service.town import FIRST, make_town, start_s, write_readings
 
