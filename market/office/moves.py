@@ -58,7 +58,7 @@ class MeterChange(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class MeterTime(msgspec.Struct, frozen=True, kw_only=True):
-    """A home's meter; None where it was there before the home, or stays after it."""
+    """The time span of a home's meter; a bound is None if the meter precedes or outlasts the home."""
 
     meter: str
     feed_in: bool

@@ -1,4 +1,4 @@
-"""Services to the grid as hosted agents see them: the utility reads for all, and each signs for itself."""
+"""Grid services for hosted agents: the utility reads events for all of them, and each signs its promises."""
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass

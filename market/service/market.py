@@ -237,8 +237,8 @@ async def in_turns(
 ) -> list[T]:
     """Await calls in batches, which double in size after one that took under `TURN_S`, and else halve.
 
-    Too many would wait so long that their clients send them again, which makes a slow machine slower. Give it
-    a generator: after a failure, no further call is begun.
+    In too large a batch, calls time out and are sent again, which makes a slow machine slower. Pass a
+    generator, so that no further call is started after a failure.
     """
     results: list[T] = []
     waiting, count = iter(calls), AT_FIRST

@@ -48,7 +48,7 @@ class LiveClock:
         return time_s
 
     async def wait_until(self, time_s: int) -> None:
-        """Sleep until then."""
+        """Sleep until `time_s`."""
         while (left_s := time_s - time.time()) > 0:
             await asyncio.sleep(min(left_s, 1.0))  # the machine's time may be set, or it may have slept
 
@@ -68,7 +68,7 @@ class LedgerClock:
         return self.rule.machine_s(time_s)
 
     async def wait_until(self, time_s: int) -> None:
-        """Sleep until then."""
+        """Sleep until `time_s`."""
         while self.seconds() < time_s:
             await asyncio.sleep(min(max(self.rule.machine_s(time_s) - time.time(), 0.1), 60.0))
 
@@ -79,7 +79,7 @@ class ReplayClock:
     Parameters
     ----------
     speed : multiple of real time; 0: as fast as possible
-    slow_from_s : until then it runs as fast as possible in any case
+    slow_from_s : before this time it runs as fast as possible in any case
     rest_s : a jump makes no block unless a timer is due, or the newest block would be older than this
     """
 

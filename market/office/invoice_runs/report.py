@@ -61,7 +61,7 @@ class Document(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Held(msgspec.Struct, frozen=True, kw_only=True):
-    """A home that gets no invoice or correction for a month yet, and why."""
+    """An invoice or correction that is held back: its home, its month, and the reasons."""
 
     home: str
     month: date
@@ -69,7 +69,7 @@ class Held(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Pending(msgspec.Struct, frozen=True, kw_only=True):
-    """Money of a home and month that is not yet asked for, or paid out; positive: the home pays."""
+    """An amount of a home and month that is not yet invoiced or paid out; positive if the home pays."""
 
     home: str
     month: date

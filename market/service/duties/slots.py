@@ -1,4 +1,4 @@
-"""Each slot: hosted agents plan again, and, where their homes have chosen that, order for a later one."""
+"""Each slot: hosted agents plan again, and place orders if their homes have chosen that."""
 
 from market.service.duties.grid_services import keep_baselines
 from market.service.duties.orders import place_orders
@@ -7,7 +7,7 @@ from market.town.agenda import DutyResult, Event
 
 
 async def live_slot(market: Market, event: Event) -> DutyResult:
-    """Close the slot that is over, let hosted agents plan on, and order for the slot after the next."""
+    """Close the slot that has ended, let hosted agents plan again, and order for the slot after the next."""
     if market.before_planning is not None:
         await market.before_planning(event.at_s)
     await keep_baselines(market)

@@ -1,4 +1,4 @@
-"""Whether service and portal are new enough for their network; they also tell it which release they run."""
+"""Check that service and portal are new enough for their network, and declare their release to it."""
 
 from collections.abc import Sequence
 from contextlib import suppress
@@ -51,7 +51,7 @@ DECLARING: Final = {
 
 
 def declare_release(town: Town, endpoint: Endpoint, process: Process, tasks: Supervisor) -> None:
-    """Tell a gateway this process's release, and report how that stands to the ledger's rules."""
+    """Declare this process's release to a gateway, and report whether it knows the ledger's rules."""
     concern = RELEASE[PARTS[process]]
     with (
         Client(
@@ -61,7 +61,7 @@ def declare_release(town: Town, endpoint: Endpoint, process: Process, tasks: Sup
             patience_s=PATIENCE_S,
             clock=endpoint.clock,
         ) as client,
-        suppress(ClientError),  # a lost gateway or a wrong clock, of which other checks tell
+        suppress(ClientError),  # a lost gateway or a wrong clock, which other checks report
     ):
         found = client.declare(process)
         if (newer := newer_rules(found.rules_version)) is None:
@@ -90,7 +90,7 @@ def _read_bills(town: Town, client: Client, now_s: int) -> None:
 
 
 def with_too_old(checks: Sequence[Check]) -> list[Check]:
-    """Return checks in which a program that any duty or task finds too old fails, and does not just run."""
+    """Return the checks, with `release` failing if any duty or task has found the program too old."""
     found = {each.key: each for each in checks}
     for part, concern in RELEASE.items():
         own = found.get(f"{part}.release")

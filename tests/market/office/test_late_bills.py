@@ -56,8 +56,10 @@ async def live(market, days, meters=("AT1", "AT2", "AT3")):
     return note
 
 
-def report(market, home, **told):
-    move(market.town, market.records, Move(home=home, **told), today=market.day(int(market.clock.seconds())))
+def report(market, home, **fields):
+    move(
+        market.town, market.records, Move(home=home, **fields), today=market.day(int(market.clock.seconds()))
+    )
 
 
 def hours_of(energy_wh):
@@ -86,9 +88,9 @@ async def check(market, day, **homes):
     billed = {home: (await bill_of(market, home, day)).amount_nano for home in homes}
     assert billed == pytest.approx(expected, abs=10_000)  # prices are whole nano a Wh
     assert all(billed[home] == 0 for home in homes.keys() - hours)
-    told = market.records.statements(start_s(day), start_s(day) + 1)
-    assert {each.home for each in told} == homes.keys()
-    assert not any(each.wrong for each in await audit(market.member("auditor"), told))
+    statements = market.records.statements(start_s(day), start_s(day) + 1)
+    assert {each.home for each in statements} == homes.keys()
+    assert not any(each.wrong for each in await audit(market.member("auditor"), statements))
 
 
 async def is_registered(market, home):
@@ -201,8 +203,8 @@ async def test_a_changed_meter_that_stays_silent_is_estimated_and_corrected(tmp_
     homes = [Household(home=each.home, meter=each.meter, since=days[0]) for each in HOMES]
     async with opened(make_town(tmp_path / "town", homes)) as market:
         await live(market, days[:2])
-        told = MeterChange(home="ann", meter="AT8", at=datetime(2024, 6, 4, 11, tzinfo=ZONE))
-        change_meter(market.town, market.records, told, today=days[2])
+        change = MeterChange(home="ann", meter="AT8", at=datetime(2024, 6, 4, 11, tzinfo=ZONE))
+        change_meter(market.town, market.records, change, today=days[2])
         assert "by estimates" not in await live(market, days[2:4], ("AT2", "AT3"))
         assert f"{days[1]}: 3 homes billed, 2 by their meters, 1 by estimates" in await live(
             market, days[4:], ("AT2", "AT3")

@@ -37,13 +37,13 @@ class Clerk:
         write_readings(self.town.inbox / name, day, meters=meters, kwh=kwh)
         return take_inbox(self.town, self.records)
 
-    def move(self, home="ann", today=TODAY, save=True, **told):
-        return move(self.town, self.records, Move(home=home, **told), today=today, save=save)
+    def move(self, home="ann", today=TODAY, save=True, **fields):
+        return move(self.town, self.records, Move(home=home, **fields), today=today, save=save)
 
-    def change(self, meter, day, hour, home="ann", minute=0, **told):
+    def change(self, meter, day, hour, home="ann", minute=0, **fields):
         at = datetime(day.year, day.month, day.day, hour, minute, tzinfo=ZONE)
         return change_meter(
-            self.town, self.records, MeterChange(home=home, meter=meter, at=at, **told), today=TODAY
+            self.town, self.records, MeterChange(home=home, meter=meter, at=at, **fields), today=TODAY
         )
 
     def hours(self, home, day):
@@ -109,7 +109,7 @@ def test_a_home_that_is_added_late_gets_what_its_meter_counted_while_the_flat_wa
 
 
 @pytest.mark.parametrize(
-    ("told", "reason"),
+    ("fields", "reason"),
     [
         ({"home": "nobody", "last_day": FIRST}, RefusalReason.NO_HOME),
         ({"last_day": FIRST, "next_home": "bob"}, RefusalReason.NAME_TAKEN),
@@ -122,9 +122,9 @@ def test_a_home_that_is_added_late_gets_what_its_meter_counted_while_the_flat_wa
         ({"last_day": FIRST, "today": FIRST + timedelta(days=60)}, RefusalReason.TOO_LATE),
     ],
 )
-def test_a_refused_move_changes_nothing(clerk, told, reason):
+def test_a_refused_move_changes_nothing(clerk, fields, reason):
     with pytest.raises(ChangeRefused) as refusal:
-        clerk.move(**told)
+        clerk.move(**fields)
     assert refusal.value.reason is reason
     assert (tuple(clerk.records.households()), clerk.records.due_days()) == (HOMES, {})
     assert not (clerk.town.keys / "cleo").exists()
@@ -249,8 +249,8 @@ def test_the_commands_preview_enter_and_correct(read, tmp_path):
     read.records.note(Event(start_s(TODAY), Duty.BILL, 0, 0), "done")
     assert "nothing is changed yet" in run("move", "--out", DAYS[2], "--next", "cleo", "--preview")
     assert f"meter NEW from {DAYS[1]} 11:00" in run("change-meter", "NEW", "--at", f"{DAYS[1]} 11:00")
-    told = json.loads(run("move", "--out", DAYS[2], "--next", "cleo", "--in", DAYS[4], "--json"))
-    assert (told["new_homes"], told["days"]) == (["cleo"], [str(day) for day in DAYS[3:]])
+    result = json.loads(run("move", "--out", DAYS[2], "--next", "cleo", "--in", DAYS[4], "--json"))
+    assert (result["new_homes"], result["days"]) == (["cleo"], [str(day) for day in DAYS[3:]])
     assert "say what has changed" in run("move", code=2)
     run("change-home", "--meter", "TYPO", "--until", DAYS[1])
     take_file(read.town, read.records, write_readings(tmp_path / "day.csv", DAYS[1], meters=["TYPO"]))

@@ -119,11 +119,11 @@ async def test_a_trade_between_organisations_gains_nothing_once_the_seller_is_fo
         assert await paid_nano(buyer) == tariff_nano - 500 * (200_000 - 130_000)
         await morning_after(seller, FIRST)
         assert await paid_nano(seller) == 500 * (200_000 - 130_000)
-        told = buyer.records.statements(start_s(FIRST), start_s(FIRST) + 1)
-        assert "other organisations have missed" in (await audit(buyer.utility, told))[0].wrong[0]
+        statements = buyer.records.statements(start_s(FIRST), start_s(FIRST) + 1)
+        assert "other organisations have missed" in (await audit(buyer.utility, statements))[0].wrong[0]
 
         for later in (1, 2):
             await morning_after(buyer, FIRST + timedelta(days=later))
             assert await paid_nano(buyer) == tariff_nano
             assert (await bill_of(buyer, "ann")).version == 2
-        assert (await audit(buyer.utility, told))[0].wrong == []
+        assert (await audit(buyer.utility, statements))[0].wrong == []

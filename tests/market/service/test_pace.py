@@ -29,14 +29,14 @@ def test_ticks_must_keep_their_rhythm_and_never_let_set_points_expire(taken_s, s
 def test_slow_work_is_told_with_its_remedy_until_the_work_is_quick_again():
     tasks, times_s = Supervisor(), iter([0, 600, 900, 1_500, 1_800, 1_801])
     watch = Stopwatch(tasks, lambda taken_s: judge_slots(taken_s, 900), rounds=2, seconds=times_s.__next__)
-    told = []
+    checks = []
     for _ in range(3):
         with watch.timing():
             pass
-        told += tasks.checks()
-    assert [each.state for each in told] == ["warning", "warning", "ok"]
-    assert told[0].sentence == "the work of a slot takes 600 s of its 900 s"
-    assert "faster machine" in told[0].remedy
+        checks += tasks.checks()
+    assert [each.state for each in checks] == ["warning", "warning", "ok"]
+    assert checks[0].sentence == "the work of a slot takes 600 s of its 900 s"
+    assert "faster machine" in checks[0].remedy
 
 
 async def test_each_slot_of_the_service_is_timed(tmp_path):

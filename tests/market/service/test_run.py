@@ -65,12 +65,14 @@ async def test_status_shows_a_duty_that_fails_in_its_slots_until_it_is_done(tmp_
         with monkeypatch.context() as broken:
             broken.setitem(DUTIES, Duty.SLOT, flawed)
             await run(market, until_s=until_s)
-        shown, told = (attempt(line, market.town.path) for line in ("market status", "market status --json"))
-        assert (shown.exit_code, told.exit_code) == (1, 1)
+        shown, as_json = (
+            attempt(line, market.town.path) for line in ("market status", "market status --json")
+        )
+        assert (shown.exit_code, as_json.exit_code) == (1, 1)
         assert (
             "FAILING market.duties: slot, 2 times from 2024-06-01 02:00 on: KeyError: 'flaw'" in shown.stdout
         )
-        assert json.loads(told.stdout)["failing"][0]["times"] == 2
+        assert json.loads(as_json.stdout)["failing"][0]["times"] == 2
         await run(market, until_s=until_s + 3_600)
         assert attempt("market status", market.town.path).exit_code == 0
         event = events_of(market.settings, OPENS)[0]

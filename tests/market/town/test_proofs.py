@@ -72,13 +72,13 @@ async def live(folder):
         proof = replace(await prove(market, "ann"), invoice=latest_invoice(town, "ann", DAYS[0]))
         bills = [await bill_of(market, "ann", day) for day in DAYS]
         others = await prove(market, "bob")
-        told = HomeAmount(
+        amount = HomeAmount(
             party_id="town.ann",
             digest=bills[1].digest,
             private_digest=bills[1].private_digest,
             amount_nano=bills[1].amount_nano + 1,
         )
-        wrong = BillHomes(slot_start_s=bills[1].slot_start_s, sums=bills[1].sums, bills=[told])
+        wrong = BillHomes(slot_start_s=bills[1].slot_start_s, sums=bills[1].sums, bills=[amount])
         await market.utility.submit("metering:bill_homes", wrong)
         return SimpleNamespace(
             hash=town.ledger().genesis().hash,
@@ -111,16 +111,19 @@ def test_a_proof_adds_the_vat_of_a_self_billed_invoice(month):
     issued = month.sellers
     income_cents = sum(line.cents for line in issued.invoice.income if line.part == "income")
     vat_cents = int(-income_cents * issued.invoice.vat_percent + 50) // 100
-    told = Invoiced(
+    invoiced = Invoiced(
         number=2, first=issued.first, last=issued.last, total_cents=issued.invoice.total_cents - vat_cents
     )
-    assert "asks for" in check_proof(replace(month.others, invoice=told), month.hash).wrong[0]
-    assert check_proof(replace(month.others, invoice=replace(told, self_billed=True)), month.hash).wrong == []
+    assert "asks for" in check_proof(replace(month.others, invoice=invoiced), month.hash).wrong[0]
+    assert (
+        check_proof(replace(month.others, invoice=replace(invoiced, self_billed=True)), month.hash).wrong
+        == []
+    )
 
 
 def test_an_invoice_with_days_off_the_ledger_is_not_proven_and_not_called_wrong(month):
-    told = replace(month.proof.invoice, total_cents=1, off_ledger=True)
-    verdict = check_proof(replace(month.proof, invoice=told), month.hash)
+    invoiced = replace(month.proof.invoice, total_cents=1, off_ledger=True)
+    verdict = check_proof(replace(month.proof, invoice=invoiced), month.hash)
     assert (verdict.wrong, verdict.invoice_cents) == ([], None)
     assert "its total is as the utility states it" in verdict.unproven[0]
 

@@ -262,10 +262,12 @@ def clerks_steps(portal):
     def command(*words):
         return CliRunner().invoke(app, ["invoices", str(town.path), *words])
 
-    told = command()
-    assert told.exit_code == 1
-    assert f"2024-06, bob: held back: 2024-06-10: {NO_READINGS}" in told.stdout
-    assert "1 invoices: 16.66 to collect, 0.00 to pay out; nothing is written without --write" in told.stdout
+    preview = command()
+    assert preview.exit_code == 1
+    assert f"2024-06, bob: held back: 2024-06-10: {NO_READINGS}" in preview.stdout
+    assert (
+        "1 invoices: 16.66 to collect, 0.00 to pay out; nothing is written without --write" in preview.stdout
+    )
     assert clerk.post("/office/invoices", data={"write": "yes"}).status_code == 409
     page = clerk.post("/office/invoices", follow_redirects=True).text
     assert all(

@@ -57,8 +57,8 @@ async def test_live_readings_count_until_the_meter_tells_and_corrections_come_we
         assert (await bill_of(market, "ann")).amount_nano == estimated.amount_nano
         assert (await bill_of(market, "bob")).amount_nano == measured.amount_nano
         assert market.records.due_days() == {}
-        told = market.records.statements(start_s(FIRST), start_s(FIRST) + 1)
-        assert [check.wrong for check in await audit(market.member("auditor"), told)] == [[], []]
+        statements = market.records.statements(start_s(FIRST), start_s(FIRST) + 1)
+        assert [check.wrong for check in await audit(market.member("auditor"), statements)] == [[], []]
 
 
 async def test_a_correction_after_the_ledger_has_closed_a_day_changes_nothing_and_the_journal_says_so(town):

@@ -65,9 +65,9 @@ async def test_in_the_example_of_make_serve_books_clear_and_three_homes_plan_by_
         assert have_traded == [each.agent_orders for each in homes]
         assert views.totals(slots.start, slots.stop)[0].shared_wh > 0
         at_home = {each.home for each in homes if not each.is_hosted}
-        told = records.readings(slots.start, slots.stop, source=Source.LIVE)[slots.start]
+        live = records.readings(slots.start, slots.stop, source=Source.LIVE)[slots.start]
         assert len(at_home) == 3
-        assert at_home.isdisjoint([*records.plans(), *records.day_plans(slots.start), *told])
+        assert at_home.isdisjoint([*records.plans(), *records.day_plans(slots.start), *live])
 
 
 @pytest.mark.long

@@ -51,12 +51,12 @@ async def prices_of(market, day):
 
 async def session_notes(market, until_s):
     """Run the service, at first from a little before noon; return what it says of sessions."""
-    told, from_s = [], at(market.day(until_s), 11)
+    heard, from_s = [], at(market.day(until_s), 11)
     await market.clock.wait_until(from_s)
     await run(
-        market, from_s=from_s, until_s=until_s, told=lambda event, note: told.append((event.duty, note))
+        market, from_s=from_s, until_s=until_s, told=lambda event, note: heard.append((event.duty, note))
     )
-    return [note for duty, note in told if duty is Duty.SESSION]
+    return [note for duty, note in heard if duty is Duty.SESSION]
 
 
 async def book_of(market, day):

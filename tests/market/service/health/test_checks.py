@@ -55,13 +55,13 @@ def test_the_alert_rules_pass_their_own_tests():
 
 def test_status_fails_after_days_down_and_only_warns_during_a_restart(town):
     now_s = int(time.time())
-    for beat, exit_code, told in (
+    for beat, exit_code, expected in (
         (Heartbeat(at_s=now_s, has_ended=True), 0, "WARNING market.service: is stopped"),
         (Heartbeat(at_s=now_s - 10 * DAY_S), 1, "FAILING market.service: has crashed"),
     ):
         write_note(file_of(town, "service"), beat)
         shown = attempt("market status", town.path)
-        assert (shown.exit_code, told in shown.stdout) == (exit_code, True)
+        assert (shown.exit_code, expected in shown.stdout) == (exit_code, True)
     assert checks_of(town)["market.service"].since_s == now_s - 10 * DAY_S
     with town.take_duties(print):
         assert "no sign of life" in checks_of(town)["market.service"].sentence

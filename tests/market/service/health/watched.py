@@ -152,9 +152,9 @@ class Watched:
     def _console(self, states):
         if self.page("/console.json")[0] == 401:  # also when the clock was set back
             self.page("/sign-in", STAFF)
-        (code, told), (_, shown) = self.page("/console.json"), self.page("/console")
+        (code, report), (_, shown) = self.page("/console.json"), self.page("/console")
         assert code == 200, self.log("portal")
-        checks = _by_key(json.loads(told)["checks"])
+        checks = _by_key(json.loads(report)["checks"])
         cards = [f'{state}" id="{key}"' for key, state in states.items() if state != "ok"]
         return _has(checks, states) and all(each in shown for each in cards)
 
@@ -171,8 +171,8 @@ class Watched:
         return json.loads(self._status.stdout.readline())
 
     def _told(self, states):
-        exit_code, told = self.status()
-        checks = _by_key(told["checks"])
+        exit_code, report = self.status()
+        checks = _by_key(report["checks"])
         assert exit_code == any(each["state"] == "failing" for each in checks.values())
         for each in checks.values():
             assert each["since_s"]

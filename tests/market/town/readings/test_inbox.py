@@ -44,10 +44,10 @@ def test_files_are_moved_with_what_is_wrong_and_one_bad_file_or_home_stops_no_ot
     notes = take_inbox(town, records)
     assert sorted(notes) == ["bad.csv is refused", "half.csv is used in part"]
     assert [each.name for each in inbox.iterdir() if each.is_file()] == ["coming.csv.part"]
-    told = (inbox / "done" / "half.csv.txt").read_text()
-    assert f"{inbox}/done/half.csv, line 26, column load_kwh: 'many' is " in told
-    assert "; write a plain decimal" in told
-    assert "no home has the meter AT9; add its home" in told
+    note = (inbox / "done" / "half.csv.txt").read_text()
+    assert f"{inbox}/done/half.csv, line 26, column load_kwh: 'many' is " in note
+    assert "; write a plain decimal" in note
+    assert "no home has the meter AT9; add its home" in note
     assert "bad.csv" in (inbox / "refused" / "bad.csv.txt").read_text()
     for day in (FIRST, NEXT):
         found = readings_of(town, records, day)
@@ -90,17 +90,17 @@ def test_a_file_of_the_same_name_replaces_no_earlier_one(town, records):
 
 
 def test_a_worse_reading_never_replaces_a_better_one_and_an_equal_one_does(town, records, tmp_path):
-    def told(kwh, status):
+    def imported(kwh, status):
         taken = take_file(town, records, write_readings(tmp_path / "new.csv", kwh=kwh, status=status))
         reading = readings_of(town, records, FIRST).known["ann"]
         return len(taken.days), reading.net_wh[0], reading.quality[0]
 
-    assert told("0.1", "L3") == (1, 100, Quality.ESTIMATED)
-    assert told("0.2", "L2") == (1, 200, Quality.PROVISIONAL)
-    assert told("0.3", "L3") == (0, 200, Quality.PROVISIONAL)
-    assert told("0.4", "L1") == (1, 400, Quality.MEASURED)
-    assert told("0.4", "L1") == (0, 400, Quality.MEASURED)
-    assert told("0.5", "") == (1, 500, Quality.MEASURED)
+    assert imported("0.1", "L3") == (1, 100, Quality.ESTIMATED)
+    assert imported("0.2", "L2") == (1, 200, Quality.PROVISIONAL)
+    assert imported("0.3", "L3") == (0, 200, Quality.PROVISIONAL)
+    assert imported("0.4", "L1") == (1, 400, Quality.MEASURED)
+    assert imported("0.4", "L1") == (0, 400, Quality.MEASURED)
+    assert imported("0.5", "") == (1, 500, Quality.MEASURED)
 
 
 def test_two_files_that_have_a_part_of_a_day_each_make_it_whole():
