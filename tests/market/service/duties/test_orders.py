@@ -12,7 +12,7 @@ from market.service import market as markets
 from market.service.duties import orders
 from market.service.duties.orders import place_orders
 from market.service.run import run
-from market.town.agenda import DONE, INCOMPLETE, Duty
+from market.town.agenda import DONE, INCOMPLETE, Duty, DutyResult
 from tests.market.service.town import FIRST, make_town, opened, start_s
 
 NOON_S = start_s(FIRST) + 12 * 3_600
@@ -36,7 +36,7 @@ async def order(market, slot_start_s, *energies_wh):
 
 
 async def test_the_note_counts_orders_that_are_refused_displaced_or_late(market, monkeypatch):
-    assert await order(market, NOON_S, 100, 200, 300, 10, 0) == ("", 600)
+    assert await order(market, NOON_S, 100, 200, 300, 10, 0) == (DutyResult(), 600)
 
     result, demand_wh = await order(market, NOON_S + 3_600, 100, 900_000, 0, 0, 0)
     assert (result.note, demand_wh) == ("1 of 2 orders are in the book: 1 refused with BEYOND_CAPACITY", 100)
