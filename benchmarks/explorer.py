@@ -23,7 +23,7 @@ from market.portal.app import create_app
 from market.portal.context import Portal
 from market.portal.people.accounts import Accounts, Role
 from market.service.views import open_views
-from market.store.blocks import Call, ReadBlock, read_block
+from market.store.blocks import BlockTransaction, ReadBlock, read_block
 from market.store.indexer import Indexer
 from market.store.search import position_of
 from market.store.views import Views
@@ -101,9 +101,13 @@ def _block(height: int, time_s: int) -> ReadBlock:
             event = Event(
                 height, place, time_s, tx_id.hex(), "auction", "order_placed", b'{"owner":%b}' % party
             )
-            calls.append(Call(place, signed, TransactionResult(tx_id.hex(), Status.OK, b"{}"), [event]))
+            calls.append(
+                BlockTransaction(place, signed, TransactionResult(tx_id.hex(), Status.OK, b"{}"), [event])
+            )
         else:
-            calls.append(Call(place, signed, TransactionResult(tx_id.hex(), Status.REFUSED, REFUSAL), []))
+            calls.append(
+                BlockTransaction(place, signed, TransactionResult(tx_id.hex(), Status.REFUSED, REFUSAL), [])
+            )
     header = cometbft_pb2.Block(header=cometbft_pb2.Header(height=height)).SerializeToString()
     return read_block(LedgerBlock(height, time_s, header, b"", ()), (), time_s)._replace(calls=calls)
 

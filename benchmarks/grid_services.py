@@ -28,7 +28,7 @@ from market.agents.household import Household
 from market.agents.store import Source
 from market.grid.operator import list_events, list_promises
 from market.homes.checks import FloatArray
-from market.replay.grid import GridScript, HomeOptIn, Step
+from market.replay.grid import GridScript, HomeOptIn, ScriptStep
 from market.replay.result import TownResult
 from market.replay.run import replay
 from market.replay.town import BATTERY, EXAMPLE_TARIFF, Replayed, open_town
@@ -75,17 +75,19 @@ def script_of(replayed: Replayed, homes: Sequence[str]) -> GridScript:
     )
     steps, opens_s = [], replayed.start_s + HOUR_S
     for terms in (response, reserve):
-        steps.append(Step(opens_s, OpenProgramme(programme_id=terms.service.value, terms=terms)))
-        steps += [Step(opens_s, HomeOptIn(home, terms.service.value, OPT_IN_W)) for home in homes]
+        steps.append(ScriptStep(opens_s, OpenProgramme(programme_id=terms.service.value, terms=terms)))
+        steps += [ScriptStep(opens_s, HomeOptIn(home, terms.service.value, OPT_IN_W)) for home in homes]
     for number in range(FIRST_EVENT, replayed.days):
         midnight = settings.slots_of(replayed.first + timedelta(days=number)).start
         name, hour, hours = ("reserve", 17, 4) if number % 2 else ("demand-response", 18, 2)
         start_s = midnight + hour * HOUR_S
-        steps.append(Step(midnight, Announce(programme_id=name, start_s=start_s, duration_s=hours * HOUR_S)))
+        steps.append(
+            ScriptStep(midnight, Announce(programme_id=name, start_s=start_s, duration_s=hours * HOUR_S))
+        )
         if number % 2:
             ref = EventRef(organisation=settings.organisation, programme_id=name, start_s=start_s)
             called_s = start_s + number // 2 % hours * HOUR_S
-            steps.append(Step(called_s - settings.slot_s, CallReserve(event=ref, start_s=called_s)))
+            steps.append(ScriptStep(called_s - settings.slot_s, CallReserve(event=ref, start_s=called_s)))
     return WithoutNotice(10_000 * NANO, steps)
 
 

@@ -48,7 +48,7 @@ class BackupDamaged(BackupError):
         super().__init__(f"{file}: is not a whole backup of a market ({reason}); use another one")
 
 
-class Member(msgspec.Struct, frozen=True):
+class ArchivedFile(msgspec.Struct, frozen=True):
     """Size in bytes and hexadecimal SHA-256 of one file."""
 
     size: int
@@ -85,7 +85,7 @@ class Manifest(msgspec.Struct, frozen=True, kw_only=True):
     format: int = FORMAT
     facts: Facts
     folders: list[str]
-    files: dict[str, Member]
+    files: dict[str, ArchivedFile]
 
 
 def pack(folder: Path, facts: Facts, out: Path) -> None:
@@ -192,9 +192,9 @@ def _unspelled(name: str) -> str:
     return os.fsdecode(unquote_to_bytes(name))
 
 
-def _member(path: Path) -> Member:
+def _member(path: Path) -> ArchivedFile:
     with path.open("rb") as content:
-        return Member(path.stat().st_size, hashlib.file_digest(content, "sha256").hexdigest())
+        return ArchivedFile(path.stat().st_size, hashlib.file_digest(content, "sha256").hexdigest())
 
 
 def _add(archive: tarfile.TarFile, name: str, content: IO[bytes], *, size: int, at_s: float) -> None:

@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 from msgspec.structs import asdict
 
 from identity import files
-from market.backup import archive, databases, lost_invoices, places
+from market.backup import archive, databases, lost_invoices, settings_edits
 from market.backup.archive import BackupError, Facts
 from market.backup.catching_up import Missed, catch_up
 from market.backup.lost_invoices import Resumed
@@ -37,7 +37,7 @@ PATIENCE_S: Final = 2.0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Wishes:
+class RestoreOptions:
     """The options of a restore.
 
     Attributes
@@ -67,7 +67,7 @@ class Restored(NamedTuple):
 def restore(
     file: Path,
     folder: Path,
-    wishes: Wishes,
+    wishes: RestoreOptions,
     *,
     clock: Clock = time.time,
     tell: Callable[[str], None] = lambda _: None,
@@ -83,13 +83,15 @@ def restore(
         facts = archive.unpack(file, scratch).facts
         notes = [f"damaged before the backup: {each}" for each in problems_of(scratch)]
         urls = _urls(Town(scratch), wishes)
-        places.set_databases(scratch / SETTINGS, urls)  # refuses a wrong one before anything else is done
+        # Refuses a wrong one before anything else is done.
+        settings_edits.set_databases(scratch / SETTINGS, urls)
         databases.require_empty(urls)
-        places.set_databases(scratch / SETTINGS, {})  # until the end, all work is done on the backup's files
+        # Until the end, all work is done on the backup's files.
+        settings_edits.set_databases(scratch / SETTINGS, {})
         if wishes.gateways:
             if facts.is_solo:
                 raise BackupError("--gateway: this market has its own ledger; leave the option out")
-            places.set_gateways(scratch / SETTINGS, wishes.gateways)
+            settings_edits.set_gateways(scratch / SETTINGS, wishes.gateways)
         town, missed = Town(scratch), None
         _require_possible(town, facts, wishes)
         _require_gone(town, facts)
@@ -107,7 +109,7 @@ def restore(
         # Otherwise sessions that ended after the backup would be valid again.
         (town.keys / "portal.key").unlink(missing_ok=True)
         note_backup(town, made_at_s=facts.made_at_s, last_invoice=facts.last_invoice)
-        places.set_databases(scratch / SETTINGS, urls)
+        settings_edits.set_databases(scratch / SETTINGS, urls)
         tell("the databases are filled")
         databases.load(scratch, urls)
     return Restored(facts, missed, invoices, notes)
@@ -148,7 +150,7 @@ def _make_durable(folder: Path) -> None:
             os.close(descriptor)
 
 
-def _urls(town: Town, wishes: Wishes) -> dict[str, str]:
+def _urls(town: Town, wishes: RestoreOptions) -> dict[str, str]:
     """Return the databases that are not files in the town's folder; an old machine's files are not there."""
     stated = {} if wishes.sqlite else asdict(town.settings.databases)
     urls = {name: url for name, url in stated.items() if url and not url.startswith("sqlite")}
@@ -158,7 +160,7 @@ def _urls(town: Town, wishes: Wishes) -> dict[str, str]:
     return urls
 
 
-def _require_possible(town: Town, facts: Facts, wishes: Wishes) -> None:
+def _require_possible(town: Town, facts: Facts, wishes: RestoreOptions) -> None:
     if wishes.last_invoice is not None:
         lost_invoices.require_at_least(wishes.last_invoice, facts.last_invoice, "the backup has")
     with closing(town.records()) as records:

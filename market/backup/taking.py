@@ -54,7 +54,7 @@ Listing = dict[str, tuple[int, int, int] | None]
 """By name: a file's inode, size in bytes and time of change in nanoseconds; None for a folder."""
 
 
-class Taken(NamedTuple):
+class BackupResult(NamedTuple):
     """A new backup; `problems` lists damage that the market already had."""
 
     file: Path
@@ -62,7 +62,7 @@ class Taken(NamedTuple):
     problems: list[str]
 
 
-def back_up(town: Town, to: Path, *, tell: Tell = lambda _: None) -> Taken:
+def back_up(town: Town, to: Path, *, tell: Tell = lambda _: None) -> BackupResult:
     """Write a backup as a new file, or into a folder under a name of its own; it appears whole or not at all.
 
     Raises
@@ -87,10 +87,10 @@ def back_up(town: Town, to: Path, *, tell: Tell = lambda _: None) -> Taken:
         files.sync_folder(folder)
         if not problems:
             note_backup(town, made_at_s=made_at_s, last_invoice=facts.last_invoice)
-    return Taken(file, facts, problems)
+    return BackupResult(file, facts, problems)
 
 
-def prune(newest: Taken, keep: int) -> list[Path]:
+def prune(newest: BackupResult, keep: int) -> list[Path]:
     """Delete all but the newest backups that were named like this one, of its market; return those."""
     own = []
     for file in newest.file.parent.glob(f"{newest.facts.organisation}-????????T??????Z{SUFFIX}"):

@@ -71,7 +71,7 @@ class Utility(Record, frozen=True, kw_only=True):
     vat_id : empty if it has none
     contact : where homes can ask, such as an e-mail address
     pay_within_days : how long after its date an invoice is due
-    notice_days : how long before a direct debit the home must be told; 14 unless its terms agree on less
+    notice_days : how long before a direct debit the home must be notified; 14 unless its terms agree on less
     town, country : of its address, for banks outside the EEA; empty: as in the last line, and in the IBAN
     complaints : where homes can complain, such as the regulator's arbitration board
     carry_below_cents : a correction of less waits for the home's next invoice

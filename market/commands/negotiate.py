@@ -238,8 +238,8 @@ def list_negotiations(
     kept = [Negotiations(NegotiationKey.load(home), home / "negotiations") for home in homes]
     found, now_s = [both for each in kept for both in each.by_peer.items()], int(time.time())
     if as_json:  # without addresses, which would link a home to its keys
-        told = [{"side": each.side, "state": each.state(now_s), "terms": each.terms} for _, each in found]
-        typer.echo(msgspec.json.encode(told))
+        listed = [{"side": each.side, "state": each.state(now_s), "terms": each.terms} for _, each in found]
+        typer.echo(msgspec.json.encode(listed))
         return
     for peer, each in found:
         typer.echo(f"{peer} {each.state(now_s)}, as {each.side}: {_in_words(each.terms)}")

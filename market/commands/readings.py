@@ -178,8 +178,8 @@ def _show_homes(homes: list[dict[str, Any]]) -> None:
 
 
 def _warnings(found: MeterFile) -> list[str]:
-    told = [each.text for each in found.findings.warnings if each.home not in found.faults]
-    return [*told, *coverage_warnings(found)]
+    warnings = [each.text for each in found.findings.warnings if each.home not in found.faults]
+    return [*warnings, *coverage_warnings(found)]
 
 
 def _warn(warnings: list[str]) -> None:

@@ -127,11 +127,11 @@ def _check_spot(tariff: Tariff) -> tuple[str, list[str]]:
     days = (first + timedelta(days=more) for more in range((last - first).days + 1))
     gaps = [day for day in days if not all(at_s in series for at_s in quarters_of(day, tariff.zone))]
     lowest, highest = (f"{pick(series.values()) / CENT_PER_KWH:.2f}" for pick in (min, max))
-    told = f"{source.name}, {first} to {last}, from {lowest} to {highest} cents per kWh"
+    summary = f"{source.name}, {first} to {last}, from {lowest} to {highest} cents per kWh"
     warnings = spot_unit_doubts(tariff, series.values())
     if gaps:
         warnings.append(f"spot prices are not complete on {len(gaps)} of these days, first on {gaps[0]}")
-    return told, warnings
+    return summary, warnings
 
 
 def _read_earlier(name_or_file: str) -> Tariff:

@@ -60,11 +60,11 @@ class MeasuredDays:
     @property
     def notes(self) -> list[str]:
         """Sentences on the homes that were left out, and the first warnings about the others."""
-        told = [f"{self.file}: {each.text}" for each in self.warnings if each.home not in self.faults]
-        if len(told) > MOST_WARNINGS:
-            more = f"{len(told) - MOST_WARNINGS} more warnings: see wattloom readings check {self.file}"
-            told = [*told[:MOST_WARNINGS], more]
-        return [*told, *(f"{home} is left out: {fault}" for home, fault in self.faults.items())]
+        warnings = [f"{self.file}: {each.text}" for each in self.warnings if each.home not in self.faults]
+        if len(warnings) > MOST_WARNINGS:
+            more = f"{len(warnings) - MOST_WARNINGS} more warnings: see wattloom readings check {self.file}"
+            warnings = [*warnings[:MOST_WARNINGS], more]
+        return [*warnings, *(f"{home} is left out: {fault}" for home, fault in self.faults.items())]
 
     def starts(self) -> range:
         """Return when each slot begins."""

@@ -16,11 +16,11 @@ import msgspec
 import stdnum.iban
 from msgspec.structs import replace
 
-from market.billing.bank import again, booking, counting
-from market.billing.bank.arrears import Arrears, Line, find_arrears, line_of
+from market.billing.bank import booking, follow_ups, posting
+from market.billing.bank.arrears import Arrears, MovementLine, find_arrears, line_of
 from market.billing.bank.camt import read_statements
-from market.billing.bank.items import Books, OpenItem
-from market.billing.bank.journal import Step, Summary, append
+from market.billing.bank.items import OpenItem, Receivables
+from market.billing.bank.journal import JournalStep, Summary, append
 from market.billing.bills.key import BillingError
 from market.billing.invoicing.numbering import BANK, read_gap, require_resumed, state_format, writing
 from market.endpoint import LedgerClient
@@ -49,7 +49,7 @@ class BookingResult(msgspec.Struct, frozen=True, kw_only=True):
     """
 
     is_booked: bool
-    lines: list[Line]
+    lines: list[MovementLine]
     items: list[OpenItem]
     statements: list[Summary] = []
     known: int = 0
@@ -145,9 +145,11 @@ class BankDesk:
         """Show or write a bank file that collects invoices again, or refunds them."""
         customers = customers_of(self.town, self.records)
         async with self._books(will_write=write) as books:
-            file = again.plan_file(books, numbers, customers, self.today, is_debit=is_debit, anyway=anyway)
+            file = follow_ups.plan_file(
+                books, numbers, customers, self.today, is_debit=is_debit, anyway=anyway
+            )
             if write:
-                await again.write_file(books, file, self.client)
+                await follow_ups.write_file(books, file, self.client)
         orders = [
             Ordered(
                 number=each.invoice.number,
@@ -170,26 +172,26 @@ class BankDesk:
             books, problem = await catch_up(self.folder, self.client, self.today, count=False), ""
         except (ClientError, WattloomError) as error:
             books, problem = None, str(error)
-        return find_arrears(books or Books(self.folder), self.today), problem
+        return find_arrears(books or Receivables(self.folder), self.today), problem
 
     @asynccontextmanager
-    async def _books(self, *, will_write: bool) -> AsyncIterator[Books]:
+    async def _books(self, *, will_write: bool) -> AsyncIterator[Receivables]:
         require_resumed(self.folder)
         if not will_write:
-            yield Books(self.folder)
+            yield Receivables(self.folder)
             return
         with writing(self.folder, patience_s=PATIENCE_S):
-            books = Books(self.folder)
-            await counting.learn(books, self.client, self.today)
+            books = Receivables(self.folder)
+            await posting.learn(books, self.client, self.today)
             yield books
 
-    async def _finish(self, books: Books, step: Step, *, book: bool) -> BookingResult:
+    async def _finish(self, books: Receivables, step: JournalStep, *, book: bool) -> BookingResult:
         waiting = []
         if book:
             state_format(self.folder)
             append(self.folder, replace(step, by=self.by))
             try:
-                waiting = await counting.count(books, self.client)
+                waiting = await posting.count(books, self.client)
             except ClientError as error:
                 waiting = [f"the ledger has stopped answering ({error}); the service counts the rest"]
         lines = [line_of(books.journal.movements[each.movement_id], each) for each in step.decisions]
@@ -202,7 +204,9 @@ class BankDesk:
         return BookingResult(is_booked=book, lines=lines, items=items, waiting=waiting)
 
 
-async def catch_up(folder: Path, client: LedgerClient, today: date, *, count: bool = True) -> Books | None:
+async def catch_up(
+    folder: Path, client: LedgerClient, today: date, *, count: bool = True
+) -> Receivables | None:
     """Bring journal and ledger in step; None without bank files, and while a restore holds the invoices.
 
     Raises
@@ -212,8 +216,8 @@ async def catch_up(folder: Path, client: LedgerClient, today: date, *, count: bo
     if not (folder / BANK).is_dir() or read_gap(folder).held_since_s is not None:
         return None
     with writing(folder):
-        books = await asyncio.to_thread(Books, folder)  # it reads all invoices, while agents must tick
-        await counting.learn(books, client, today)
-        for sentence in await counting.count(books, client) if count else ():
+        books = await asyncio.to_thread(Receivables, folder)  # it reads all invoices, while agents must tick
+        await posting.learn(books, client, today)
+        for sentence in await posting.count(books, client) if count else ():
             log.warning("the ledger lacks a payment", reason=sentence)
     return books

@@ -8,11 +8,11 @@ from typing import Final, TypeVar
 
 import msgspec
 
-from market.billing.bank import counting, ended, renewing, waiting
+from market.billing.bank import blocking_returns, posting, renewing, waiting
 from market.billing.bank.files import write_bank_files
-from market.billing.bank.items import Books
+from market.billing.bank.items import Receivables
 from market.billing.bank.pain import Instruction
-from market.billing.bank.planning import Plan, Waiting, preview, unbanked
+from market.billing.bank.planning import HeldPayment, PaymentPlan, preview, unbanked
 from market.billing.bank.renewing import BankFile
 from market.billing.invoicing.numbering import require_resumed, writing
 from market.endpoint import Endpoint, LedgerClient
@@ -73,7 +73,11 @@ class Renewed(msgspec.Struct, frozen=True, kw_only=True):
 def state_of(town: Town, records: Records, today: date) -> BankFilesState:
     """Return the files and the waiting payments; this needs no ledger. Raises `BillingError`."""
     folder = town.invoices
-    plan = preview(folder, today=today, customers=customers_of(town, records)) if unbanked(folder) else Plan()
+    plan = (
+        preview(folder, today=today, customers=customers_of(town, records))
+        if unbanked(folder)
+        else PaymentPlan()
+    )
     return BankFilesState(
         today=today,
         files=renewing.list_files(folder, today=today),
@@ -103,7 +107,9 @@ def release(town: Town, numbers: Iterable[int]) -> None:
         require_resumed(folder)
         with closing(town.records()) as records:
             held = state_of(town, records, market_today(town, records)).waiting
-        returned = {each.number for each in held if any(field in ended.FIELDS for field, _ in each.faults)}
+        returned = {
+            each.number for each in held if any(field in blocking_returns.FIELDS for field, _ in each.faults)
+        }
         waiting.release(folder, set(numbers), returned=returned)
 
 
@@ -115,7 +121,7 @@ async def renew(
     with writing(folder, patience_s=PATIENCE_S):
         require_resumed(folder)
         if write:  # `wattloom bill received` tells the ledger alone that the bank has collected
-            await counting.learn(Books(folder), client, today)
+            await posting.learn(Receivables(folder), client, today)
         renewal = renewing.plan_renewal(folder, name, today=today, customers=customers)
         if write:
             renewing.renew(folder, renewal)
@@ -151,7 +157,7 @@ def _payments(ready: Iterable[Instruction]) -> list[ReadyPayment]:
     ]
 
 
-def _waiting(found: Iterable[Waiting]) -> list[WaitingPayment]:
+def _waiting(found: Iterable[HeldPayment]) -> list[WaitingPayment]:
     return [
         WaitingPayment(number=each.number, home=each.home, cents=each.payment.due_cents, faults=[*faults])
         for each, faults in found

@@ -8,10 +8,10 @@ import msgspec
 from msgspec.structs import replace
 
 from chaincode.accounts.records import PaymentRef
-from market.billing.bank import counting
+from market.billing.bank import posting
 from market.billing.bank.bookkeeping import BankRow, Export, InvoiceRow, OnLedger, Sum, make_export
 from market.billing.bank.collection import find_payments
-from market.billing.bank.items import Books
+from market.billing.bank.items import Receivables
 from market.billing.bank.waiting import waiting_numbers
 from market.billing.invoicing.documents import read_issued
 from market.billing.invoicing.issued import IssuedInvoice
@@ -32,9 +32,9 @@ def export_month(town: Town, endpoint: Endpoint, first: date) -> Export:
     """
     folder = town.invoices
     if not issued_numbers(folder):
-        return make_export(first, [], Books(folder), None)
+        return make_export(first, [], Receivables(folder), None)
     with writing(folder, patience_s=PATIENCE_S):  # so that all figures are of one moment
-        issued, books = read_issued(folder), Books(folder)
+        issued, books = read_issued(folder), Receivables(folder)
         try:
             ledger, problems = as_bank(town, endpoint, lambda client: ask_ledger(issued, books, client))
         except ClientError as error:
@@ -44,10 +44,10 @@ def export_month(town: Town, endpoint: Endpoint, first: date) -> Export:
 
 
 async def ask_ledger(
-    issued: Sequence[IssuedInvoice], books: Books, client: LedgerClient
+    issued: Sequence[IssuedInvoice], books: Receivables, client: LedgerClient
 ) -> tuple[OnLedger, list[str]]:
     """Return the ledger's totals for all invoices, and a sentence for each difference from the books."""
-    debts, banked = await counting.debts_on_ledger(books, client), last_banked(books.folder)
+    debts, banked = await posting.debts_on_ledger(books, client), last_banked(books.folder)
     payouts = {
         PaymentRef(party_id=each.party_id, reference=each.reference): each
         for each in issued

@@ -8,18 +8,18 @@ from flask import Response, render_template, request
 Figures = TypeVar("Figures", bound=msgspec.Struct)
 
 
-class Answer(Response, Generic[Figures]):
+class PageResponse(Response, Generic[Figures]):
     """A response built from a record. `/openapi.json` takes the record's type from the view's signature."""
 
 
-def show(template: str, figures: Figures, **words: object) -> Answer[Figures]:
+def show(template: str, figures: Figures, **words: object) -> PageResponse[Figures]:
     """Render a template with `figures`, or return them as JSON.
 
     The template gets `figures`, and `words` as further variables.
     """
     if request.path.endswith(".json"):
-        return Answer(msgspec.json.encode(figures), mimetype="application/json")
-    return Answer(render_template(template, figures=figures, **words))
+        return PageResponse(msgspec.json.encode(figures), mimetype="application/json")
+    return PageResponse(render_template(template, figures=figures, **words))
 
 
 def download(data: bytes, name: str, kind: str) -> Response:

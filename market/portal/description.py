@@ -10,7 +10,7 @@ import msgspec
 from flask import Blueprint, Flask, Response, current_app, jsonify
 from werkzeug.routing import Rule
 
-from market.portal.answers import Answer
+from market.portal.answers import PageResponse
 from market.portal.people.access import public
 
 bp = Blueprint("description", __name__)
@@ -62,7 +62,7 @@ def _rules_with_figures(app: Flask) -> Iterator[tuple[Rule, Callable[..., Any], 
     for rule in app.url_map.iter_rules():
         view = app.view_functions[rule.endpoint]
         shown = inspect.signature(view).return_annotation
-        if get_origin(shown) is Answer and rule.rule.endswith(".json"):
+        if get_origin(shown) is PageResponse and rule.rule.endswith(".json"):
             yield rule, view, get_args(shown)[0]
 
 

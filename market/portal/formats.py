@@ -17,7 +17,7 @@ CACHED: Final = 10_000
 EXTENSION: Final = "portal"
 
 
-class Place(Protocol):
+class Locality(Protocol):
     """The site that serves pages: a town's portal, or one home.
 
     An application stores it under `EXTENSION`.
@@ -32,9 +32,9 @@ class Place(Protocol):
         """The tariff's currency, such as EUR."""
 
 
-def the_place() -> Place:
+def the_place() -> Locality:
     """Return the place of the request."""
-    return cast("Place", current_app.extensions[EXTENSION])
+    return cast("Locality", current_app.extensions[EXTENSION])
 
 
 def money(nano: int) -> str:

@@ -22,9 +22,9 @@ def healthz() -> ResponseReturnValue:
     if part is not None and part not in set(Part):
         abort(404)
     checks = [each for each in the_portal().health.checks() if part in (None, each.part)]
-    told = [{"part": each.part, "name": each.name, "state": each.state} for each in checks]
+    states = [{"part": each.part, "name": each.name, "state": each.state} for each in checks]
     return (
-        jsonify(state=worst(checks), checks=told),
+        jsonify(state=worst(checks), checks=states),
         http_status(worst(checks)),
         {"Cache-Control": "no-store"},
     )

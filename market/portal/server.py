@@ -28,7 +28,7 @@ LIVE: Final = "/live"
 OFFICE_PAGES: Final = "/office/"
 MOST_LISTENERS: Final = 5_000
 LOOK_S: Final = 1.0
-TOLD_PER_S: Final = 20
+NOTIFIED_PER_S: Final = 20
 """Open pages notified per second: each reloads itself, and all at once would overload the portal."""
 CLOSING_S: Final = 10
 """Time that a stopping server waits for pages being rendered, s."""
@@ -45,7 +45,7 @@ NEWS: Final = Task(
 )
 
 
-class Server:
+class PortalServer:
     """An ASGI application: the portal, and `/live`, which tells open pages when there is something new.
 
     Parameters
@@ -109,9 +109,9 @@ class Server:
             while not (gone.done() or self._is_ending):
                 coming = asyncio.ensure_future(queue.get())
                 await asyncio.wait({coming, gone}, timeout=BEAT_S, return_when=asyncio.FIRST_COMPLETED)
-                told = f"event: news\ndata: {coming.result()}\n\n" if coming.done() else ":\n\n"
+                message = f"event: news\ndata: {coming.result()}\n\n" if coming.done() else ":\n\n"
                 coming.cancel()
-                await send({"type": "http.response.body", "body": told.encode(), "more_body": True})
+                await send({"type": "http.response.body", "body": message.encode(), "more_body": True})
             await send({"type": "http.response.body", "body": b"", "more_body": False})
         finally:
             gone.cancel()
@@ -138,12 +138,12 @@ class Server:
                 self._untold.update(dict.fromkeys(self._listeners))
                 self._cached_until_s = time.monotonic() + KEPT_S
             self._newest = newest
-            for _ in range(round(LOOK_S * TOLD_PER_S)):
+            for _ in range(round(LOOK_S * NOTIFIED_PER_S)):
                 if (queue := next(iter(self._untold), None)) is not None:
                     del self._untold[queue]
                     if queue.empty():
                         queue.put_nowait(newest)
-                await asyncio.sleep(1 / TOLD_PER_S)
+                await asyncio.sleep(1 / NOTIFIED_PER_S)
 
 
 async def _gone(receive: Receive) -> None:
@@ -154,7 +154,7 @@ async def _gone(receive: Receive) -> None:
 
 class _Uvicorn(uvicorn.Server):
     async def shutdown(self, sockets: list[socket.socket] | None = None) -> None:
-        cast("Server", self.config.app).end_streams()
+        cast("PortalServer", self.config.app).end_streams()
         await super().shutdown(sockets)
 
 
@@ -169,7 +169,7 @@ def serve(
     """
     allow_many_connections()
     settings = uvicorn.Config(
-        Server(app, news),
+        PortalServer(app, news),
         host=host,
         port=port,
         lifespan="off",

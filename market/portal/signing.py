@@ -32,7 +32,7 @@ class FormRefused(WattloomError):
     """A form cannot be used; the sentence is for the person, in their language."""
 
 
-class Call(NamedTuple):
+class ContractCall(NamedTuple):
     """A contract's function with its argument."""
 
     function: str
@@ -82,7 +82,7 @@ def client_of(signer: Signer | None = None) -> Client:
     )
 
 
-def submit(call: Call, signer: Signer) -> None:
+def submit(call: ContractCall, signer: Signer) -> None:
     """Sign a call with a key that the portal has, and wait for its block; raise `ClientError`."""
     with client_of(signer) as client:
         client.submit(*call)
@@ -94,7 +94,7 @@ def send(transaction: SignedTransaction) -> None:
         client.send(transaction.raw)
 
 
-def ticket_for(call: Call, key: BrowserKey | None) -> Ticket:
+def ticket_for(call: ContractCall, key: BrowserKey | None) -> Ticket:
     """Return a new ticket; with a key, one that its browser can sign."""
     nonce, until_s = secrets.token_bytes(NONCE_BYTES), int(the_portal().ledger().clock()) + CONFIRM_WITHIN_S
     if key is None:
@@ -104,14 +104,14 @@ def ticket_for(call: Call, key: BrowserKey | None) -> Ticket:
 
 
 def ask_to_confirm(
-    call: Call, key: BrowserKey | None, title: str, sentences: Sequence[str], /, **fields: str
+    call: ContractCall, key: BrowserKey | None, title: str, sentences: Sequence[str], /, **fields: str
 ) -> str:
     """Return a page that sends `fields` back with the key's signature; without a key, with the password."""
     ticket = ticket_for(call, key)
     return render_template("confirm.html", ticket=ticket, title=title, sentences=sentences, fields=fields)
 
 
-def signed_by_portal(call: Call, signer: Signer) -> SignedTransaction:
+def signed_by_portal(call: ContractCall, signer: Signer) -> SignedTransaction:
     """Return the transaction of the form's ticket; raise `FormRefused` if that is wrong or too old."""
     nonce = request.form.get("nonce", b"", type=bytes.fromhex)
     until_s, now_s = request.form.get("valid_until_s", 0, type=int), the_portal().ledger().clock()
@@ -120,7 +120,7 @@ def signed_by_portal(call: Call, signer: Signer) -> SignedTransaction:
     return _transaction(call, signer, nonce, until_s)
 
 
-def signed_by_browser(call: Call, key: BrowserKey) -> SignedTransaction:
+def signed_by_browser(call: ContractCall, key: BrowserKey) -> SignedTransaction:
     """Return the transaction with the form's signature; raise `FormRefused` unless the key has signed it."""
     made = request.form.get("signature", b"", type=bytes.fromhex)
     try:
@@ -144,7 +144,7 @@ def problem_of(error: ClientError | FormRefused) -> str:
     return gettext("The market cannot be reached. Nothing has changed; try again in a minute.")
 
 
-def _transaction(call: Call, signer: Signer, nonce: bytes, until_s: int) -> SignedTransaction:
+def _transaction(call: ContractCall, signer: Signer, nonce: bytes, until_s: int) -> SignedTransaction:
     return sign(
         signer,
         chain_id=the_portal().town.settings.chain_id,

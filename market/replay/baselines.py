@@ -51,7 +51,7 @@ class Cost(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True, eq=False)
-class Situation:
+class HomeScenario:
     """A home over some days: its uncontrolled load and generation, and its devices' initial state."""
 
     household: Household
@@ -70,7 +70,7 @@ def at_tariff(tariff: Tariff, slots: range, net_wh: Ints) -> float:
     return energy_cost(make_invoice(tariff, Delivered.alone(slots.start, slots.step, net_wh)))
 
 
-def by_inverter(tariff: Tariff, home: Situation) -> Cost:
+def by_inverter(tariff: Tariff, home: HomeScenario) -> Cost:
     """Return the cost without agent and neighbours: the battery follows the self-consumption rule."""
     slots, battery = home.around.starts, home.household.battery
     if not home.household.is_flexible:
@@ -85,7 +85,7 @@ def by_inverter(tariff: Tariff, home: Situation) -> Cost:
     )
 
 
-def by_one_planner(tariff: Tariff, homes: Sequence[Situation]) -> tuple[Cost, bool]:
+def by_one_planner(tariff: Tariff, homes: Sequence[HomeScenario]) -> tuple[Cost, bool]:
     """Return the cost of all homes together, had one planner known the days; batteries may resell.
 
     It is the least possible if the second value is true. It may not be where the planner needs stand-ins for
@@ -97,7 +97,9 @@ def by_one_planner(tariff: Tariff, homes: Sequence[Situation]) -> tuple[Cost, bo
     return Cost.of([cost for cost, _ in found]), all(is_least for _, is_least in found)
 
 
-def like_groups(tariff: Tariff, homes: Sequence[Situation], size: int = GROUP_HOMES) -> list[list[Situation]]:
+def like_groups(
+    tariff: Tariff, homes: Sequence[HomeScenario], size: int = GROUP_HOMES
+) -> list[list[HomeScenario]]:
     """Split homes into similar groups of at most `size`: sort by devices and demand, then deal in turn.
 
     Where costs are linear, homes with nothing to steer are added up, and each group gets an equal part.
@@ -115,18 +117,18 @@ def like_groups(tariff: Tariff, homes: Sequence[Situation], size: int = GROUP_HO
     return [[*dealt[first::count], *part] for first in range(count)]
 
 
-def _kind(home: Situation) -> tuple[bool, bool, float, int]:
+def _kind(home: HomeScenario) -> tuple[bool, bool, float, int]:
     has, need_wh = home.household, int(np.sum(home.around.load_wh) - np.sum(home.around.sun_wh))
     return bool(has.car), bool(has.heat_pump), has.battery.capacity_kwh if has.battery else 0.0, need_wh
 
 
-def _part_of(fixed: Sequence[Situation], parts: int) -> list[Situation]:
+def _part_of(fixed: Sequence[HomeScenario], parts: int) -> list[HomeScenario]:
     """Return a share of the deficit as one home and of the surplus as another: only one pays fees."""
     net_wh = np.array([np.subtract(each.around.load_wh, each.around.sun_wh) for each in fixed])
     lack_wh, spare_wh = (np.maximum(sign * net_wh, 0).sum(axis=0) / parts for sign in (1, -1))
     connection_kw = sum(each.household.connection_kw for each in fixed) / parts
     return [
-        Situation(
+        HomeScenario(
             Household(home=name, meter=name, connection_kw=connection_kw),
             replace(fixed[0].around, load_wh=load_wh, sun_wh=sun_wh),
             DeviceState(),
@@ -135,7 +137,7 @@ def _part_of(fixed: Sequence[Situation], parts: int) -> list[Situation]:
     ]
 
 
-def _plan_together(tariff: Tariff, homes: Sequence[Situation]) -> tuple[Cost, bool]:
+def _plan_together(tariff: Tariff, homes: Sequence[HomeScenario]) -> tuple[Cost, bool]:
     problems, is_least = [], True
     for each in homes:
         around = each.around
@@ -223,5 +225,6 @@ def bill_in_memory(period: Period, metered_wh: Mapping[str, Ints]) -> list[Bille
         for each, own in zip(statements, energy, strict=True)
     ]
     return [
-        BilledPeriod(told, period, sums, trades, bill) for told, bill in zip(statements, bills, strict=True)
+        BilledPeriod(statement, period, sums, trades, bill)
+        for statement, bill in zip(statements, bills, strict=True)
     ]

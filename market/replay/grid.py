@@ -30,7 +30,7 @@ class HomePromise(NamedTuple):
     request: SetPromise
 
 
-class Step(NamedTuple):
+class ScriptStep(NamedTuple):
     """An action at the end of the first slot that ends at or after `at_s`, before agents plan."""
 
     at_s: int
@@ -50,8 +50,8 @@ class GridScript:
     """
 
     funds_nano: int
-    steps: Sequence[Step]
-    refused: list[tuple[Step, str]] = field(default_factory=list)
+    steps: Sequence[ScriptStep]
+    refused: list[tuple[ScriptStep, str]] = field(default_factory=list)
 
     def attach(self, market: Market, *, done_s: int) -> None:
         """Let a market do the steps after `done_s` at their times."""
@@ -68,7 +68,7 @@ class GridScript:
 
         market.before_planning = act
 
-    async def _do(self, market: Market, step: Step) -> None:
+    async def _do(self, market: Market, step: ScriptStep) -> None:
         grid, action = market.utility.acting_as(market.town.grid_operator()), step.action
         match action:
             case OpenProgramme():
@@ -103,4 +103,4 @@ def standing_limit(
     start_s = settings.slots_of(replayed.first).start
     window = Window(start_s=start_s, end_s=replayed.end_s, import_w=import_w, export_w=export_w)
     stated = StateLimits(organisation=settings.organisation, group=ALL, windows=[window])
-    return GridScript(funds_nano=0, steps=[Step(replayed.start_s, stated)])
+    return GridScript(funds_nano=0, steps=[ScriptStep(replayed.start_s, stated)])

@@ -45,8 +45,8 @@ def move_home(town: Town, records: Records, name: str) -> None:
     (town.path / FOLDER).mkdir(exist_ok=True)
     with closing(_store(_file(town, name))) as own:
         own.put_households([home])
-        for midnight, told in records.readings(0, FOR_EVER_S, source=Source.LIVE, home=name).items():
-            own.put_readings(midnight, told, source=Source.LIVE)
+        for midnight, readings in records.readings(0, FOR_EVER_S, source=Source.LIVE, home=name).items():
+            own.put_readings(midnight, readings, source=Source.LIVE)
     key = town.agent(name).key.public_key.spki.hex()
     records.put_households([replace(home, own_agent=key, battery=None, car=None, heat_pump=None)])
 

@@ -22,7 +22,7 @@ from market.homes.checks import FloatArray
 from market.local_time import Ints
 from market.replay.baselines import (
     Cost,
-    Situation,
+    HomeScenario,
     at_tariff,
     bill_in_memory,
     by_inverter,
@@ -186,7 +186,7 @@ def month_result(
     rows = [[_day(home, store, span, bills[home.home].get(span.start)) for span in spans] for home in homes]
     months = [bill_month(tariff, list(own.values())) if (own := bills[each.home]) else None for each in homes]
     situations = [
-        Situation(
+        HomeScenario(
             home, _around(row, slots, ledger), state_at_midnight(home, store, ledger, days[0], Source.LIVE)
         )
         for home, row in zip(homes, rows, strict=True)

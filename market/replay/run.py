@@ -5,9 +5,9 @@ from contextlib import AsyncExitStack, asynccontextmanager, closing
 from dataclasses import dataclass
 
 from market.endpoint import Endpoint
-from market.replay.answers import KeptAnswers
 from market.replay.grid import GridScript
 from market.replay.own_agents import own_agents
+from market.replay.query_cache import QueryCache
 from market.replay.result import TownResult, result_of
 from market.replay.town import Replayed
 from market.service.hosting import Houses
@@ -65,7 +65,7 @@ async def simulating(
         market = Market(town, records, endpoint, clock, houses)
         stack.push_async_callback(market.close)
         if isinstance(clock, ReplayClock):
-            market.reader = KeptAnswers(market.utility, clock.height)
+            market.reader = QueryCache(market.utility, clock.height)
         beat = stack.enter_context(beating(town, "service", market.tasks))
         beat.gateways = endpoint.addresses
         beat.simulated_s = int(clock.seconds()) if isinstance(clock, ReplayClock) else None

@@ -30,7 +30,7 @@ UNSIGNED: Final = frozenset(
 """Refusal codes raised before the signature is verified: anybody may have sent such a transaction."""
 
 
-class Call(NamedTuple):
+class BlockTransaction(NamedTuple):
     """A transaction in its block; `signed` is None where the block's bytes are no transaction."""
 
     place: int
@@ -71,7 +71,7 @@ class ReadBlock(NamedTuple):
     block: Block
     commit: bytes
     time_s: int
-    calls: Sequence[Call]
+    calls: Sequence[BlockTransaction]
     timers: Sequence[Event]
 
     @property
@@ -153,7 +153,9 @@ def read_block(stored: LedgerBlock, events: Iterable[Event], time_s: int) -> Rea
     for event in events:
         emitted[event.tx_id].append(event)
     calls = [
-        Call(place, _signed(raw), result, emitted[result.tx_id] if result.status is Status.OK else ())
+        BlockTransaction(
+            place, _signed(raw), result, emitted[result.tx_id] if result.status is Status.OK else ()
+        )
         for place, (raw, result) in enumerate(zip(block.txs, stored.results, strict=True))
     ]
     return ReadBlock(block, stored.commit, time_s, calls, emitted[""])

@@ -148,7 +148,7 @@ trades = Table(
     metadata,
     _generation(),
     Column("day", Integer, primary_key=True, autoincrement=False),  # since 1970 (UTC)
-    Column("source", String(16), primary_key=True),  # `records.Source`
+    Column("source", String(16), primary_key=True),  # `records.TradeSource`
     Column("party_id", Party, primary_key=True),
     Column("energy_wh", Packed, nullable=False),  # per quarter hour, positive bought
     Column("paid_nano", Packed, nullable=False),
@@ -202,7 +202,7 @@ movements = Table(
     Column("party_id", Party, primary_key=True),
     Column("at_s", BigInteger, primary_key=True, autoincrement=False),
     Column("place", String(80), primary_key=True),  # of the event on the ledger, or the orders' market
-    Column("kind", String(16), nullable=False),  # `records.Kind`
+    Column("kind", String(16), nullable=False),  # `records.MovementKind`
     Column("subject", String(130), nullable=False),
     Column("amount_nano", BigInteger, nullable=False),  # negative: went away
     *_fact("moved"),

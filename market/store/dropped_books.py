@@ -61,8 +61,8 @@ async def request_results(client: AsyncClient, event: Event) -> list[Record]:
             raise
     else:
         return [request, *(offer for offer in offers if offer.accepted_wh)]
-    told = [each.read(RequestResults) async for each in _beside(client, event, "request_results")]
-    [own] = [each for each in told if each.request.request_id == closed.request_id]
+    results = [each.read(RequestResults) async for each in _beside(client, event, "request_results")]
+    [own] = [each for each in results if each.request.request_id == closed.request_id]
     return [own.request, *own.accepted]
 
 

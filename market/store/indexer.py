@@ -15,9 +15,9 @@ from sqlalchemy import Connection, Row, Table, delete, func, insert, select
 from chaincode.api.records import is_bearer
 from chaincode.registry.records import Client
 from market.store import database as tables
-from market.store.blocks import NOT_KEPT, Call, ReadBlock, Reader
+from market.store.blocks import NOT_KEPT, BlockTransaction, ReadBlock, Reader
 from market.store.database import ViewDatabase, explorer_names, explorer_state, explorer_times
-from market.store.search import HEAD_BYTES, QUARTER_S, Entry, Search, head_of, term_of
+from market.store.search import HEAD_BYTES, QUARTER_S, IndexEntry, Search, head_of, term_of
 from network.client import Description, Event, Refused
 
 MOST_BLOCKS: Final = 1_000
@@ -114,10 +114,10 @@ def introduced_in(block: ReadBlock) -> Iterator[tuple[str, str]]:
                 yield agent.client_id, agent.party_id
 
 
-def entry_of(block: ReadBlock, call: Call, signers: Mapping[str, str]) -> Entry:
+def entry_of(block: ReadBlock, call: BlockTransaction, signers: Mapping[str, str]) -> IndexEntry:
     """Return a transaction's line in lists."""
     function = call.signed.function if call.signed else ""
-    return Entry(
+    return IndexEntry(
         height=block.height,
         place=call.place,
         time_s=block.time_s,
@@ -150,11 +150,11 @@ def _oldest(reader: Reader, ledger: Description, *, pruned: int) -> int:
     return kept
 
 
-def _listed(block: ReadBlock, signers: Mapping[str, str]) -> Iterator[tuple[Entry, set[str]]]:
+def _listed(block: ReadBlock, signers: Mapping[str, str]) -> Iterator[tuple[IndexEntry, set[str]]]:
     """Yield a block's entries, each with the terms that find it."""
     if block.timers:
         first = f"{block.timers[0].contract}:{block.timers[0].name}"
-        timers = Entry(
+        timers = IndexEntry(
             height=block.height,
             place=None,
             time_s=block.time_s,
@@ -179,7 +179,7 @@ def _parties(records: Iterable[bytes], events: Iterable[Event]) -> set[str]:
     return {each for each in found if not is_bearer(each)}
 
 
-def _add(connection: Connection, listed: Sequence[tuple[Entry, set[str]]]) -> None:
+def _add(connection: Connection, listed: Sequence[tuple[IndexEntry, set[str]]]) -> None:
     names = {name for each, terms in listed for name in (each.function, each.caller, each.refusal, *terms)}
     number = _numbers(connection, names)
     entries, terms, quarters = [], [], dict[int, int]()

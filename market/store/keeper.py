@@ -12,7 +12,7 @@ from typing import Final
 from market.endpoint import LedgerClient
 from market.store import generations
 from market.store.database import ViewDatabase
-from market.store.told import Told, blocks, with_records
+from market.store.events import EventWithRecords, blocks, with_records
 from market.store.writing import Writer
 from network.client import AsyncClient
 
@@ -96,20 +96,22 @@ class Keeper:
         Blocks that come quickly, as they do when the keeper catches up, are written together.
         """
         height = await asyncio.to_thread(self._height_of, number)
-        told: list[Told] = []
+        batch: list[EventWithRecords] = []
         async with aclosing(blocks(self._client, height + 1)) as stream:
             coming = asyncio.ensure_future(anext(stream))
             try:
                 while True:
-                    told += [await with_records(self._client, event, self._archive) for event in await coming]
+                    batch += [
+                        await with_records(self._client, event, self._archive) for event in await coming
+                    ]
                     coming = asyncio.ensure_future(anext(stream))
                     more, _ = await asyncio.wait([coming], timeout=LINGER_S)
-                    if more and len(told) < MOST_EVENTS:
+                    if more and len(batch) < MOST_EVENTS:
                         continue
-                    served = await asyncio.to_thread(self._apply, number, told)
+                    served = await asyncio.to_thread(self._apply, number, batch)
                     if served is None:
                         return
-                    told = []
+                    batch = []
                     await self._tell(served)
             finally:
                 coming.cancel()
@@ -137,13 +139,13 @@ class Keeper:
         async with self._applied:
             self._applied.notify_all()
 
-    def _apply(self, number: int, told: Sequence[Told]) -> tuple[int, int] | None:
+    def _apply(self, number: int, batch: Sequence[EventWithRecords]) -> tuple[int, int] | None:
         """Write events and their height; return the served generation and height, or None if replaced."""
         with self._database.writing() as connection:
             height = generations.height_of(connection, number)
             if height is None:
                 return None
-            new = [each for each in told if each.event.height > height]  # else another keeper was faster
+            new = [each for each in batch if each.event.height > height]  # else another keeper was faster
             if new:
                 Writer(connection, number, self._organisation).apply(new)
                 last = new[-1].event

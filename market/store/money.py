@@ -11,7 +11,7 @@ from chaincode.metering.records import Reconciled
 from chaincode.services.messages import Settled
 from chaincode.transactive.messages import WithdrawalsPaid
 from market.store import database as tables
-from market.store.records import Kind
+from market.store.records import MovementKind
 from market.store.rows import Rows, fact
 from market.store.trades import HomeTrade
 from network.client import Event
@@ -23,7 +23,7 @@ class Moved(NamedTuple):
 
     party_id: str
     amount_nano: int
-    kind: Kind
+    kind: MovementKind
     subject: str
 
 
@@ -32,48 +32,48 @@ def moved_by(event: Event) -> Iterator[Moved]:
     match event.contract, event.name:
         case "accounts", "minted":
             paid_in = event.read(Amount)
-            yield Moved(paid_in.party_id, paid_in.amount_nano, Kind.PAID_IN, paid_in.reference)
+            yield Moved(paid_in.party_id, paid_in.amount_nano, MovementKind.PAID_IN, paid_in.reference)
         case "accounts", "burned":
             paid_out = event.read(Amount)
-            yield Moved(paid_out.party_id, -paid_out.amount_nano, Kind.PAID_OUT, paid_out.reference)
+            yield Moved(paid_out.party_id, -paid_out.amount_nano, MovementKind.PAID_OUT, paid_out.reference)
         case "accounts", "transferred":
             given = event.read(Transferred)
-            yield Moved(given.payer, -given.amount_nano, Kind.TRANSFER, given.payee)
-            yield Moved(given.payee, given.amount_nano, Kind.TRANSFER, given.payer)
+            yield Moved(given.payer, -given.amount_nano, MovementKind.TRANSFER, given.payee)
+            yield Moved(given.payee, given.amount_nano, MovementKind.TRANSFER, given.payer)
         case "metering", "reconciled":
             bill = event.read(Reconciled)
-            yield Moved(bill.party_id, -bill.moved_nano, Kind.BILL, str(bill.slot_start_s))
+            yield Moved(bill.party_id, -bill.moved_nano, MovementKind.BILL, str(bill.slot_start_s))
         case "services", "settled":
             served = event.read(Settled)
             subject = f"{served.event.programme_id}/{served.event.start_s}"
-            yield Moved(served.event.buyer, -served.event.paid_nano, Kind.SERVICES, subject)
+            yield Moved(served.event.buyer, -served.event.paid_nano, MovementKind.SERVICES, subject)
             for payment in served.payments:
-                yield Moved(payment.party_id, payment.amount_nano, Kind.SERVICES, subject)
+                yield Moved(payment.party_id, payment.amount_nano, MovementKind.SERVICES, subject)
         case "escrow", "purses_ordered":
             ordered = event.read(Ordered)
-            yield Moved(ordered.payer, -ordered.order.total_nano, Kind.PURSES, ordered.order_id)
+            yield Moved(ordered.payer, -ordered.order.total_nano, MovementKind.PURSES, ordered.order_id)
         case "escrow", "order_cancelled":
             ordered = event.read(Ordered)
-            yield Moved(ordered.payer, ordered.order.total_nano, Kind.PURSES, ordered.order_id)
+            yield Moved(ordered.payer, ordered.order.total_nano, MovementKind.PURSES, ordered.order_id)
         case "escrow", "reclaimed":
             back = event.read(Reclaimed)
-            yield Moved(back.payee, back.amount_nano, Kind.PURSES, back.purse)
+            yield Moved(back.payee, back.amount_nano, MovementKind.PURSES, back.purse)
         case "transactive", "withdrawals_paid":
             void = event.read(WithdrawalsPaid)
             for party_id, paid_nano in void.paid_nano.items():
-                yield Moved(party_id, -paid_nano, Kind.SESSION, void.session_id)
+                yield Moved(party_id, -paid_nano, MovementKind.SESSION, void.session_id)
         case "escrow", "withdrawn":
             left = event.read(Paid)
-            yield Moved(left.payee, left.amount_nano, Kind.PURSES, left.commitment_id)
+            yield Moved(left.payee, left.amount_nano, MovementKind.PURSES, left.commitment_id)
         case "escrow", "agreement_confirmed":  # until then it is locked in the payer's account
             agreement = event.read(Agreement)
             amount_nano = agreement.terms.amount_nano
             if agreement.payer is not None:
-                yield Moved(agreement.payer, -amount_nano, Kind.AGREEMENT, agreement.agreement_id)
-            yield Moved(agreement.payee, amount_nano, Kind.AGREEMENT, agreement.agreement_id)
+                yield Moved(agreement.payer, -amount_nano, MovementKind.AGREEMENT, agreement.agreement_id)
+            yield Moved(agreement.payee, amount_nano, MovementKind.AGREEMENT, agreement.agreement_id)
 
 
-def write_movements(rows: Rows, organisation: str, told: Iterable[tuple[Event, Moved]]) -> None:
+def write_movements(rows: Rows, organisation: str, movements: Iterable[tuple[Event, Moved]]) -> None:
     """Write the movements of the accounts of an organisation's members."""
     rows.put(
         tables.movements,
@@ -87,7 +87,7 @@ def write_movements(rows: Rows, organisation: str, told: Iterable[tuple[Event, M
                 "amount_nano": moved.amount_nano,
                 **fact("moved", event),
             }
-            for event, moved in told
+            for event, moved in movements
             if moved.amount_nano
             and organisation_of(moved.party_id) == organisation
             and not is_bearer(moved.party_id)
@@ -97,7 +97,7 @@ def write_movements(rows: Rows, organisation: str, told: Iterable[tuple[Event, M
 
 def write_orders(rows: Rows, event: Event, market_id: str, trades: Iterable[HomeTrade]) -> None:
     """Write homes' payments for a market's trades, as one movement per day (UTC)."""
-    fixed = {"place": f"orders/{market_id}", "kind": Kind.ORDERS.value, "subject": market_id}
+    fixed = {"place": f"orders/{market_id}", "kind": MovementKind.ORDERS.value, "subject": market_id}
     fixed |= fact("moved", event)
     moved = [
         {

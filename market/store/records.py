@@ -1,6 +1,6 @@
 """The read model's records, in whole watt-hours and 1e-9 of the currency (nano).
 
-Positive energy is bought, a positive amount paid; in `Movement` a positive amount comes into the account.
+Positive energy is bought, a positive amount paid; a positive `AccountMovement` is a credit.
 """
 
 from enum import StrEnum
@@ -18,7 +18,7 @@ class Fact(Record, frozen=True, kw_only=True):
     tx_id: str
 
 
-class Standing(Record, frozen=True, kw_only=True):
+class ViewPosition(Record, frozen=True, kw_only=True):
     """The read model's progress: the last block with events, and its time.
 
     `rebuilt_height` is the progress of a rebuild; None if none is running.
@@ -29,7 +29,7 @@ class Standing(Record, frozen=True, kw_only=True):
     rebuilt_height: int | None = None
 
 
-class Session(Record, frozen=True, kw_only=True):
+class SessionRecord(Record, frozen=True, kw_only=True):
     """A trading session in which the organisation's homes were invited.
 
     Fields
@@ -56,7 +56,7 @@ class Session(Record, frozen=True, kw_only=True):
     ended: Fact | None
 
 
-class Book(Record, frozen=True, kw_only=True):
+class BookRecord(Record, frozen=True, kw_only=True):
     """A slot's order book once it is matched; it is void where delivery had begun.
 
     The price is the mean over energy of what sellers are paid, rounded down. `settled`: all have paid.
@@ -73,7 +73,7 @@ class Book(Record, frozen=True, kw_only=True):
     settled: Fact | None
 
 
-class Source(StrEnum):
+class TradeSource(StrEnum):
     """Where a firm trade was made."""
 
     SESSION = "session"
@@ -89,14 +89,14 @@ class Trades(Record, frozen=True, kw_only=True):
     paid_nano: tuple[int, ...]
 
 
-class HomeTrades(Record, frozen=True, kw_only=True):
+class TradesBySource(Record, frozen=True, kw_only=True):
     """A home's firm trades from sessions, and those from order books."""
 
     session: Trades
     orders: Trades
 
 
-class Bill(Record, frozen=True, kw_only=True):
+class BillRecord(Record, frozen=True, kw_only=True):
     """A home's bill for a metering period, for the energy beyond its trades.
 
     Fields
@@ -120,14 +120,14 @@ class Bill(Record, frozen=True, kw_only=True):
     paid: Fact | None
 
 
-class Basis(NamedTuple):
+class BillBasis(NamedTuple):
     """The ledger records from which a period's bills are computed, besides a home's trades and readings."""
 
     period: Period
     sums: Sums
 
 
-class Kind(StrEnum):
+class MovementKind(StrEnum):
     """The reason for an account movement."""
 
     PAID_IN = "paid-in"
@@ -141,7 +141,7 @@ class Kind(StrEnum):
     SERVICES = "services"
 
 
-class Movement(Record, frozen=True, kw_only=True):
+class AccountMovement(Record, frozen=True, kw_only=True):
     """Money that came into a home's account, or (negative) left it.
 
     Fields
@@ -153,13 +153,13 @@ class Movement(Record, frozen=True, kw_only=True):
     """
 
     at_s: int
-    kind: Kind
+    kind: MovementKind
     subject: str
     amount_nano: int
     moved: Fact
 
 
-class Home(Record, frozen=True, kw_only=True):
+class HomeRecord(Record, frozen=True, kw_only=True):
     """A home of the organisation; `closed` tells when it has moved out."""
 
     party_id: str
@@ -169,7 +169,7 @@ class Home(Record, frozen=True, kw_only=True):
     closed: Fact | None
 
 
-class Agent(Record, frozen=True, kw_only=True):
+class AgentRecord(Record, frozen=True, kw_only=True):
     """A key that may trade for a home, and its limits: energy in an hour, and prices."""
 
     client_id: str

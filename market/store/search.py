@@ -27,7 +27,7 @@ REFUSED: Final = "refused"
 _AT_ONCE: Final = 500
 
 
-class Entry(msgspec.Struct, frozen=True, kw_only=True):
+class IndexEntry(msgspec.Struct, frozen=True, kw_only=True):
     """A transaction, or all that the timers of one block have done.
 
     Fields
@@ -127,7 +127,7 @@ class Search:
             (Indexed(first_height=r.first_height, height=r.height, time_s=r.time_s) for r in rows), None
         )
 
-    def by_id(self, beginning: str) -> list[Entry]:
+    def by_id(self, beginning: str) -> list[IndexEntry]:
         """Return the transactions whose id begins with these lower-case hexadecimal digits, 8 or more."""
         rows = self._database.rows(_BY_HEAD, head=head_of(bytes.fromhex(beginning[: 2 * HEAD_BYTES])))
         found = [each for each in map(_entry, rows) if each.tx_id.startswith(beginning)]
@@ -142,7 +142,7 @@ class Search:
         during: range | None = None,
         since: int = 0,
         before: int = END,
-    ) -> list[Entry]:
+    ) -> list[IndexEntry]:
         """Return the newest entries between two positions.
 
         Parameters
@@ -176,10 +176,10 @@ class Search:
         return int(rows[0].position) if rows else END
 
 
-def _entry(row: Row[Any]) -> Entry:
+def _entry(row: Row[Any]) -> IndexEntry:
     position, time_s, head, tail, function, caller, refusal = tuple[Any, ...](row)
     height, number = divmod(position, 1 << PLACE_BITS)
-    return Entry(
+    return IndexEntry(
         height=height,
         place=number - 1 if number else None,
         time_s=time_s,

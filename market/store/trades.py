@@ -12,7 +12,7 @@ from chaincode.auction.records import Offer, Request
 from chaincode.metering.firm_trades import QUARTERS, by_day
 from chaincode.transactive.records import Bill
 from market.store import database as tables
-from market.store.records import Source
+from market.store.records import TradeSource
 from market.store.rows import Rows
 
 
@@ -62,9 +62,9 @@ class NewTrades:
     """Buffers new trades, so that each row of a generation is written once."""
 
     def __init__(self) -> None:
-        self._added: dict[tuple[int, Source], dict[str, tuple[list[int], list[int]]]] = {}
+        self._added: dict[tuple[int, TradeSource], dict[str, tuple[list[int], list[int]]]] = {}
 
-    def add(self, source: Source, trade: HomeTrade) -> None:
+    def add(self, source: TradeSource, trade: HomeTrade) -> None:
         """Add a home's trade."""
         energy, paid = by_day(trade.slots, trade.energy_wh), by_day(trade.slots, trade.paid_nano)
         for day in energy:

@@ -31,18 +31,18 @@ from chaincode.metering.records import Period, Sums
 from market.store import database as tables
 from market.store.database import ViewDatabase, generations
 from market.store.records import (
-    Agent,
-    Basis,
-    Bill,
-    Book,
+    AccountMovement,
+    AgentRecord,
+    BillBasis,
+    BillRecord,
+    BookRecord,
     DayTotals,
-    Home,
-    HomeTrades,
-    Movement,
-    Session,
-    Source,
-    Standing,
+    HomeRecord,
+    SessionRecord,
     Trades,
+    TradesBySource,
+    TradeSource,
+    ViewPosition,
 )
 from market.store.search import Search
 from network.client import ReleaseTooOld, read_result, whole
@@ -86,7 +86,7 @@ _BOOKS: Final = _rows(tables.books, start=tables.books.c.slot_start_s)
 _TRADES: Final = _rows(
     tables.trades,
     tables.trades.c.day.in_(bindparam("days", expanding=True)),
-    tables.trades.c.source.in_([literal(source.value) for source in Source]),
+    tables.trades.c.source.in_([literal(source.value) for source in TradeSource]),
     _of_home(tables.trades),
 )
 _BILLS: Final = _rows(tables.bills, _of_home(tables.bills), start=tables.bills.c.slot_start_s)
@@ -124,10 +124,10 @@ def _fact(row: Values, name: str) -> Values | None:
 
 
 @lru_cache(64)
-def _basis(period: bytes, sums: bytes) -> Basis | None:
+def _basis(period: bytes, sums: bytes) -> BillBasis | None:
     """Read a day's records, which are the same for all homes; no bill is computed from a part of them."""
     try:
-        return Basis(
+        return BillBasis(
             read_result(zlib.decompress(period), whole(Period)),
             read_result(zlib.decompress(sums), whole(Sums)),
         )
@@ -142,44 +142,46 @@ class Views:
         self.database: Final = database
         self.search: Final = Search(database)
 
-    def standing(self) -> Standing | None:
+    def standing(self) -> ViewPosition | None:
         """Return the ledger position that the read model has reached; None before its first start."""
         found = self._ask(_STANDING)
         if not found:
             return None
         served, *others = found
         rebuilt_height = others[0]["height"] if others else None
-        return Standing(height=served["height"], time_s=served["time_s"], rebuilt_height=rebuilt_height)
+        return ViewPosition(height=served["height"], time_s=served["time_s"], rebuilt_height=rebuilt_height)
 
-    def homes(self) -> list[Home]:
+    def homes(self) -> list[HomeRecord]:
         """Return the organisation's homes, including those that have moved out."""
-        return self._all(Home, _HOMES)
+        return self._all(HomeRecord, _HOMES)
 
-    def home(self, party_id: str) -> Home | None:
+    def home(self, party_id: str) -> HomeRecord | None:
         """Return a home; None if the organisation has no such home."""
-        return next(iter(self._all(Home, _HOME, party_id=party_id)), None)
+        return next(iter(self._all(HomeRecord, _HOME, party_id=party_id)), None)
 
-    def agents(self, party_id: str) -> list[Agent]:
+    def agents(self, party_id: str) -> list[AgentRecord]:
         """Return the keys that may trade for a home, including expired ones."""
-        return self._all(Agent, _AGENTS, party_id=party_id)
+        return self._all(AgentRecord, _AGENTS, party_id=party_id)
 
-    def sessions(self, from_s: int, until_s: int) -> list[Session]:
+    def sessions(self, from_s: int, until_s: int) -> list[SessionRecord]:
         """Return the sessions whose delivery begins in a time range."""
-        return self._all(Session, _SESSIONS, from_s=from_s, until_s=until_s)
+        return self._all(SessionRecord, _SESSIONS, from_s=from_s, until_s=until_s)
 
-    def books(self, from_s: int, until_s: int) -> list[Book]:
+    def books(self, from_s: int, until_s: int) -> list[BookRecord]:
         """Return the matched books of the slots that begin in a time range."""
-        return self._all(Book, _BOOKS, from_s=from_s, until_s=until_s)
+        return self._all(BookRecord, _BOOKS, from_s=from_s, until_s=until_s)
 
-    def trades(self, party_id: str, slots: range) -> HomeTrades:
+    def trades(self, party_id: str, slots: range) -> TradesBySource:
         """Return a home's firm trades in slots, whose step is their length in seconds; without any: zeros."""
         found = self._trades(party_id, slots)
-        return HomeTrades(session=found[Source.SESSION], orders=found[Source.ORDERS])
+        return TradesBySource(session=found[TradeSource.SESSION], orders=found[TradeSource.ORDERS])
 
     def firm_trades(self, party_id: str, slots: range) -> metering.Trades:
         """Return all firm trades of a home in slots, as its bills count them."""
         found = self._trades(party_id, slots)
-        session, orders, prepaid = (found[each] for each in (Source.SESSION, Source.ORDERS, Source.PREPAID))
+        session, orders, prepaid = (
+            found[each] for each in (TradeSource.SESSION, TradeSource.ORDERS, TradeSource.PREPAID)
+        )
         return metering.Trades(
             energy_wh=Int64Array(map(add, session.energy_wh, orders.energy_wh)),
             paid_nano=Int64Array(map(add, session.paid_nano, orders.paid_nano)),
@@ -187,35 +189,35 @@ class Views:
             prepaid_nano=Int64Array(prepaid.paid_nano),
         )
 
-    def _trades(self, party_id: str, slots: range) -> dict[Source, Trades]:
+    def _trades(self, party_id: str, slots: range) -> dict[TradeSource, Trades]:
         days = days_of(slots)
         rows = {(row["source"], row["day"]): row for row in self._ask(_TRADES, party_id=party_id, days=days)}
 
-        def trades(source: Source) -> Trades:
+        def trades(source: TradeSource) -> Trades:
             of_days = [rows.get((source.value, day), _NO_TRADES) for day in days]
             energy, paid = ([Int64Array(row[name]) for row in of_days] for name in _NO_TRADES)
             return Trades(
                 energy_wh=tuple(flows(energy, days, slots)), paid_nano=tuple(flows(paid, days, slots))
             )
 
-        return {source: trades(source) for source in Source}
+        return {source: trades(source) for source in TradeSource}
 
-    def bills(self, party_id: str, from_s: int, until_s: int) -> list[Bill]:
+    def bills(self, party_id: str, from_s: int, until_s: int) -> list[BillRecord]:
         """Return a home's bills, each in its latest version, for periods that begin in a time range."""
-        versions = self._all(Bill, _BILLS, party_id=party_id, from_s=from_s, until_s=until_s)
+        versions = self._all(BillRecord, _BILLS, party_id=party_id, from_s=from_s, until_s=until_s)
         return list({bill.slot_start_s: bill for bill in versions}.values())
 
-    def last_bill(self, party_id: str, from_s: int, until_s: int) -> Bill | None:
+    def last_bill(self, party_id: str, from_s: int, until_s: int) -> BillRecord | None:
         """Return the last of `bills`."""
         return next(
-            iter(self._all(Bill, _LAST_BILL, party_id=party_id, from_s=from_s, until_s=until_s)), None
+            iter(self._all(BillRecord, _LAST_BILL, party_id=party_id, from_s=from_s, until_s=until_s)), None
         )
 
-    def bill_versions(self, party_id: str, slot_start_s: int) -> list[Bill]:
+    def bill_versions(self, party_id: str, slot_start_s: int) -> list[BillRecord]:
         """Return all versions of a home's bill for the period that begins then."""
-        return self._all(Bill, _BILLS, party_id=party_id, from_s=slot_start_s, until_s=slot_start_s + 1)
+        return self._all(BillRecord, _BILLS, party_id=party_id, from_s=slot_start_s, until_s=slot_start_s + 1)
 
-    def basis(self, bill: Bill) -> Basis | None:
+    def basis(self, bill: BillRecord) -> BillBasis | None:
         """Return what a bill was computed from; None during a rebuild, or if this release is too old."""
         found = self._ask(_BASIS, slot_start_s=bill.slot_start_s, version=bill.sums)
         return _basis(*(row["record"] for row in found)) if len(found) == 2 else None
@@ -230,9 +232,9 @@ class Views:
         [balance] = self._ask(_BALANCE, party_id=party_id)
         return int(balance["nano"])
 
-    def movements(self, party_id: str, from_s: int, until_s: int) -> list[Movement]:
+    def movements(self, party_id: str, from_s: int, until_s: int) -> list[AccountMovement]:
         """Return the movements of a home's account in a time range."""
-        return self._all(Movement, _MOVEMENTS, party_id=party_id, from_s=from_s, until_s=until_s)
+        return self._all(AccountMovement, _MOVEMENTS, party_id=party_id, from_s=from_s, until_s=until_s)
 
     def totals(self, from_s: int, until_s: int) -> list[DayTotals]:
         """Return the community's totals of the metering periods that begin in a time range."""

@@ -17,10 +17,10 @@ from chaincode.registry.records import Client, ClientId, Home, HomeId
 from chaincode.transactive.messages import DualsUpdated, Opened, Proposed, Settled, Started, Voided
 from chaincode.transactive.records import Phase
 from market.store import database as tables
+from market.store.events import EventWithRecords
 from market.store.money import Moved, moved_by, write_movements, write_orders
-from market.store.records import Kind, Source
+from market.store.records import MovementKind, TradeSource
 from market.store.rows import Rows, fact
-from market.store.told import Told
 from market.store.trades import (
     HomeTrade,
     NewTrades,
@@ -41,9 +41,9 @@ class Writer:
         self.trades = NewTrades()
         self.organisation = organisation
 
-    def apply(self, told: Iterable[Told]) -> None:
+    def apply(self, batch: Iterable[EventWithRecords]) -> None:
         """Apply events in order; consecutive events of one name are handled as a batch."""
-        for name, group in groupby(told, key=lambda each: (each.event.contract, each.event.name)):
+        for name, group in groupby(batch, key=lambda each: (each.event.contract, each.event.name)):
             events = list(group)
             if name in _WRITE:
                 _WRITE[name](self, events)
@@ -56,8 +56,8 @@ class Writer:
         return organisation_of(party_id) == self.organisation
 
 
-def _homes(writer: Writer, told: Sequence[Told]) -> None:
-    homes = [(event, event.read(Home)) for event, _ in told]
+def _homes(writer: Writer, batch: Sequence[EventWithRecords]) -> None:
+    homes = [(event, event.read(Home)) for event, _ in batch]
     rows = [
         {"party_id": home.party_id, "limit_wh": home.limit_wh}
         | (fact("registered", event) if event.name == "home_registered" else {})
@@ -67,20 +67,20 @@ def _homes(writer: Writer, told: Sequence[Told]) -> None:
     writer.rows.put(tables.homes, rows)
 
 
-def _homes_closed(writer: Writer, told: Sequence[Told]) -> None:
-    rows = [{"party_id": event.read(HomeId).party_id, **fact("closed", event)} for event, _ in told]
+def _homes_closed(writer: Writer, batch: Sequence[EventWithRecords]) -> None:
+    rows = [{"party_id": event.read(HomeId).party_id, **fact("closed", event)} for event, _ in batch]
     writer.rows.change(tables.homes, rows, by=["party_id"])
 
 
-def _homes_returned(writer: Writer, told: Sequence[Told]) -> None:
+def _homes_returned(writer: Writer, batch: Sequence[EventWithRecords]) -> None:
     not_closed = {"closed_height": None, "closed_s": None, "closed_tx": None}
-    homes = [event.read(Home) for event, _ in told]
+    homes = [event.read(Home) for event, _ in batch]
     rows = [{"party_id": each.party_id, "limit_wh": each.limit_wh, **not_closed} for each in homes]
     writer.rows.change(tables.homes, rows, by=["party_id"])
 
 
-def _credit_limits(writer: Writer, told: Sequence[Told]) -> None:
-    limits = [event.read(CreditLimit) for event, _ in told]
+def _credit_limits(writer: Writer, batch: Sequence[EventWithRecords]) -> None:
+    limits = [event.read(CreditLimit) for event, _ in batch]
     rows = [
         {"party_id": each.party_id, "credit_limit_nano": each.limit_nano}
         for each in limits
@@ -89,8 +89,8 @@ def _credit_limits(writer: Writer, told: Sequence[Told]) -> None:
     writer.rows.put(tables.homes, rows)
 
 
-def _agents(writer: Writer, told: Sequence[Told]) -> None:
-    agents = [(event, event.read(Client)) for event, _ in told]
+def _agents(writer: Writer, batch: Sequence[EventWithRecords]) -> None:
+    agents = [(event, event.read(Client)) for event, _ in batch]
     rows = [
         {
             "client_id": agent.client_id,
@@ -107,13 +107,13 @@ def _agents(writer: Writer, told: Sequence[Told]) -> None:
     writer.rows.put(tables.agents, rows)
 
 
-def _agents_revoked(writer: Writer, told: Sequence[Told]) -> None:
-    for event, _ in told:
+def _agents_revoked(writer: Writer, batch: Sequence[EventWithRecords]) -> None:
+    for event, _ in batch:
         writer.rows.remove(tables.agents, client_id=event.read(ClientId).client_id)
 
 
-def _sessions(writer: Writer, told: Sequence[Told]) -> None:
-    sessions = [(event, event.read(Opened)) for event, _ in told]
+def _sessions(writer: Writer, batch: Sequence[EventWithRecords]) -> None:
+    sessions = [(event, event.read(Opened)) for event, _ in batch]
     rows = [
         {
             "session_id": session.session_id,
@@ -137,8 +137,8 @@ def _sessions(writer: Writer, told: Sequence[Told]) -> None:
     writer.rows.put(tables.sessions, rows)
 
 
-def _session_steps(writer: Writer, told: Sequence[Told]) -> None:
-    for event, _ in told:
+def _session_steps(writer: Writer, batch: Sequence[EventWithRecords]) -> None:
+    for event, _ in batch:
         step: dict[str, object]
         match event.name:
             case "started":
@@ -157,8 +157,8 @@ def _session_steps(writer: Writer, told: Sequence[Told]) -> None:
         writer.rows.change(tables.sessions, [step], by=["session_id"])
 
 
-def _sessions_settled(writer: Writer, told: Sequence[Told]) -> None:
-    for event, listed in told:
+def _sessions_settled(writer: Writer, batch: Sequence[EventWithRecords]) -> None:
+    for event, listed in batch:
         session, bills = event.read(Settled), [bill for bill in listed if writer.is_own(bill.party_id)]
         row = {
             "session_id": session.session_id,
@@ -170,20 +170,22 @@ def _sessions_settled(writer: Writer, told: Sequence[Told]) -> None:
         }
         writer.rows.change(tables.sessions, [row], by=["session_id"])
         for trade in of_session(bills):
-            writer.trades.add(Source.SESSION, trade)
-        moved = [Moved(bill.party_id, -bill.amount_nano, Kind.SESSION, bill.session_id) for bill in bills]
+            writer.trades.add(TradeSource.SESSION, trade)
+        moved = [
+            Moved(bill.party_id, -bill.amount_nano, MovementKind.SESSION, bill.session_id) for bill in bills
+        ]
         write_movements(writer.rows, writer.organisation, [(event, each) for each in moved])
 
 
-def _markets(writer: Writer, told: Sequence[Told]) -> None:
-    markets = [event.read(Market) for event, _ in told]
+def _markets(writer: Writer, batch: Sequence[EventWithRecords]) -> None:
+    markets = [event.read(Market) for event, _ in batch]
     own = [each for each in markets if writer.is_own(each.utility)]
     writer.rows.put(tables.markets, [{"market_id": each.market_id, "slot_s": each.slot_s} for each in own])
 
 
-def _books(writer: Writer, told: Sequence[Told]) -> None:
+def _books(writer: Writer, batch: Sequence[EventWithRecords]) -> None:
     slot_s = {market.market_id: market.slot_s for market in writer.rows.find(tables.markets)}
-    books = [(event, event.read(BookCleared)) for event, _ in told]
+    books = [(event, event.read(BookCleared)) for event, _ in batch]
     rows = [
         {
             "slot_start_s": book.slot_start_s,
@@ -201,9 +203,9 @@ def _books(writer: Writer, told: Sequence[Told]) -> None:
     writer.rows.put(tables.books, rows)
 
 
-def _books_settled(writer: Writer, told: Sequence[Told]) -> None:
+def _books_settled(writer: Writer, batch: Sequence[EventWithRecords]) -> None:
     slot_s = {market.market_id: market.slot_s for market in writer.rows.find(tables.markets)}
-    for event, exposures in told:
+    for event, exposures in batch:
         book = event.read(BookSettled)
         if book.market_id not in slot_s:
             continue
@@ -214,8 +216,8 @@ def _books_settled(writer: Writer, told: Sequence[Told]) -> None:
         _add_prepaid(writer, prepaid_in_book(slot, exposures))
 
 
-def _requests_closed(writer: Writer, told: Sequence[Told]) -> None:
-    for event, found in told:
+def _requests_closed(writer: Writer, batch: Sequence[EventWithRecords]) -> None:
+    for event, found in batch:
         if found:
             asked, *offers = found
             market_id = event.read(RequestClosed).market_id
@@ -228,19 +230,19 @@ def _add_prepaid(writer: Writer, trades: Iterable[HomeTrade]) -> None:
     """Add what homes have paid to their own utility in one of its markets."""
     for trade in trades:
         if writer.is_own(trade.party_id):
-            writer.trades.add(Source.PREPAID, trade)
+            writer.trades.add(TradeSource.PREPAID, trade)
 
 
 def _add_orders(writer: Writer, event: Event, market_id: str, trades: Iterable[HomeTrade]) -> None:
     """Add trades of a market, and what the organisation's homes have paid for them."""
     own = [trade for trade in trades if writer.is_own(trade.party_id)]
     for trade in own:
-        writer.trades.add(Source.ORDERS, trade)
+        writer.trades.add(TradeSource.ORDERS, trade)
     write_orders(writer.rows, event, market_id, own)
 
 
-def _periods(writer: Writer, told: Sequence[Told]) -> None:
-    periods = [(event, event.read(Period)) for event, _ in told]
+def _periods(writer: Writer, batch: Sequence[EventWithRecords]) -> None:
+    periods = [(event, event.read(Period)) for event, _ in batch]
     own = [(event, period) for event, period in periods if period.organisation == writer.organisation]
     rows = [
         {
@@ -260,8 +262,8 @@ def _periods(writer: Writer, told: Sequence[Told]) -> None:
         _put_basis(writer, period.slot_start_s, 0, event.payload)
 
 
-def _periods_changed(writer: Writer, told: Sequence[Told]) -> None:
-    for event, _ in told:
+def _periods_changed(writer: Writer, batch: Sequence[EventWithRecords]) -> None:
+    for event, _ in batch:
         period = event.read(Period)
         if period.organisation == writer.organisation:
             _put_basis(writer, period.slot_start_s, 0, event.payload)
@@ -273,16 +275,16 @@ def _put_basis(writer: Writer, slot_start_s: int, version: int, record: bytes) -
     writer.rows.put(tables.bases, [row])
 
 
-def _periods_cancelled(writer: Writer, told: Sequence[Told]) -> None:
-    for event, _ in told:
+def _periods_cancelled(writer: Writer, batch: Sequence[EventWithRecords]) -> None:
+    for event, _ in batch:
         period = event.read(PeriodRef)
         if period.organisation == writer.organisation:
             writer.rows.remove(tables.periods, slot_start_s=period.slot_start_s)
             writer.rows.remove(tables.bases, slot_start_s=period.slot_start_s)
 
 
-def _sums(writer: Writer, told: Sequence[Told]) -> None:
-    for event, record in ((event, record) for event, found in told for record in found):
+def _sums(writer: Writer, batch: Sequence[EventWithRecords]) -> None:
+    for event, record in ((event, record) for event, found in batch for record in found):
         stated, sums = event.read(Summed), read_result(record, Sums)
         if stated.organisation != writer.organisation:
             continue
@@ -297,8 +299,8 @@ def _sums(writer: Writer, told: Sequence[Told]) -> None:
         _put_basis(writer, stated.slot_start_s, stated.version, record)
 
 
-def _bills(writer: Writer, told: Sequence[Told]) -> None:
-    bills = [(event, event.read(HomeBill)) for event, _ in told]
+def _bills(writer: Writer, batch: Sequence[EventWithRecords]) -> None:
+    bills = [(event, event.read(HomeBill)) for event, _ in batch]
     rows = [
         {
             "party_id": bill.party_id,
@@ -322,8 +324,8 @@ def _bills(writer: Writer, told: Sequence[Told]) -> None:
         writer.rows.change(tables.periods, [{"slot_start_s": slot_start_s, **total}], by=["slot_start_s"])
 
 
-def _bills_paid(writer: Writer, told: Sequence[Told]) -> None:
-    paid = [(event, event.read(Reconciled)) for event, _ in told]
+def _bills_paid(writer: Writer, batch: Sequence[EventWithRecords]) -> None:
+    paid = [(event, event.read(Reconciled)) for event, _ in batch]
     rows = [
         {
             "party_id": bill.party_id,
@@ -338,7 +340,7 @@ def _bills_paid(writer: Writer, told: Sequence[Told]) -> None:
     writer.rows.change(tables.bills, rows, by=["party_id", "slot_start_s", "version"])
 
 
-_WRITE: Final[dict[tuple[str, str], Callable[[Writer, Sequence[Told]], None]]] = {
+_WRITE: Final[dict[tuple[str, str], Callable[[Writer, Sequence[EventWithRecords]], None]]] = {
     ("registry", "home_registered"): _homes,
     ("registry", "home_changed"): _homes,
     ("registry", "home_closed"): _homes_closed,

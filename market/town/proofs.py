@@ -12,7 +12,7 @@ from identity import files
 from market.billing.bills.proof import BillProof, Invoiced, make_proof
 from market.billing.bills.statement import Statement
 from market.billing.invoicing.corrections import standing_of
-from market.billing.invoicing.other_days import OUTSIDE
+from market.billing.invoicing.off_ledger_days import OUTSIDE
 from market.endpoint import Endpoint
 from market.local_time import local_time
 from market.tariffs.sealed import seal

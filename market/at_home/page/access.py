@@ -21,8 +21,8 @@ from werkzeug.exceptions import MisdirectedRequest
 from identity import files
 from market.agents.pairing import LETTERS, plain_code
 from market.at_home.page.settings import PageSettings, is_address
+from market.portal.cross_site import READING, keep_other_sites_out
 from market.portal.language import gettext
-from market.portal.other_sites import READING, keep_other_sites_out
 from wattloom.errors import WattloomError
 
 CODE_LETTERS: Final = 16

@@ -15,12 +15,12 @@ from market.at_home.page.prices import expected_prices
 from market.at_home.page.settings import PageSettings
 from market.at_home.page.status import PageBackend
 from market.devices.evcc import tariff_forecast
-from market.portal.answers import Answer, show
+from market.portal.answers import PageResponse, show
+from market.portal.form_fields import FormError
 from market.portal.formats import EXTENSION, the_place
 from market.portal.today.car import read_wish
 from market.portal.today.pledges import named_pledge, skip_problem
 from market.portal.today.wording import speak
-from market.portal.typed import FormError
 from network.client import ClientError
 
 LONGEST_FORM: Final = 4 * 1024
@@ -51,7 +51,7 @@ def start() -> ResponseReturnValue:
 
 @bp.get("/today", endpoint="show")
 @bp.get("/today.json", endpoint="as_json")
-def today() -> Answer[AgentDay]:
+def today() -> PageResponse[AgentDay]:
     """Show the home's day, its devices and its agent."""
     return show("at_home.html", agent_day(_source(), _household()))
 

@@ -13,7 +13,7 @@ from market.agents.pairing import SettledDay
 from market.agents.ports import Telemetry
 from market.agents.saving import steering_nano
 from market.at_home.page.status import AgentStatus, PageBackend
-from market.portal.today.figures import HomeDay, Moment
+from market.portal.today.figures import PowerNow, TodayPage
 from market.portal.today.home_day import home_day, live_days
 from market.portal.today.why import LATE_SLOTS
 from market.tariffs.tariff import NoPrice
@@ -48,7 +48,7 @@ class Rebates(msgspec.Struct, frozen=True, kw_only=True):
     total_nano: int
 
 
-class AgentDay(HomeDay, frozen=True, kw_only=True):
+class AgentDay(TodayPage, frozen=True, kw_only=True):
     """All figures of the page at home. `curve` has no prices while the tariff has none for today.
 
     Fields
@@ -90,9 +90,9 @@ def agent_day(source: PageBackend, household: Household) -> AgentDay:
     return AgentDay(**asdict(figures), agent=status, bill=bill, rebates=_rebates(bills))
 
 
-def _moment(seen: Telemetry) -> Moment:
+def _moment(seen: Telemetry) -> PowerNow:
     car_w, heat_pump_w = round(seen.car_w or 0), round(seen.heat_pump_w or 0)
-    return Moment(
+    return PowerNow(
         from_s=seen.at_s,
         until_s=seen.at_s,
         sun_w=round(seen.sun_w),

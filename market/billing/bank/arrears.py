@@ -5,9 +5,9 @@ from typing import Final
 
 import msgspec
 
-from market.billing.bank.counting import uncounted
-from market.billing.bank.items import Books, Claim, OpenItem, State
+from market.billing.bank.items import Claim, OpenItem, Receivables, State
 from market.billing.bank.journal import Decision, Doubt, Movement, Summary
+from market.billing.bank.posting import uncounted
 
 STATEMENT_DAYS: Final = 7
 """Days after a direct debit by which a statement should show it; returns take up to five banking days."""
@@ -24,7 +24,7 @@ class Arrear(msgspec.Struct, frozen=True, kw_only=True):
     days: int
 
 
-class Line(msgspec.Struct, frozen=True, kw_only=True):
+class MovementLine(msgspec.Struct, frozen=True, kw_only=True):
     """A movement of the bank and what it pays, as the clerk sees it; see `Movement` and `Decision`."""
 
     movement_id: str
@@ -61,13 +61,13 @@ class Arrears(msgspec.Struct, frozen=True, kw_only=True):
     by_age_cents: list[int]
     refunds: list[Arrear]
     expected_cents: int
-    in_doubt: list[Line]
+    in_doubt: list[MovementLine]
     uncounted: list[int]
 
 
-def line_of(movement: Movement, decision: Decision) -> Line:
+def line_of(movement: Movement, decision: Decision) -> MovementLine:
     """Return a movement with its decision."""
-    return Line(
+    return MovementLine(
         movement_id=movement.movement_id,
         day=movement.day,
         cents=movement.cents,
@@ -83,7 +83,7 @@ def line_of(movement: Movement, decision: Decision) -> Line:
     )
 
 
-def lines_of(books: Books) -> list[Line]:
+def lines_of(books: Receivables) -> list[MovementLine]:
     """Return all movements of the journal, by day."""
     journal = books.journal
     lines = (line_of(each, journal.decisions[name]) for name, each in journal.movements.items())
@@ -96,7 +96,7 @@ def is_unanswered(item: OpenItem, today: date) -> bool:
     return item.state is State.COLLECTING and is_late
 
 
-def find_arrears(books: Books, today: date) -> Arrears:
+def find_arrears(books: Receivables, today: date) -> Arrears:
     """Return the overdue invoices, oldest first, and the other items that need the clerk."""
     overdue, refunds, by_age_cents, expected_cents = [], [], [0] * (len(AGES) + 1), 0
     for claim in sorted(books.claims.values(), key=lambda each: each.head.due_on):

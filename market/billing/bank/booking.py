@@ -7,17 +7,17 @@ from datetime import date
 
 from msgspec.structs import replace
 
-from market.billing.bank.camt import Statement
-from market.billing.bank.items import Books, Claim
-from market.billing.bank.journal import Decision, Doubt, Movement, Source, Step, Summary
+from market.billing.bank.camt import BankStatement
+from market.billing.bank.duplicates import Repeats, identified
+from market.billing.bank.items import Claim, Receivables
+from market.billing.bank.journal import Decision, Doubt, JournalStep, Movement, MovementSource, Summary
 from market.billing.bank.matching import Matcher, share_out
 from market.billing.bank.orders import Order
-from market.billing.bank.repeats import Repeats, identified
 from market.billing.bills.key import BillingError
 
 
 @dataclass(frozen=True, slots=True)
-class Plan:
+class StatementImport:
     """The additions that bank statements would make to the journal.
 
     Attributes
@@ -26,12 +26,12 @@ class Plan:
     after_gap : statements that open with a balance with which no other one closes
     """
 
-    step: Step
+    step: JournalStep
     known: int
     after_gap: list[Summary]
 
 
-def plan_statements(books: Books, statements: Sequence[Statement], today: date) -> Plan:
+def plan_statements(books: Receivables, statements: Sequence[BankStatement], today: date) -> StatementImport:
     """Return the journal step for some statements, and apply it to `books` in memory."""
     before, repeats, batches = books.journal, Repeats(books.journal), _batches(books)
     new, twins, lumps, known = dict[Movement, list[Movement]](), dict[str, str](), set[str](), 0
@@ -52,7 +52,7 @@ def plan_statements(books: Books, statements: Sequence[Statement], today: date) 
         if not repeats.has_twin(movement) and not all(map(repeats.has_twin, lookalikes))
     }
     summaries = dict.fromkeys(each.summary for each in statements if each.summary not in before.statements)
-    step = Step(
+    step = JournalStep(
         booked_on=today,
         statements=tuple(summaries),
         movements=tuple(new),
@@ -63,10 +63,10 @@ def plan_statements(books: Books, statements: Sequence[Statement], today: date) 
     decided = _decide(books, [each for each in new if each.movement_id not in lumps], unsure)
     step = replace(step, decisions=(*step.decisions, *decided))
     books.follow(before.after(step))
-    return Plan(step, known, [each for each in books.journal.after_gaps() if each in summaries])
+    return StatementImport(step, known, [each for each in books.journal.after_gaps() if each in summaries])
 
 
-def _batches(books: Books) -> dict[str, list[Order]]:
+def _batches(books: Receivables) -> dict[str, list[Order]]:
     found = defaultdict(list)
     for order in books.orders.values():
         for name in {order.batch_id, order.message_id} - {""}:
@@ -74,7 +74,7 @@ def _batches(books: Books) -> dict[str, list[Order]]:
     return dict(found)
 
 
-def _decide(books: Books, movements: Sequence[Movement], unsure: set[str]) -> Iterator[Decision]:
+def _decide(books: Receivables, movements: Sequence[Movement], unsure: set[str]) -> Iterator[Decision]:
     matcher = Matcher(books)
     for movement in sorted(movements, key=lambda each: each.day):
         decision = matcher.decide(movement)
@@ -87,18 +87,18 @@ def _decide(books: Books, movements: Sequence[Movement], unsure: set[str]) -> It
         yield decision
 
 
-def plan_setting_aside(books: Books, movement_ids: Sequence[str], today: date) -> Step:
+def plan_setting_aside(books: Receivables, movement_ids: Sequence[str], today: date) -> JournalStep:
     """Return a step that detaches movements from all invoices; raise `BillingError` for an unknown one."""
     if not movement_ids:
         raise BillingError("choose at least one movement")
     if unknown := [each for each in movement_ids if each not in books.journal.movements]:
         raise BillingError(f"there is no movement {unknown[0][:20]!r}; take its ID from the list")
     decisions = tuple(Decision(movement_id=each) for each in dict.fromkeys(movement_ids))
-    books.follow(books.journal.after(step := Step(booked_on=today, decisions=decisions)))
+    books.follow(books.journal.after(step := JournalStep(booked_on=today, decisions=decisions)))
     return step
 
 
-def plan_assignment(books: Books, movement_id: str, numbers: Sequence[int], today: date) -> Step:
+def plan_assignment(books: Receivables, movement_id: str, numbers: Sequence[int], today: date) -> JournalStep:
     """Return a step that assigns a movement to invoices, replacing its earlier assignment.
 
     Raises
@@ -114,7 +114,7 @@ def plan_assignment(books: Books, movement_id: str, numbers: Sequence[int], toda
     return step
 
 
-def plan_settlement(books: Books, numbers: Sequence[int], note: str, today: date) -> Step:
+def plan_settlement(books: Receivables, numbers: Sequence[int], note: str, today: date) -> JournalStep:
     """Return the step that closes invoices without the bank, as for cash or a write-off.
 
     Raises
@@ -129,14 +129,16 @@ def plan_settlement(books: Books, numbers: Sequence[int], note: str, today: date
         if not cents:
             raise BillingError(f"invoice {number}: is paid; there is nothing to settle")
         name = f"clerk-{len(books.journal.steps) + 1}-{number}"
-        movements.append(Movement(movement_id=name, source=Source.CLERK, day=today, cents=cents, text=note))
+        movements.append(
+            Movement(movement_id=name, source=MovementSource.CLERK, day=today, cents=cents, text=note)
+        )
         decisions.append(Decision(movement_id=name, shares={number: cents}))
-    step = Step(booked_on=today, movements=tuple(movements), decisions=tuple(decisions))
+    step = JournalStep(booked_on=today, movements=tuple(movements), decisions=tuple(decisions))
     books.follow(books.journal.after(step))
     return step
 
 
-def claims_of(books: Books, numbers: Sequence[int]) -> list[Claim]:
+def claims_of(books: Receivables, numbers: Sequence[int]) -> list[Claim]:
     """Return the claims of invoices, each once; raise `BillingError` for none, or an unknown one."""
     if not numbers:
         raise BillingError("choose at least one invoice")

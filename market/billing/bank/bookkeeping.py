@@ -13,8 +13,8 @@ from typing import Final, NamedTuple
 import msgspec
 
 from chaincode.api.records import split_party
-from market.billing.bank.items import Books
-from market.billing.bank.journal import Decision, Journal, Movement, Source
+from market.billing.bank.items import Receivables
+from market.billing.bank.journal import Decision, Journal, Movement, MovementSource
 from market.billing.invoicing.corrections import changes_of
 from market.billing.invoicing.issued import Difference, IssuedInvoice
 from market.tariffs.invoice_lines import to_cents
@@ -104,7 +104,7 @@ class Export(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def make_export(
-    first: date, issued: Sequence[IssuedInvoice], books: Books, ledger: OnLedger | None
+    first: date, issued: Sequence[IssuedInvoice], books: Receivables, ledger: OnLedger | None
 ) -> Export:
     """Return the export of the month that begins on a day; without `ledger`, its control sum is omitted."""
     month, changes = f"{first:%Y-%m}", changes_of(issued)
@@ -113,7 +113,9 @@ def make_export(
     movements = sorted(books.journal.movements.values(), key=lambda each: each.day)
     rows = [row for each in movements for row in _bank_rows(each, books)]
     bank = [each for each in rows if f"{each.day:%Y-%m}" == month]
-    moved = [each for each in movements if f"{each.day:%Y-%m}" == month and each.source is not Source.CLERK]
+    moved = [
+        each for each in movements if f"{each.day:%Y-%m}" == month and each.source is not MovementSource.CLERK
+    ]
     sums = [
         *_invoice_sums(invoices, written),
         *_bank_sums(bank, moved),
@@ -162,7 +164,7 @@ def _invoice_rows(issued: IssuedInvoice, changes: Sequence[Difference]) -> Itera
         )
 
 
-def _bank_rows(movement: Movement, books: Books) -> Iterator[BankRow]:
+def _bank_rows(movement: Movement, books: Receivables) -> Iterator[BankRow]:
     decision = books.journal.decisions[movement.movement_id]
     for at, number in enumerate(sorted(decision.shares) or [0]):
         paid_cents, fee_cents = decision.shares.get(number, 0), 0 if at else decision.fee_cents
@@ -184,7 +186,7 @@ def _bank_rows(movement: Movement, books: Books) -> Iterator[BankRow]:
 
 
 def _kind(movement: Movement, decision: Decision) -> str:
-    if movement.source is Source.CLERK:
+    if movement.source is MovementSource.CLERK:
         return "by hand"
     if not decision.shares:
         return "in doubt" if decision.doubt else "other"
@@ -219,7 +221,7 @@ def _bank_sums(rows: Sequence[BankRow], moved: Sequence[Movement]) -> Iterator[S
 
 
 def _open_sums(
-    month: str, issued: Sequence[IssuedInvoice], rows: Sequence[BankRow], books: Books
+    month: str, issued: Sequence[IssuedInvoice], rows: Sequence[BankRow], books: Receivables
 ) -> list[Sum]:
     """Compare invoices less payments, through the month and up to today, with the open items."""
 

@@ -15,10 +15,13 @@ from xml.etree.ElementTree import Element
 from msgspec.structs import replace
 
 from market.billing.bank.delivery import StatementError, documents_in, printable
-from market.billing.bank.journal import Movement, Source, Summary
+from market.billing.bank.journal import Movement, MovementSource, Summary
 from market.units import money
 
-KINDS: Final = {"BkToCstmrStmt/Stmt": Source.STATEMENT, "BkToCstmrDbtCdtNtfctn/Ntfctn": Source.NOTIFICATION}
+KINDS: Final = {
+    "BkToCstmrStmt/Stmt": MovementSource.STATEMENT,
+    "BkToCstmrDbtCdtNtfctn/Ntfctn": MovementSource.NOTIFICATION,
+}
 
 AMOUNT: Final = re.compile(r"\+?(?=\.?[0-9])([0-9]{0,13})(?:\.([0-9]{0,2})0*)?")
 NO_REFERENCE: Final = {"NOTPROVIDED", "NONREF", "N/A"}
@@ -26,7 +29,7 @@ LONGEST_TEXT: Final = 1_000
 
 
 @dataclass(frozen=True, slots=True)
-class Statement:
+class BankStatement:
     """The booked movements of one account, and the number of entries that the bank has not booked yet."""
 
     summary: Summary
@@ -38,7 +41,7 @@ class Statement:
 class Delivery:
     """The statements of the utility's accounts found in some files, and the other accounts in them."""
 
-    statements: list[Statement] = field(default_factory=list)
+    statements: list[BankStatement] = field(default_factory=list)
     other_accounts: set[str] = field(default_factory=set)
 
 
@@ -51,7 +54,7 @@ def read_statements(files: list[tuple[str, bytes]], *, ibans: Container[str], cu
     """
     found = Delivery()
     for name, data in files:
-        own, others = list[Statement](), set[str]()
+        own, others = list[BankStatement](), set[str]()
         for inner, root in documents_in(name, data):
             for source, element in _statements_in(inner, root):
                 iban = _text(element, "Acct/Id/IBAN", "Acct/Id/Othr/Id").replace(" ", "").upper()
@@ -72,7 +75,7 @@ def read_statements(files: list[tuple[str, bytes]], *, ibans: Container[str], cu
     return found
 
 
-def _statements_in(name: str, root: Element) -> list[tuple[Source, Element]]:
+def _statements_in(name: str, root: Element) -> list[tuple[MovementSource, Element]]:
     found = [(source, each) for path, source in KINDS.items() for each in root.iterfind(f".//{path}")]
     if found:
         return found
@@ -103,12 +106,12 @@ class _Reader:
     """Reads one statement; `place` locates errors, and `made` is the date of entries that have none."""
 
     name: str
-    source: Source
+    source: MovementSource
     currency: str
     made: str
     place: str = ""
 
-    def statement(self, element: Element, iban: str) -> Statement:
+    def statement(self, element: Element, iban: str) -> BankStatement:
         statement_id, movements, pending = _text(element, "Id")[:70], list[Movement](), 0
         for number, entry in enumerate(element.iterfind("Ntry"), start=1):
             self.place = f"statement {statement_id}, entry {number}"
@@ -132,7 +135,7 @@ class _Reader:
             closing_cents=None if closing is None else self._signed(closing),
         )
         self._require_balance(summary, sum(each.cents for each in movements))
-        return Statement(summary, [each for each in movements if each.cents], pending)
+        return BankStatement(summary, [each for each in movements if each.cents], pending)
 
     def _require_balance(self, summary: Summary, moved_cents: int) -> None:
         opening, closing = summary.opening_cents, summary.closing_cents

@@ -12,7 +12,7 @@ from market.billing.bank.rules import EEA, MANDATE_YEARS, SEPA, sepa_text
 from market.billing.customers import Customer, Mandate, Utility
 
 
-class Fault(NamedTuple):
+class FieldFault(NamedTuple):
     """An invalid field, named as in customers.yaml, with the problem and its remedy."""
 
     field: str
@@ -70,22 +70,22 @@ def needs_address(utility: Utility | None, customer: Customer) -> bool:
     return any(country_of(each.iban) not in EEA for each in (customer, utility or customer))
 
 
-def check_utility(utility: Utility, *, is_debit: bool = True) -> list[Fault]:
+def check_utility(utility: Utility, *, is_debit: bool = True) -> list[FieldFault]:
     """Return the faults in the utility's data that block all direct debits, or all payouts."""
     faults = list(_account_faults(utility))
     if not sepa_text(utility.name, 70):
-        faults.append(Fault("name", "has no letter that banks can spell; write it in Latin letters"))
+        faults.append(FieldFault("name", "has no letter that banks can spell; write it in Latin letters"))
     if is_debit and utility.creditor_id:
         compact = creditor_id_of(utility)
         if compact[:2] not in SEPA or not re.fullmatch(r"[A-Z]{2}\d\d[A-Z0-9]{4,31}", compact, re.ASCII):
             what = "is no SEPA creditor identifier; compare it with the letter that assigned it"
-            faults.append(Fault("creditor_id", what))
-    return [Fault(f"utility.{each.field}", each.what) for each in faults]
+            faults.append(FieldFault("creditor_id", what))
+    return [FieldFault(f"utility.{each.field}", each.what) for each in faults]
 
 
 def check_customer(
     customer: Customer, *, today: date, utility: Utility | None = None, last_used_on: date | None = None
-) -> list[Fault]:
+) -> list[FieldFault]:
     """Return the faults that block a customer's payments; none if the customer has no bank account.
 
     Parameters
@@ -98,44 +98,46 @@ def check_customer(
     return faults
 
 
-def check_account(customer: Customer, utility: Utility | None) -> list[Fault]:
+def check_account(customer: Customer, utility: Utility | None) -> list[FieldFault]:
     """Return the faults in a customer's account, account holder and required addresses."""
     if not customer.iban:
         return []
     faults = list(_account_faults(customer))
     if not holder_of(customer):
         what = "the name has no letter that banks can spell; enter it as the customer's bank writes it"
-        faults.append(Fault("account_holder", what))
+        faults.append(FieldFault("account_holder", what))
     if country_of(customer.iban) in SEPA and needs_address(utility, customer):
         what = (
             "a bank outside the EEA needs street and town; end the address with a line such as "
             "'8001 Zurich', or enter the town"
         )
         parties = (("address", customer), ("utility.address", utility))
-        faults += [Fault(field, what) for field, each in parties if each and postal_address(each) is None]
+        faults += [
+            FieldFault(field, what) for field, each in parties if each and postal_address(each) is None
+        ]
     return faults
 
 
-def check_mandate(mandate: Mandate, *, today: date, day: date, last_used_on: date | None) -> list[Fault]:
+def check_mandate(mandate: Mandate, *, today: date, day: date, last_used_on: date | None) -> list[FieldFault]:
     """Return the faults that prevent a file written today from collecting under a mandate on `day`."""
     faults = []
     if "//" in f"/{mandate.reference}/":
         what = "banks refuse a '/' at its start or end, and two in a row; agree on another reference"
-        faults.append(Fault("mandate.reference", what))
-    for field, told in (("signed_on", mandate.signed_on), ("last_used_on", mandate.last_used_on)):
-        if told is not None and told > today:
-            faults.append(Fault(f"mandate.{field}", f"{told} is in the future; enter the true date"))
+        faults.append(FieldFault("mandate.reference", what))
+    for field, stated in (("signed_on", mandate.signed_on), ("last_used_on", mandate.last_used_on)):
+        if stated is not None and stated > today:
+            faults.append(FieldFault(f"mandate.{field}", f"{stated} is in the future; enter the true date"))
     last = max(filter(None, (mandate.signed_on, mandate.last_used_on, last_used_on)))
     if (last.year + MANDATE_YEARS, last.month, last.day) < (day.year, day.month, day.day):
         what = (
             f"lapses after 36 months without a collection since {last}; get a new mandate, or enter the "
             "last collection of your earlier system as mandate.last_used_on"
         )
-        faults.append(Fault("mandate.signed_on", what))
+        faults.append(FieldFault("mandate.signed_on", what))
     return faults
 
 
-def shared_mandates(homes: Mapping[str, Customer]) -> dict[str, Fault]:
+def shared_mandates(homes: Mapping[str, Customer]) -> dict[str, FieldFault]:
     """Return the homes whose mandate has the reference of another one; banks ignore its case.
 
     One mandate may serve several homes: then account and date of signature are the same.
@@ -150,13 +152,13 @@ def shared_mandates(homes: Mapping[str, Customer]) -> dict[str, Fault]:
         for home, signed in signers.items():
             if other := next((name for name, theirs in signers.items() if theirs != signed), None):
                 what = f"is also that of the mandate of {other}; give each mandate its own reference"
-                faults[home] = Fault("mandate.reference", what)
+                faults[home] = FieldFault("mandate.reference", what)
     return faults
 
 
-def _account_faults(party: Utility | Customer) -> Iterator[Fault]:
+def _account_faults(party: Utility | Customer) -> Iterator[FieldFault]:
     country = country_of(party.iban)
     if country not in SEPA:
-        yield Fault("iban", f"{country} is outside SEPA; name an account in SEPA, or none")
+        yield FieldFault("iban", f"{country} is outside SEPA; name an account in SEPA, or none")
     elif country not in EEA and not party.bic:
-        yield Fault("bic", f"is needed for a bank in {country}, outside the EEA; enter it")
+        yield FieldFault("bic", f"is needed for a bank in {country}, outside the EEA; enter it")

@@ -13,7 +13,7 @@ from pathlib import Path
 import msgspec
 
 from chaincode.api.records import split_party
-from market.billing.bank.journal import Decision, Journal, Movement, Received, Source, read_journal
+from market.billing.bank.journal import Decision, Journal, Movement, MovementSource, Received, read_journal
 from market.billing.bank.orders import Order, read_orders
 from market.billing.bills.key import BillingError
 from market.billing.invoicing.numbering import INVOICES_FOLDER, ISSUED, issued_numbers
@@ -108,7 +108,7 @@ class Claim:
     moved_cents: int = 0
     vouched_cents: int = 0
     fee_cents: int = 0
-    answered: dict[str, Source] = field(default_factory=dict)
+    answered: dict[str, MovementSource] = field(default_factory=dict)
     undone: set[str] = field(default_factory=set)
     implied: set[str] = field(default_factory=set)
     returned: Movement | None = None
@@ -188,7 +188,7 @@ class Claim:
         return State.PART_PAID if self.paid_cents > 0 else State.OPEN
 
 
-class Books:
+class Receivables:
     """The claims of a folder of invoices, or of one home in it, by invoice number; raises `BillingError`."""
 
     def __init__(self, folder: Path, home: str | None = None) -> None:
@@ -222,7 +222,7 @@ class Books:
 
 def open_items(folder: Path, home: str | None = None) -> list[OpenItem]:
     """Return the open item of each invoice in a folder, or of one home, by number; raise `BillingError`."""
-    return Books(folder, home).items()
+    return Receivables(folder, home).items()
 
 
 def open_cents(folder: Path) -> dict[str, int]:

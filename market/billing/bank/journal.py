@@ -21,7 +21,7 @@ from market.billing.invoicing.numbering import BANK
 from wattloom.formats import read_stated
 
 
-class Source(StrEnum):
+class MovementSource(StrEnum):
     """The origin of a movement; the clerk enters cash payments and write-offs."""
 
     STATEMENT = "camt.053"
@@ -44,7 +44,7 @@ class Movement(Record, frozen=True, kw_only=True, omit_defaults=True):
     """
 
     movement_id: str = ""
-    source: Source
+    source: MovementSource
     day: date
     cents: int
     fee_cents: int = 0
@@ -111,7 +111,7 @@ class Received(Record, frozen=True, kw_only=True):
 class Summary(Record, frozen=True, kw_only=True):
     """The summary of an imported bank statement; a notification has no balances."""
 
-    source: Source
+    source: MovementSource
     statement_id: str
     iban: str
     last_day: date | None = None
@@ -119,7 +119,7 @@ class Summary(Record, frozen=True, kw_only=True):
     closing_cents: int | None = None
 
 
-class Step(Record, frozen=True, kw_only=True):
+class JournalStep(Record, frozen=True, kw_only=True):
     """One file of the journal.
 
     Fields
@@ -154,14 +154,14 @@ class Booking(NamedTuple):
 class Journal:
     """All steps so far; `decisions` has the latest one of each movement."""
 
-    def __init__(self, steps: Sequence[Step] = ()) -> None:
+    def __init__(self, steps: Sequence[JournalStep] = ()) -> None:
         self.steps = steps
         self.statements = [each for step in steps for each in step.statements]
         self.movements = {each.movement_id: each for step in steps for each in step.movements}
         self.repeats = {other: known for step in steps for other, known in step.repeats.items()}
         self.decisions = {each.movement_id: each for step in steps for each in step.decisions}
 
-    def after(self, step: Step) -> "Journal":
+    def after(self, step: JournalStep) -> "Journal":
         """Return the journal with one more step; nothing is written."""
         return Journal([*self.steps, step])
 
@@ -209,7 +209,7 @@ def read_journal(folder: Path) -> Journal:
     return Journal(steps)
 
 
-def append(folder: Path, step: Step) -> None:
+def append(folder: Path, step: JournalStep) -> None:
     """Add a step durably, unless it is empty; the caller holds the folder's lock."""
     if not step.is_empty:
         files.replace(_file(folder, len(_files(folder)) + 1), json.encode(step), mode=files.PRIVATE)
@@ -217,11 +217,11 @@ def append(folder: Path, step: Step) -> None:
 
 
 @lru_cache(maxsize=4_096)
-def _read_step(file: Path, _changed_ns: int) -> Step:
+def _read_step(file: Path, _changed_ns: int) -> JournalStep:
     """Read a step, with a cache: every home's Money page needs all steps."""
     data = file.read_bytes()
     read_stated(data, file, known=1)
-    return decode(data, Step)
+    return decode(data, JournalStep)
 
 
 def _files(folder: Path) -> list[Path]:

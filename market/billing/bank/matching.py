@@ -12,7 +12,7 @@ from typing import Final
 
 import stdnum.iban
 
-from market.billing.bank.items import Books, Claim
+from market.billing.bank.items import Claim, Receivables
 from market.billing.bank.journal import Decision, Doubt, Movement
 from market.billing.bank.orders import Order
 
@@ -37,7 +37,7 @@ def numbers_in(text: str) -> list[int]:
 class Matcher:
     """Matches movements to invoices, using the current state of the books."""
 
-    def __init__(self, books: Books) -> None:
+    def __init__(self, books: Receivables) -> None:
         self._books = books
         self._batches = {each.batch_id for each in books.orders.values()} - {""}
         self._by_iban: dict[str, list[int]] = defaultdict(list)

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, NamedTuple, Protocol
 import stdnum.iban
 
 from market.billing.bank import checks, rules
-from market.billing.bank.checks import Fault
+from market.billing.bank.checks import FieldFault
 from market.billing.bills.key import BillingError
 from market.billing.customers import Customer, Utility
 from market.billing.invoicing.issued import IssuedInvoice
@@ -64,24 +64,26 @@ def last_collections(orders: Iterable[_Debit]) -> dict[str, Collected]:
     return {each.mandate.upper(): Collected(each.day, each.iban) for each in by_day if each.mandate}
 
 
-def faults_of(utility: Utility, it: Instruction, *, today: date, earlier: Earlier) -> list[Fault]:
+def faults_of(utility: Utility, it: Instruction, *, today: date, earlier: Earlier) -> list[FieldFault]:
     """Return why a file of today cannot hold a payment."""
     customer, is_debit = it.customer, it.cents > 0
     faults = checks.check_utility(utility, is_debit=is_debit) + checks.check_account(customer, utility)
     if not customer.iban:
-        faults.append(Fault("iban", "is missing; enter the customer's account"))
+        faults.append(FieldFault("iban", "is missing; enter the customer's account"))
     elif is_debit and customer.mandate is None:
-        faults.append(Fault("mandate", "is missing; enter a signed one, or ask for a transfer"))
+        faults.append(FieldFault("mandate", "is missing; enter a signed one, or ask for a transfer"))
     elif is_debit and customer.mandate is not None:
         last = earlier.get(customer.mandate.reference.upper())
         used_on = None if last is None else last.day
         faults += checks.check_mandate(customer.mandate, today=today, day=it.day, last_used_on=used_on)
     if is_debit and not utility.creditor_id:
-        faults.append(Fault("utility.creditor_id", "is missing; enter it to collect by direct debit"))
+        faults.append(FieldFault("utility.creditor_id", "is missing; enter it to collect by direct debit"))
     if it.invoice.invoice.currency != rules.CURRENCY or not 0 < abs(it.cents) <= rules.MAX_CENTS:
-        faults.append(Fault("amount", "SEPA moves 0.01 to 999,999,999.99 EUR; settle it by hand"))
+        faults.append(FieldFault("amount", "SEPA moves 0.01 to 999,999,999.99 EUR; settle it by hand"))
     if it.day < (first := rules.earliest_day(today, is_debit=is_debit)) or not rules.is_banking_day(it.day):
-        faults.append(Fault("date", f"banks cannot pay on {it.day}; choose a banking day from {first} on"))
+        faults.append(
+            FieldFault("date", f"banks cannot pay on {it.day}; choose a banking day from {first} on")
+        )
     return faults
 
 

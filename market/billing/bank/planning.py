@@ -11,9 +11,9 @@ from msgspec.structs import replace
 
 from chaincode.api.records import MalformedRecord, decode
 from market.billing.bank import rules, sepa
-from market.billing.bank.checks import Fault, shared_mandates
-from market.billing.bank.ended import Ended
-from market.billing.bank.items import Books
+from market.billing.bank.blocking_returns import BlockingReturns
+from market.billing.bank.checks import FieldFault, shared_mandates
+from market.billing.bank.items import Receivables
 from market.billing.bank.orders import read_orders
 from market.billing.bank.pain import Instruction, faults_of, last_collections
 from market.billing.bank.waiting import read_waiting
@@ -22,19 +22,19 @@ from market.billing.customers import Customer, Customers
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.numbering import ISSUED, issued_numbers, last_banked
 
-UNCOVERED: Final = Fault(
+UNCOVERED: Final = FieldFault(
     "account", "the home has spent or locked what the invoice pays out; it is paid once the money is back"
 )
-IN_DOUBT: Final = Fault(
+IN_DOUBT: Final = FieldFault(
     "restore", "it may be in a file written after the backup; if the bank never got it, release the payment"
 )
 
 
-class Waiting(NamedTuple):
+class HeldPayment(NamedTuple):
     """An invoice whose payment is in no bank file, and why."""
 
     invoice: IssuedInvoice
-    faults: list[Fault]
+    faults: list[FieldFault]
 
     def __str__(self) -> str:
         why = "; ".join(map(str, self.faults))
@@ -42,7 +42,7 @@ class Waiting(NamedTuple):
 
 
 @dataclass(slots=True)
-class Plan:
+class PaymentPlan:
     """The plan for invoices that are new to the bank or have been waiting.
 
     Attributes
@@ -55,11 +55,11 @@ class Plan:
 
     ready: list[Instruction] = field(default_factory=list)
     unordered: list[IssuedInvoice] = field(default_factory=list)
-    held: list[Waiting] = field(default_factory=list)
-    uncovered: list[Waiting] = field(default_factory=list)
+    held: list[HeldPayment] = field(default_factory=list)
+    uncovered: list[HeldPayment] = field(default_factory=list)
 
     @property
-    def waiting(self) -> list[Waiting]:
+    def waiting(self) -> list[HeldPayment]:
         """The payments that are held or not covered, by invoice number."""
         return sorted([*self.held, *self.uncovered], key=lambda each: each.invoice.number)
 
@@ -86,7 +86,7 @@ class Checker:
                 first = rules.after_notice(utility, self.today)
         return Instruction(invoice, customer, cents, reference, max(day, first))
 
-    def faults(self, it: Instruction) -> list[Fault]:
+    def faults(self, it: Instruction) -> list[FieldFault]:
         """Return why a payment cannot go into a file; a mandate belongs to the account that has used it."""
         found = faults_of(self.customers.utility, it, today=self.today, earlier=self.earlier)
         if it.cents > 0 and it.customer.mandate is not None and it.invoice.home in self._shared:
@@ -106,10 +106,12 @@ class Checker:
         return found
 
 
-def preview(folder: Path, *, today: date, customers: Customers, new: Sequence[IssuedInvoice] = ()) -> Plan:
+def preview(
+    folder: Path, *, today: date, customers: Customers, new: Sequence[IssuedInvoice] = ()
+) -> PaymentPlan:
     """Return what the next bank files would hold, also of `new` invoices that are not written yet."""
     invoices = [*unbanked(folder), *new]
-    return make_plan(folder, invoices, Checker(folder, customers, today)) if invoices else Plan()
+    return make_plan(folder, invoices, Checker(folder, customers, today)) if invoices else PaymentPlan()
 
 
 def unbanked(folder: Path) -> list[IssuedInvoice]:
@@ -118,13 +120,13 @@ def unbanked(folder: Path) -> list[IssuedInvoice]:
     return read_invoices(folder, (each for each in issued_numbers(folder) if each > done or each in waiting))
 
 
-def make_plan(folder: Path, invoices: Iterable[IssuedInvoice], checker: Checker) -> Plan:
+def make_plan(folder: Path, invoices: Iterable[IssuedInvoice], checker: Checker) -> PaymentPlan:
     """Sort invoices into those that go to the bank, those that need not, and those that wait."""
-    plan, waiting = Plan(), read_waiting(folder)
-    ordered, ended = {each.number for each in checker.orders}, Ended(folder, checker.orders)
+    plan, waiting = PaymentPlan(), read_waiting(folder)
+    ordered, ended = {each.number for each in checker.orders}, BlockingReturns(folder, checker.orders)
     paid: Mapping[int, int] = {}
     if waiting.numbers:  # a home may have paid meanwhile
-        paid = {number: each.paid_cents for number, each in Books(folder).claims.items()}
+        paid = {number: each.paid_cents for number, each in Receivables(folder).claims.items()}
     for each in invoices:
         cents = each.payment.due_cents - paid.get(each.number, 0)
         is_for_bank = sepa.can_collect(each) or sepa.can_pay_out(each)
@@ -138,11 +140,11 @@ def make_plan(folder: Path, invoices: Iterable[IssuedInvoice], checker: Checker)
             elif each.number not in waiting.released:
                 faults += ended.faults(it)
             if faults:
-                plan.held.append(Waiting(each, faults))
+                plan.held.append(HeldPayment(each, faults))
                 continue
             plan.ready.append(it)
         if each.number in waiting.uncovered:
-            plan.uncovered.append(Waiting(each, [UNCOVERED]))
+            plan.uncovered.append(HeldPayment(each, [UNCOVERED]))
     return plan
 
 

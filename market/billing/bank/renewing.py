@@ -16,10 +16,10 @@ from msgspec.structs import replace
 from identity import files
 from market.billing.bank import rules
 from market.billing.bank.files import update_owed
-from market.billing.bank.items import Books
+from market.billing.bank.items import Receivables
 from market.billing.bank.orders import Order
 from market.billing.bank.pain import Instruction, draw_file, last_collections
-from market.billing.bank.planning import Checker, Waiting, read_invoices
+from market.billing.bank.planning import Checker, HeldPayment, read_invoices
 from market.billing.bank.waiting import read_waiting, write_waiting
 from market.billing.bills.key import BillingError
 from market.billing.customers import Customers
@@ -27,7 +27,7 @@ from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.numbering import BANK
 
 
-class Notice(msgspec.Struct, frozen=True, kw_only=True):
+class DebitNotice(msgspec.Struct, frozen=True, kw_only=True):
     """A coming debit whose day or mandate its invoice does not announce; the clerk must tell the customer."""
 
     home: str
@@ -58,22 +58,22 @@ class BankFile(msgspec.Struct, frozen=True, kw_only=True):
     day: date
     hand_in_by: date
     is_booked: bool
-    notices: list[Notice]
+    notices: list[DebitNotice]
 
 
-class Renewal(NamedTuple):
+class RedatedFile(NamedTuple):
     """A re-dated file: its payments, those that must wait, and invoices since paid or ordered again."""
 
     name: str
     ready: list[Instruction]
-    waiting: list[Waiting]
+    waiting: list[HeldPayment]
     left_out: list[int]
     content: bytes
 
 
 def list_files(folder: Path, *, today: date) -> list[BankFile]:
     """Return the files for the bank, the latest first; raise `BillingError`."""
-    books, found = Books(folder), []
+    books, found = Receivables(folder), []
     by_file = sorted(books.orders.values(), key=lambda each: each.file)
     for name, group in groupby(by_file, key=lambda each: each.file):
         orders = list(group)
@@ -100,20 +100,20 @@ def is_announced(debit: Order, invoice: IssuedInvoice) -> bool:
     return is_same_day and mandate is not None and debit.mandate == mandate.reference
 
 
-def plan_renewal(folder: Path, name: str, *, today: date, customers: Customers) -> Renewal:
+def plan_renewal(folder: Path, name: str, *, today: date, customers: Customers) -> RedatedFile:
     """Return a file as it would be with today's dates and bank data.
 
     Raises
     ------
     BillingError : there is no such file, or the bank has booked it
     """
-    books = Books(folder)
+    books = Receivables(folder)
     orders = {each.number: each for each in books.orders.values() if each.file == name}
     if not orders:
         raise BillingError(f"{name[:80]!r} is none of the files in {BANK}; name one such as debits-1-200.xml")
     if _is_booked(books, list(orders.values())):
         raise BillingError(f"{name}: the bank has booked it; handing it in again would pay twice")
-    checker, renewal = Checker(folder, customers, today), Renewal(name, [], [], [], b"")
+    checker, renewal = Checker(folder, customers, today), RedatedFile(name, [], [], [], b"")
     checker.earlier = last_collections(each for each in checker.orders if each.file != name)
     for invoice in read_invoices(folder, orders):
         order, claim = orders[invoice.number], books.claims[invoice.number]
@@ -124,7 +124,7 @@ def plan_renewal(folder: Path, name: str, *, today: date, customers: Customers) 
         if not name.startswith(("debits", "payouts")) and it.cents > 0:  # its invoice announces nothing
             it = it._replace(day=rules.after_notice(customers.utility, today))
         if faults := checker.faults(it):
-            renewal.waiting.append(Waiting(invoice, faults))
+            renewal.waiting.append(HeldPayment(invoice, faults))
         else:
             renewal.ready.append(it)
     if renewal.waiting and not name.startswith(("debits", "payouts")):  # only first payments can wait
@@ -137,7 +137,7 @@ def plan_renewal(folder: Path, name: str, *, today: date, customers: Customers) 
     return renewal._replace(content=content)
 
 
-def renew(folder: Path, renewal: Renewal) -> None:
+def renew(folder: Path, renewal: RedatedFile) -> None:
     """Replace a file by its re-dated version, or remove it if no payment is left; under the lock."""
     waiting, file = read_waiting(folder), folder / BANK / renewal.name
     numbers = waiting.numbers | {each.invoice.number for each in renewal.waiting}
@@ -150,7 +150,7 @@ def renew(folder: Path, renewal: Renewal) -> None:
     files.sync_folder(file.parent)
 
 
-def _is_booked(books: Books, orders: Sequence[Order]) -> bool:
+def _is_booked(books: Receivables, orders: Sequence[Order]) -> bool:
     claims = ((books.claims[each.number], each) for each in orders)
     if any(claim.vouched_cents or order.end_to_end_id in claim.answered for claim, order in claims):
         return True
@@ -158,11 +158,11 @@ def _is_booked(books: Books, orders: Sequence[Order]) -> bool:
     return any(each.batch_id in names for each in books.journal.movements.values())
 
 
-def _notices(folder: Path, orders: Sequence[Order], today: date) -> list[Notice]:
+def _notices(folder: Path, orders: Sequence[Order], today: date) -> list[DebitNotice]:
     coming = {each.number: each for each in orders if each.cents > 0 and each.day >= today}
     both = ((coming[each.number], each) for each in read_invoices(folder, coming))
     return [
-        Notice(home=invoice.home, number=it.number, cents=it.cents, day=it.day, mandate=it.mandate)
+        DebitNotice(home=invoice.home, number=it.number, cents=it.cents, day=it.day, mandate=it.mandate)
         for it, invoice in both
         if not is_announced(it, invoice)
     ]

@@ -18,7 +18,7 @@ from chaincode.metering.records import (
     SumsRef,
     Trades,
 )
-from market.billing.bills.services import Served, read_served
+from market.billing.bills.services import ServicePayment, read_served
 from market.billing.bills.statement import Statement
 from market.endpoint import LedgerClient
 from network.client import Refused, list_all_async, whole
@@ -36,7 +36,7 @@ class BilledPeriod:
     sums: Sums
     trades: Trades
     bill: HomeBill
-    served: Sequence[Served] = ()
+    served: Sequence[ServicePayment] = ()
 
     def mismatch(self) -> str:
         """Return why costs cannot be computed from the statement; empty if they can."""
@@ -59,7 +59,11 @@ async def read_billed(client: LedgerClient, statements: Iterable[Statement]) -> 
     by_period: dict[PeriodRef, list[Statement]] = defaultdict(list)
     for each in statements:
         by_period[each.period].append(each)
-    return [billed for ref, told in by_period.items() for billed in await _read_period(client, ref, told)]
+    return [
+        billed
+        for ref, of_period in by_period.items()
+        for billed in await _read_period(client, ref, of_period)
+    ]
 
 
 async def read_traded(client: LedgerClient, ref: PeriodRef, slots: int) -> dict[str, Trades]:
@@ -70,9 +74,11 @@ async def read_traded(client: LedgerClient, ref: PeriodRef, slots: int) -> dict[
     return (await _list_trades(client, ref, slots, HomeTrades))[0]
 
 
-async def read_trades(client: LedgerClient, period: Period, told: Sequence[Statement]) -> dict[str, Trades]:
+async def read_trades(
+    client: LedgerClient, period: Period, statements: Sequence[Statement]
+) -> dict[str, Trades]:
     """Return the firm trades of a period by party id, at least those of the statements' homes."""
-    return await read_trades_of(client, period, [each.party_id for each in told])
+    return await read_trades_of(client, period, [each.party_id for each in statements])
 
 
 async def read_trades_of(client: LedgerClient, period: Period, parties: Sequence[str]) -> dict[str, Trades]:
@@ -106,7 +112,9 @@ async def _list_trades(
     return await listed("metering:list_trades"), False
 
 
-async def _read_period(client: LedgerClient, ref: PeriodRef, told: Sequence[Statement]) -> list[BilledPeriod]:
+async def _read_period(
+    client: LedgerClient, ref: PeriodRef, statements: Sequence[Statement]
+) -> list[BilledPeriod]:
     try:
         period = await client.evaluate("metering:read_period", ref, whole(Period))
     except Refused as refusal:
@@ -118,7 +126,7 @@ async def _read_period(client: LedgerClient, ref: PeriodRef, told: Sequence[Stat
         each.party_id: each
         async for each in list_all_async(client, "metering:list_bills", page, whole(HomeBill))
     }
-    trades = await read_trades(client, period, [each for each in told if each.party_id in bills])
+    trades = await read_trades(client, period, [each for each in statements if each.party_id in bills])
     sums = {
         version: await client.evaluate(
             "metering:read_sums",
@@ -128,7 +136,7 @@ async def _read_period(client: LedgerClient, ref: PeriodRef, told: Sequence[Stat
         for version in {each.sums for each in bills.values()}
     }
     served, found = await read_served(client, ref), dict[str, BilledPeriod]()
-    for each in told:
+    for each in statements:
         bill, known = bills.get(each.party_id), found.get(each.party_id)
         if bill is not None and (known is None or known.statement.digest != bill.digest):
             found[each.party_id] = BilledPeriod(

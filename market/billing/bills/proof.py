@@ -36,7 +36,7 @@ from chaincode.services.messages import HomeEvent, PageOfEvents
 from chaincode.services.records import GridEvent, Phase, Promise
 from market.billing.bills.archive import COMMUNITY, Copies, ProvenRow, not_copied, prove_leaves
 from market.billing.bills.billed import BilledPeriod
-from market.billing.bills.services import Served, moves_money
+from market.billing.bills.services import ServicePayment, moves_money
 from market.billing.bills.statement import Statement, compare
 from market.billing.invoicing.home_month import HomeMonth, bill_month
 from market.local_time import Ints, local_time
@@ -126,7 +126,7 @@ class ProvenBill(Record, frozen=True, kw_only=True):
     tx_id: str | None
 
 
-class Verdict(Record, frozen=True, kw_only=True):
+class ProofResult(Record, frozen=True, kw_only=True):
     """The result of checking a valid proof.
 
     Fields
@@ -199,30 +199,34 @@ class _Wanted:
     kept: list[Statement] = field(default_factory=list)
     archived: list[ProvenRow] = field(default_factory=list)
 
-    def add(self, client: Client, told: Statement, copies: Copies | None) -> Period:
+    def add(self, client: Client, statement: Statement, copies: Copies | None) -> Period:
         """Add the records that prove a statement's bill, and return its period."""
         try:
-            if told.period in self.dropped:  # an archive node would answer, but the state cannot prove it
-                gone = Archived(organisation=told.period.organisation, slot_start_s=told.slot_start_s)
+            if (
+                statement.period in self.dropped
+            ):  # an archive node would answer, but the state cannot prove it
+                gone = Archived(
+                    organisation=statement.period.organisation, slot_start_s=statement.slot_start_s
+                )
                 raise Refused(gone.code, gone.details, str(gone))
-            period = client.evaluate("metering:read_period", told.period, whole(Period))
-            bill = client.evaluate("metering:read_bill", told.home_period, whole(HomeBill))
+            period = client.evaluate("metering:read_period", statement.period, whole(Period))
+            bill = client.evaluate("metering:read_bill", statement.home_period, whole(HomeBill))
         except Refused as refusal:
             if refusal.code != Archived.code or copies is None:
                 raise
-            return self._add_dropped(told, copies, refusal)
-        self.kept.append(told)
-        self.versions[keys.bill(told.party_id, told.slot_start_s)] = bill.version
+            return self._add_dropped(statement, copies, refusal)
+        self.kept.append(statement)
+        self.versions[keys.bill(statement.party_id, statement.slot_start_s)] = bill.version
         self.keys += [(METERING, key) for key in _keys_of(period, bill)]
         return period
 
-    def _add_dropped(self, told: Statement, copies: Copies, refusal: Refused) -> Period:
-        organisation, start_s = told.period.organisation, told.slot_start_s
-        copy = copies.archived(start_s, [COMMUNITY, told.home])
+    def _add_dropped(self, statement: Statement, copies: Copies, refusal: Refused) -> Period:
+        organisation, start_s = statement.period.organisation, statement.slot_start_s
+        copy = copies.archived(start_s, [COMMUNITY, statement.home])
         leaves = {each.row.key: each for own in copy.leaves.values() for each in own} if copy else {}
         if copy is None or keys.period(organisation, start_s) not in leaves:
             raise not_copied(refusal) from refusal
-        if (key := keys.bill(told.party_id, start_s)) not in leaves:
+        if (key := keys.bill(statement.party_id, start_s)) not in leaves:
             raise Refused(NotFound.code, {"key": f"{METERING}:{key}"}, f"the period's archive has no {key}")
         period = decode(leaves[keys.period(organisation, start_s)].row.value.encode(), Period)
         needed = _keys_of(period, decode(leaves[key].row.value.encode(), HomeBill))
@@ -289,7 +293,7 @@ def _served(client: Client, statements: Sequence[Statement]) -> Iterator[str]:
                 yield services_keys.promise(home, event.start_s, event.programme_id)
 
 
-def check_proof(proof: BillProof, genesis_hash: bytes) -> Verdict:
+def check_proof(proof: BillProof, genesis_hash: bytes) -> ProofResult:
     """Recompute the bills of a proof; raise `ProofInvalid` if it proves nothing."""
     try:
         header = verify_state(proof.state, genesis_hash)  # (1) the validators have signed the records
@@ -310,7 +314,7 @@ def check_proof(proof: BillProof, genesis_hash: bytes) -> Verdict:
     unproven = [f"{_named(days)}: {sentence}" for sentence, days in found.unproven.items()]
     if invoice is not None and invoice.off_ledger:
         unproven.append(f"invoice {invoice.number}: {OFF_LEDGER}")
-    return Verdict(
+    return ProofResult(
         party_id=proof.periods[0].statement.party_id,
         chain_id=header.chain_id,
         genesis_hash=genesis_hash.hex(),
@@ -352,15 +356,15 @@ class _Findings:
                 raise ProofInvalid(f"the ledger has not archived this value under {each.row.key}") from error
             self.state[each.row.key] = each.row.value
 
-    def add(self, told: ProvenPeriod) -> None:
+    def add(self, proven: ProvenPeriod) -> None:
         """Check one more period."""
-        billed, statement = self._billed(told.statement), told.statement
+        billed, statement = self._billed(proven.statement), proven.statement
         period, bill = billed.period, billed.bill
-        if period.tariff_digest and period.tariff_digest != digest_of(told.tariff):
+        if period.tariff_digest and period.tariff_digest != digest_of(proven.tariff):
             raise ProofInvalid("a tariff is not the one whose hash the ledger has")
         if self.billed and period.slot_s != self.billed[0].period.slot_s:
             raise ProofInvalid("its periods have slots of different lengths")
-        tariff, spot = unseal(told.tariff, period.slot_start_s, period.end_s)
+        tariff, spot = unseal(proven.tariff, period.slot_start_s, period.end_s)
         day = local_time(period.slot_start_s, tariff.zone).date()
         signed = self._find(keys.commitment(bill.party_id, bill.slot_start_s, Quality.SIGNED), Commitment)
         check = compare(
@@ -413,7 +417,7 @@ class _Findings:
             statement, period, sums, in_days(traded, period.starts()), bill, self._served(home, period)
         )
 
-    def _served(self, home: str, period: Period) -> list[Served]:
+    def _served(self, home: str, period: Period) -> list[ServicePayment]:
         """Return the home's proven payments for the events of a period."""
         found = []
         for key in sorted(key for key in self.state if key.startswith("promise/")):
@@ -422,7 +426,7 @@ class _Findings:
                 event_key = services_keys.event(
                     period.organisation, own.event.start_s, own.event.programme_id
                 )
-                found.append(Served(self._get(event_key, GridEvent), own))
+                found.append(ServicePayment(self._get(event_key, GridEvent), own))
         return found
 
     def _get(self, key: str, kind: type[R]) -> R:

@@ -17,7 +17,7 @@ NAMES: Final = {Service.DEMAND_RESPONSE: "Demand response", Service.RESERVE: "Re
 PENALTY: Final = "Promised to the grid and not delivered"
 
 
-class Served(NamedTuple):
+class ServicePayment(NamedTuple):
     """A settled event, and a home's part in it that has moved money."""
 
     event: GridEvent
@@ -29,18 +29,18 @@ def moves_money(promise: Promise) -> bool:
     return bool(promise.earned_nano or promise.penalty_nano)
 
 
-async def read_served(client: LedgerClient, ref: PeriodRef) -> dict[str, list[Served]]:
+async def read_served(client: LedgerClient, ref: PeriodRef) -> dict[str, list[ServicePayment]]:
     """Return what the events of a period have paid or charged, by party id; as the utility, or an auditor."""
-    found: dict[str, list[Served]] = defaultdict(list)
+    found: dict[str, list[ServicePayment]] = defaultdict(list)
     async for event in list_events(client, ref.organisation, from_s=ref.slot_start_s):
         if event.period_start_s != ref.slot_start_s:
             break
         for each in filter(moves_money, await list_promises(client, event.ref)):
-            found[each.party_id].append(Served(event, each))
+            found[each.party_id].append(ServicePayment(event, each))
     return found
 
 
-def lines_of(served: Sequence[Served]) -> list[InvoiceLine]:
+def lines_of(served: Sequence[ServicePayment]) -> list[InvoiceLine]:
     """Return a line for each service that has paid, and one for all penalties; none bears VAT."""
     lines = []
     for service, name in NAMES.items():
@@ -55,7 +55,7 @@ def lines_of(served: Sequence[Served]) -> list[InvoiceLine]:
     return lines
 
 
-def by_slot(served: Iterable[Served]) -> dict[int, int]:
+def by_slot(served: Iterable[ServicePayment]) -> dict[int, int]:
     """Return what each event cost the home, nano, by the first slot in which it was to deliver."""
     found: dict[int, int] = defaultdict(int)
     for event, promise in served:

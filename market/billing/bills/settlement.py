@@ -90,7 +90,9 @@ async def settle(client: LedgerClient, statements: Sequence[Statement]) -> dict[
     return {each.party_id: each.amount_nano for each in bills}
 
 
-def _amounts(billing: Billing, told: Sequence[Statement], energy: Sequence[HomeEnergy]) -> list[HomeAmount]:
+def _amounts(
+    billing: Billing, statements: Sequence[Statement], energy: Sequence[HomeEnergy]
+) -> list[HomeAmount]:
     return [
         HomeAmount(
             party_id=each.party_id,
@@ -99,7 +101,7 @@ def _amounts(billing: Billing, told: Sequence[Statement], energy: Sequence[HomeE
             private_digest=each.private_digest,
             amount_nano=sum(billing.costs_nano(home)),
         )
-        for each, home in zip(told, energy, strict=True)
+        for each, home in zip(statements, energy, strict=True)
     ]
 
 

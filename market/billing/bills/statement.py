@@ -111,7 +111,7 @@ async def read_energy(client: LedgerClient, statement: Statement) -> HomeEnergy:
 
 
 @dataclass(frozen=True, slots=True)
-class Check:
+class BillCheck:
     """The result of comparing a home's bill with its statement.
 
     Attributes
@@ -127,7 +127,7 @@ class Check:
     wrong: list[str]
 
 
-async def check_bill(client: LedgerClient, statement: Statement) -> Check:
+async def check_bill(client: LedgerClient, statement: Statement) -> BillCheck:
     """Recompute a home's bill from its statement and the ledger's public records.
 
     Raises
@@ -139,7 +139,7 @@ async def check_bill(client: LedgerClient, statement: Statement) -> Check:
     except Refused as refusal:
         if refusal.code != "NOT_FOUND":
             raise
-        return Check(statement.party_id, None, (), ["the ledger has no bill of this home and period"])
+        return BillCheck(statement.party_id, None, (), ["the ledger has no bill of this home and period"])
     period = await client.evaluate("metering:read_period", statement.period, whole(Period))
     version = SumsRef(organisation=period.organisation, slot_start_s=period.slot_start_s, version=bill.sums)
     sums = await client.evaluate("metering:read_sums", version, whole(Sums))
@@ -150,15 +150,15 @@ async def check_bill(client: LedgerClient, statement: Statement) -> Check:
 
 def compare(
     statement: Statement, bill: HomeBill, period: Period, sums: Sums, trades: Trades, *, signed: str | None
-) -> Check:
+) -> BillCheck:
     """Recompute a bill from its statement and the ledger's records; `signed` is the meter's own hash."""
     if not statement.fits(period):
         sentence = f"the statement has not one number for each of the period's {period.slots} slots"
-        return Check(statement.party_id, bill, (), [sentence])
+        return BillCheck(statement.party_id, bill, (), [sentence])
     home = statement.energy(trades)
     if leave_out(sums, home, period):
         sentence = "the community's sums leave out what this home had to spare"
-        return Check(statement.party_id, bill, (), [sentence])
+        return BillCheck(statement.party_id, bill, (), [sentence])
     costs = costs_of(period, sums, home)
     wrong = []
     if (bill.digest, bill.official_digest) != (statement.digest, statement.official_digest):
@@ -169,7 +169,7 @@ def compare(
         wrong.append("the home's meter has signed another reading than the one that is billed")
     if bill.amount_nano != sum(costs):
         wrong.append(f"the bill is {bill.amount_nano} nano, the readings make {sum(costs)}")
-    return Check(statement.party_id, bill, costs, wrong)
+    return BillCheck(statement.party_id, bill, costs, wrong)
 
 
 async def compute_sums(client: LedgerClient, period: Period, homes: Sequence[HomeEnergy]) -> Sums:
@@ -182,7 +182,7 @@ async def compute_sums(client: LedgerClient, period: Period, homes: Sequence[Hom
     return await asyncio.to_thread(sums_of, period, homes, others)
 
 
-async def audit(client: LedgerClient, statements: Sequence[Statement]) -> list[Check]:
+async def audit(client: LedgerClient, statements: Sequence[Statement]) -> list[BillCheck]:
     """Check every bill of a period, and the sums behind them, with the statements of all its homes.
 
     Sums are checked if all statements fit the period. What is wrong with them stands in the check of every

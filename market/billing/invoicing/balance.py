@@ -15,7 +15,7 @@ from market.units import WH_PER_KWH
 
 
 @dataclass(frozen=True, slots=True)
-class Balance:
+class MonthBalance:
     """A community's energy and money over some days.
 
     Attributes
@@ -32,10 +32,10 @@ class Balance:
     paid_nano: int
 
 
-def sum_up(homes: Iterable[Sequence[DayFigures]]) -> Balance:
+def sum_up(homes: Iterable[Sequence[DayFigures]]) -> MonthBalance:
     """Return the sums over homes and days."""
     days = [day for home in homes for day in home]
-    return Balance(
+    return MonthBalance(
         from_utility_wh=sum(day.from_utility_wh for day in days),
         to_utility_wh=sum(day.to_utility_wh for day in days),
         bought_wh=sum(day.from_neighbours_wh for day in days),

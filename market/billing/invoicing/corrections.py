@@ -17,7 +17,7 @@ TOTALS = ("net_cents", "vat_cents", "income_cents", "income_vat_cents")
 
 
 @dataclass(frozen=True, slots=True)
-class Standing:
+class InvoicedMonth:
     """A home's latest invoice of a month, and the differences to it that later invoices have carried."""
 
     latest: IssuedInvoice
@@ -56,12 +56,12 @@ class Standing:
         return bool(difference.total_cents) or abs(difference.ledger_nano) >= NANO_PER_CENT or before != after
 
 
-def standing_of(sent: Sequence[IssuedInvoice], month: date) -> Standing | None:
+def standing_of(sent: Sequence[IssuedInvoice], month: date) -> InvoicedMonth | None:
     """Return a month's state after one home's invoices, given in order; None if it has no invoice."""
     latest = next((each for each in reversed(sent) if each.first.replace(day=1) == month), None)
     if latest is None:
         return None
-    return Standing(
+    return InvoicedMonth(
         latest, [one for each in sent for one in each.differences if one.corrects == latest.number]
     )
 

@@ -15,7 +15,7 @@ from chaincode.api import Record
 from chaincode.metering.billing import HomeEnergy
 from chaincode.metering.records import Period, Sums
 from market.billing.bills.billed import BilledPeriod
-from market.billing.bills.services import Served, lines_of
+from market.billing.bills.services import ServicePayment, lines_of
 from market.billing.bills.slot_bills import SlotBills, slot_bills
 from market.local_time import Ints, local_time
 from market.tariffs.invoice_lines import NANO_PER_CENT, SERVICES, Delivered, Invoice, make_invoice
@@ -100,7 +100,7 @@ class HomeMonth:
     open_nano: int
     wrong: tuple[str, ...]
     rebates_nano: Ints = field(default_factory=lambda: np.zeros(0, dtype=np.int64))
-    served: Sequence[Served] = ()
+    served: Sequence[ServicePayment] = ()
     by_tariff_nano: Mapping[int, int] = field(default_factory=dict)
 
     @property

@@ -11,7 +11,7 @@ from chaincode.api.records import PartyId, split_party
 from market.billing.customers import Customer, Utility
 from market.billing.invoicing.home_month import DayFigures, Reconciliation
 from market.billing.invoicing.meters import Metered
-from market.billing.invoicing.payment import Payment
+from market.billing.invoicing.payment import InvoicePayment
 from market.tariffs.invoice_lines import Invoice
 
 
@@ -76,7 +76,7 @@ class IssuedInvoice(Record, frozen=True, kw_only=True):
     rebate_nano: int | None = None
     reconciliation: Reconciliation
     days: tuple[DayFigures, ...]
-    payment: Payment
+    payment: InvoicePayment
     metered: Metered | None = None
     differences: tuple[Difference, ...] = ()
 
@@ -117,7 +117,7 @@ class IssuedInvoice(Record, frozen=True, kw_only=True):
         """Yield the days that a correction changes, before and after."""
         before = {each.day: each for each in self.before_days}
         for after in self.days:
-            told = before.get(after.day, after)
-            alike = msgspec.structs.replace(told, rebate_nano=after.rebate_nano, estimated=after.estimated)
+            earlier = before.get(after.day, after)
+            alike = msgspec.structs.replace(earlier, rebate_nano=after.rebate_nano, estimated=after.estimated)
             if alike != after:  # older invoices state neither
-                yield told, after
+                yield earlier, after

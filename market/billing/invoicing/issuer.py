@@ -16,14 +16,14 @@ from chaincode.accounts.records import Account
 from market.billing.bank.rules import due_date
 from market.billing.bills.billed import BilledPeriod
 from market.billing.customers import Customer, Customers
-from market.billing.invoicing.balance import Balance, find_imbalances, sum_up
-from market.billing.invoicing.corrections import Standing, standing_of
+from market.billing.invoicing.balance import MonthBalance, find_imbalances, sum_up
+from market.billing.invoicing.corrections import InvoicedMonth, standing_of
 from market.billing.invoicing.home_month import DayFigures, HomeMonth
 from market.billing.invoicing.issued import Difference, IssuedInvoice
 from market.billing.invoicing.meters import MetersOf, metered_of
 from market.billing.invoicing.months import Month, bill_home, days_of, months_later
 from market.billing.invoicing.numbering import INVOICES_FOLDER
-from market.billing.invoicing.payment import Payment, split_payment
+from market.billing.invoicing.payment import InvoicePayment, split_payment
 from market.billing.invoicing.self_billing import self_billed, vat_status
 from market.tariffs.invoice_lines import Delivered, make_invoice, with_producer_vat
 from market.tariffs.tariff import Tariff
@@ -70,7 +70,7 @@ class MonthOfInvoices:
     new: list[NewInvoice]
     wrong: dict[str, list[str]]
     imbalances: dict[date, list[str]]
-    balance: Balance
+    balance: MonthBalance
 
 
 class _Small(NamedTuple):
@@ -161,7 +161,7 @@ class Issuer:
         self._small.clear()
         return dict(waiting)
 
-    def _take(self, home: str, month: Month, figures: HomeMonth, before: Standing | None) -> None:
+    def _take(self, home: str, month: Month, figures: HomeMonth, before: InvoicedMonth | None) -> None:
         if before is None:
             self._issue(home, month.first, month.tariff, figures, self._small.pop(home, []))
             return
@@ -240,7 +240,7 @@ class Issuer:
                 -payment.ledger_nano
             )  # so that a later month cannot pay it out again
 
-    def _payment(self, home: str, figures: HomeMonth, asked_cents: int, billed_nano: int) -> Payment:
+    def _payment(self, home: str, figures: HomeMonth, asked_cents: int, billed_nano: int) -> InvoicePayment:
         sent = self.sent[home]
         return split_payment(
             asked_cents,

@@ -8,9 +8,9 @@ from typing import Final
 
 from market.billing.bills.billed import BilledPeriod
 from market.billing.customers import Customer
-from market.billing.invoicing.corrections import Standing
+from market.billing.invoicing.corrections import InvoicedMonth
 from market.billing.invoicing.home_month import HomeMonth, bill_month
-from market.billing.invoicing.other_days import TariffDay, is_withdrawn, no_days, with_other_days
+from market.billing.invoicing.off_ledger_days import TariffDay, is_withdrawn, no_days, with_other_days
 from market.local_time import local_time
 from market.tariffs.tariff import Tariff
 
@@ -66,7 +66,7 @@ def bill_home(
     home: str,
     customer: Customer | None,
     periods: Sequence[BilledPeriod],
-    before: Standing | None,
+    before: InvoicedMonth | None,
 ) -> HomeMonth | list[str]:
     """Return a home's month from its ordered periods, or the reasons why not (empty if none is due).
 

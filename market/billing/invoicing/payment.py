@@ -5,7 +5,7 @@ from chaincode.api import Record
 from market.tariffs.invoice_lines import NANO_PER_CENT, to_cents
 
 
-class Payment(Record, frozen=True, kw_only=True):
+class InvoicePayment(Record, frozen=True, kw_only=True):
     """The payment of an invoice; positive: the home pays.
 
     Fields
@@ -38,7 +38,7 @@ def split_payment(
     left_nano: int = 0,
     set_off_cents: int = 0,
     has_bank: bool = True,
-) -> Payment:
+) -> InvoicePayment:
     """Return an invoice's bank payment, and the part of it that is posted to the ledger.
 
     It is the invoice's total, and the ledger's part of it. Only earnings may differ: what a home has locked
@@ -67,7 +67,7 @@ def split_payment(
     # Round the balance, not each change of it, so that no cent is lost over many invoices.
     owed_cents = total_cents + set_off_cents + to_cents(now_left_nano) - to_cents(left_nano)
     due_cents = min(owed_cents, max(total_cents, 0))
-    return Payment(
+    return InvoicePayment(
         due_cents=due_cents,
         ledger_nano=ledger_nano,
         carried_cents=total_cents - due_cents,

@@ -7,7 +7,7 @@ from typing import Final
 
 from market.billing.customers import Customer, Utility
 from market.billing.invoicing.issued import Difference, IssuedInvoice
-from market.billing.pdf.paper import LEFT, PALE, WIDTH, Paper
+from market.billing.pdf.paper import LEFT, PALE, WIDTH, PdfDocument
 from market.billing.wording import Wording, later
 from market.tariffs.invoice_lines import InvoiceLine
 from market.units import NANO
@@ -31,7 +31,7 @@ RECONCILED: Final = {
 """The fields of `Reconciliation`."""
 
 
-def draw_details(paper: Paper, issued: IssuedInvoice, words: Wording, table: str) -> None:
+def draw_details(paper: PdfDocument, issued: IssuedInvoice, words: Wording, table: str) -> None:
     """Write the details at the current position; `table` is the file name of the slot table."""
     details = _Details(paper, issued, words)
     details.meters()
@@ -45,7 +45,7 @@ def draw_details(paper: Paper, issued: IssuedInvoice, words: Wording, table: str
 
 @dataclass(frozen=True, slots=True)
 class _Details:
-    paper: Paper
+    paper: PdfDocument
     issued: IssuedInvoice
     words: Wording
 
@@ -160,9 +160,9 @@ class _Details:
             )
         for each in issued.differences:
             if parts := ", ".join(self._parts(each)):
-                told = {"month": words.month(each.month), "number": each.corrects, "parts": parts}
+                values = {"month": words.month(each.month), "number": each.corrects, "parts": parts}
                 yield (
-                    words.say("Correction of %(month)s (invoice %(number)s): %(parts)s", **told),
+                    words.say("Correction of %(month)s (invoice %(number)s): %(parts)s", **values),
                     each.total_cents,
                 )
         if (carried_cents := issued.payment.carried_cents) > 0:

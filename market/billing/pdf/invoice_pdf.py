@@ -15,7 +15,7 @@ from market.billing.pdf.invoice_sentences import (
     rebate_sentences,
     title_of,
 )
-from market.billing.pdf.paper import LEFT, PALE, RIGHT, RULE, WIDTH, Paper
+from market.billing.pdf.paper import LEFT, PALE, RIGHT, RULE, WIDTH, PdfDocument
 from market.billing.pdf.particulars import text_of
 from market.billing.wording import Wording, later
 from market.units import WH_PER_KWH
@@ -49,7 +49,7 @@ def draw_invoice(issued: IssuedInvoice, table: str) -> bytes:
         return bytes(page.output())
 
 
-class _Invoice(Paper):
+class _Invoice(PdfDocument):
     """The parts of the first page from top to bottom, and the foot of every page."""
 
     def __init__(self, issued: IssuedInvoice, table: str) -> None:

@@ -24,25 +24,25 @@ def payment_sentences(issued: IssuedInvoice, words: Wording) -> list[str]:
     """Return how the amount is paid; for a direct debit, this is the pre-notification."""
     customer, utility, due_cents = issued.customer, issued.utility, issued.payment.due_cents
     iban = "".join(customer.iban.split()).upper()
-    told = {"amount": _whole(words.money(abs(due_cents))), "day": words.day(issued.due_on)}
-    told["iban"] = f"{iban[:4]}…{iban[-4:]}"
+    values = {"amount": _whole(words.money(abs(due_cents))), "day": words.day(issued.due_on)}
+    values["iban"] = f"{iban[:4]}…{iban[-4:]}"
     if due_cents == 0:
         return [words.say("There is nothing to pay.")]
     if due_cents < 0 and not iban:
         return [words.say("Please tell us your bank account, so that we can pay you.")]
     if due_cents < 0:
-        return [words.say("We transfer %(amount)s to your account %(iban)s by %(day)s.", **told)]
+        return [words.say("We transfer %(amount)s to your account %(iban)s by %(day)s.", **values)]
     if customer.mandate is not None and sepa.can_collect(issued):
         return [
             words.say(
-                "We collect %(amount)s from your account %(iban)s by SEPA direct debit on %(day)s.", **told
+                "We collect %(amount)s from your account %(iban)s by SEPA direct debit on %(day)s.", **values
             ),
             words.say("Mandate reference: %(reference)s", reference=customer.mandate.reference),
             words.say("Creditor ID: %(id)s", id="".join(utility.creditor_id.split()).upper()),
         ]
-    told["iban"] = _whole(in_fours(utility.iban))
+    values["iban"] = _whole(in_fours(utility.iban))
     return [
-        words.say("Please transfer %(amount)s by %(day)s to %(iban)s.", **told),
+        words.say("Please transfer %(amount)s by %(day)s to %(iban)s.", **values),
         words.say("Payment reference: %(reference)s", reference=issued.reference),
     ]
 
@@ -59,12 +59,12 @@ def rebate_sentences(issued: IssuedInvoice, words: Wording) -> list[str]:
         earned = words.money(earned_cents)
         sentences.append(words.say("You earned %(amount)s by services to the grid.", amount=earned))
     if more_cents := issued.invoice.total_cents - issued.alone_cents:
-        told = {"amount": words.money(abs(issued.alone_cents))}
+        values = {"amount": words.money(abs(issued.alone_cents))}
         sentences.append(
-            words.say("At the tariff alone, the same metered energy would cost %(amount)s in all.", **told)
+            words.say("At the tariff alone, the same metered energy would cost %(amount)s in all.", **values)
             if issued.alone_cents >= 0
             else words.say(
-                "At the tariff alone, the same metered energy would earn %(amount)s in all.", **told
+                "At the tariff alone, the same metered energy would earn %(amount)s in all.", **values
             )
         )
     if more_cents > 0:

@@ -37,7 +37,7 @@ RUN: Final = re.compile(
 ROW: Final = 5.4
 
 
-class Paper(FPDF):
+class PdfDocument(FPDF):
     """A document, to be used in a `with` block.
 
     `text` has every letter beyond `OWN_LETTERS` that will be written. One that no font has is printed as its

@@ -62,12 +62,12 @@ def invoices(
     if f"{month:%Y-%m}" in gap.lost_months:
         fail(f"--month {month:%Y-%m}: {LOST}")
     terms, known = read_tariff(tariff), read_customers(customers)
-    told = [read_record(file, Statement) for file in sorted(statements.rglob("*.json"))]
-    if not told:
+    loaded = [read_record(file, Statement) for file in sorted(statements.rglob("*.json"))]
+    if not loaded:
         fail(f"{statements}: has no statements; name the folder of `wattloom bill settle --to`")
     agent = replace(ledger, member=bank)
-    billed = ledger.run(lambda client: read_billed(client, told))
-    homes = sorted({each.party_id for each in told})
+    billed = ledger.run(lambda client: read_billed(client, loaded))
+    homes = sorted({each.party_id for each in loaded})
     today = datetime.now(terms.zone).date()
     with writing(to):
         remove_unsent(to)
@@ -94,8 +94,8 @@ def invoices(
     for file in files.written:
         typer.echo(f"for the bank: {file}")
     wrong = [
-        *(f"{day}: {sentence}" for day, told in made.imbalances.items() for sentence in told),
-        *(f"{home}: {sentence}" for home, told in made.wrong.items() for sentence in told),
+        *(f"{day}: {sentence}" for day, sentences in made.imbalances.items() for sentence in sentences),
+        *(f"{home}: {sentence}" for home, sentences in made.wrong.items() for sentence in sentences),
         *map(str, planning.preview(to, today=today, customers=known).waiting),
     ]
     for sentence in wrong:

@@ -18,7 +18,7 @@ from market.billing.bills.key import SharingKey, make_period, read_key
 from market.billing.bills.proof import MOST_BYTES, MOST_PERIODS, NEWEST_FORMAT, BillProof, make_proof
 from market.billing.bills.settlement import make_statements, settle
 from market.billing.bills.signed_readings import read_signed, salts_of, vouch
-from market.billing.bills.statement import Check, Statement, audit, check_bill
+from market.billing.bills.statement import BillCheck, Statement, audit, check_bill
 from market.commands.bill.proof_report import check_offline, write_proof
 from market.commands.meter_file_options import Connections, Layouts
 from market.commands.tariff import days_of
@@ -231,8 +231,8 @@ def check(
             f"{statement}: is not a proof, and --genesis and --json are for proofs; download one in the "
             "portal, or make one of a statement with `wattloom bill prove`"
         )
-    told = read_record(statement, Statement)
-    found = ledger.run(lambda client: check_bill(client, told))
+    home_statement = read_record(statement, Statement)
+    found = ledger.run(lambda client: check_bill(client, home_statement))
     _show([found])
 
 
@@ -250,16 +250,18 @@ def prove(
     Name the tariff with which the periods were opened.
     """
     terms = read_tariff(tariff)
-    told = sorted((read_record(each, Statement) for each in statements), key=lambda each: each.slot_start_s)
-    if len(told) > MOST_PERIODS:
-        fail(f"{len(told)} statements are too many for one proof: name at most {MOST_PERIODS}")
+    ordered = sorted(
+        (read_record(each, Statement) for each in statements), key=lambda each: each.slot_start_s
+    )
+    if len(ordered) > MOST_PERIODS:
+        fail(f"{len(ordered)} statements are too many for one proof: name at most {MOST_PERIODS}")
 
     def tariff_of(period: Period) -> str:
         first, end = (local_time(at_s, terms.zone).date() for at_s in (period.slot_start_s, period.end_s))
         return seal(terms, first, (end - first).days)
 
     with ledger.client() as client:
-        proof = make_proof(client, told, tariff_of)
+        proof = make_proof(client, ordered, tariff_of)
     write_proof(proof, to)
 
 
@@ -280,15 +282,15 @@ def audit_period(
 
     The exit code is 1 if anything is wrong.
     """
-    told = _read_statements(folder)
-    _show(ledger.run(lambda client: audit(client, told)))
+    statements = _read_statements(folder)
+    _show(ledger.run(lambda client: audit(client, statements)))
 
 
 def _read_statements(folder: Path) -> list[Statement]:
-    told = [read_record(file, Statement) for file in sorted(folder.glob("*.json"))]
-    if not told or len({each.period for each in told}) > 1:
+    statements = [read_record(file, Statement) for file in sorted(folder.glob("*.json"))]
+    if not statements or len({each.period for each in statements}) > 1:
         fail(f"{folder}: must hold the statements of one period, each a .json file")
-    return told
+    return statements
 
 
 def read_record(file: Path, kind: type[T]) -> T:
@@ -303,7 +305,7 @@ def read_record(file: Path, kind: type[T]) -> T:
         fail(f"{file}: is not a valid {kind.__name__.lower()}: {error}")
 
 
-def _show(checks: Sequence[Check]) -> None:
+def _show(checks: Sequence[BillCheck]) -> None:
     amounts = ["-" if each.bill is None else _amount(each.bill.amount_nano) for each in checks]
     found = ["; ".join(each.wrong) or "right" for each in checks]
     show_table(

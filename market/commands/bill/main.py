@@ -41,7 +41,7 @@ app = Commands(
 
 
 @dataclass(frozen=True, slots=True)
-class Bill:
+class ComparedInvoice:
     """A home's invoice beside what it would pay without sharing."""
 
     delivered: Delivered
@@ -126,7 +126,9 @@ def make(
     metered_wh = np.array([each.metered_wh for each in by_itself.values()])
     parties = [f"{ORGANISATION}.{name}" for name in by_itself]
     bills = {
-        name: Bill(together, make_invoice(terms, together), make_invoice(terms, by_itself[name]).total_cents)
+        name: ComparedInvoice(
+            together, make_invoice(terms, together), make_invoice(terms, by_itself[name]).total_cents
+        )
         for name, together in zip(by_itself, share(agreed, parties, metered_wh), strict=True)
         if home in (None, name)
     }

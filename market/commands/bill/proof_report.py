@@ -8,7 +8,7 @@ import typer
 
 from chaincode.api.records import encode
 from identity import files
-from market.billing.bills.proof import BillProof, ProofInvalid, Verdict, check_proof
+from market.billing.bills.proof import BillProof, ProofInvalid, ProofResult, check_proof
 from market.tariffs.invoice_lines import to_cents
 from market.units import money
 from network.chain.errors import ChainError
@@ -66,7 +66,7 @@ def _trusted_hash(genesis: str) -> bytes:
         fail(f"--genesis {genesis}: {error}")
 
 
-def _lines(verdict: Verdict) -> list[tuple[str, str]]:
+def _lines(verdict: ProofResult) -> list[tuple[str, str]]:
     bills, signed = verdict.bills, datetime.fromtimestamp(verdict.signed_s, UTC)
     first, last = bills[0].day, bills[-1].day
     lines = [

@@ -85,8 +85,8 @@ def limit(
     window = limits.window_of(start_s, end_s, import_kw, export_kw)
     found = desk.run(lambda client: limits.state_limits(client, desk.organisation, name, [window]))
     drawn, fed = ("no limit" if kw is None else f"{kw} kW" for kw in (import_kw, export_kw))
-    told = f"{name} from {desk.time(start_s)} to {desk.time(end_s)}: import {drawn}, export {fed}"
-    print_record(found, told, as_json=as_json)
+    sentence = f"{name} from {desk.time(start_s)} to {desk.time(end_s)}: import {drawn}, export {fed}"
+    print_record(found, sentence, as_json=as_json)
     highest_w = max(window.import_w or 0, window.export_w or 0)
     if highest_w > HIGH_HOME_W:
         hour = range(start_s - start_s % HOUR_S, start_s - start_s % HOUR_S + HOUR_S, HOUR_S)

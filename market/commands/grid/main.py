@@ -155,11 +155,11 @@ def announce(
         fail("--kw 0: wants nothing; leave it out to take all that homes offer")
     parsing.checked(Announce(programme_id=name, start_s=ref.start_s, duration_s=60 * minutes))
     event = desk.run(lambda client: operator.announce(client, ref, 60 * minutes, wanted_w=wanted_w))
-    told = (
+    sentence = (
         f"{name} from {desk.time(event.start_s)}: up to {_power(event.offered_w, event.invited)}, "
         f"firm from {desk.time(event.gate_s)}; {event.locked_nano / NANO:.2f} is locked"
     )
-    print_record(event, told, as_json=as_json)
+    print_record(event, sentence, as_json=as_json)
     if not event.invited:
         warn("no home takes part: only opt-ins from before the announcement count; cancel it to start again")
     elif event.offered_w < wanted_w:
@@ -204,8 +204,8 @@ def call(
     event = desk.run(act)
     made = event.calls[-1]
     promised = _power(event.promised_w, event.homes)
-    told = f"{name} is called from {desk.time(made.start_s)} to {desk.time(made.end_s)}: {promised}"
-    print_record(event, told, as_json=as_json)
+    sentence = f"{name} is called from {desk.time(made.start_s)} to {desk.time(made.end_s)}: {promised}"
+    print_record(event, sentence, as_json=as_json)
 
 
 def _power(power_w: int, homes: int) -> str:

@@ -49,20 +49,20 @@ def openadr(
     server, desk = VtnClient(url, client_id, secret, token_url=token_url, ca=server_ca), Desk.of(ledger)
 
     async def follow(client: AsyncClient) -> list[str]:
-        follower, told = Follower(server, client, desk.organisation, tell), list[str]()
+        follower, reported = Follower(server, client, desk.organisation, tell), list[str]()
         while True:
             try:
                 problems = await follower.follow((await client.describe()).block_time_s)
             except (GridError, ClientError) as error:
                 problems = [str(error)]
             for sentence in problems:
-                if sentence not in told:
+                if sentence not in reported:
                     warn(sentence)
             if once:
                 return problems
-            if told and not problems:
+            if reported and not problems:
                 tell("all is followed again")
-            told = problems
+            reported = problems
             await asyncio.sleep(every_s)
 
     if once:

@@ -124,11 +124,11 @@ class Picker:
         found = {each.entity_id: each for each in self._candidates.get(name, ())}
         if name not in self._answers and not (is_optional and not (self._may_ask and found)):
             shown = list(found.values())[:SHOWN]
-            told = [
+            labels = [
                 f"{each.entity_id} ({each.name}: {each.state} {each.unit or ''}".rstrip() + ")"
                 for each in shown
             ]
-            if picked := self._ask(name, question, [each.entity_id for each in shown], told, is_optional):
+            if picked := self._ask(name, question, [each.entity_id for each in shown], labels, is_optional):
                 self._answers[name] = picked
         if (picked := self._answers.get(name, "")) and picked not in found:
             like = difflib.get_close_matches(picked, found, n=1) or list(found)[:SHOWN]
@@ -164,7 +164,7 @@ class Picker:
             self._answers[name] = typer.prompt(question, default=None if usual is None else str(usual))
 
     def _ask(
-        self, name: str, question: str, choices: Sequence[str], told: Sequence[str], is_optional: bool
+        self, name: str, question: str, choices: Sequence[str], labels: Sequence[str], is_optional: bool
     ) -> str:
         """Return a choice by its number, or what is typed; "" for none."""
         if not choices:
@@ -172,9 +172,9 @@ class Picker:
                 f"{question}: Home Assistant has no entity that fits; add one, and run this again"
             )
         if not self._may_ask:
-            raise HomeError(f"{question}: add --set {name}=VALUE, with one of {', '.join(told)}")
+            raise HomeError(f"{question}: add --set {name}=VALUE, with one of {', '.join(labels)}")
         typer.echo(f"{question}:")
-        for number, text in enumerate([*told, *["none"] * is_optional], start=1):
+        for number, text in enumerate([*labels, *["none"] * is_optional], start=1):
             typer.echo(f"  {number}  {text}")
         numbered = {str(number): each for number, each in enumerate([*choices, *[""] * is_optional], start=1)}
         typed = str(typer.prompt("Number")).strip()

@@ -155,7 +155,7 @@ def restore(
             f"{harm}: make sure that the old one is off for good, then add --take-over"
         )
     named = {"records": records, "views": views, "accounts": accounts}
-    wishes = restoring.Wishes(
+    wishes = restoring.RestoreOptions(
         databases={name: url for name, url in named.items() if url},
         sqlite=sqlite,
         gateways=gateway or (),

@@ -7,9 +7,9 @@ from typing import Annotated, TypeVar
 
 import typer
 
-from market.billing.bank.arrears import AGES, Arrear, Line, lines_of
+from market.billing.bank.arrears import AGES, Arrear, MovementLine, lines_of
 from market.billing.bank.delivery import read_file
-from market.billing.bank.items import Books, State
+from market.billing.bank.items import Receivables, State
 from market.billing.bank.reasons import reason_in_words
 from market.office.bank import BankDesk, BookingResult, LaterOrders
 from market.office.bank_files import as_bank
@@ -101,7 +101,7 @@ def arrears(
 ) -> None:
     """Show overdue invoices with their age, refunds that are due, and movements that wait for a decision."""
     if movements:
-        lines = lines_of(Books(Town(folder).invoices))
+        lines = lines_of(Receivables(Town(folder).invoices))
         (show_json if as_json else _show_lines)(lines)
         return
     found, problem = _at_desk(folder, BankDesk.arrears)
@@ -195,13 +195,13 @@ def _show_outcome(found: BookingResult, *, as_json: bool) -> None:
         raise typer.Exit(1)
 
 
-def _show_lines(lines: Sequence[Line]) -> None:
+def _show_lines(lines: Sequence[MovementLine]) -> None:
     if lines:
         rows = [(e.movement_id, e.day, money(e.cents), e.name, e.text[:60], _meaning(e)) for e in lines]
         show_table(("ID", "day", "amount", "from or to", "text", "meaning"), rows)
 
 
-def _meaning(line: Line) -> str:
+def _meaning(line: MovementLine) -> str:
     reason = f" {line.reason} {reason_in_words(line.reason)}" if line.is_return or line.reason else ""
     if line.doubt is not None:
         hint = f" Perhaps invoice {_listed(line.suggested)}." if line.suggested else ""

@@ -226,7 +226,7 @@ def invite_homes(
     """Invite all homes that have no portal account and no invitation, by e-mail or by letter."""
     from market.commands.market.portal import last_url
     from market.portal.people.accounts import Accounts
-    from market.portal.people.inviting import Inviting, Mailed, Way
+    from market.portal.people.inviting import InvitationMethod, Inviting, Mailed
     from market.portal.proxies import origin_of
 
     town, now_s, written, mailed = Town(folder), int(time.time()), list[str](), Mailed([], {})
@@ -244,14 +244,14 @@ def invite_homes(
             again_before_s=now_s + 1 if again else 0,
             only=names or (),
         )
-        if apply and letters is not None and inviting.ways[Way.LETTER]:
+        if apply and letters is not None and inviting.ways[InvitationMethod.LETTER]:
             _require_new(letters)
             files.write_new(letters, b"", mode=files.PRIVATE)  # before anybody counts as invited
             written, data = inviting.letters(separator=";" if semicolons else ",")
             files.replace(letters, data, mode=files.PRIVATE)
         if apply:
             with show_progress() as shown:
-                mailed = inviting.send_mails(told=lambda count: shown.show(f"{count} e-mails sent"))
+                mailed = inviting.send_mails(progress=lambda count: shown.show(f"{count} e-mails sent"))
     if as_json:
         show_json({"url": url, "ways": inviting.ways, "mailed": mailed, "letters": written})
     elif apply:
@@ -261,8 +261,10 @@ def invite_homes(
     else:
         show_table(("way", "homes"), ((way.value, len(each)) for way, each in inviting.ways.items()))
         tell(f"nobody was invited; --apply sends links to {url}")
-    if apply and letters is None and inviting.ways[Way.LETTER]:
-        warn(f"{len(inviting.ways[Way.LETTER])} homes get no e-mail; --letters FILE invites them")
+    if apply and letters is None and inviting.ways[InvitationMethod.LETTER]:
+        warn(
+            f"{len(inviting.ways[InvitationMethod.LETTER])} homes get no e-mail; --letters FILE invites them"
+        )
     for home, reason in mailed.failed.items():
         warn(f"{home}: {reason}")
     if mailed.problem or mailed.failed:
@@ -274,8 +276,8 @@ def _report(result: ImportResult, file: Path | None, *, as_json: bool, summary: 
         show_json(result)
         return
     for each in result.new:
-        told = {field.column: field.after for field in each.fields}
-        parts = (each.name, told.get("address"), f"meter {told['meter']}", f"from {told['since']}")
+        values = {field.column: field.after for field in each.fields}
+        parts = (each.name, values.get("address"), f"meter {values['meter']}", f"from {values['since']}")
         typer.echo(f"new      {each.home}: {_line(', '.join(filter(None, parts)))}")
     for each in result.changed:
         for column, before, after in map(msgspec.structs.astuple, each.fields):

@@ -20,7 +20,7 @@ from market.data.tables.table import NotMeasured
 from market.local_time import day_start_s
 from market.portal.people.accounts import Accounts, Role
 from market.replay.generated import generated_homes
-from market.replay.grid import GridScript, HomeOptIn, Step
+from market.replay.grid import GridScript, HomeOptIn, ScriptStep
 from market.replay.own_agents import move_home
 from market.replay.town import EXAMPLE_TARIFF, Replayed, open_town
 from market.town.folder import SETTINGS, Town
@@ -101,10 +101,10 @@ def _equip(example: Replayed) -> None:
 
 def _measure_history(example: Replayed, records: Records) -> None:
     """Create meter readings for the days before the market, so that the first event has baselines."""
-    for midnight, told in records.readings(0, example.start_s, source=Source.LIVE).items():
+    for midnight, readings in records.readings(0, example.start_s, source=Source.LIVE).items():
         counted = {
             home: Reading(net_wh=each.net_wh, quality=[Quality.MEASURED] * len(each.net_wh))
-            for home, each in told.items()
+            for home, each in readings.items()
         }
         records.put_readings(midnight, counted, source=Source.METER)
 
@@ -115,16 +115,19 @@ def grid_script(example: Replayed) -> GridScript:
     homes = [each.home for each in records.households() if each.battery or not each.is_hosted]
     records.close()
     steps = [
-        Step(opens_s, OpenProgramme(programme_id=name, terms=terms)) for name, terms in PROGRAMMES.items()
+        ScriptStep(opens_s, OpenProgramme(programme_id=name, terms=terms))
+        for name, terms in PROGRAMMES.items()
     ]
-    steps += [Step(opens_s, HomeOptIn(home, name, OPT_IN_W)) for home in homes for name in PROGRAMMES]
+    steps += [ScriptStep(opens_s, HomeOptIn(home, name, OPT_IN_W)) for home in homes for name in PROGRAMMES]
     for number in range(example.days):
         midnight = settings.slots_of(example.first + timedelta(days=number)).start
         name, start_s = list(PROGRAMMES)[number % 2], midnight + 18 * HOUR_S
-        steps.append(Step(midnight, Announce(programme_id=name, start_s=start_s, duration_s=2 * HOUR_S)))
+        steps.append(
+            ScriptStep(midnight, Announce(programme_id=name, start_s=start_s, duration_s=2 * HOUR_S))
+        )
         if PROGRAMMES[name].service is Service.RESERVE:
             ref = EventRef(organisation=settings.organisation, programme_id=name, start_s=start_s)
-            steps.append(Step(start_s, CallReserve(event=ref, start_s=start_s + HOUR_S)))
+            steps.append(ScriptStep(start_s, CallReserve(event=ref, start_s=start_s + HOUR_S)))
     return GridScript(FUNDS_NANO, steps)
 
 

@@ -86,10 +86,10 @@ def _show_run(run: "RunReport", town: Town) -> None:
         typer.echo(f"for the bank: {town.invoices / 'bank' / name}")
     amounts = [each.due_cents for each in run.invoices]
     collected, paid = (money(sum(max(sign * each, 0) for each in amounts)) for sign in (1, -1))
-    told = (
+    summary = (
         f"{len(amounts)} invoices: {collected} to collect, {paid} to pay out" if amounts else "nothing is new"
     )
-    typer.echo(f"{told}; nothing is written without --write" if run.is_preview and amounts else told)
+    typer.echo(f"{summary}; nothing is written without --write" if run.is_preview and amounts else summary)
 
 
 def _sentences(run: "RunReport") -> Sequence[str]:

@@ -63,7 +63,7 @@ def move(
     if not (out or next_home or moves_in or stays):
         fail("say what has changed: --out DAY, --next NAME, --in DAY or --stays")
     first_day = None if moves_in is None else moves_in.date()
-    told = Move(
+    request = Move(
         home=name,
         first_day=None if next_home else first_day,
         last_day=None if out is None else out.date(),
@@ -73,7 +73,7 @@ def move(
     )
     town = Town(folder)
     with closing(town.records()) as records:
-        outcome = moves.move(town, records, told, today=market_today(town, records), save=not preview)
+        outcome = moves.move(town, records, request, today=market_today(town, records), save=not preview)
     _show(town, outcome, as_json=as_json)
 
 
@@ -102,9 +102,11 @@ def change_meter(
     Files that were left out for the new meter are taken again. To correct a change, enter the same meter at
     another time, or another meter at the same time.
     """
-    town, told = Town(folder), MeterChange(home=name, meter=meter, at=at, feed_in=feed_in)
+    town, request = Town(folder), MeterChange(home=name, meter=meter, at=at, feed_in=feed_in)
     with closing(town.records()) as records:
-        outcome = moves.change_meter(town, records, told, today=market_today(town, records), save=not preview)
+        outcome = moves.change_meter(
+            town, records, request, today=market_today(town, records), save=not preview
+        )
     _show(town, outcome, as_json=as_json)
 
 
@@ -135,12 +137,12 @@ def _show(town: Town, outcome: ChangeResult, *, as_json: bool) -> None:
 
 def _meter(town: Town, meter: MeterTime) -> str:
     times = {"from": meter.from_s, "until": meter.until_s}
-    told = [
+    period = [
         f"{word} {local_time(at_s, town.settings.zone):%Y-%m-%d %H:%M}"
         for word, at_s in times.items()
         if at_s
     ]
-    return " ".join(["feed-in meter" if meter.feed_in else "meter", meter.meter, *told])
+    return " ".join(["feed-in meter" if meter.feed_in else "meter", meter.meter, *period])
 
 
 def _span(days: list[date]) -> str:

@@ -196,7 +196,7 @@ def demo(
             shown.begin("homes trade their first day")
             is_open = False
 
-            def told(event: Event, _: str) -> None:
+            def on_duty(event: Event, _: str) -> None:
                 nonlocal is_open
                 if event.at_s < from_s:
                     shown.show(f"{100 * (event.at_s - replayed.start_s) // (from_s - replayed.start_s)} %")
@@ -214,7 +214,7 @@ def demo(
                     replayed,
                     speed=speed,
                     slow_from_s=from_s,
-                    told=told,
+                    told=on_duty,
                     reached=reached.set_result,
                     grid=example.grid_script(replayed),
                 )

@@ -84,11 +84,13 @@ def advance(
 
     found = Practice.open(folder)
     with show_progress() as shown:
-        told = list(found.advance(day.date(), is_stopped=stopped, show=lambda each: shown.show(str(each))))
+        sentences = list(
+            found.advance(day.date(), is_stopped=stopped, show=lambda each: shown.show(str(each)))
+        )
     typer.echo(f"it is {day:%A, %d %B %Y}, 09:00")
     with closing(found.town.records()) as records:
         for duty, name in ((Duty.BILL, "last bills"), (Duty.INVOICES, "last invoices")):
             if (entry := records.last_of(duty)) is not None and not entry.note.startswith("no invoices"):
                 typer.echo(f"{name}: {entry.note}")
-    for sentence in told:
+    for sentence in sentences:
         typer.echo(sentence)

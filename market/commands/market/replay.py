@@ -116,7 +116,7 @@ def replay(
 
         late: list[Event] = []
 
-        def told(event: Event, note: str) -> None:
+        def on_duty(event: Event, note: str) -> None:
             if note == SKIPPED:
                 late.append(event)
             day = local_time(event.subject_s, zone).date()
@@ -128,7 +128,7 @@ def replay(
         with replayed.town.take_duties(shown.begin), running_network(network_of(to), shown.begin):
             was_finished = replayed.is_finished()
             grid = standing_limit(replayed, import_kw=import_limit_kw, export_kw=export_limit_kw)
-            found = asyncio.run(run_replay(replayed, speed=speed, told=told, grid=grid))
+            found = asyncio.run(run_replay(replayed, speed=speed, told=on_duty, grid=grid))
     if was_finished:
         warn(
             f"{to} was finished before: this is its old result, by its own homes and tariff; "

@@ -14,7 +14,7 @@ import typer
 
 from identity.parsing import describe
 from market.local_time import day_start_s, local_time
-from market.store.records import HomeTrades
+from market.store.records import TradesBySource
 from market.tariffs.stored_prices import Origin, Stage
 from market.tariffs.tariff import TariffError
 from market.town.agenda import Duty
@@ -318,7 +318,7 @@ class _Line:
     trades_nano: int = 0
     rest_nano: int = 0
 
-    def add(self, trades: HomeTrades, rest_nano: int) -> None:
+    def add(self, trades: TradesBySource, rest_nano: int) -> None:
         """Add a day."""
         self.days += 1
         self.rest_nano += rest_nano

@@ -17,7 +17,7 @@ from market.billing.bills.archive import WithArchive
 from market.billing.bills.billed import read_billed, read_trades_of
 from market.billing.bills.services import read_served
 from market.billing.invoicing.months import DAY, Month, days_of, months_later
-from market.billing.invoicing.other_days import TariffDay
+from market.billing.invoicing.off_ledger_days import TariffDay
 from market.endpoint import LedgerClient
 from market.local_time import Ints
 from market.tariffs.errors import NoPrice

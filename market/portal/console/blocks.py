@@ -11,12 +11,12 @@ from chaincode import installed
 from chaincode.api import ChaincodeError
 from chaincode.governance.messages import Validators
 from chaincode.governance.records import address_of
-from market.portal.console.words import Problem, decoded
+from market.portal.console.words import ConsoleError, decoded
 from market.portal.context import the_portal
 from market.portal.language import gettext
 from market.store.blocks import NOT_KEPT, ReadBlock, Reader
 from market.store.indexer import entry_of, introduced_in
-from market.store.search import Entry
+from market.store.search import IndexEntry
 from market.town.proofs import read_lineage
 from network.chain.errors import ChainError
 from network.chain.validators import Commit, Flag
@@ -55,7 +55,7 @@ class BlockPage(msgspec.Struct, frozen=True, kw_only=True):
     is_verified: bool | None
     problem: str
     timers: list[DecodedEvent]
-    transactions: list[Entry]
+    transactions: list[IndexEntry]
 
 
 class TransactionPage(msgspec.Struct, frozen=True, kw_only=True):
@@ -69,7 +69,7 @@ class TransactionPage(msgspec.Struct, frozen=True, kw_only=True):
     meaning : what its refusal means
     """
 
-    entry: Entry
+    entry: IndexEntry
     summary: str
     client_id: str
     arguments: Any
@@ -111,7 +111,7 @@ def transaction_page(reader: Reader, height: int, place: int) -> TransactionPage
     ledger = reader.client.describe()
     found = _block(reader, ledger, height)
     if place >= len(found.calls):
-        raise Problem(gettext("Block %(height)s has no such transaction.", height=height), 404)
+        raise ConsoleError(gettext("Block %(height)s has no such transaction.", height=height), 404)
     call = found.calls[place]
     entry, result = entry_of(found, call, _signers(found)), decoded(call.result.data)
     functions = (each for contract in ledger.contracts for each in contract["functions"])
@@ -145,13 +145,15 @@ def verdict_on(found: ReadBlock, client: Client) -> tuple[bool | None, str]:
 
 def _block(reader: Reader, ledger: Description, height: int) -> ReadBlock:
     if not 1 <= height <= ledger.height:
-        raise Problem(gettext("There is no such block. The newest is %(height)s.", height=ledger.height), 404)
+        raise ConsoleError(
+            gettext("There is no such block. The newest is %(height)s.", height=ledger.height), 404
+        )
     try:
         return reader.blocks(ledger, height, height)[0]
     except Refused as refusal:
         if refusal.code != NOT_KEPT:
             raise
-        raise Problem(
+        raise ConsoleError(
             gettext(
                 "All gateways have pruned this block. Add an archive node to the gateways in market.toml."
             ),

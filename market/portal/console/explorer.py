@@ -9,15 +9,15 @@ from flask import Blueprint, Response, request, url_for
 from msgspec.structs import replace
 
 from market.agents.consent import Purpose
-from market.portal.answers import Answer, show
+from market.portal.answers import PageResponse, show
 from market.portal.console import exports
 from market.portal.console.blocks import BlockPage, TransactionPage, block_page, transaction_page
 from market.portal.console.ledger import read_ledger
-from market.portal.console.words import Problem, day_of_text, is_party
+from market.portal.console.words import ConsoleError, day_of_text, is_party
 from market.portal.context import the_portal
 from market.portal.home.visits import LEDGER, note_visit
 from market.portal.language import gettext
-from market.store.search import END, HEAD_BYTES, PLACE_BITS, Entry, Indexed, position_of
+from market.store.search import END, HEAD_BYTES, PLACE_BITS, Indexed, IndexEntry, position_of
 
 bp = Blueprint("explorer", __name__)
 
@@ -54,7 +54,7 @@ class Found(msgspec.Struct, frozen=True, kw_only=True):
     """
 
     query: Query
-    entries: list[Entry] = []
+    entries: list[IndexEntry] = []
     older: int | None = None
     indexed: Indexed | None = None
     is_behind: bool = False
@@ -63,7 +63,7 @@ class Found(msgspec.Struct, frozen=True, kw_only=True):
 
 @bp.get("/console/explorer", endpoint="show")
 @bp.get("/console/explorer.json", endpoint="as_json")
-def search() -> Answer[Found]:
+def search() -> PageResponse[Found]:
     """Search transactions by `q`: an id, home, party, height or day. `day` and `refused` narrow a list."""
     portal = the_portal()
     indexed = portal.views.search.indexed()
@@ -72,12 +72,12 @@ def search() -> Answer[Found]:
     try:
         query = _understood(found.query)
         entries = _entries(query, most=PAGE + 1)
-    except Problem as error:
+    except ConsoleError as error:
         answer = show("explorer.html", replace(found, problem=str(error)))
         answer.status_code = error.status
         return answer
     if not request.path.endswith(".json") and (only := _only_page(query, entries)):
-        return Answer(status=303, headers={"Location": only})
+        return PageResponse(status=303, headers={"Location": only})
     older = entries[PAGE - 1].position if len(entries) > PAGE else None
     return show("explorer.html", replace(found, query=query, entries=entries[:PAGE], older=older))
 
@@ -87,7 +87,7 @@ def as_csv() -> Response:
     """Return all that a search finds."""
     entries = _entries(_understood(_typed()), most=MOST_EXPORTED + 1)
     if len(entries) > MOST_EXPORTED:
-        raise Problem(
+        raise ConsoleError(
             gettext("An export holds at most %(most)s rows. Choose a day or a home.", most=MOST_EXPORTED), 422
         )
     rows = (
@@ -109,7 +109,7 @@ def as_csv() -> Response:
 
 @bp.get("/console/blocks/<int:height>", endpoint="block")
 @bp.get("/console/blocks/<int:height>.json", endpoint="block_as_json")
-def block(height: int) -> Answer[BlockPage]:
+def block(height: int) -> PageResponse[BlockPage]:
     """Show a block, checked against its validators' signatures."""
     with read_ledger() as reader:
         figures = block_page(reader, height)
@@ -118,7 +118,7 @@ def block(height: int) -> Answer[BlockPage]:
 
 @bp.get("/console/blocks/<int:height>/<int:place>", endpoint="transaction")
 @bp.get("/console/blocks/<int:height>/<int:place>.json", endpoint="transaction_as_json")
-def transaction(height: int, place: int) -> Answer[TransactionPage]:
+def transaction(height: int, place: int) -> PageResponse[TransactionPage]:
     """Show a transaction with its arguments, result and events; places count from 0."""
     with read_ledger() as reader:
         return show("transaction.html", transaction_page(reader, height, place))
@@ -140,7 +140,7 @@ def _understood(typed: Query) -> Query:
         home = party_id.removeprefix(portal.town.party(""))
         if (household := portal.records.household(home)) is not None:
             if not household.allows(Purpose.SUPPORT):
-                raise Problem(
+                raise ConsoleError(
                     gettext("This home keeps its pages to itself. Its bills lead to their blocks."), 403
                 )
             note_visit(home, LEDGER)
@@ -151,14 +151,14 @@ def _understood(typed: Query) -> Query:
     tx_id, height = text if ID.fullmatch(text) else "", int(text) if HEIGHT.fullmatch(text) else 0
     if tx_id or height:  # eight digits may be either
         return replace(query, tx_id=tx_id, height=height)
-    raise Problem(
+    raise ConsoleError(
         gettext(
             "This is no home, height or day, nor 8 or more digits of a transaction's id. Check the spelling."
         )
     )
 
 
-def _entries(query: Query, *, most: int) -> list[Entry]:
+def _entries(query: Query, *, most: int) -> list[IndexEntry]:
     portal = the_portal()
     index, before = portal.views.search, max(0, min(request.args.get("before", END, type=int), END))
     if query.tx_id and ((found := index.by_id(query.tx_id)) or not query.height):
@@ -172,7 +172,7 @@ def _entries(query: Query, *, most: int) -> list[Entry]:
     )
 
 
-def _only_page(query: Query, entries: list[Entry]) -> str:
+def _only_page(query: Query, entries: list[IndexEntry]) -> str:
     """Return the URL of the single block or transaction that was searched for; empty for a list."""
     if query.tx_id and len(entries) == 1 and entries[0].tx_id.startswith(query.tx_id):
         return url_for(".transaction", height=entries[0].height, place=entries[0].place)

@@ -22,7 +22,7 @@ from market.grid import limits, operator, parsing
 from market.grid.figures import GroupFigures, figures_of
 from market.grid.overview import GridOverview, can_be_called, read_overview
 from market.portal import signing
-from market.portal.answers import Answer, show
+from market.portal.answers import PageResponse, show
 from market.portal.context import the_account, the_portal
 from market.portal.language import gettext
 from market.portal.people.access import guests_too
@@ -59,7 +59,7 @@ class Grid(msgspec.Struct, frozen=True, kw_only=True):
 
 @bp.get("/console/grid", endpoint="show")
 @bp.get("/console/grid.json", endpoint="as_json")
-def grid() -> Answer[Grid]:
+def grid() -> PageResponse[Grid]:
     """Show what homes offer in each programme, and what each event of the last 60 days has delivered."""
     return show("grid.html", _figures())
 

@@ -16,7 +16,7 @@ from chaincode.transactive.messages import PageOfRecords, SessionId, SessionView
 from chaincode.transactive.records import Residual
 from market.agents.store import Reading, Source, metered
 from market.portal.context import Portal
-from market.store.records import Book, DayTotals, Session
+from market.store.records import BookRecord, DayTotals, SessionRecord
 from market.tariffs.tariff import TariffError
 from market.town.agenda import Duty
 from network.client import Client, Refused, list_all
@@ -62,7 +62,7 @@ class DaySession(msgspec.Struct, frozen=True, kw_only=True):
     """The last session for a day's delivery; `note` is what the service's journal says of it."""
 
     day: date
-    session: Session | None
+    session: SessionRecord | None
     note: str
     convergence: Convergence | None = None
 
@@ -89,7 +89,7 @@ class MarketDay(msgspec.Struct, frozen=True, kw_only=True):
     feed_in_nano_per_wh: list[int]
     sessions: list[DaySession]
     session_at: str
-    books: list[Book]
+    books: list[BookRecord]
     open_books: list[Slot]
     totals: DayTotals | None
 
@@ -168,8 +168,10 @@ def _energy(portal: Portal, day: date) -> Energy:
     net_wh, known = np.zeros((len(homes), len(slots)), np.int64), np.zeros((len(homes), len(slots)), np.bool_)
     for row, both in enumerate(homes):
         for reading in both:
-            told = np.setdiff1d(np.arange(min(len(reading.net_wh), len(slots))), reading.missing).astype(int)
-            net_wh[row, told], known[row, told] = np.array(reading.net_wh, np.int64)[told], True
+            present = np.setdiff1d(np.arange(min(len(reading.net_wh), len(slots))), reading.missing).astype(
+                int
+            )
+            net_wh[row, present], known[row, present] = np.array(reading.net_wh, np.int64)[present], True
     reporting = np.trim_zeros(known.sum(axis=0), "b")
     net_wh = net_wh[:, : len(reporting)]
     drawn, fed_in = net_wh.clip(min=0).sum(axis=0), -net_wh.clip(max=0).sum(axis=0)

@@ -11,7 +11,7 @@ from chaincode.governance.messages import AddOrganisation, PageRequest, Proposal
 from chaincode.registry import keys
 from chaincode.registry.records import Organisation
 from identity.parsing import parse
-from market.portal.answers import Answer, show
+from market.portal.answers import PageResponse, show
 from market.portal.console import exports
 from market.portal.console.ledger import read_ledger, unanswered
 from market.portal.context import the_portal
@@ -21,7 +21,7 @@ from network.client import Client, ClientError, list_all
 bp = Blueprint("members", __name__)
 
 
-class Member(msgspec.Struct, frozen=True, kw_only=True):
+class MemberRow(msgspec.Struct, frozen=True, kw_only=True):
     """An organisation of the consortium.
 
     Fields
@@ -42,14 +42,14 @@ class MembersPage(msgspec.Struct, frozen=True, kw_only=True):
     """The members, and their debts with positive amounts; without the ledger, `problem` says why."""
 
     own: str
-    members: list[Member] = []
+    members: list[MemberRow] = []
     debts: list[Debt] = []
     problem: str = ""
 
 
 @bp.get("/console/members", endpoint="show")
 @bp.get("/console/members.json", endpoint="as_json")
-def members() -> Answer[MembersPage]:
+def members() -> PageResponse[MembersPage]:
     """Show the members, and what they owe each other."""
     own = the_portal().town.settings.organisation
     try:
@@ -68,7 +68,7 @@ def debts_as_csv() -> Response:
     return exports.table("debts", ("debtor", "creditor", "amount_nano"), rows)
 
 
-def read_members(client: Client) -> list[Member]:
+def read_members(client: Client) -> list[MemberRow]:
     """Return the organisations on the ledger, by name; raise `ClientError`."""
     town = the_portal().town
     validators = client.evaluate("governance:read_validators", None, Validators)
@@ -86,7 +86,7 @@ def read_members(client: Client) -> list[Member]:
         issuer = issuers.get(each.organisation, Issuer(organisation=each.organisation))
         votes = sum(seat.power for seat in seats) or int(each.organisation in validators.electors)
         found.append(
-            Member(
+            MemberRow(
                 organisation=each.organisation,
                 votes=votes,
                 validators=[seat.node for seat in seats],

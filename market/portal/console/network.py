@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from chaincode.governance.messages import PageRequest, UpgradeView, Validators
 from chaincode.governance.records import Incident, Seat, SeatStatus, address_of
-from market.portal.answers import Answer, show
+from market.portal.answers import PageResponse, show
 from market.portal.console.ledger import read_ledger, unanswered
 from market.portal.console.members import read_members
 from market.portal.context import the_portal
@@ -111,7 +111,7 @@ class NetworkPage(msgspec.Struct, frozen=True, kw_only=True):
 
 @bp.get("/console/network", endpoint="show")
 @bp.get("/console/network.json", endpoint="as_json")
-def network() -> Answer[NetworkPage]:
+def network() -> PageResponse[NetworkPage]:
     """Show validators, gateways, disks and certificates."""
     portal = the_portal()
     checks = [each for each in portal.health.checks() if each.part is Part.LEDGER or each.name == "disk"]

@@ -10,7 +10,7 @@ from flask import Blueprint, Response, request
 from sqlalchemy.exc import SQLAlchemyError
 
 from market.portal import charts
-from market.portal.answers import Answer, show
+from market.portal.answers import PageResponse, show
 from market.portal.console import exports
 from market.portal.console.ledger import read_ledger, unanswered
 from market.portal.console.market_day import MarketDay, market_day, with_ledger
@@ -55,7 +55,7 @@ class LogChart(NamedTuple):
 
 @bp.get("/console", endpoint="show")
 @bp.get("/console.json", endpoint="as_json")
-def overview() -> Answer[Overview]:
+def overview() -> PageResponse[Overview]:
     """Show what needs attention, and today's market or that of `day`."""
     portal, day = the_portal(), day_of_text(request.args.get("day", ""))
     checks = portal.health.checks()

@@ -7,7 +7,7 @@ from flask.typing import ResponseReturnValue
 
 from market.portal.console import explorer, grid, members, network, overview, proposals, words
 from market.portal.console.ledger import unanswered
-from market.portal.console.words import Problem
+from market.portal.console.words import ConsoleError
 from market.portal.language import gettext
 from market.portal.people.access import require_office
 from network.client import ClientError
@@ -45,8 +45,8 @@ def _ledger_away(error: ClientError) -> ResponseReturnValue:
     return refusal(unanswered(error), 503)
 
 
-@bp.errorhandler(Problem)
-def _explain(error: Problem) -> ResponseReturnValue:
+@bp.errorhandler(ConsoleError)
+def _explain(error: ConsoleError) -> ResponseReturnValue:
     return refusal(str(error), error.status)
 
 

@@ -9,7 +9,7 @@ from chaincode.accounts.records import Issuer, PageOfOrganisations
 from chaincode.governance import messages as actions
 from chaincode.governance.messages import PageRequest, Parameters, Proposal, Status
 from chaincode.governance.records import Admission, Vote
-from market.portal.answers import Answer, show
+from market.portal.answers import PageResponse, show
 from market.portal.console import exports
 from market.portal.console.ledger import read_ledger, unanswered
 from market.portal.console.words import cents
@@ -71,7 +71,7 @@ class ProposalsPage(msgspec.Struct, frozen=True, kw_only=True):
 
 @bp.get("/console/proposals", endpoint="show")
 @bp.get("/console/proposals.json", endpoint="as_json")
-def proposals() -> Answer[ProposalsPage]:
+def proposals() -> PageResponse[ProposalsPage]:
     """Show proposals with their effect and votes."""
     try:
         with read_ledger() as reader:

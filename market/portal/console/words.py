@@ -25,7 +25,7 @@ PACKED: Final = (*(end for end, _, _ in SCALES), "weights")
 """Suffixes of the field names that hold packed arrays; events have no schema that says so."""
 
 
-class Problem(Exception):
+class ConsoleError(Exception):
     """A page cannot be shown; the sentence is for the operator, and `status` is HTTP's."""
 
     def __init__(self, sentence: str, status: int = 400) -> None:
@@ -34,11 +34,11 @@ class Problem(Exception):
 
 
 def day_of_text(text: str) -> date | None:
-    """Return a day as somebody has typed it, None for no text; raise `Problem`."""
+    """Return a day as somebody has typed it, None for no text; raise `ConsoleError`."""
     with suppress(ValueError):
         if not text or (day := date.fromisoformat(text)).year in YEARS:
             return day if text else None
-    raise Problem(gettext("Write a day as 2026-05-04."))
+    raise ConsoleError(gettext("Write a day as 2026-05-04."))
 
 
 def decoded(data: bytes) -> Any:  # noqa: ANN401 - any JSON

@@ -9,12 +9,12 @@ from identity.digests import agent_id
 from market.agents.household import Household
 from market.agents.pairing import HomeEquipment
 from market.portal import signing
-from market.portal.answers import Answer, show
+from market.portal.answers import PageResponse, show
 from market.portal.context import own_household, the_portal
 from market.portal.home import custody, moving
 from market.portal.language import gettext
 from market.portal.people.passwords import require_password
-from market.portal.signing import Call, FormRefused
+from market.portal.signing import ContractCall, FormRefused
 from network.client import ClientError
 
 bp = Blueprint("agent_place", __name__)
@@ -36,7 +36,7 @@ class AgentPlace(msgspec.Struct, frozen=True, kw_only=True):
 
 @bp.get("/home/agent", endpoint="show")
 @bp.get("/home/agent.json", endpoint="as_json")
-def place() -> Answer[AgentPlace]:
+def place() -> PageResponse[AgentPlace]:
     """Show where the home's agent runs."""
     return show("agent.html", _place())
 
@@ -113,8 +113,8 @@ def _end_old_key(found: custody.Custody) -> ResponseReturnValue:
     return _done()
 
 
-def _revocation(client_id: str) -> Call:
-    return Call("registry:revoke_agent", ClientId(client_id=client_id))
+def _revocation(client_id: str) -> ContractCall:
+    return ContractCall("registry:revoke_agent", ClientId(client_id=client_id))
 
 
 def _done() -> ResponseReturnValue:

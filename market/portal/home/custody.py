@@ -17,13 +17,13 @@ from identity.digests import agent_id
 from identity.signatures import VerifyingKey
 from market.agents.household import Household
 from market.portal.context import Portal
-from market.portal.signing import BrowserKey, Call, client_of, submit
+from market.portal.signing import BrowserKey, ContractCall, client_of, submit
 from market.town.folder import KEY_DAYS
 from network.client import Refused
 from network.transactions import Signer
 from wattloom import DAY_S
 
-LIST_AGENTS: Final = Call("registry:list_agents", PageOfAgents())
+LIST_AGENTS: Final = ContractCall("registry:list_agents", PageOfAgents())
 
 KEPT_CERTIFICATES: Final = 5
 """Number of certificates kept for browsers that have begun to take over a home's key."""
@@ -106,7 +106,7 @@ def browser_key(portal: Portal, home: str, client_id: str) -> BrowserKey | None:
 def bind(portal: Portal, home: str, key: Signer) -> None:
     """Let the home act through this key alone; raise `ClientError`."""
     binding = Binding(party_id=portal.town.party(home), client_id=key.client_id)
-    submit(Call("registry:replace_client", binding), portal.town.member("registrar"))
+    submit(ContractCall("registry:replace_client", binding), portal.town.member("registrar"))
 
 
 def hand_back(portal: Portal, home: str, custody: Custody) -> None:
@@ -119,11 +119,13 @@ def hand_back(portal: Portal, home: str, custody: Custody) -> None:
         submit(authorisation(portal, home, custody.agent.mandate), member)
 
 
-def authorisation(portal: Portal, home: str, mandate: Mandate, *, public_key: bytes = b"") -> Call:
+def authorisation(portal: Portal, home: str, mandate: Mandate, *, public_key: bytes = b"") -> ContractCall:
     """Return the call that lets a key trade for a home, by default its agent's; it is the same all day."""
     until_s = (int(portal.now_s()) // DAY_S + KEY_DAYS) * DAY_S
     public_key = public_key or agent_key(portal, _household(portal, home))
-    return Call("registry:authorise_agent", AgentKey(public_key=public_key, mandate=mandate, until_s=until_s))
+    return ContractCall(
+        "registry:authorise_agent", AgentKey(public_key=public_key, mandate=mandate, until_s=until_s)
+    )
 
 
 def _household(portal: Portal, home: str) -> Household:

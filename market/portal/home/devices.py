@@ -11,10 +11,10 @@ from msgspec.structs import replace
 
 from market.agents.devices import HeatPump, HomeCar
 from market.agents.household import Boldness, HomeBattery, Household
-from market.portal.answers import Answer, show
+from market.portal.answers import PageResponse, show
 from market.portal.context import own_household, the_portal
+from market.portal.form_fields import CELSIUS, KW, KWH, PERCENT, FormError, Units, read_number, read_time
 from market.portal.language import gettext
-from market.portal.typed import CELSIUS, KW, KWH, PERCENT, FormError, Units, read_number, read_time
 
 bp = Blueprint("devices", __name__)
 
@@ -30,7 +30,7 @@ class PricedTime(msgspec.Struct, frozen=True, kw_only=True):
     feed_in_nano_per_wh: int
 
 
-class Devices(msgspec.Struct, frozen=True, kw_only=True):
+class DevicesPage(msgspec.Struct, frozen=True, kw_only=True):
     """All that an agent plans with; `prices` are today's. An agent at home tells no devices."""
 
     battery: HomeBattery | None
@@ -44,7 +44,7 @@ class Devices(msgspec.Struct, frozen=True, kw_only=True):
 
 @bp.get("/home/devices", endpoint="show")
 @bp.get("/home/devices.json", endpoint="as_json")
-def devices() -> Answer[Devices]:
+def devices() -> PageResponse[DevicesPage]:
     """Show the home's devices, its tariff, and how boldly it trades."""
     return show("devices.html", _devices())
 
@@ -132,7 +132,7 @@ def _number(name: str, units: Units, low: float, high: float, problem: str) -> f
     return value
 
 
-def _devices() -> Devices:
+def _devices() -> DevicesPage:
     portal, household = the_portal(), own_household()
     slots = portal.slots_of(portal.today())
     prices, times, from_s = portal.prices(slots), [], slots.start
@@ -142,7 +142,7 @@ def _devices() -> Devices:
             PricedTime(from_s=from_s, until_s=until_s, utility_nano_per_wh=asked, feed_in_nano_per_wh=paid)
         )
         from_s = until_s
-    return Devices(
+    return DevicesPage(
         battery=household.battery,
         car=household.car,
         heat_pump=household.heat_pump,

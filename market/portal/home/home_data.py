@@ -12,9 +12,9 @@ from flask.typing import ResponseReturnValue
 from market.agents.household import Household
 from market.agents.store import Source
 from market.billing.bank.arrears import lines_of
-from market.billing.bank.items import Books
+from market.billing.bank.items import Receivables
 from market.office.customers import customer_of
-from market.portal.answers import Answer, download, show
+from market.portal.answers import PageResponse, download, show
 from market.portal.context import Portal, own_household, the_account, the_portal
 from market.portal.language import gettext
 from market.portal.people.access import guests_too
@@ -22,7 +22,7 @@ from market.portal.people.accounts import Role
 from market.portal.people.passwords import DEVICE_COOKIE, require_password
 from market.portal.trading.private_trades import declared_by
 from market.service.duties.erasure import ask_for_erasure, erasure_day, last_day
-from market.store.records import HomeTrades
+from market.store.records import TradesBySource
 from market.town.records.plans import DAY_PLANS_KEPT_S
 from wattloom import DAY_S
 
@@ -72,7 +72,7 @@ def export() -> Response:
 
 @bp.get("/home/erasure", endpoint="show")
 @bp.get("/home/erasure.json", endpoint="as_json")
-def erasure() -> Answer[Erasure]:
+def erasure() -> PageResponse[Erasure]:
     """Show what erasure removes, and when."""
     return show("erasure.html", _erasure(the_portal(), own_household()))
 
@@ -136,7 +136,7 @@ def _day_plans(portal: Portal, name: str) -> dict[date, list[int]]:
     return {day: plan for day, plan in found.items() if plan is not None}
 
 
-def _trades(portal: Portal, party: str, since_s: int) -> dict[date, HomeTrades]:
+def _trades(portal: Portal, party: str, since_s: int) -> dict[date, TradesBySource]:
     """Return a home's trades of each day up to tomorrow."""
     first = portal.local(since_s).date()
     days = (first + timedelta(days=number) for number in range((portal.today() - first).days + 2))
@@ -144,7 +144,7 @@ def _trades(portal: Portal, party: str, since_s: int) -> dict[date, HomeTrades]:
 
 
 def _of_people(portal: Portal, home: str) -> dict[str, object]:
-    books = Books(portal.town.invoices, home)
+    books = Receivables(portal.town.invoices, home)
     return {
         "customer": customer_of(portal.town, portal.records, home),
         "bank": [

@@ -12,15 +12,15 @@ from chaincode.registry.records import ClientId
 from identity.errors import IdentityRejected
 from identity.signatures import VerifyingKey
 from market.portal import signing
-from market.portal.answers import Answer, show
+from market.portal.answers import PageResponse, show
 from market.portal.context import own_household, the_portal
+from market.portal.form_fields import KWH, read_number, read_price
 from market.portal.formats import price
 from market.portal.home import custody
 from market.portal.language import gettext
 from market.portal.money.page import exact_energy
 from market.portal.people.passwords import require_password
-from market.portal.signing import Call, FormRefused
-from market.portal.typed import KWH, read_number, read_price
+from market.portal.signing import ContractCall, FormRefused
 from market.service.duties.opening import usual_mandate
 from market.units import NANO, WH_PER_KWH
 from network.client import ClientError, Refused
@@ -30,7 +30,7 @@ bp = Blueprint("keys", __name__)
 LIMITS: Final = ("limit_kwh", "highest", "lowest")
 
 
-class Keeper(StrEnum):
+class KeyHolder(StrEnum):
     """The holder of a home's own key; `unknown` while the ledger does not answer."""
 
     UTILITY = "utility"
@@ -65,7 +65,7 @@ class HomeKeys(msgspec.Struct, frozen=True, kw_only=True):
     usual : the limits that the utility proposes
     """
 
-    keeper: Keeper
+    keeper: KeyHolder
     client_id: str = ""
     public_key: str = ""
     agents: list[TradingKey] = []
@@ -74,7 +74,7 @@ class HomeKeys(msgspec.Struct, frozen=True, kw_only=True):
 
 @bp.get("/home/keys", endpoint="show")
 @bp.get("/home/keys.json", endpoint="as_json")
-def keys() -> Answer[HomeKeys]:
+def keys() -> PageResponse[HomeKeys]:
     """Show the keys that act for the home."""
     return show("keys.html", _home_keys())
 
@@ -99,7 +99,7 @@ def revoke() -> ResponseReturnValue:
     if client_id not in {each.client_id for each in found.agents}:
         abort(404)
     return _as_home(
-        Call("registry:revoke_agent", ClientId(client_id=client_id)),
+        ContractCall("registry:revoke_agent", ClientId(client_id=client_id)),
         found,
         gettext("Revoke the key"),
         gettext(
@@ -167,7 +167,7 @@ def limits_of(mandate: Mandate) -> str:
 
 
 def _as_home(
-    call: Call, found: custody.Custody, title: str, sentence: str, **fields: str
+    call: ContractCall, found: custody.Custody, title: str, sentence: str, **fields: str
 ) -> ResponseReturnValue:
     """Ask for confirmation, then make a call under the home's own key, wherever that is kept."""
     if "confirmed" not in request.form:
@@ -210,9 +210,9 @@ def _home_keys() -> HomeKeys:
     try:
         found = custody.custody_of(portal, household.home)
     except ClientError as error:
-        return HomeKeys(keeper=Keeper.OTHER if isinstance(error, Refused) else Keeper.UNKNOWN)
+        return HomeKeys(keeper=KeyHolder.OTHER if isinstance(error, Refused) else KeyHolder.UNKNOWN)
     return HomeKeys(
-        keeper=Keeper.UTILITY if found.browser is None else Keeper.BROWSER,
+        keeper=KeyHolder.UTILITY if found.browser is None else KeyHolder.BROWSER,
         client_id=found.client_id,
         public_key="" if found.browser is None else found.browser.public_key.spki.hex(),
         agents=[

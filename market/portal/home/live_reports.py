@@ -39,6 +39,6 @@ class LiveReports:
 
     def _write(self) -> None:
         with self._changing:
-            told, self._waiting = self._waiting, {}
-        self._records.put_reports(told)
+            reports, self._waiting = self._waiting, {}
+        self._records.put_reports(reports)
         self._signal = self._records.signal()

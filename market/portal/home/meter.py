@@ -10,7 +10,7 @@ from chaincode.registry.records import HomeId, Installation, Meter, MeterId
 from identity.parsing import parse
 from market.agents.store import Source
 from market.data.curves.quality import Quality
-from market.portal.answers import Answer, show
+from market.portal.answers import PageResponse, show
 from market.portal.context import Portal, own_household, the_portal
 from market.portal.home.custody import custody_of
 from market.portal.signing import client_of
@@ -43,14 +43,14 @@ class HomeMeter(msgspec.Struct, frozen=True, kw_only=True):
 
 @bp.get("/home/meter", endpoint="show")
 @bp.get("/home/meter.json", endpoint="as_json")
-def meter() -> Answer[HomeMeter]:
+def meter() -> PageResponse[HomeMeter]:
     """Show the home's meter and certificates."""
     portal, household = the_portal(), own_household()
     home, now_s = household.home, int(portal.now_s())
     days = portal.records.readings(
         now_s - int(LOOKS_BACK.total_seconds()), now_s, source=Source.METER, home=home
     )
-    measured = [day for day, told in days.items() if set(told[home].quality) == {Quality.MEASURED}]
+    measured = [day for day, readings in days.items() if set(readings[home].quality) == {Quality.MEASURED}]
     own: Signer = portal.town.member(home)
     try:
         own = custody_of(portal, home).browser or own

@@ -21,7 +21,7 @@ from market.agents.pairing import HomeEquipment, new_code, plain_code
 from market.portal import signing
 from market.portal.context import Portal
 from market.portal.home import custody
-from market.portal.signing import Call
+from market.portal.signing import ContractCall
 from market.service.duties.opening import usual_mandate
 
 CODE_S: Final = 600
@@ -89,7 +89,7 @@ def end(portal: Portal, home: str) -> None:
     _file(portal, home).unlink(missing_ok=True)
 
 
-def mandate_for(portal: Portal, household: Household, found: custody.Custody, own_agent: str) -> Call:
+def mandate_for(portal: Portal, household: Household, found: custody.Custody, own_agent: str) -> ContractCall:
     """Return the call that gives the agent's limits to a key at home; with "", to the utility's key."""
     mandate = (found.agent and found.agent.mandate) or usual_mandate(
         household, portal.tariff, now_s=int(portal.now_s())
@@ -120,7 +120,7 @@ def move(
     member, after = portal.town.member(household.home), replace(household, own_agent=own_agent)
     signing.submit(mandate_for(portal, household, found, own_agent), member)
     for client_id in keys_to_end(portal, household, after, found):
-        signing.submit(Call("registry:revoke_agent", ClientId(client_id=client_id)), member)
+        signing.submit(ContractCall("registry:revoke_agent", ClientId(client_id=client_id)), member)
     record_move(portal, household.home, own_agent, model)
     end(portal, household.home)
 

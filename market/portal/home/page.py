@@ -9,7 +9,7 @@ from flask import Blueprint, redirect, render_template, request, url_for
 from flask.typing import ResponseReturnValue
 
 from market.agents.household import Household
-from market.portal.answers import Answer, show
+from market.portal.answers import PageResponse, show
 from market.portal.context import Portal, own_household, the_portal
 from market.portal.language import gettext, locale
 
@@ -18,7 +18,7 @@ bp = Blueprint("home", __name__)
 LONGEST_AWAY: Final = timedelta(days=366)
 
 
-class HomeSettings(msgspec.Struct, frozen=True, kw_only=True):
+class MyHomePage(msgspec.Struct, frozen=True, kw_only=True):
     """What is known of a home, who may sign in for it, and whether agents have order books here."""
 
     today: date
@@ -34,7 +34,7 @@ class HomeSettings(msgspec.Struct, frozen=True, kw_only=True):
 
 @bp.get("/home", endpoint="show")
 @bp.get("/home.json", endpoint="as_json")
-def home() -> Answer[HomeSettings]:
+def home() -> PageResponse[MyHomePage]:
     """Show the home's settings."""
     return show("home.html", _settings(the_portal(), own_household()))
 
@@ -73,9 +73,9 @@ def tariff_name() -> str:
     return the_portal().tariff_name()
 
 
-def _settings(portal: Portal, household: Household) -> HomeSettings:
+def _settings(portal: Portal, household: Household) -> MyHomePage:
     people = [each.name for each in portal.accounts.of_home(household.home)]
-    return HomeSettings(
+    return MyHomePage(
         today=portal.today(),
         household=household,
         people=people,

@@ -24,14 +24,14 @@ from market.agents.grid.promises import HomePromise
 from market.agents.grid.services import EventInvitation, note_skipped
 from market.agents.household import Household
 from market.portal import signing
-from market.portal.answers import Answer, show
+from market.portal.answers import PageResponse, show
 from market.portal.context import Portal, own_household, the_portal
+from market.portal.form_fields import KW, read_number
 from market.portal.formats import energy, money, power
 from market.portal.home.custody import custody_of
 from market.portal.language import gettext
-from market.portal.signing import Call, FormRefused
+from market.portal.signing import ContractCall, FormRefused
 from market.portal.today.pledges import event_time, named_pledge
-from market.portal.typed import KW, read_number
 from network.client import Client, ClientError, Refused, list_all
 from wattloom import DAY_S
 
@@ -42,7 +42,7 @@ PAST_EVENTS: Final = 20
 """Number of recent events looked up; the Money page has all payments."""
 
 
-class Offer(msgspec.Struct, frozen=True, kw_only=True):
+class OpenProgramme(msgspec.Struct, frozen=True, kw_only=True):
     """An open programme; `power_w` is the home's opt-in, or 0."""
 
     programme_id: str
@@ -50,7 +50,7 @@ class Offer(msgspec.Struct, frozen=True, kw_only=True):
     power_w: int
 
 
-class Outcome(msgspec.Struct, frozen=True, kw_only=True):
+class EventResult(msgspec.Struct, frozen=True, kw_only=True):
     """An event that is over, and for which the home has promised something."""
 
     event: GridEvent
@@ -67,21 +67,21 @@ class GridServices(msgspec.Struct, frozen=True, kw_only=True):
     ------
     suggested_w : the power of its battery, as far as its utility knows it
     pledges, outcomes : its parts in events to come, and in past ones, newest first
-    problem : why the ledger has not told them
+    problem : why they could not be read from the ledger
     """
 
     at_s: int
     agent_is_elsewhere: bool
     suggested_w: int
-    offers: list[Offer] = []
+    offers: list[OpenProgramme] = []
     pledges: list[HomePromise] = []
-    outcomes: list[Outcome] = []
+    outcomes: list[EventResult] = []
     problem: str = ""
 
 
 @bp.get("/home/services", endpoint="show")
 @bp.get("/home/services.json", endpoint="as_json")
-def services() -> Answer[GridServices]:
+def services() -> PageResponse[GridServices]:
     """Show the grid operator's programmes, and the home's events."""
     return show("services.html", _figures(the_portal(), own_household()))
 
@@ -94,7 +94,7 @@ def choose() -> ResponseReturnValue:
     if offer is None:
         raise FormRefused(gettext("This programme is not open any more."))
     if choice == "leave":
-        call = Call("services:opt_out", ProgrammeId(programme_id=offer.programme_id))
+        call = ContractCall("services:opt_out", ProgrammeId(programme_id=offer.programme_id))
         return _send(call, gettext("Leave this programme")) or _done("left")
     if choice != "join":
         abort(400)
@@ -104,7 +104,7 @@ def choose() -> ResponseReturnValue:
         raise FormRefused(gettext("Give a power between %(least)s and %(most)s.") % bounds)
     opt_in = OptIn(programme_id=offer.programme_id, power_w=round(1_000 * power_kw))
     title = gettext("Take part with up to %(power)s", power=power(opt_in.power_w))
-    return _send(Call("services:opt_in", opt_in), title) or _done("joined")
+    return _send(ContractCall("services:opt_in", opt_in), title) or _done("joined")
 
 
 @bp.post("/home/skip-event")
@@ -112,22 +112,22 @@ def skip() -> ResponseReturnValue:
     """Skip an event for good."""
     portal, home, event = the_portal(), own_household().home, named_pledge(_known().pledges).event
     title = gettext("Skip this event") + f": {event_time(event)}"
-    if asking := _send(Call("services:skip", event.ref), title):
+    if asking := _send(ContractCall("services:skip", event.ref), title):
         return asking
     note_skipped(portal.records, home, event.ref)
     return redirect(url_for("services.show", _anchor="events"), code=303)
 
 
 @bp.app_template_global()
-def outcome_sentence(outcome: Outcome) -> str:
+def outcome_sentence(outcome: EventResult) -> str:
     """Describe an event's result for the home."""
     event = outcome.event
     if event.phase is Phase.VOID:
         return gettext("Your utility has not proven it in time, so nothing is paid or charged.")
     if event.phase is not Phase.SETTLED:
         return gettext("It is paid once the day's meter readings are billed.")
-    told = {"delivered": energy(outcome.delivered_wh), "asked": energy(outcome.asked_wh)}
-    sentences = [gettext("Your home delivered %(delivered)s of %(asked)s.") % told]
+    values = {"delivered": energy(outcome.delivered_wh), "asked": energy(outcome.asked_wh)}
+    sentences = [gettext("Your home delivered %(delivered)s of %(asked)s.") % values]
     if outcome.penalty_nano:
         sentences.append(gettext("The penalty was %(amount)s.", amount=money(outcome.penalty_nano)))
     if outcome.delivered_wh and event.relief_wh < event.delivered_wh:
@@ -150,7 +150,7 @@ def explain(error: ClientError | FormRefused) -> ResponseReturnValue:
     ), 422
 
 
-def _send(call: Call, title: str) -> str:
+def _send(call: ContractCall, title: str) -> str:
     """Send a call under the home's key; if a browser keeps that, return the page that asks it to sign."""
     portal, home = the_portal(), own_household().home
     if (key := custody_of(portal, home).browser) is None:
@@ -207,7 +207,7 @@ def _read(client: Client, portal: Portal, home: str, figures: GridServices) -> G
     return replace(
         figures,
         offers=[
-            Offer(
+            OpenProgramme(
                 programme_id=each.programme_id, terms=each.terms, power_w=powers_w.get(each.programme_id, 0)
             )
             for each in board.programmes
@@ -222,7 +222,7 @@ def _read(client: Client, portal: Portal, home: str, figures: GridServices) -> G
     )
 
 
-def _outcome(client: Client, party_id: str, event: GridEvent) -> Outcome | None:
+def _outcome(client: Client, party_id: str, event: GridEvent) -> EventResult | None:
     try:
         promise = client.evaluate(
             "services:read_promise", HomeEvent(party_id=party_id, event=event.ref), Promise
@@ -233,7 +233,7 @@ def _outcome(client: Client, party_id: str, event: GridEvent) -> Outcome | None:
         return None
     if not promise.power_w:
         return None
-    return Outcome(
+    return EventResult(
         event=event,
         asked_wh=sum(asked_wh(event, promise.power_w)),
         delivered_wh=sum(promise.delivered_wh),

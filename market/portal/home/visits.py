@@ -6,7 +6,7 @@ from typing import Final
 import msgspec
 from flask import Blueprint, Response, current_app, g, request
 
-from market.portal.answers import Answer, show
+from market.portal.answers import PageResponse, show
 from market.portal.context import own_household, the_account, the_portal
 from market.portal.language import gettext
 from market.portal.people.accounts import OFFICE
@@ -38,7 +38,7 @@ class VisitsPage(msgspec.Struct, frozen=True, kw_only=True):
 
 @bp.get("/home/visits", endpoint="show")
 @bp.get("/home/visits.json", endpoint="as_json")
-def visits() -> Answer[VisitsPage]:
+def visits() -> PageResponse[VisitsPage]:
     """Show when staff or an auditor opened the home's pages."""
     return show("visits.html", VisitsPage(visits=visits_to(own_household().home, SHOWN)))
 

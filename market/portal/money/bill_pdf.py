@@ -8,7 +8,7 @@ from market.portal.answers import download
 from market.portal.context import own_household, the_portal
 from market.portal.formats import amount, clock, money, price
 from market.portal.language import gettext, language
-from market.portal.money.home_bills import Line, day_bill
+from market.portal.money.home_bills import BillLine, day_bill
 from market.portal.money.page import date_of_address, exact_energy, line_name
 
 bp = Blueprint("bill_pdf", __name__)
@@ -20,7 +20,7 @@ TABLE: Final = (15, 70, 23, 22, 40), "LLRRR"
 @bp.get("/money/day/<day>.pdf")
 def day_as_pdf(day: str) -> Response:
     """Return a day's bill as a document."""
-    from market.billing.pdf.paper import Paper  # draws: loads slowly
+    from market.billing.pdf.paper import PdfDocument  # draws: loads slowly
 
     household = own_household()
     bill = day_bill(the_portal(), household, date_of_address(day)) or abort(404)
@@ -40,7 +40,7 @@ def day_as_pdf(day: str) -> Response:
     ]
     proof = f"{gettext('Block')} {bill.billed.height}, {gettext('Transaction')} {bill.billed.tx_id}"
     texts = (sender, title, *notes, proof, *(cell for row in (*lines, *slots) for cell in row))
-    with Paper(language(), "".join(texts)) as paper:
+    with PdfDocument(language(), "".join(texts)) as paper:
         paper.add_page()
         paper.paragraph(sender, size=12)
         paper.paragraph(title, size=16)
@@ -54,6 +54,6 @@ def day_as_pdf(day: str) -> Response:
         return download(bytes(paper.output()), f"bill-{day}.pdf", "application/pdf")
 
 
-def _row(time: str, line: Line) -> tuple[str, ...]:
+def _row(time: str, line: BillLine) -> tuple[str, ...]:
     energy = (exact_energy(line.energy_wh), price(line.nano_per_wh)) if line.energy_wh else ("", "")
     return time, line_name(line), *energy, amount(line.amount_nano)

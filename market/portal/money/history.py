@@ -15,9 +15,9 @@ from werkzeug.exceptions import NotFound
 
 from market.agents.household import Household
 from market.agents.store import Source
-from market.portal.answers import Answer, show
+from market.portal.answers import PageResponse, show
 from market.portal.context import Portal, own_household, the_portal
-from market.portal.money.home_bills import DayBill, Line, day_bill, month_bills, month_end, sum_up
+from market.portal.money.home_bills import BillLine, DayBill, day_bill, month_bills, month_end, sum_up
 from market.portal.money.page import SHOWN_DAYS, date_of_address
 
 bp = Blueprint("history", __name__)
@@ -48,7 +48,7 @@ class Period(msgspec.Struct, frozen=True, kw_only=True):
     use_wh: int | None
     sun_wh: int | None
     use_w: list[int]
-    lines: list[Line]
+    lines: list[BillLine]
 
 
 class History(msgspec.Struct, frozen=True, kw_only=True):
@@ -61,7 +61,7 @@ class History(msgspec.Struct, frozen=True, kw_only=True):
 
 @bp.get("/history", endpoint="show")
 @bp.get("/history.json", endpoint="as_json")
-def history() -> Answer[History]:
+def history() -> PageResponse[History]:
     """Show two periods side by side; without a choice the last billed day, and the one a week before.
 
     `?first=2026-05&second=2026-05-04` chooses them; `first_until` and `second_until` name other last days.
@@ -85,11 +85,11 @@ def history() -> Answer[History]:
     except NotFound:  # of a date that cannot be
         if request.path.endswith(".json"):
             abort(422)
-        return Answer(render_template("history.html", figures=compare({}), is_refused=True), 422)
+        return PageResponse(render_template("history.html", figures=compare({}), is_refused=True), 422)
 
 
 @bp.app_template_global()
-def energy_of(lines: Sequence[Line], ways: Sequence[str], bought: bool) -> int:
+def energy_of(lines: Sequence[BillLine], ways: Sequence[str], bought: bool) -> int:
     """Return the energy bought, or sold, in the given kinds of trade."""
     return sum(abs(line.energy_wh) for line in lines if line.way in ways and (line.energy_wh > 0) == bought)
 

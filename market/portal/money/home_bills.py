@@ -18,11 +18,11 @@ from market.agents.household import Household
 from market.billing.bills.slot_bills import SlotBills, slot_bills
 from market.local_time import Ints
 from market.portal.context import Portal
-from market.store.records import Bill, Fact, Kind
+from market.store.records import BillRecord, Fact, MovementKind
 from wattloom import DAY_S
 
 
-class Way(StrEnum):
+class TradeKind(StrEnum):
     """How energy was traded."""
 
     AGREED = "agreed"
@@ -38,10 +38,10 @@ class Way(StrEnum):
     """Money only: the refund of private trades that were not delivered."""
 
 
-class Line(msgspec.Struct, frozen=True, kw_only=True):
+class BillLine(msgspec.Struct, frozen=True, kw_only=True):
     """One line of a bill."""
 
-    way: Way
+    way: TradeKind
     energy_wh: int
     amount_nano: int
 
@@ -51,11 +51,11 @@ class Line(msgspec.Struct, frozen=True, kw_only=True):
         return round(self.amount_nano / self.energy_wh) if self.energy_wh else 0
 
 
-class Slot(msgspec.Struct, frozen=True, kw_only=True):
+class BillSlot(msgspec.Struct, frozen=True, kw_only=True):
     """What a home bought and sold in a slot."""
 
     start_s: int
-    lines: list[Line]
+    lines: list[BillLine]
 
 
 class DayBill(msgspec.Struct, frozen=True, kw_only=True):
@@ -82,8 +82,8 @@ class DayBill(msgspec.Struct, frozen=True, kw_only=True):
     quality: str
     billed: Fact
     paid: Fact | None
-    lines: list[Line]
-    slots: list[Slot]
+    lines: list[BillLine]
+    slots: list[BillSlot]
     services_nano: int = 0
     is_estimated: bool = False
     takes_part: bool = True
@@ -109,7 +109,7 @@ class MonthBill(msgspec.Struct, frozen=True, kw_only=True):
         return sum(each.total_nano for each in self.days)
 
 
-class Month(MonthBill, frozen=True, kw_only=True):
+class MonthWithRebate(MonthBill, frozen=True, kw_only=True):
     """A month with the rebate that its total includes; None while a bill is being corrected.
 
     `services_nano` is what its services to the grid cost, beside the total; negative: they have earned.
@@ -165,7 +165,10 @@ def earned_by_day(portal: Portal, household: Household, first_s: int, end_s: int
     earned_nano = Counter[date]()
     paid_by_s = end_s + DAY_S + PROOF_S
     for each in portal.views.movements(portal.town.party(household.home), first_s, paid_by_s):
-        if each.kind is Kind.SERVICES and first_s <= (at_s := int(each.subject.rpartition("/")[2])) < end_s:
+        if (
+            each.kind is MovementKind.SERVICES
+            and first_s <= (at_s := int(each.subject.rpartition("/")[2])) < end_s
+        ):
             earned_nano[portal.local(at_s).date()] += each.amount_nano
     return earned_nano
 
@@ -192,11 +195,11 @@ def month_bills(portal: Portal, household: Household, first: date, end: date) ->
 
 def _estimated(portal: Portal, household: Household, starts: range) -> set[int]:
     """Return the start times of the days whose bills are based on estimates."""
-    told = portal.records.statements(starts.start, starts.stop, home=household.home)
-    return {each.slot_start_s for each in told if each.estimated}
+    statements = portal.records.statements(starts.start, starts.stop, home=household.home)
+    return {each.slot_start_s for each in statements if each.estimated}
 
 
-def with_rebate(portal: Portal, household: Household, month: MonthBill) -> Month:
+def with_rebate(portal: Portal, household: Household, month: MonthBill) -> MonthWithRebate:
     """Return a month with the sum of its bills' rebates, and its services to the grid."""
     from_s, until_s = (portal.slots_of(day).start for day in (month.month, month_end(month.month)))
     bills = portal.views.bills(portal.town.party(household.home), from_s, until_s)
@@ -205,10 +208,12 @@ def with_rebate(portal: Portal, household: Household, month: MonthBill) -> Month
     except _NotKnown:
         rebate_nano = None
     services_nano = -earned_by_day(portal, household, from_s, until_s).total()
-    return Month(month=month.month, days=month.days, rebate_nano=rebate_nano, services_nano=services_nano)
+    return MonthWithRebate(
+        month=month.month, days=month.days, rebate_nano=rebate_nano, services_nano=services_nano
+    )
 
 
-def slot_figures(portal: Portal, home: str, bill: Bill) -> SlotBills | None:
+def slot_figures(portal: Portal, home: str, bill: BillRecord) -> SlotBills | None:
     """Return a bill slot by slot; None while it is being corrected."""
     try:
         return _figures(portal, home, bill)[0]
@@ -217,11 +222,11 @@ def slot_figures(portal: Portal, home: str, bill: Bill) -> SlotBills | None:
 
 
 @lru_cache(32_000)  # a month of 1,000 homes; a correction is another bill
-def _rebate_nano(portal: Portal, home: str, bill: Bill) -> int:
+def _rebate_nano(portal: Portal, home: str, bill: BillRecord) -> int:
     return int(_figures(portal, home, bill)[0].rebate_nano.sum())
 
 
-def _figures(portal: Portal, home: str, bill: Bill) -> tuple[SlotBills, bool]:
+def _figures(portal: Portal, home: str, bill: BillRecord) -> tuple[SlotBills, bool]:
     """Recompute a bill, and tell whether it is settled by the meter; raise `_NotKnown`."""
     basis, starts = portal.views.basis(bill), portal.slots_of(portal.local(bill.slot_start_s).date())
     statements = portal.records.statements(starts.start, starts.start + 1, home=home)
@@ -234,48 +239,51 @@ def _figures(portal: Portal, home: str, bill: Bill) -> tuple[SlotBills, bool]:
     return figures, bool(basis.period.by_meter)
 
 
-def _slots(figures: SlotBills, starts: range, *, by_meter: bool) -> list[Slot]:
+def _slots(figures: SlotBills, starts: range, *, by_meter: bool) -> list[BillSlot]:
     rows = [
         [
-            Line(way=way, energy_wh=wh, amount_nano=nano)
+            BillLine(way=way, energy_wh=wh, amount_nano=nano)
             for wh, nano in zip(*map(np.ndarray.tolist, row), strict=True)
         ]
         for way, row in _ways(figures, by_meter=by_meter).items()
     ]
     return [
-        Slot(start_s=start_s, lines=[line for line in lines if line.energy_wh or line.amount_nano])
+        BillSlot(start_s=start_s, lines=[line for line in lines if line.energy_wh or line.amount_nano])
         for start_s, *lines in zip(starts, *rows, strict=True)
     ]
 
 
-def _ways(slots: SlotBills, *, by_meter: bool) -> dict[Way, tuple[Ints, Ints]]:
+def _ways(slots: SlotBills, *, by_meter: bool) -> dict[TradeKind, tuple[Ints, Ints]]:
     """Return energy and money by kind of trade; in each slot they add up to the reading and its cost."""
     fee = slots.fee_nano_per_wh * (slots.metered_wh > 0) * by_meter  # rules 1 leave it to the invoice
     inside = slots.inside_nano_per_wh + slots.fee_nano_per_wh * (slots.shared_wh > 0)
     nothing = np.zeros_like(fee)
     ways = {
-        Way.AGREED: (slots.agreed_wh, (slots.agreed_nano + slots.agreed_wh * fee) * (slots.agreed_wh != 0)),
-        Way.PRIVATE: (slots.private_wh, slots.private_wh * fee),
-        Way.SHARED: (slots.shared_wh, slots.shared_wh * inside),
-        Way.UTILITY: (slots.utility_wh, nothing),
-        Way.UNKEPT: (nothing, slots.unkept_nano),
-        Way.REVERSED: (nothing, slots.private_nano),
+        TradeKind.AGREED: (
+            slots.agreed_wh,
+            (slots.agreed_nano + slots.agreed_wh * fee) * (slots.agreed_wh != 0),
+        ),
+        TradeKind.PRIVATE: (slots.private_wh, slots.private_wh * fee),
+        TradeKind.SHARED: (slots.shared_wh, slots.shared_wh * inside),
+        TradeKind.UTILITY: (slots.utility_wh, nothing),
+        TradeKind.UNKEPT: (nothing, slots.unkept_nano),
+        TradeKind.REVERSED: (nothing, slots.private_nano),
     }
     rest_nano = slots.total_nano - sum(nano for _, nano in ways.values())
-    for way in (Way.UTILITY, Way.SHARED, Way.AGREED, Way.PRIVATE, Way.UNKEPT):
+    for way in (TradeKind.UTILITY, TradeKind.SHARED, TradeKind.AGREED, TradeKind.PRIVATE, TradeKind.UNKEPT):
         energy_wh, nano = ways[way]  # the first kind with energy takes the rounding remainder
-        taken_nano = rest_nano * ((energy_wh != 0) | (way is Way.UNKEPT))
+        taken_nano = rest_nano * ((energy_wh != 0) | (way is TradeKind.UNKEPT))
         ways[way], rest_nano = (energy_wh, nano + taken_nano), rest_nano - taken_nano
     return ways
 
 
-def sum_up(lines: Iterable[Line]) -> list[Line]:
+def sum_up(lines: Iterable[BillLine]) -> list[BillLine]:
     """Return one line for each kind of trade and direction, purchases first."""
-    sums: dict[tuple[bool, Way], Sequence[int]] = {}
+    sums: dict[tuple[bool, TradeKind], Sequence[int]] = {}
     for line in lines:
         energy_wh, amount_nano = sums.get((line.energy_wh < 0, line.way), (0, 0))
         sums[line.energy_wh < 0, line.way] = energy_wh + line.energy_wh, amount_nano + line.amount_nano
     return [
-        Line(way=way, energy_wh=energy_wh, amount_nano=amount_nano)
+        BillLine(way=way, energy_wh=energy_wh, amount_nano=amount_nano)
         for (_, way), (energy_wh, amount_nano) in sorted(sums.items())
     ]

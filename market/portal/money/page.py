@@ -18,24 +18,24 @@ from flask.typing import ResponseReturnValue
 from chaincode.api.records import encode
 from market.billing.bank.items import OpenItem, open_items
 from market.billing.invoicing.corrections import standing_of
-from market.portal.answers import Answer, download, show
+from market.portal.answers import PageResponse, download, show
 from market.portal.context import own_household, the_portal
 from market.portal.language import gettext, locale
 from market.portal.money.home_bills import (
+    BillLine,
+    BillSlot,
     DayBill,
     DayTotal,
-    Line,
-    Month,
     MonthBill,
-    Slot,
-    Way,
+    MonthWithRebate,
+    TradeKind,
     day_bill,
     month_bills,
     month_end,
     with_rebate,
 )
 from market.portal.money.savings import Saved, Savings, saved_in, savings_of
-from market.store.records import Fact, Kind, Movement
+from market.store.records import AccountMovement, Fact, MovementKind
 from market.units import NANO, WH_PER_KWH
 
 bp = Blueprint("money", __name__)
@@ -50,7 +50,7 @@ COLUMNS: Final = ("slot_start", "with", "kind", "kwh", "price_per_kwh", "amount"
 """Columns of the CSV downloads; positive energy is bought, a positive amount paid."""
 
 
-class Invoice(msgspec.Struct, frozen=True, kw_only=True):
+class ListedInvoice(msgspec.Struct, frozen=True, kw_only=True):
     """An invoice that was sent, VAT and fixed charges included; the bank is to move `due_cents` for it.
 
     Beside its total it asks for `differences_cents`: small corrections of earlier months.
@@ -85,10 +85,10 @@ class Money(msgspec.Struct, frozen=True, kw_only=True):
     balance_nano: int
     due_nano: int
     credit_nano: int
-    latest: Month | None
+    latest: MonthWithRebate | None
     months: list[MonthBill]
-    invoices: list[Invoice]
-    payments: list[Movement]
+    invoices: list[ListedInvoice]
+    payments: list[AccountMovement]
     saved_nano: int | None = None
     tariff_days: list[DayTotal] = []
 
@@ -100,7 +100,7 @@ class Money(msgspec.Struct, frozen=True, kw_only=True):
 
 @bp.get("/money", endpoint="show")
 @bp.get("/money.json", endpoint="as_json")
-def money() -> Answer[Money]:
+def money() -> PageResponse[Money]:
     """Show what energy has cost by day and month, invoices, and the account."""
     portal, household = the_portal(), own_household()
     party, now_s = portal.town.party(household.home), int(portal.now_s())
@@ -119,7 +119,11 @@ def money() -> Answer[Money]:
         saved_nano=None if saved is None else saved.saved_nano,
         months=months,
         invoices=_invoices(household.home),
-        payments=[each for each in moved if each.kind not in {Kind.SESSION, Kind.ORDERS, Kind.BILL}][::-1],
+        payments=[
+            each
+            for each in moved
+            if each.kind not in {MovementKind.SESSION, MovementKind.ORDERS, MovementKind.BILL}
+        ][::-1],
         tariff_days=[each for each in _tariff_days(household.home) if each.day >= first],
     )
     return show("money.html", figures, saved=saved)
@@ -127,7 +131,7 @@ def money() -> Answer[Money]:
 
 @bp.get("/money/savings", endpoint="savings")
 @bp.get("/money/savings.json", endpoint="savings_as_json")
-def savings() -> Answer[Savings]:
+def savings() -> PageResponse[Savings]:
     """Show what the community has saved the home, or cost it, by day, by month and since it joined."""
     portal = the_portal()
     return show("savings.html", savings_of(portal, own_household(), 0, int(portal.now_s())) or abort(404))
@@ -135,7 +139,7 @@ def savings() -> Answer[Savings]:
 
 @bp.get("/money/month/<month>", endpoint="month")
 @bp.get("/money/month/<month>.json", endpoint="month_as_json")
-def month(month: str) -> Answer[Month]:
+def month(month: str) -> PageResponse[MonthWithRebate]:
     """Show what each day of a month cost."""
     figures = with_rebate(the_portal(), own_household(), _month(month))
     has_invoice = any(each.month == figures.month for each in _invoices(own_household().home))
@@ -156,7 +160,7 @@ def month_as_csv(month: str) -> ResponseReturnValue:
 
 @bp.get("/money/day/<day>", endpoint="day")
 @bp.get("/money/day/<day>.json", endpoint="day_as_json")
-def day(day: str) -> Answer[DayBill]:
+def day(day: str) -> PageResponse[DayBill]:
     """Show a day's bill, slot by slot."""
     bill = _day(day)
     saved = saved_in(the_portal(), own_household(), bill.day, bill.day + timedelta(days=1))
@@ -216,25 +220,25 @@ def month_bars(months: Sequence[MonthBill]) -> list[tuple[str, int]]:
 
 
 @bp.app_template_global()
-def line_name(line: Line) -> str:
+def line_name(line: BillLine) -> str:
     """Return the label of a bill's line: the source or destination of its energy."""
     names = {
-        (Way.AGREED, True): gettext("from neighbours, agreed before"),
-        (Way.SHARED, True): gettext("from neighbours, shared"),
-        (Way.PRIVATE, True): gettext("bought in private, paid already"),
-        (Way.PRIVATE, False): gettext("sold in private, paid already"),
-        (Way.UTILITY, True): gettext("from your utility"),
-        (Way.AGREED, False): gettext("to neighbours, agreed before"),
-        (Way.SHARED, False): gettext("to neighbours, shared"),
-        (Way.UTILITY, False): gettext("to your utility"),
-        (Way.UNKEPT, False): gettext("Agreed but not delivered or used"),
-        (Way.REVERSED, False): gettext("Private trades reversed"),
+        (TradeKind.AGREED, True): gettext("from neighbours, agreed before"),
+        (TradeKind.SHARED, True): gettext("from neighbours, shared"),
+        (TradeKind.PRIVATE, True): gettext("bought in private, paid already"),
+        (TradeKind.PRIVATE, False): gettext("sold in private, paid already"),
+        (TradeKind.UTILITY, True): gettext("from your utility"),
+        (TradeKind.AGREED, False): gettext("to neighbours, agreed before"),
+        (TradeKind.SHARED, False): gettext("to neighbours, shared"),
+        (TradeKind.UTILITY, False): gettext("to your utility"),
+        (TradeKind.UNKEPT, False): gettext("Agreed but not delivered or used"),
+        (TradeKind.REVERSED, False): gettext("Private trades reversed"),
     }
     return names[line.way, line.energy_wh > 0]
 
 
 @bp.app_template_global()
-def by_hour(slots: Sequence[Slot]) -> list[tuple[int, int, list[Slot]]]:
+def by_hour(slots: Sequence[BillSlot]) -> list[tuple[int, int, list[BillSlot]]]:
     """Return when each hour with energy begins, what it cost, and its slots."""
     hours = [list(hour) for _, hour in groupby(slots, key=lambda slot: slot.start_s // 3600)]
     return [
@@ -252,33 +256,38 @@ def exact_energy(wh: int) -> str:
 
 
 @bp.app_template_global()
-def payment_name(payment: Movement) -> str:
+def payment_name(payment: AccountMovement) -> str:
     """Return the label of a payment.
 
     An invoice clears its part of the account, and adds VAT and charges. So the bank moves another amount, at
     another time, and may even collect where the account had earnings.
     """
-    if payment.kind in {Kind.PAID_IN, Kind.PAID_OUT} and (named := BY_INVOICE.fullmatch(payment.subject)):
+    if payment.kind in {MovementKind.PAID_IN, MovementKind.PAID_OUT} and (
+        named := BY_INVOICE.fullmatch(payment.subject)
+    ):
         if named[1]:
             return gettext("Your invoice is open again")
-        if payment.kind is Kind.PAID_IN:
+        if payment.kind is MovementKind.PAID_IN:
             return gettext("Costs settled by your invoice")
         return gettext("Earnings moved to your invoice")
     names = {
-        Kind.PAID_IN: gettext("Paid to your utility"),
-        Kind.PAID_OUT: gettext("Paid out to you"),
-        Kind.TRANSFER: gettext("Transfer"),
-        Kind.AGREEMENT: gettext("Agreement with a neighbour"),
-        Kind.PURSES: gettext("Private trade"),
-        Kind.SERVICES: gettext("Services to the grid"),
+        MovementKind.PAID_IN: gettext("Paid to your utility"),
+        MovementKind.PAID_OUT: gettext("Paid out to you"),
+        MovementKind.TRANSFER: gettext("Transfer"),
+        MovementKind.AGREEMENT: gettext("Agreement with a neighbour"),
+        MovementKind.PURSES: gettext("Private trade"),
+        MovementKind.SERVICES: gettext("Services to the grid"),
     }
     return names[payment.kind]
 
 
 @bp.app_template_global()
-def payment_nano(payment: Movement) -> int:
+def payment_nano(payment: AccountMovement) -> int:
     """Return a payment as pages show it: positive unless the home gets it from somebody else."""
-    is_own_money = payment.kind in {Kind.PAID_IN, Kind.PAID_OUT}  # its name tells the direction
+    is_own_money = payment.kind in {
+        MovementKind.PAID_IN,
+        MovementKind.PAID_OUT,
+    }  # its name tells the direction
     return abs(payment.amount_nano) if is_own_money else -payment.amount_nano
 
 
@@ -325,14 +334,14 @@ def _folder() -> Path:
     return the_portal().town.invoices
 
 
-def _invoices(home: str) -> list[Invoice]:
+def _invoices(home: str) -> list[ListedInvoice]:
     """Return the home's invoices, the latest first."""
     from market.billing.invoicing.documents import invoices_of  # draws: loads slowly
 
     issued = invoices_of(_folder(), home)
     items = {each.number: each for each in open_items(_folder(), home)}
     return [
-        Invoice(
+        ListedInvoice(
             number=each.number,
             month=each.first.replace(day=1),
             total_cents=each.invoice.total_cents,
@@ -368,7 +377,7 @@ def _table(name: str, bills: Iterable[DayBill]) -> Response:
     for slot in (slot for bill in bills for slot in bill.slots):
         at = the_portal().local(slot.start_s).isoformat(timespec="minutes")
         for line in slot.lines:
-            whom = "utility" if line.way is Way.UTILITY else "neighbours"
+            whom = "utility" if line.way is TradeKind.UTILITY else "neighbours"
             price = f"{line.nano_per_wh * WH_PER_KWH / NANO:.4f}"
             table.writerow(
                 (

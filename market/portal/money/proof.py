@@ -8,9 +8,9 @@ from flask.typing import ResponseReturnValue
 from msgspec.structs import replace
 
 from chaincode.api.records import encode
-from market.billing.bills.proof import BillProof, ProofInvalid, Verdict, check_proof
+from market.billing.bills.proof import BillProof, ProofInvalid, ProofResult, check_proof
 from market.portal import signing
-from market.portal.answers import Answer, download, show
+from market.portal.answers import PageResponse, download, show
 from market.portal.context import own_household, the_portal
 from market.portal.language import gettext
 from market.portal.money.home_bills import DayTotal, month_bills, month_end
@@ -28,7 +28,7 @@ class Checked(msgspec.Struct, frozen=True, kw_only=True):
 
     first: date
     is_month: bool
-    verdict: Verdict | None = None
+    verdict: ProofResult | None = None
     problem: str = ""
 
     @property
@@ -39,14 +39,14 @@ class Checked(msgspec.Struct, frozen=True, kw_only=True):
 
 @bp.get("/money/day/<day>/check", endpoint="day")
 @bp.get("/money/day/<day>/check.json", endpoint="day_as_json")
-def check_day(day: str) -> Answer[Checked]:
+def check_day(day: str) -> PageResponse[Checked]:
     """Check a day's bill against the validators' signatures."""
     return show("checked.html", _check(Checked(first=date_of_address(day), is_month=False)))
 
 
 @bp.get("/money/month/<month>/check", endpoint="month")
 @bp.get("/money/month/<month>/check.json", endpoint="month_as_json")
-def check_month(month: str) -> Answer[Checked]:
+def check_month(month: str) -> PageResponse[Checked]:
     """Check a month's bills and its invoice against the validators' signatures."""
     return show("checked.html", _check(Checked(first=date_of_address(f"{month}-01"), is_month=True)))
 
@@ -77,8 +77,8 @@ def _prove(asked: Checked) -> BillProof | None:
     """Return the proof of the amounts that pages show; None if the ledger gives none."""
     portal, home, days = the_portal(), own_household().home, _billed_days(asked)
     starts = [portal.slots_of(each.day).start for each in days]
-    told = portal.records.statements(starts[0], starts[-1] + 1, home=home)
-    statements = [each for each in told if each.slot_start_s in starts] or abort(404)
+    stored = portal.records.statements(starts[0], starts[-1] + 1, home=home)
+    statements = [each for each in stored if each.slot_start_s in starts] or abort(404)
     try:
         proof = prove_bills(portal.town, portal.ledger(), statements, patience_s=signing.PATIENCE_S)
     except (ClientError, TariffError) as error:

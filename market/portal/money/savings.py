@@ -15,7 +15,7 @@ from market.agents.household import Household
 from market.agents.saving import steering_nano
 from market.portal.context import Portal
 from market.portal.money.home_bills import earned_by_day, slot_figures
-from market.store.records import Bill
+from market.store.records import BillRecord
 
 
 class Saved(msgspec.Struct, frozen=True, kw_only=True):
@@ -96,7 +96,7 @@ def saved_in(portal: Portal, household: Household, first: date, end: date) -> Sa
 
 
 @lru_cache(32_000)  # a month of 1,000 homes; a day is lived again alone before it is billed
-def _saved_on(portal: Portal, household: Household, day: date, bill: Bill) -> SavedDay:
+def _saved_on(portal: Portal, household: Household, day: date, bill: BillRecord) -> SavedDay:
     slots, basis = slot_figures(portal, household.home, bill), portal.views.basis(bill)
     if slots is None or basis is None:
         raise _BeingCorrected

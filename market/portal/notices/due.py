@@ -33,7 +33,7 @@ METER_SILENT_S: Final = 3 * DAY_S
 """Meter files usually arrive a day or two late."""
 
 
-class Notice(NamedTuple):
+class MailNotice(NamedTuple):
     """One message; `key` identifies it across runs, and `at_s` is when it became due."""
 
     key: str
@@ -43,18 +43,18 @@ class Notice(NamedTuple):
     path: str
 
 
-def due_notices(portal: Portal, wish: Subscription, now_s: int) -> list[Notice]:
+def due_notices(portal: Portal, wish: Subscription, now_s: int) -> list[MailNotice]:
     """Return the notices for a subscription's topics, sent or not, in the language of the request."""
     found = (notice for topic in wish.topics for notice in FINDERS[topic](portal, wish.home, now_s))
     return [each for each in found if each.at_s >= max(wish.since_s, now_s - FRESH_S)]
 
 
-def _bills(portal: Portal, home: str, now_s: int) -> Iterator[Notice]:
+def _bills(portal: Portal, home: str, now_s: int) -> Iterator[MailNotice]:
     party = portal.town.party(home)
     for bill in portal.views.bills(party, now_s - CORRECTED_S, now_s):
         if bill.billed.at_s >= now_s - FRESH_S:
             day = portal.local(bill.slot_start_s).date()
-            yield Notice(
+            yield MailNotice(
                 f"bill/{day}",
                 min(each.billed.at_s for each in portal.views.bill_versions(party, bill.slot_start_s)),
                 gettext("Your bill for %(day)s is ready", day=weekday(day)),
@@ -63,7 +63,7 @@ def _bills(portal: Portal, home: str, now_s: int) -> Iterator[Notice]:
             )
 
 
-def _invoices(portal: Portal, home: str, now_s: int) -> Iterator[Notice]:
+def _invoices(portal: Portal, home: str, now_s: int) -> Iterator[MailNotice]:
     from market.billing.invoicing.documents import invoices_of  # draws: loads slowly
 
     folder = portal.town.invoices
@@ -71,7 +71,7 @@ def _invoices(portal: Portal, home: str, now_s: int) -> Iterator[Notice]:
     for order in read_orders(folder, since=portal.local(now_s - FRESH_S - DAY_S).date()):
         if order.cents > 0 and order.number in issued and not is_announced(order, issued[order.number]):
             month = month_name(issued[order.number].first)
-            yield Notice(
+            yield MailNotice(
                 f"debit/{order.end_to_end_id}/{order.day}",
                 portal.slots_of(order.ordered_on).stop,
                 gettext("We collect your invoice for %(month)s again", month=month)
@@ -81,7 +81,7 @@ def _invoices(portal: Portal, home: str, now_s: int) -> Iterator[Notice]:
                 url_for("money.show"),
             )
     for each in issued.values():
-        yield Notice(
+        yield MailNotice(
             f"invoice/{each.number}",
             portal.slots_of(each.issued_on).stop,
             gettext("Your invoice for %(month)s is ready", month=month_name(each.first)),
@@ -90,7 +90,7 @@ def _invoices(portal: Portal, home: str, now_s: int) -> Iterator[Notice]:
         )
 
 
-def _silence(portal: Portal, home: str, now_s: int) -> Iterator[Notice]:
+def _silence(portal: Portal, home: str, now_s: int) -> Iterator[MailNotice]:
     """Yield one notice for each time that devices, or the meter, fall silent."""
     plan, household = portal.records.plans(home).get(home), portal.records.household(home)
     if plan is None or household is None or not household.takes_part(portal.local(now_s).date()):
@@ -111,12 +111,12 @@ def _silence(portal: Portal, home: str, now_s: int) -> Iterator[Notice]:
                     day=weekday(portal.local(heard_s).date()),
                     time=clock(heard_s),
                 )
-                yield Notice(
+                yield MailNotice(
                     f"{source}/{heard_s}", heard_s + patience_s, subject, text, url_for("today.show")
                 )
 
 
-def _unusual(portal: Portal, home: str, now_s: int) -> Iterator[Notice]:
+def _unusual(portal: Portal, home: str, now_s: int) -> Iterator[MailNotice]:
     """Yield a notice if yesterday's use stands out: by the home's devices, else by what its meter drew."""
     day = portal.local(now_s).date() - timedelta(days=1)
     slots = portal.slots_of(day)
@@ -124,15 +124,15 @@ def _unusual(portal: Portal, home: str, now_s: int) -> Iterator[Notice]:
         days = portal.records.readings(slots.start - USUAL_DAYS * DAY_S, slots.stop, source=source, home=home)
         used_wh = {
             start_s: sum(max(wh, 0) for wh in each.load_wh or each.net_wh)
-            for start_s, told in days.items()
-            if not (each := told[home]).missing
+            for start_s, readings in days.items()
+            if not (each := readings[home]).missing
             and len(each.net_wh) == len(portal.slots_of(portal.local(start_s).date()))
         }
         if (last_wh := used_wh.pop(slots.start, None)) is None or len(used_wh) < FEWEST_DAYS:
             continue
         low, high = sorted((last_wh, median(used_wh.values())))
         if high >= UNUSUAL_TIMES * low and high - low >= UNUSUAL_WH:
-            yield Notice(
+            yield MailNotice(
                 f"unusual/{day}",
                 slots.stop,
                 gettext("%(day)s was an unusual day", day=weekday(day)),
@@ -142,7 +142,7 @@ def _unusual(portal: Portal, home: str, now_s: int) -> Iterator[Notice]:
         return
 
 
-FINDERS: Final[dict[Topic, Callable[[Portal, str, int], Iterator[Notice]]]] = {
+FINDERS: Final[dict[Topic, Callable[[Portal, str, int], Iterator[MailNotice]]]] = {
     Topic.INVOICE: _invoices,
     Topic.BILL: _bills,
     Topic.SILENCE: _silence,

@@ -7,7 +7,7 @@ import msgspec
 from flask import Blueprint, abort, redirect, render_template, request, url_for
 from flask.typing import ResponseReturnValue
 
-from market.portal.answers import Answer, show
+from market.portal.answers import PageResponse, show
 from market.portal.context import the_account, the_portal
 from market.portal.language import gettext, language
 from market.portal.notices.mail import MailError, connected, send
@@ -36,7 +36,7 @@ def _homes_only() -> None:
 
 @bp.get("/account/notices", endpoint="show")
 @bp.get("/account/notices.json", endpoint="as_json")
-def notices() -> Answer[Notices]:
+def notices() -> PageResponse[Notices]:
     """Show which notices go to which address."""
     return show("notices.html", _notices())
 

@@ -13,14 +13,14 @@ from babel.dates import format_date
 from flask import Blueprint, render_template, request
 from flask.typing import ResponseReturnValue
 
-from market.billing.bank.arrears import AGES, Arrears, Line, lines_of
-from market.billing.bank.items import Books
+from market.billing.bank.arrears import AGES, Arrears, MovementLine, lines_of
+from market.billing.bank.items import Receivables
 from market.billing.bank.reasons import reason_in_words
 from market.billing.bank.waiting import waiting_numbers
 from market.billing.bills.key import BillingError
 from market.office.bank import BankDesk, BookingResult
 from market.office.bank_files import as_bank
-from market.portal.answers import Answer, show
+from market.portal.answers import PageResponse, show
 from market.portal.context import the_account, the_portal
 from market.portal.formats import money
 from market.portal.language import gettext, locale
@@ -53,23 +53,23 @@ class Bank(msgspec.Struct, frozen=True, kw_only=True):
 class Movements(msgspec.Struct, frozen=True, kw_only=True):
     """The newest of the `found` movements that fit a search."""
 
-    lines: list[Line]
+    lines: list[MovementLine]
     found: int
 
 
 @bp.get("/office/bank", endpoint="show")
 @bp.get("/office/bank.json", endpoint="as_json")
-def bank() -> Answer[Bank]:
+def bank() -> PageResponse[Bank]:
     """Show overdue invoices with their age, refunds that are due, and movements in doubt."""
     return show("bank.html", _figures(), ages=AGES, shown=SHOWN)
 
 
 @bp.get("/office/bank/movements", endpoint="movements")
 @bp.get("/office/bank/movements.json", endpoint="movements_as_json")
-def movements() -> Answer[Movements]:
+def movements() -> PageResponse[Movements]:
     """Show the movements of all statements, or those with a name, a text or an invoice number."""
     sought = request.args.get("q", "").strip().casefold()[:140]
-    found = [each for each in lines_of(Books(the_portal().town.invoices)) if _fits(each, sought)]
+    found = [each for each in lines_of(Receivables(the_portal().town.invoices)) if _fits(each, sought)]
     return show("bank_movements.html", Movements(lines=found[::-1][:SHOWN], found=len(found)))
 
 
@@ -176,7 +176,7 @@ def _numbers() -> list[int]:
     return [int(each) for each in typed]
 
 
-def _fits(line: Line, sought: str) -> bool:
+def _fits(line: MovementLine, sought: str) -> bool:
     if re.fullmatch(r"[0-9]{1,9}", sought):
         return int(sought) in line.shares
     return sought in f"{line.name} {line.iban} {line.text}".casefold()

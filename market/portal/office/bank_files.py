@@ -13,8 +13,8 @@ from market.office import bank_files as office
 from market.office.bank_files import BankFilesState
 from market.office.bookkeeping import export_month, tables_of
 from market.portal import answers
-from market.portal.answers import Answer, download
-from market.portal.console.words import Problem
+from market.portal.answers import PageResponse, download
+from market.portal.console.words import ConsoleError
 from market.portal.context import the_portal
 from market.portal.language import gettext, language
 from market.portal.people.access import require_staff
@@ -25,7 +25,7 @@ bp.before_request(require_staff)
 
 @bp.get("/office/bank-files", endpoint="show")
 @bp.get("/office/bank-files.json", endpoint="as_json")
-def bank_files() -> Answer[BankFilesState]:
+def bank_files() -> PageResponse[BankFilesState]:
     """Show the files for the bank, and the payments that are in none."""
     portal = the_portal()
     figures = office.state_of(portal.town, portal.records, portal.today())
@@ -52,7 +52,7 @@ def file(name: str) -> Response:
     """Return a file for the bank."""
     path = the_portal().town.invoices / BANK / f"{name}.xml"
     if not (FILE.fullmatch(name) and path.is_file()):
-        raise Problem(gettext("There is no such bank file."), 404)
+        raise ConsoleError(gettext("There is no such bank file."), 404)
     return download(path.read_bytes(), path.name, "application/xml")
 
 
@@ -61,7 +61,7 @@ def renew(name: str) -> ResponseReturnValue:
     """Show a file with new dates, and write it once the clerk confirms that the bank does not have it."""
     portal, is_sent = the_portal(), request.method == "POST"
     if is_sent and not request.form.get("not_handed_in"):
-        raise Problem(gettext("Confirm that the bank does not have this file."))
+        raise ConsoleError(gettext("Confirm that the bank does not have this file."))
     renewed = office.as_bank(
         portal.town,
         portal.ledger(),
@@ -76,7 +76,7 @@ def renew(name: str) -> ResponseReturnValue:
 
 @bp.get("/office/bookkeeping")
 @bp.get("/office/bookkeeping.json", endpoint="bookkeeping_as_json")
-def bookkeeping() -> Answer[Export]:
+def bookkeeping() -> PageResponse[Export]:
     """Show the export of a `month` for bookkeeping, such as 2026-05; without one, of the month before."""
     return answers.show("bookkeeping.html", _export())
 
@@ -94,7 +94,7 @@ def _export() -> Export:
         "month", f"{the_portal().today().replace(day=1) - timedelta(days=1):%Y-%m}"
     ).strip()
     if not re.fullmatch(r"[12]\d{3}-(0[1-9]|1[0-2])", month, re.ASCII):
-        raise Problem(gettext("Write the month as 2026-05."))
+        raise ConsoleError(gettext("Write the month as 2026-05."))
     return export_month(the_portal().town, the_portal().ledger(), date.fromisoformat(f"{month}-01"))
 
 

@@ -14,7 +14,7 @@ from market.office.customer_cells import cells_of
 from market.office.customers import customer_of
 from market.office.homes import HomeState, state_of
 from market.office.importing import one_row
-from market.portal.answers import Answer, show
+from market.portal.answers import PageResponse, show
 from market.portal.context import the_portal
 from market.portal.home.visits import CUSTOMER, note_visit
 from market.portal.office.importing import preview_or_apply, status_of
@@ -30,7 +30,7 @@ class CustomerPage(msgspec.Struct, frozen=True, kw_only=True):
     Fields
     ------
     customer : None until somebody has entered one
-    last_reading : the last day of which its meter's files have told
+    last_reading : the last day with meter readings
     invited_on : when it was last invited to the portal, unless that invitation has been used
     """
 
@@ -52,7 +52,7 @@ class CustomerPage(msgspec.Struct, frozen=True, kw_only=True):
 
 @bp.get("/office/homes/<name>", endpoint="show")
 @bp.get("/office/homes/<name>.json", endpoint="as_json")
-def customer(name: str) -> Answer[CustomerPage]:
+def customer(name: str) -> PageResponse[CustomerPage]:
     """Show a home's customer; the home sees this as a visit."""
     figures = _figures(_opened(name))
     return show("customer.html", figures, cells=_form_of(figures.customer))

@@ -11,7 +11,7 @@ from market.office.cells import CellProblem
 from market.office.home_table import HEADINGS, MOST_ROWS, HomeTable, read_home_table
 from market.office.importing import ImportResult, export_homes, import_homes, template
 from market.office.today import market_now_s
-from market.portal.answers import Answer, download, show
+from market.portal.answers import PageResponse, download, show
 from market.portal.context import the_portal
 from market.portal.home.visits import CUSTOMER, note_visits
 from market.portal.language import gettext, language
@@ -35,7 +35,7 @@ class ImportPage(msgspec.Struct, frozen=True, kw_only=True):
 
 @bp.get("/office/import", endpoint="show")
 @bp.get("/office/import.json", endpoint="as_json")
-def form() -> Answer[ImportPage]:
+def form() -> PageResponse[ImportPage]:
     """Ask for a file of homes."""
     return show("import.html", ImportPage())
 

@@ -7,13 +7,13 @@ import msgspec
 from flask import Blueprint, render_template, request
 from flask.typing import ResponseReturnValue
 
-from market.portal.answers import Answer, download, show
-from market.portal.console.words import Problem
+from market.portal.answers import PageResponse, download, show
+from market.portal.console.words import ConsoleError
 from market.portal.context import the_portal
 from market.portal.language import gettext
 from market.portal.office.importing import separator
 from market.portal.people.access import require_staff
-from market.portal.people.inviting import Inviting, Way
+from market.portal.people.inviting import InvitationMethod, Inviting
 
 bp = Blueprint("invitations", __name__)
 bp.before_request(require_staff)
@@ -25,14 +25,14 @@ MOST_MAILS: Final = 100
 class InvitationsPage(msgspec.Struct, frozen=True, kw_only=True):
     """The homes that have not left, by how each would be invited, and the address in their links."""
 
-    ways: dict[Way, list[str]]
+    ways: dict[InvitationMethod, list[str]]
     url: str
     has_mail: bool
 
 
 @bp.get("/office/invitations", endpoint="show")
 @bp.get("/office/invitations.json", endpoint="as_json")
-def invitations() -> Answer[InvitationsPage]:
+def invitations() -> PageResponse[InvitationsPage]:
     """Show who would be invited: all or one `home`, with `again` also those invited before that Unix time."""
     return show("invitations.html", _figures(), now_s=int(time.time()), most=MOST_MAILS)
 
@@ -40,10 +40,10 @@ def invitations() -> Answer[InvitationsPage]:
 @bp.post("/office/invitations")
 def invite() -> ResponseReturnValue:
     """Send the e-mails, or return the file for letters."""
-    if request.form.get("way") == Way.LETTER:
+    if request.form.get("way") == InvitationMethod.LETTER:
         homes, letters = _inviting().letters(separator=separator())
         if not homes:
-            raise Problem(
+            raise ConsoleError(
                 gettext("These homes have been invited already. To repeat it, invite them again."), 409
             )
         return download(letters, "letters.csv", "text/csv")

@@ -18,8 +18,8 @@ from market.office.invoice_runs.process import start_job
 from market.office.invoice_runs.progress import Job, latest_job
 from market.office.invoice_runs.report import RunReport, last_run
 from market.portal import answers
-from market.portal.answers import Answer, download
-from market.portal.console.words import Problem
+from market.portal.answers import PageResponse, download
+from market.portal.console.words import ConsoleError
 from market.portal.context import the_portal
 from market.portal.home.visits import CUSTOMER, note_visit
 from market.portal.language import gettext
@@ -53,7 +53,7 @@ class InvoicesPage(msgspec.Struct, frozen=True, kw_only=True):
 
 @bp.get("/office/invoices", endpoint="show")
 @bp.get("/office/invoices.json", endpoint="as_json")
-def invoices() -> Answer[InvoicesPage]:
+def invoices() -> PageResponse[InvoicesPage]:
     """Show the run of invoices, and a `page` of those that fit the words in `q`."""
     town, found = the_portal().town, find_invoices(the_portal().town, the_portal().records, _query())
     pages = max(-(-len(found) // PAGE), 1)
@@ -80,11 +80,13 @@ def start() -> ResponseReturnValue:
     portal, job, is_preview = the_portal(), _job(), "write" not in request.form
     if job is None or not job.is_running:  # else the button was pressed twice
         if not is_preview and (job is None or job.preview is None):
-            raise Problem(gettext("This preview is out of date. Make a new one."), 409)
+            raise ConsoleError(gettext("This preview is out of date. Make a new one."), 409)
         try:
             start_job(portal.town, portal.ledger(), is_preview=is_preview, wait_s=WAIT_S)
         except InvoicesBusy:
-            raise Problem(gettext("Somebody else has just started a run. Wait until it ends."), 409) from None
+            raise ConsoleError(
+                gettext("Somebody else has just started a run. Wait until it ends."), 409
+            ) from None
     return redirect(url_for(".show"), 303)
 
 
@@ -94,7 +96,7 @@ def file(number: int, suffix: str) -> Response:
     """Return an invoice as it was sent, or its table of slots."""
     sent = next((each for each in sent_invoices(the_portal().town) if each.number == number), None)
     if sent is None or not (path := sent.pdf.with_suffix(suffix)).is_file():
-        raise Problem(gettext("There is no such invoice."), 404)
+        raise ConsoleError(gettext("There is no such invoice."), 404)
     note_visit(sent.home, CUSTOMER)
     return download(path.read_bytes(), path.name, "application/pdf" if suffix == ".pdf" else "text/csv")
 
@@ -104,7 +106,7 @@ def packed() -> Response:
     """Return the PDFs of the invoices that fit the words in `q`, for printing."""
     found = find_invoices(the_portal().town, the_portal().records, _query())
     if not 0 < len(found) <= MOST_PACKED:
-        raise Problem(
+        raise ConsoleError(
             gettext("Search for 1 to %(most)s invoices, such as those of one month.", most=MOST_PACKED)
         )
     with ExitStack() as stack:

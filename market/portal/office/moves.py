@@ -9,8 +9,8 @@ from flask.typing import ResponseReturnValue
 
 from market.office import moves
 from market.office.moves import ChangeResult, MeterChange, Move, Tenancy, next_tenant, tenancy_of
-from market.portal.answers import Answer, show
-from market.portal.console.words import Problem, day_of_text
+from market.portal.answers import PageResponse, show
+from market.portal.console.words import ConsoleError, day_of_text
 from market.portal.context import the_portal
 from market.portal.language import gettext
 from market.town.periods import earliest_day
@@ -29,7 +29,7 @@ class PeriodsPage(msgspec.Struct, frozen=True, kw_only=True):
 
 @bp.get("/office/homes/<name>/move", endpoint="move")
 @bp.get("/office/homes/<name>/move.json", endpoint="move_as_json")
-def move_form(name: str) -> Answer[PeriodsPage]:
+def move_form(name: str) -> PageResponse[PeriodsPage]:
     """Show a home's first and last day, and who follows it."""
     figures = _figures(name)
     after = figures.next_home
@@ -52,7 +52,7 @@ def enter_move(name: str) -> ResponseReturnValue:
         first_day, last_day, next_first_day = (
             day_of_text(form.get(field, "").strip()) for field in ("first_day", "last_day", "next_first_day")
         )
-        told = Move(
+        entered = Move(
             home=name,
             first_day=first_day,
             last_day=last_day,
@@ -60,14 +60,14 @@ def enter_move(name: str) -> ResponseReturnValue:
             next_home=form.get("next_home", "").strip(),
             next_first_day=next_first_day,
         )
-        return moves.move(portal.town, portal.records, told, today=portal.today(), save=save)
+        return moves.move(portal.town, portal.records, entered, today=portal.today(), save=save)
 
     return _answer("move.html", name, enter)
 
 
 @bp.get("/office/homes/<name>/meter", endpoint="meter")
 @bp.get("/office/homes/<name>/meter.json", endpoint="meter_as_json")
-def meter_form(name: str) -> Answer[PeriodsPage]:
+def meter_form(name: str) -> PageResponse[PeriodsPage]:
     """Show a home's meters, each with its time."""
     return show("change_meter.html", _figures(name), typed={})
 
@@ -81,9 +81,9 @@ def enter_meter(name: str) -> ResponseReturnValue:
         try:
             at = datetime.fromisoformat(form.get("at", "").strip())
         except ValueError:
-            raise Problem(gettext("Write the time as 2026-05-04 11:00.")) from None
-        told = MeterChange(home=name, meter=form.get("meter", ""), at=at, feed_in="feed_in" in form)
-        return moves.change_meter(portal.town, portal.records, told, today=portal.today(), save=save)
+            raise ConsoleError(gettext("Write the time as 2026-05-04 11:00.")) from None
+        entered = MeterChange(home=name, meter=form.get("meter", ""), at=at, feed_in="feed_in" in form)
+        return moves.change_meter(portal.town, portal.records, entered, today=portal.today(), save=save)
 
     return _answer("change_meter.html", name, enter)
 
@@ -95,7 +95,7 @@ def _answer(template: str, name: str, enter: Callable[[bool], ChangeResult]) -> 
         outcome = enter("save" in typed)
     except ChangeRefused as refusal:
         problem = gettext(refusal.reason.value, **refusal.values)
-    except Problem as slip:
+    except ConsoleError as slip:
         problem = str(slip)
     else:
         return render_template(template, figures=_figures(name), typed=typed, outcome=outcome)

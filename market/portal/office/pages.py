@@ -10,7 +10,7 @@ from market.billing.bills.key import BillingError
 from market.office.customers import homes_customers
 from market.portal.console.ledger import unanswered
 from market.portal.console.pages import refusal
-from market.portal.console.words import Problem
+from market.portal.console.words import ConsoleError
 from market.portal.context import the_account, the_portal
 from market.portal.office import bank, bank_files, customer, importing, invitations, invoices, moves, readings
 from market.portal.office.uploads import LONGEST_UPLOAD, too_large
@@ -64,8 +64,8 @@ def _refused(error: WattloomError) -> ResponseReturnValue:
     return refusal(str(error), 422)
 
 
-@bp.errorhandler(Problem)
-def _explain(error: Problem) -> ResponseReturnValue:
+@bp.errorhandler(ConsoleError)
+def _explain(error: ConsoleError) -> ResponseReturnValue:
     return refusal(str(error), error.status)
 
 

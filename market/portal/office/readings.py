@@ -6,7 +6,7 @@ import msgspec
 from flask import Blueprint, render_template
 from flask.typing import ResponseReturnValue
 
-from market.portal.answers import Answer, show
+from market.portal.answers import PageResponse, show
 from market.portal.context import the_account, the_portal
 from market.portal.office.uploads import LARGEST_MB, uploaded
 from market.portal.people.accounts import Role
@@ -42,7 +42,7 @@ class ReadingsPage(msgspec.Struct, frozen=True, kw_only=True):
 
 @bp.get("/office/readings", endpoint="show")
 @bp.get("/office/readings.json", endpoint="as_json")
-def readings() -> Answer[ReadingsPage]:
+def readings() -> PageResponse[ReadingsPage]:
     """Show the silent meters, and what is to be said of meter files."""
     return show("readings.html", _figures(), largest_mb=LARGEST_MB)
 

@@ -12,7 +12,7 @@ from typing import Final
 from flask import request
 from markupsafe import Markup
 
-from market.portal.console.words import Problem
+from market.portal.console.words import ConsoleError
 from market.portal.language import gettext
 
 LARGEST_MB: Final = 16
@@ -43,21 +43,21 @@ class Upload:
 
 
 def uploaded() -> Upload:
-    """Return the file in the form's field `file`, or the one that a preview has kept; raise `Problem`."""
+    """Return the upload in the field `file`, or the one that a preview has kept; raise `ConsoleError`."""
     if (chosen := request.files.get("file")) is not None and chosen.filename:
         name, data = chosen.filename, chosen.read()
     else:
         try:
             name, data = request.form["kept_name"], base64.urlsafe_b64decode(request.form["kept"])
         except (KeyError, ValueError):
-            raise Problem(gettext("Choose a file first.")) from None
+            raise ConsoleError(gettext("Choose a file first.")) from None
     if len(data) > LARGEST_MB << 20:
         raise too_large()
     plain = re.sub(r"[^\w .()+-]", "_", re.split(r"[/\\]", name)[-1])[-60:].lstrip(". ")
     return Upload(plain or "upload", data)
 
 
-def too_large() -> Problem:
+def too_large() -> ConsoleError:
     """Return the refusal of a file beyond the limit."""
     sentence = gettext("The file is larger than %(size)s MB. Split it, or use the command.", size=LARGEST_MB)
-    return Problem(sentence, 413)
+    return ConsoleError(sentence, 413)

@@ -9,8 +9,8 @@ from flask.typing import ResponseReturnValue
 from msgspec.structs import replace
 
 from market.portal.context import the_account, the_portal
+from market.portal.cross_site import READING, keep_other_sites_out
 from market.portal.language import gettext
-from market.portal.other_sites import READING, keep_other_sites_out
 from market.portal.people.accounts import OFFICE, Account, Role
 from market.portal.people.passwords import remember_device
 from market.portal.people.unsent import clear_session, keep_form

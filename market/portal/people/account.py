@@ -9,7 +9,7 @@ from flask import Blueprint, abort, redirect, render_template, request, session,
 from flask.typing import ResponseReturnValue
 from markupsafe import Markup
 
-from market.portal.answers import Answer, show
+from market.portal.answers import PageResponse, show
 from market.portal.context import the_account, the_portal
 from market.portal.language import gettext
 from market.portal.people import codes
@@ -37,7 +37,7 @@ class AccountPage(msgspec.Struct, frozen=True, kw_only=True):
 
 @bp.get("/account", endpoint="show")
 @bp.get("/account.json", endpoint="as_json")
-def account() -> Answer[AccountPage]:
+def account() -> PageResponse[AccountPage]:
     """Show how the account signs in."""
     return _page()
 
@@ -136,7 +136,7 @@ def remove_guest() -> ResponseReturnValue:
     return redirect(url_for("account.show"), code=303)
 
 
-def _page(*, link: str = "", problem: str = "", done: str = "") -> Answer[AccountPage]:
+def _page(*, link: str = "", problem: str = "", done: str = "") -> PageResponse[AccountPage]:
     account, accounts = the_account(), the_portal().accounts
     people = accounts.of_home(account.home) if account.role is Role.HOME else []
     figures = AccountPage(

@@ -67,7 +67,7 @@ class Account(msgspec.Struct, frozen=True, kw_only=True):
     needs_code: bool = False
 
 
-class Invitation(msgspec.Struct, frozen=True, kw_only=True):
+class AccountInvitation(msgspec.Struct, frozen=True, kw_only=True):
     """What a link lets its holder become; with `account` it gives that one a new password."""
 
     role: Role
@@ -98,7 +98,7 @@ class Accounts:
         with self._database.writing() as connection:
             first = _FOR_A_HOME & invitations.c.home.not_in(_HOMES_WITH_ACCOUNTS)  # tells who was invited
             connection.execute(delete(invitations).where(invitations.c.until_s <= now_s, ~first))
-            return _invite(connection, Invitation(role=role, home=home, account=account), now_s)
+            return _invite(connection, AccountInvitation(role=role, home=home, account=account), now_s)
 
     def invite_once(self, home: str, *, now_s: int, again_before_s: int = 0) -> str | None:
         """Return a code for a home's first account; None if it has one, or was invited.
@@ -112,7 +112,7 @@ class Accounts:
                 if connection.execute(asked).first():
                     return None
             connection.execute(delete(invitations).where(own))
-            return _invite(connection, Invitation(role=Role.HOME, home=home), now_s)
+            return _invite(connection, AccountInvitation(role=Role.HOME, home=home), now_s)
 
     def withdraw_invitation(self, code: str) -> None:
         """Forget an invitation that has reached nobody."""
@@ -128,7 +128,7 @@ class Accounts:
         """Return the homes for which somebody may sign in and change things."""
         return {row.home for row in self._database.rows(_HOMES_WITH_ACCOUNTS)}
 
-    def invitation(self, code: str, *, now_s: int) -> Invitation | None:
+    def invitation(self, code: str, *, now_s: int) -> AccountInvitation | None:
         """Return the invitation of a code; None if the code is unknown, used or expired."""
         known = invitations.c.digest == _digest(code), invitations.c.until_s > now_s
         with self._database.reading() as connection:
@@ -136,7 +136,7 @@ class Accounts:
         return (
             None
             if row is None
-            else Invitation(role=Role(row["role"]), home=row["home"], account=row["account"])
+            else AccountInvitation(role=Role(row["role"]), home=row["home"], account=row["account"])
         )
 
     def accept(self, code: str, name: str, password: str, *, now_s: int) -> Account:
@@ -259,7 +259,7 @@ _HOMES_WITH_ACCOUNTS: Final = select(accounts.c.home).where(accounts.c.role == R
 _FOR_A_HOME: Final = (invitations.c.role == Role.HOME.value) & (invitations.c.account == "")
 
 
-def _invite(connection: Connection, invitation: Invitation, now_s: int) -> str:
+def _invite(connection: Connection, invitation: AccountInvitation, now_s: int) -> str:
     code = secrets.token_urlsafe(16)
     row = msgspec.to_builtins(invitation) | {"digest": _digest(code), "until_s": now_s + INVITED_S}
     connection.execute(insert(invitations), row)

@@ -9,7 +9,7 @@ from flask.typing import ResponseReturnValue
 
 from market.agents.consent import Purpose
 from market.office.homes import FoundHome, HomeState, find_homes
-from market.portal.answers import Answer, show
+from market.portal.answers import PageResponse, show
 from market.portal.console import exports
 from market.portal.context import the_account, the_portal
 from market.portal.people.access import guests_too, look_at, require_office
@@ -30,7 +30,7 @@ class ListedHome(msgspec.Struct, frozen=True, kw_only=True):
     ------
     consents : people of the utility may open more than its bills
     name, address : of its customer; empty for auditors
-    last_reading : the last day of which its meter's files have told
+    last_reading : the last day with meter readings
     open_cents : what its invoices still ask for, negative if it is owed; None if they cannot be read
     """
 
@@ -68,7 +68,7 @@ class HomesPage(msgspec.Struct, frozen=True, kw_only=True):
 
 @bp.get("/homes", endpoint="show")
 @bp.get("/homes.json", endpoint="as_json")
-def homes() -> Answer[HomesPage]:
+def homes() -> PageResponse[HomesPage]:
     """List the homes with the words of `q` in name, address or meter ID, of one `state` or `page`."""
     portal, asked = the_portal(), request.args
     found = find_homes(

@@ -32,7 +32,7 @@ LETTER_COLUMNS = (
 )
 
 
-class Way(StrEnum):
+class InvitationMethod(StrEnum):
     """How a home is invited, or why it is not."""
 
     MAIL = "mail"
@@ -76,7 +76,7 @@ class Inviting:
         self._town, self._accounts, self._url = town, accounts, url.rstrip("/")
         self._now_s, self._again_before_s = now_s, again_before_s
         self._customers = homes_customers(town, records)
-        self.ways: dict[Way, list[str]] = {way: [] for way in Way}
+        self.ways: dict[InvitationMethod, list[str]] = {way: [] for way in InvitationMethod}
         signed_up, invited_s = accounts.homes_with_accounts(), accounts.invited_homes()
         for each in records.households():
             if (
@@ -86,24 +86,30 @@ class Inviting:
             ):
                 continue
             if each.home in signed_up:
-                way = Way.HAS_ACCOUNT
+                way = InvitationMethod.HAS_ACCOUNT
             elif each.home in invited_s and invited_s[each.home] >= again_before_s:
-                way = Way.INVITED
+                way = InvitationMethod.INVITED
             elif (customer := self._customers.get(each.home)) is None:
-                way = Way.NO_CUSTOMER
+                way = InvitationMethod.NO_CUSTOMER
             else:
-                way = Way.MAIL if customer.email and town.settings.mail else Way.LETTER
+                way = (
+                    InvitationMethod.MAIL
+                    if customer.email and town.settings.mail
+                    else InvitationMethod.LETTER
+                )
             self.ways[way].append(each.home)
 
-    def send_mails(self, *, most: int | None = None, told: Callable[[int], None] = lambda _: None) -> Mailed:
+    def send_mails(
+        self, *, most: int | None = None, progress: Callable[[int], None] = lambda _: None
+    ) -> Mailed:
         """Send the e-mails, at most `most`; `progress` is called with the number sent so far."""
         settings, sent, failed = self._town.settings.mail, list[str](), dict[str, str]()
-        if settings is None or not self.ways[Way.MAIL]:
+        if settings is None or not self.ways[InvitationMethod.MAIL]:
             return Mailed(sent, failed)
         written = customers_in_file(self._town)
         utility = written.utility.name if written else self._town.settings.organisation
         try:
-            for home in self.ways[Way.MAIL][:most]:
+            for home in self.ways[InvitationMethod.MAIL][:most]:
                 # One connection per message: after a failure it is unknown which messages were sent.
                 with connected(settings, self._town.path) as server:
                     if (link := self._link(home)) is None:
@@ -119,7 +125,7 @@ class Inviting:
                         failed[home] = str(error)
                     else:
                         sent.append(home)
-                        told(len(sent))
+                        progress(len(sent))
         except NoMailServer as error:
             return Mailed(sent, failed, str(error))
         return Mailed(sent, failed)
@@ -130,7 +136,7 @@ class Inviting:
             {f"address_{number}": line for number, line in enumerate(customer.address, 1)}
             | {"home": home, "name": customer.name, "language": customer.language.value}
             | {"link": link, "valid_until": str(self._last_day())}
-            for home in self.ways[Way.LETTER]
+            for home in self.ways[InvitationMethod.LETTER]
             if (customer := self._customers[home]) and (link := self._link(home))
         ]
         return [row["home"] for row in rows], write_table(LETTER_COLUMNS, rows, separator=separator)

@@ -23,7 +23,7 @@ class Does(StrEnum):
     IS_EMPTY = "is-empty"
 
 
-class Battery(msgspec.Struct, frozen=True, kw_only=True):
+class BatteryNow(msgspec.Struct, frozen=True, kw_only=True):
     """What a battery does, what it holds, and what it can hold."""
 
     does: Does
@@ -31,10 +31,10 @@ class Battery(msgspec.Struct, frozen=True, kw_only=True):
     capacity_wh: int
 
 
-def battery_of(*, capacity_wh: int, stored_wh: int, charge_w: int, sun_w: int, use_w: int) -> Battery:
+def battery_of(*, capacity_wh: int, stored_wh: int, charge_w: int, sun_w: int, use_w: int) -> BatteryNow:
     """Return what a battery does now."""
     does = _does(charge_w, sun_w, use_w, stored_wh, capacity_wh)
-    return Battery(does=does, stored_wh=stored_wh, capacity_wh=capacity_wh)
+    return BatteryNow(does=does, stored_wh=stored_wh, capacity_wh=capacity_wh)
 
 
 def _does(charge_w: int, sun_w: int, use_w: int, stored_wh: int, capacity_wh: int) -> Does:

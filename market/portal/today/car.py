@@ -11,8 +11,8 @@ from market.agents.devices import SATURDAY, CarWish
 from market.agents.household import Household
 from market.agents.store import Reading
 from market.local_time import SlotCalendar
+from market.portal.form_fields import KWH, FormError, read_number, read_time
 from market.portal.language import gettext
-from market.portal.typed import KWH, FormError, read_number, read_time
 from market.units import WH_PER_KWH
 from wattloom import DAY_S
 

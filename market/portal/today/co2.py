@@ -1,6 +1,6 @@
 """CO2 that a home has avoided: energy from its own roof and from neighbours took the place of the grid's."""
 
-from market.portal.money.home_bills import DayBill, Way
+from market.portal.money.home_bills import DayBill, TradeKind
 from market.units import WH_PER_KWH
 
 
@@ -14,7 +14,7 @@ def avoided_g(bill: DayBill, *, sun_wh: int, grid_g_per_kwh: int) -> int:
     sent_wh = from_neighbours_wh = 0
     for slot in bill.slots:
         metered_wh = sum(line.energy_wh for line in slot.lines)
-        traded_wh = sum(line.energy_wh for line in slot.lines if line.way is not Way.UTILITY)
+        traded_wh = sum(line.energy_wh for line in slot.lines if line.way is not TradeKind.UTILITY)
         sent_wh += max(0, -metered_wh)
         from_neighbours_wh += max(0, min(metered_wh, traded_wh))
     return (max(0, sun_wh - sent_wh) + from_neighbours_wh) * grid_g_per_kwh // WH_PER_KWH

@@ -5,7 +5,7 @@ from itertools import zip_longest
 from typing import NamedTuple
 
 from market.portal.formats import clock, percent, power, price
-from market.portal.today.figures import Curve, HomeDay
+from market.portal.today.figures import Curve, TodayPage
 
 
 class Hour(NamedTuple):
@@ -20,7 +20,7 @@ class Hour(NamedTuple):
     price: str
 
 
-def day_table(figures: HomeDay) -> list[Hour]:
+def day_table(figures: TodayPage) -> list[Hour]:
     """Return each hour of the day: as measured, and as expected from then on."""
     curve, capacity_wh = figures.curve, figures.battery.capacity_wh if figures.battery else 0
     per_hour = 3600 // curve.slot_s

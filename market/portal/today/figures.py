@@ -7,12 +7,12 @@ from datetime import date
 
 import msgspec
 
-from market.portal.today.battery import Battery
+from market.portal.today.battery import BatteryNow
 from market.portal.today.car import Car
 from market.portal.today.why import Why
 
 
-class Moment(msgspec.Struct, frozen=True, kw_only=True):
+class PowerNow(msgspec.Struct, frozen=True, kw_only=True):
     """The last slot that is over; at home, the newest telemetry, which begins and ends at once.
 
     Fields
@@ -98,7 +98,7 @@ class Saving(msgspec.Struct, frozen=True, kw_only=True):
     services_nano: int = 0
 
 
-class HomeDay(msgspec.Struct, frozen=True, kw_only=True):
+class TodayPage(msgspec.Struct, frozen=True, kw_only=True):
     """All that the Today page tells.
 
     Fields
@@ -115,10 +115,10 @@ class HomeDay(msgspec.Struct, frozen=True, kw_only=True):
     day: date
     has_consent: bool
     agent_is_elsewhere: bool
-    now: Moment | None
+    now: PowerNow | None
     heard_s: int | None
     curve: Curve
-    battery: Battery | None
+    battery: BatteryNow | None
     car: Car | None
     why: Why
     sun_wh: int

@@ -16,9 +16,9 @@ from market.agents.store import Plan, Reading, Source, Store
 from market.data.curves.quality import Quality
 from market.homes.checks import FloatArray
 from market.local_time import SlotCalendar
-from market.portal.today.battery import Battery, battery_of
+from market.portal.today.battery import BatteryNow, battery_of
 from market.portal.today.car import car_of
-from market.portal.today.figures import Curve, HomeDay, Moment, Saving
+from market.portal.today.figures import Curve, PowerNow, Saving, TodayPage
 from market.portal.today.why import why_of
 from market.units import WH_PER_KWH, to_wh
 
@@ -33,7 +33,7 @@ def live_days(household: Household, store: Store, calendar: SlotCalendar, at_s: 
     day = calendar.day(at_s)
     first_s, last_s = (calendar.slots_of(day - timedelta(days=days)).start for days in (LOAD_DAYS, 0))
     found = store.readings(first_s, last_s + 1, source=Source.LIVE, home=household.home)
-    return {start_s: told[household.home] for start_s, told in found.items()}
+    return {start_s: readings[household.home] for start_s, readings in found.items()}
 
 
 def heard_until(days: Mapping[int, Reading], slot_s: int) -> int | None:
@@ -48,10 +48,10 @@ def home_day(
     *,
     at_s: int,
     days: Mapping[int, Reading],
-    now: Moment | None,
+    now: PowerNow | None,
     price_nano_per_wh: list[int],
     saving: Saving | None,
-) -> HomeDay:
+) -> TodayPage:
     """Return the figures of a home, of which `days` are the `live_days`."""
     day = calendar.day(at_s)
     slots = calendar.slots_of(day)
@@ -61,7 +61,7 @@ def home_day(
     if not days and now is None:
         before = counted_days(calendar, store, [household], day)
     profile = profile_from(calendar, [household], before)
-    return HomeDay(
+    return TodayPage(
         home=household.home,
         at_s=at_s,
         day=day,
@@ -87,7 +87,7 @@ def car_and_heat_pump(household: Household, rows: Reading | Plan) -> tuple[list[
     return [steered_wh - pump_wh for steered_wh, pump_wh in both], rows.heat_pump_wh
 
 
-def _battery(household: Household, now: Moment) -> Battery | None:
+def _battery(household: Household, now: PowerNow) -> BatteryNow | None:
     if household.battery is None:
         return None
     return battery_of(

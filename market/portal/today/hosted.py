@@ -3,12 +3,12 @@
 from market.agents.household import Household
 from market.agents.store import Reading
 from market.portal.context import Portal
-from market.portal.today.figures import HomeDay, Moment
+from market.portal.today.figures import PowerNow, TodayPage
 from market.portal.today.home_day import car_and_heat_pump, heard_until, home_day, live_days
 from market.portal.today.saving import saving_of
 
 
-def hosted_day(portal: Portal, household: Household) -> HomeDay:
+def hosted_day(portal: Portal, household: Household) -> TodayPage:
     """Return the figures of a home at the market's time."""
     at_s, calendar = int(portal.now_s()), portal.town.settings.calendar
     day, days = calendar.day(at_s), live_days(household, portal.records, calendar, at_s)
@@ -25,7 +25,7 @@ def hosted_day(portal: Portal, household: Household) -> HomeDay:
     )
 
 
-def _moment(portal: Portal, household: Household, reading: Reading, heard_s: int) -> Moment:
+def _moment(portal: Portal, household: Household, reading: Reading, heard_s: int) -> PowerNow:
     slot_s, last = portal.town.settings.slot_s, len(reading.net_wh) - 1
     slot = range(heard_s - slot_s, heard_s, slot_s)
     trades = portal.views.trades(portal.town.party(household.home), slot)
@@ -34,7 +34,7 @@ def _moment(portal: Portal, household: Household, reading: Reading, heard_s: int
     sun_w, load_w, net_w, car_w, heat_pump_w = (sum(row[last:]) * 3600 // slot_s for row in rows)
     # What a home has promised and does not send comes from the grid, so the two may flow against each other.
     traded_w = _kept(traded_wh, reading.net_wh[last]) * 3600 // slot_s
-    return Moment(
+    return PowerNow(
         from_s=slot.start,
         until_s=heard_s,
         sun_w=sun_w,

@@ -3,15 +3,15 @@
 from flask import Blueprint, Response, abort, g, redirect, render_template, request, url_for
 from flask.typing import ResponseReturnValue
 
-from market.portal.answers import Answer, show
+from market.portal.answers import PageResponse, show
 from market.portal.context import own_household, the_account, the_portal
+from market.portal.cross_site import READING
+from market.portal.form_fields import FormError
 from market.portal.language import language
-from market.portal.other_sites import READING
 from market.portal.people.access import first_page
 from market.portal.today.car import read_wish
-from market.portal.today.figures import HomeDay
+from market.portal.today.figures import TodayPage
 from market.portal.today.hosted import hosted_day
-from market.portal.typed import FormError
 
 bp = Blueprint("today", __name__)
 
@@ -24,7 +24,7 @@ def start() -> ResponseReturnValue:
 
 @bp.get("/today", endpoint="show")
 @bp.get("/today.json", endpoint="as_json")
-def today() -> Answer[HomeDay]:
+def today() -> PageResponse[TodayPage]:
     """Show the home's day; a busy portal may show that of a minute ago, unless asked with `no-cache`."""
     portal, account = the_portal(), the_account()
     page = portal.pages.page(
@@ -33,7 +33,7 @@ def today() -> Answer[HomeDay]:
         lambda: show("today.html", hosted_day(portal, own_household())).get_data(),
         fresh="no-cache" in request.headers.get("Cache-Control", ""),
     )
-    return Answer(page, mimetype="application/json" if request.path.endswith(".json") else "text/html")
+    return PageResponse(page, mimetype="application/json" if request.path.endswith(".json") else "text/html")
 
 
 @bp.post("/today/car")

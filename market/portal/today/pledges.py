@@ -78,12 +78,12 @@ def _why_nothing(pledge: HomePromise) -> str:
             "It would earn %(earns)s, and cost %(costs)s in energy, rebate and wear."
         ),
     }
-    told = {
+    values = {
         "least": power(pledge.event.terms.least_w),
         "earns": money(pledge.earns_nano),
         "costs": money(pledge.costs_nano),
     }
-    return sentences.get(pledge.verdict, "") % told
+    return sentences.get(pledge.verdict, "") % values
 
 
 def _why_so_much(pledge: HomePromise) -> str:

@@ -14,7 +14,7 @@ from market.portal.money.home_bills import DayBill, day_bill, earned_by_day
 from market.portal.money.savings import saved_in
 from market.portal.today.co2 import avoided_g
 from market.portal.today.figures import Saving
-from market.store.records import Bill
+from market.store.records import BillRecord
 
 LATEST_BILL_DAYS: Final = 7
 """Maximum age of the bill whose saving is shown, days."""
@@ -42,7 +42,7 @@ _SAVINGS: Final = WeakKeyDictionary[Portal, dict[str, tuple[object, Saving]]]()
 """A cache of each home's saving with its inputs: it changes daily, and is half of a page's work."""
 
 
-def _saving_by(portal: Portal, household: Household, bill: Bill) -> Saving | None:
+def _saving_by(portal: Portal, household: Household, bill: BillRecord) -> Saving | None:
     party = bill.party_id
     day = portal.local(bill.slot_start_s).date()
     slots = portal.slots_of(day)
@@ -53,9 +53,12 @@ def _saving_by(portal: Portal, household: Household, bill: Bill) -> Saving | Non
     trades = portal.views.trades(party, slots)
     prices = portal.prices(slots)
     utility, feed_in = prices.utility.tolist(), prices.feed_in.tolist()
-    [told] = statements
+    [statement] = statements
     alone = costs(
-        [wh - private for wh, private in zip_longest(told.metered_wh, told.private_wh, fillvalue=0)],
+        [
+            wh - private
+            for wh, private in zip_longest(statement.metered_wh, statement.private_wh, fillvalue=0)
+        ],
         [Trade(0, 0)] * len(slots),
         [0] * len(slots),
         [Prices(buy, sell, sell, 0) for buy, sell in zip(utility, feed_in, strict=True)],

@@ -109,9 +109,9 @@ def action_because(action: Action, why: Why) -> str:
         }
         if action.device == "battery":  # unlike a car's, its price need not be the day's lowest
             sentences[ActionReason.PRICE] = gettext("Charges at %(price)s a kWh, to have energy for later.")
-    told = {
+    values = {
         "price": price(action.nano_per_wh),
         "time": clock(action.leaves_s),
         "low": degrees(why.low_c or 0),
     }
-    return sentences[action.reason] % told
+    return sentences[action.reason] % values

@@ -13,9 +13,9 @@ from market.portal import charts, formats
 from market.portal.formats import clock, date_of, power, weekday
 from market.portal.language import gettext, language, locale
 from market.portal.today import pledges
-from market.portal.today.battery import LEAST_W, Battery, Does
+from market.portal.today.battery import LEAST_W, BatteryNow, Does
 from market.portal.today.day_table import day_table
-from market.portal.today.figures import Curve, HomeDay, Moment
+from market.portal.today.figures import Curve, PowerNow, TodayPage
 from market.portal.today.why import action_because, device_name
 
 SILENT_S: Final = 2 * 3600
@@ -42,7 +42,7 @@ def speak(app: Flask) -> None:
     app.jinja_env.globals.update(charts=charts, language=language, locale=locale, _=gettext)
 
 
-def silence(figures: HomeDay) -> str:
+def silence(figures: TodayPage) -> str:
     """Say since when nothing has come from a home; empty while all is well."""
     if figures.heard_s is None or figures.at_s - figures.heard_s < SILENT_S:
         return ""
@@ -53,7 +53,7 @@ def silence(figures: HomeDay) -> str:
     )
 
 
-def flow_sentence(now: Moment) -> str:
+def flow_sentence(now: PowerNow) -> str:
     """Say in words what the picture of the energy's flow shows."""
     ways = (
         (now.sun_w, gettext("%(power)s from the sun"), ""),
@@ -81,7 +81,7 @@ def _all_of(words: Sequence[str]) -> str:
     return str(format_list(words, locale=locale()))
 
 
-def battery_does(battery: Battery) -> str:
+def battery_does(battery: BatteryNow) -> str:
     """Say what the battery does now, and why."""
     sentences = {
         Does.KEEPS_SUN: gettext("It is keeping sun that you don't need right now."),
@@ -94,7 +94,7 @@ def battery_does(battery: Battery) -> str:
     return sentences[battery.does]
 
 
-def cheap_hours(figures: HomeDay) -> list[tuple[int, int, int]]:
+def cheap_hours(figures: TodayPage) -> list[tuple[int, int, int]]:
     """Return the rest of the day's cheap times: beginning, end, and price; none where all cost the same."""
     curve = figures.curve
     low, high = min(curve.price_nano_per_wh), max(curve.price_nano_per_wh)

@@ -48,7 +48,7 @@ class OpenBook(msgspec.Struct, frozen=True, kw_only=True):
     by_agent: list[str]
 
 
-class Outcome(StrEnum):
+class OrderStatus(StrEnum):
     """What has become of an order."""
 
     OPEN = "open"
@@ -64,7 +64,7 @@ class OwnOrder(msgspec.Struct, frozen=True, kw_only=True):
     """An order that was placed in the portal, the energy that it has traded, and what the home paid."""
 
     placed: Placed
-    outcome: Outcome
+    outcome: OrderStatus
     traded_wh: int = 0
     paid_nano: int = 0
 
@@ -126,13 +126,13 @@ def _open_book(portal: Portal, client: Client, party_id: str, start_s: int, by_p
 
 def _followed_up(portal: Portal, client: Client, placed: Placed) -> OwnOrder:
     if placed.is_withdrawn:
-        return OwnOrder(placed=placed, outcome=Outcome.WITHDRAWN)
+        return OwnOrder(placed=placed, outcome=OrderStatus.WITHDRAWN)
     found = _read_order(portal, client, placed.slot_start_s, placed.order_id)
     if found.order is None:
-        return OwnOrder(placed=placed, outcome=Outcome.REMOVED)
+        return OwnOrder(placed=placed, outcome=OrderStatus.REMOVED)
     if found.fill is None:
-        return OwnOrder(placed=placed, outcome=Outcome.OPEN)
-    outcome = Outcome.TRADED if found.fill.energy_wh else Outcome.UNMATCHED
+        return OwnOrder(placed=placed, outcome=OrderStatus.OPEN)
+    outcome = OrderStatus.TRADED if found.fill.energy_wh else OrderStatus.UNMATCHED
     return OwnOrder(
         placed=placed, outcome=outcome, traded_wh=found.fill.energy_wh, paid_nano=found.fill.amount_nano
     )

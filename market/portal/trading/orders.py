@@ -10,8 +10,9 @@ from chaincode.auction.messages import OrderRef, PlaceOrder
 from chaincode.auction.records import Order, OrderTerms, Side
 from market.agents.household import Household
 from market.portal import signing
-from market.portal.answers import Answer, show
+from market.portal.answers import PageResponse, show
 from market.portal.context import Portal, own_household, the_portal
+from market.portal.form_fields import KWH, read_number, read_price
 from market.portal.formats import clock, exact_price
 from market.portal.home.custody import custody_of
 from market.portal.language import gettext
@@ -19,7 +20,6 @@ from market.portal.money.page import exact_energy
 from market.portal.signing import FormRefused
 from market.portal.trading.books import OpenBooks, open_books, open_slots
 from market.portal.trading.placed import Placed
-from market.portal.typed import KWH, read_number, read_price
 from market.units import NANO, WH_PER_KWH
 from network.client import ClientError, Refused
 
@@ -42,7 +42,7 @@ class Draft(msgspec.Struct, frozen=True, kw_only=True):
 
 @bp.get("/market/orders", endpoint="show")
 @bp.get("/market/orders.json", endpoint="as_json")
-def orders() -> Answer[OpenBooks]:
+def orders() -> PageResponse[OpenBooks]:
     """Show the books of the next slots."""
     return show("orders.html", open_books(the_portal(), own_household()))
 
@@ -54,7 +54,7 @@ def place() -> ResponseReturnValue:
     draft = _read_draft(portal, household)
     terms = OrderTerms(side=draft.side, energy_wh=draft.energy_wh, price_nano_per_wh=draft.price_nano_per_wh)
     order = PlaceOrder(market_id=portal.town.settings.market_id, slot_start_s=draft.slot_start_s, terms=terms)
-    call, key = signing.Call("auction:place_order", order), custody_of(portal, household.home).browser
+    call, key = signing.ContractCall("auction:place_order", order), custody_of(portal, household.home).browser
     if "confirmed" not in request.form:
         return render_template("order.html", draft=draft, ticket=signing.ticket_for(call, key))
     if key is not None and request.form.get("signature"):
@@ -82,7 +82,7 @@ def withdraw() -> ResponseReturnValue:
         )
     except ValueError:
         abort(404)
-    call, custody = signing.Call("auction:cancel_order", order), custody_of(portal, household.home)
+    call, custody = signing.ContractCall("auction:cancel_order", order), custody_of(portal, household.home)
     if custody.hosted is not None:
         signing.submit(call, portal.town.agent(household.home))
     elif custody.browser is None:  # a revoked agent has left the order behind

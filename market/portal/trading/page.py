@@ -9,9 +9,9 @@ import msgspec
 from flask import Blueprint
 
 from market.agents.household import Household
-from market.portal.answers import Answer, show
+from market.portal.answers import PageResponse, show
 from market.portal.context import Portal, own_household, the_portal
-from market.store.records import Book, Session, Trades
+from market.store.records import BookRecord, SessionRecord, Trades
 
 bp = Blueprint("trading", __name__)
 
@@ -50,7 +50,7 @@ class TradingDay(msgspec.Struct, frozen=True, kw_only=True):
     start_s: int
     slot_s: int
     slots: int
-    session: Session | None
+    session: SessionRecord | None
     is_plan: bool
     utility_nano_per_wh: list[int]
     feed_in_nano_per_wh: list[int]
@@ -69,13 +69,13 @@ class MarketDays(msgspec.Struct, frozen=True, kw_only=True):
     at_s: int
     today: TradingDay
     tomorrow: TradingDay
-    books: list[Book]
+    books: list[BookRecord]
     cleared_wh: list[int]
 
 
 @bp.get("/market", endpoint="show")
 @bp.get("/market.json", endpoint="as_json")
-def market() -> Answer[MarketDays]:
+def market() -> PageResponse[MarketDays]:
     """Show what neighbours trade."""
     portal, household = the_portal(), own_household()
     at_s = int(portal.now_s())

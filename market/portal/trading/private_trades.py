@@ -11,7 +11,7 @@ from flask import Blueprint
 
 from chaincode.api import Page
 from chaincode.escrow.offers import Offered, PageOfOffers
-from market.portal.answers import Answer, show
+from market.portal.answers import PageResponse, show
 from market.portal.context import Portal, own_household, the_portal
 from market.portal.signing import client_of
 from market.service.duties.private_trades import declared_trades
@@ -45,7 +45,7 @@ class PrivateTrades(msgspec.Struct, frozen=True, kw_only=True):
 
 @bp.get("/market/private", endpoint="show")
 @bp.get("/market/private.json", endpoint="as_json")
-def private_trades() -> Answer[PrivateTrades]:
+def private_trades() -> PageResponse[PrivateTrades]:
     """Show neighbours' offers, and the home's negotiated trades with their state."""
     portal, household = the_portal(), own_household()
     try:

@@ -44,7 +44,7 @@ class Item(NamedTuple):
     end_to_end_id: str = "NOTPROVIDED"
 
 
-class Booking(NamedTuple):
+class AccountEntry(NamedTuple):
     """One line of the utility's account."""
 
     day: date
@@ -77,9 +77,9 @@ def take_files(counter: Path, today: date) -> list[str]:
     ]
 
 
-def bookings(counter: Path, invoices: Iterable[IssuedInvoice]) -> list[Booking]:
+def bookings(counter: Path, invoices: Iterable[IssuedInvoice]) -> list[AccountEntry]:
     """Return all past and future bookings, by day; a file that was handed in twice counts once."""
-    found: dict[str, Booking] = {}
+    found: dict[str, AccountEntry] = {}
     for file in sorted(counter.glob("????-??-??/*.xml")):
         for each in _orders(file, date.fromisoformat(file.parent.name)):
             found.setdefault(each.reference, each)
@@ -87,7 +87,7 @@ def bookings(counter: Path, invoices: Iterable[IssuedInvoice]) -> list[Booking]:
     return sorted([*ordered, *_returned(ordered), *_transfers(invoices)])
 
 
-def _orders(file: Path, taken_on: date) -> Iterator[Booking]:
+def _orders(file: Path, taken_on: date) -> Iterator[AccountEntry]:
     """Yield a booking for each batch of a pain.008 or pain.001 file."""
     try:
         document = ElementTree.parse(file).getroot()  # noqa: S314 - the reader's own file
@@ -109,7 +109,7 @@ def _orders(file: Path, taken_on: date) -> Iterator[Booking]:
             ]
             asked = date.fromisoformat(_text(batch, "ReqdColltnDt" if is_debit else "ReqdExctnDt"))
             day = _weekday(max(asked, taken_on + timedelta(days=1)))
-            yield Booking(day, f"{message[-30:]}-{number}", DEBITS if is_debit else PAYOUTS, items)
+            yield AccountEntry(day, f"{message[-30:]}-{number}", DEBITS if is_debit else PAYOUTS, items)
     except (ElementTree.ParseError, ValueError, ArithmeticError) as error:
         raise FileRefused(f"{file}: is no file of debits or payouts ({error}); take it out again") from error
 
@@ -121,29 +121,29 @@ def _text(element: Element, name: str) -> str:
     raise ValueError(f"it lacks {name}")
 
 
-def _returned(ordered: Iterable[Booking]) -> Iterator[Booking]:
+def _returned(ordered: Iterable[AccountEntry]) -> Iterator[AccountEntry]:
     for booking in ordered:
         for item in booking.items:
             if booking.code == DEBITS and item.iban == LACKS_MONEY:
                 back = item._replace(amount=-item.amount)
-                yield Booking(_weekday(booking.day + RETURNED_AFTER), "return-1", RETURN, [back])
+                yield AccountEntry(_weekday(booking.day + RETURNED_AFTER), "return-1", RETURN, [back])
                 return
 
 
-def _transfers(invoices: Iterable[IssuedInvoice]) -> Iterator[Booking]:
+def _transfers(invoices: Iterable[IssuedInvoice]) -> Iterator[AccountEntry]:
     """Yield what customers without a mandate pay by themselves, on the last day."""
     for each in invoices:
         customer, due_cents = each.customer, each.payment.due_cents
         if customer.mandate is None and due_cents > 0:
             item = Item(Decimal(due_cents).scaleb(-2), customer.name, customer.iban, each.reference)
-            yield Booking(_weekday(each.due_on), f"transfer-{each.number}", TRANSFER, [item])
+            yield AccountEntry(_weekday(each.due_on), f"transfer-{each.number}", TRANSFER, [item])
 
 
 def _weekday(day: date) -> date:
     return day if day.isoweekday() <= 5 else day + timedelta(days=8 - day.isoweekday())
 
 
-def statement(booked: Sequence[Booking], first: date, last: date) -> bytes:
+def statement(booked: Sequence[AccountEntry], first: date, last: date) -> bytes:
     """Return the camt.053 statement of some days."""
     name, made = f"statement-{first}-{last}", f"{last}T23:59:00"
     before = OPENING_BALANCE + sum(each.amount for each in booked if each.day < first)
@@ -167,7 +167,7 @@ def statement(booked: Sequence[Booking], first: date, last: date) -> bytes:
     return bytes(ElementTree.tostring(document, encoding="UTF-8", xml_declaration=True))
 
 
-def _entry(booking: Booking) -> Element:
+def _entry(booking: AccountEntry) -> Element:
     family = _element("Fmly", _element("Cd", booking.code[0]), _element("SubFmlyCd", booking.code[1]))
     return _element(
         "Ntry",

@@ -48,7 +48,7 @@ async def _go_on(practice: Practice, simulation: Simulation, wish: Wish) -> None
                 files.replace(market.town.inbox / f"grid-{unsent}.csv", readings, mode=files.PUBLIC)
             unsent += DAY
 
-    def told(event: Event, _: str) -> None:
+    def on_duty(event: Event, _: str) -> None:
         send(market.day(event.at_s))
 
     def matters(event: Event) -> bool:
@@ -62,7 +62,7 @@ async def _go_on(practice: Practice, simulation: Simulation, wish: Wish) -> None
     if wish.is_stopped:
         await market.clock.wait_until(until_s)
     send(market.day(int(market.clock.seconds())))
-    await simulation.run_until(until_s, told, only=matters)
+    await simulation.run_until(until_s, on_duty, only=matters)
 
 
 async def _next_wish(practice: Practice) -> Wish:

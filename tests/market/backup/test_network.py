@@ -11,7 +11,7 @@ from chaincode.api.versions import NEWEST_RULES
 from market.agents.household import Household
 from market.backup.archive import BackupError
 from market.backup.lost_invoices import resume
-from market.backup.restoring import Wishes, restore
+from market.backup.restoring import RestoreOptions, restore
 from market.backup.taking import back_up
 from market.service.duties.opening import open_days
 from market.service.duties.spot_prices import set_prices
@@ -43,7 +43,7 @@ JULY = date(2024, 7, 5)
 
 
 async def take_over(file, folder, clock, **wishes):
-    outcome = await asyncio.to_thread(restore, file, folder, Wishes(**wishes), clock=clock.seconds)
+    outcome = await asyncio.to_thread(restore, file, folder, RestoreOptions(**wishes), clock=clock.seconds)
     return Town(folder), outcome.missed
 
 
@@ -101,7 +101,7 @@ def test_the_checks_of_a_copy_that_is_locked_out_say_so_and_its_remedy_works(tmp
         file = back_up(old, tmp_path).file
         assert locked_out(old) == [False]
         for name in ("first", "second"):
-            restore(file, tmp_path / name, Wishes())
+            restore(file, tmp_path / name, RestoreOptions())
         first, second = Town(tmp_path / "first"), Town(tmp_path / "second")
         assert locked_out(old, first, second) == [True, True, False]
         run("market renew-keys", first.path)

@@ -9,7 +9,7 @@ from chaincode.api.versions import NEWEST_RULES
 from identity.certificates import Authority
 from identity.tls import TlsFolder
 from market.agents.household import Household
-from market.backup.restoring import Wishes, restore
+from market.backup.restoring import RestoreOptions, restore
 from market.endpoint import Endpoint
 from market.service.duties.opening import prepare
 from market.service.hosting import SilentHouses
@@ -61,7 +61,7 @@ async def live(market, days):
 
 def restored(file, folder, *, on=LOST_ON, **wishes):
     """Restore a backup on a day; return the town and what came of it."""
-    outcome = restore(file, folder, Wishes(**wishes), clock=lambda: start_s(on))
+    outcome = restore(file, folder, RestoreOptions(**wishes), clock=lambda: start_s(on))
     return Town(folder), outcome
 
 

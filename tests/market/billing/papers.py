@@ -7,7 +7,7 @@ import numpy as np
 
 from market.billing.invoicing.home_month import DayFigures, Reconciliation
 from market.billing.invoicing.issued import IssuedInvoice
-from market.billing.invoicing.payment import Payment
+from market.billing.invoicing.payment import InvoicePayment
 from market.billing.pdf.invoice_pdf import draw_invoice
 from market.local_time import day_start_s
 from market.tariffs.files import read_tariff
@@ -62,7 +62,7 @@ def issued_for(invoice, **changes):
         "alone_cents": invoice.total_cents,
         "reconciliation": Reconciliation(bills_nano=invoice.total_cents * 10**7, **amounts),
         "days": days,
-        "payment": Payment(due_cents=invoice.total_cents, ledger_nano=0, carried_cents=0, left_nano=0),
+        "payment": InvoicePayment(due_cents=invoice.total_cents, ledger_nano=0, carried_cents=0, left_nano=0),
     }
     return IssuedInvoice(**(fields | changes))
 

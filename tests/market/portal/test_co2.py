@@ -2,18 +2,19 @@ from dataclasses import dataclass
 
 import pytest
 
-from market.portal.money.home_bills import Line, Slot, Way
+from market.portal.money.home_bills import BillLine, BillSlot, TradeKind
 from market.portal.today.co2 import avoided_g
 
 
 @dataclass
 class Bill:
-    slots: list[Slot]
+    slots: list[BillSlot]
 
 
 def slot(**energy_wh):
-    return Slot(
-        start_s=0, lines=[Line(way=Way(way), energy_wh=wh, amount_nano=0) for way, wh in energy_wh.items()]
+    return BillSlot(
+        start_s=0,
+        lines=[BillLine(way=TradeKind(way), energy_wh=wh, amount_nano=0) for way, wh in energy_wh.items()],
     )
 
 

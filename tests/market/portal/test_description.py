@@ -3,7 +3,7 @@ from typing import get_origin
 
 from jsonschema import Draft202012Validator
 
-from market.portal.answers import Answer
+from market.portal.answers import PageResponse
 from market.portal.people.accounts import Role
 
 
@@ -11,7 +11,7 @@ def test_every_page_has_its_figures_as_json_and_all_json_is_described(app, brows
     shown, told = set(), set()
     for rule in app.url_map.iter_rules():
         address = rule.rule.replace("<int:", "<").replace("<", "{").replace(">", "}")
-        if get_origin(inspect.signature(app.view_functions[rule.endpoint]).return_annotation) is Answer:
+        if get_origin(inspect.signature(app.view_functions[rule.endpoint]).return_annotation) is PageResponse:
             shown.add(f"{address.removesuffix('.json')}.json")
         if address.endswith(".json"):
             told.add(address)

@@ -8,8 +8,8 @@ from chaincode.api.records import decode
 from market.agents.household import Household
 from market.billing.bills.statement import Statement
 from market.portal import charts
-from market.portal.money.page import Invoice, payment_name
-from market.store.records import Fact, Kind, Movement
+from market.portal.money.page import ListedInvoice, payment_name
+from market.store.records import AccountMovement, Fact, MovementKind
 from tests.market.billing.papers import read_pdf
 
 
@@ -59,7 +59,7 @@ def test_pages_lead_from_the_account_to_a_slot(sign_in, day):
 def test_a_month_offers_to_check_its_invoice_only_once_it_has_one(sign_in, day, monkeypatch):
     browser, address = sign_in("home0002"), f"/money/month/{day:%Y-%m}"
     assert "Check this month<" in browser.get(address).text
-    sent = Invoice(
+    sent = ListedInvoice(
         number=1, month=day.replace(day=1), total_cents=1, due_cents=1, due_on=day, is_correction=False
     )
     monkeypatch.setattr("market.portal.money.page._invoices", lambda _: [sent])
@@ -155,13 +155,13 @@ def test_the_money_page_has_a_bar_for_the_day_and_one_for_the_month(sign_in):
 @pytest.mark.parametrize(
     ("kind", "reference", "name"),
     [
-        (Kind.PAID_OUT, "invoice-7", "Earnings moved to your invoice"),
-        (Kind.PAID_IN, "invoices-1-9", "Costs settled by your invoice"),
-        (Kind.PAID_OUT, "transfer-4711", "Paid out to you"),
+        (MovementKind.PAID_OUT, "invoice-7", "Earnings moved to your invoice"),
+        (MovementKind.PAID_IN, "invoices-1-9", "Costs settled by your invoice"),
+        (MovementKind.PAID_OUT, "transfer-4711", "Paid out to you"),
     ],
 )
 def test_only_what_a_bank_has_paid_is_called_paid_out(app, kind, reference, name):
-    moved = Movement(
+    moved = AccountMovement(
         at_s=0, kind=kind, subject=reference, amount_nano=1, moved=Fact(height=1, at_s=0, tx_id="")
     )
     with app.test_request_context():
@@ -177,8 +177,12 @@ def test_earnings_by_services_count_on_their_events_day_in_the_saving_and_on_eac
     assert "You also" not in browser.get("/today").text
     start_s, fact = portal.slots_of(date.fromisoformat(day)).start, Fact(height=1, at_s=0, tx_id="")
     paid = [  # days later; the last one is a penalty for a day without a bill
-        Movement(
-            at_s=start_s + 5 * 86_400, kind=Kind.SERVICES, subject=f"a/{at_s}", amount_nano=nano, moved=fact
+        AccountMovement(
+            at_s=start_s + 5 * 86_400,
+            kind=MovementKind.SERVICES,
+            subject=f"a/{at_s}",
+            amount_nano=nano,
+            moved=fact,
         )
         for at_s, nano in ((start_s, 15 * 10**8), (start_s + 3_600, -4 * 10**8), (86_400, -(10**9)))
     ]
@@ -201,7 +205,9 @@ def test_earnings_by_services_are_shown_without_opening_the_account(sign_in, por
     browser = sign_in("home0001")
     assert 'id="services"' not in browser.get("/money").text
     fact = Fact(height=1, at_s=0, tx_id="")
-    earned = Movement(at_s=0, kind=Kind.SERVICES, subject="evening/0", amount_nano=11 * 10**8, moved=fact)
+    earned = AccountMovement(
+        at_s=0, kind=MovementKind.SERVICES, subject="evening/0", amount_nano=11 * 10**8, moved=fact
+    )
     monkeypatch.setattr(portal.views, "movements", lambda *_: [earned])
     card = browser.get("/money").text.partition('id="services"')[2].partition("</section>")[0]
     assert ("you get" in card, "1.10" in card) == (True, True)

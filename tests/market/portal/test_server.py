@@ -1,7 +1,7 @@
 import asyncio
 from urllib.request import Request, urlopen
 
-from market.portal.server import THREADS, Server
+from market.portal.server import THREADS, PortalServer
 from tests.market.portal.browsers import running_portal
 
 
@@ -11,7 +11,7 @@ def _asked(method, path, *headers):
 
 
 async def test_who_never_ends_a_form_keeps_nobody_else_waiting(app):
-    server, told = Server(app, lambda: 0), []
+    server, told = PortalServer(app, lambda: 0), []
     length = (b"content-length", b"100"), (b"content-type", b"application/x-www-form-urlencoded")
 
     async def begin_form():
@@ -47,13 +47,15 @@ async def test_a_form_that_is_too_long_is_refused(app):
     async def send(message):
         told.append(message)
 
-    await Server(app, lambda: 0)(_asked("POST", "/sign-in", (b"content-length", b"9999999")), receive, send)
+    await PortalServer(app, lambda: 0)(
+        _asked("POST", "/sign-in", (b"content-length", b"9999999")), receive, send
+    )
     assert told[0]["status"] == 413
 
 
 async def test_a_page_that_opens_just_after_news_hears_of_it_because_it_may_be_cached(app, sign_in):
     numbers = iter([1])
-    server = Server(app, lambda: next(numbers, 2))
+    server = PortalServer(app, lambda: next(numbers, 2))
     cookie = b"cookie", f"session={sign_in('home0001').get_cookie('session').value}".encode()
     for _ in ("open before", "opened after"):
         told = asyncio.Queue()

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from market.agents.devices import DeviceState
 from market.agents.household import Household
 from market.agents.simulated import Surroundings
-from market.replay.baselines import Situation, by_inverter, by_one_planner, like_groups
+from market.replay.baselines import HomeScenario, by_inverter, by_one_planner, like_groups
 from market.replay.town import BATTERY, EXAMPLE_TARIFF
 from market.tariffs.files import read_tariff
 from tests.market.replay.test_result import MORE_CHARGES
@@ -26,7 +26,7 @@ def town(count):
     starts, sky = range(first_s, first_s + 86_400, 3_600), np.maximum(np.sin((np.arange(24) - 6) / 4), 0)
     home = Household(home="", meter="")
     return [
-        Situation(
+        HomeScenario(
             replace(home, home=f"home{n}", battery=None if n % 4 else BATTERY),
             Surroundings(
                 starts, TARIFF.zone, chance.integers(100, 1_200, 24), (3_000 * sky * (n % 2 == 0)).astype(int)
@@ -40,7 +40,7 @@ def town(count):
 def test_a_home_without_devices_pays_as_much_as_with_a_battery_that_never_gives():
     plain = town(3)[2]
     full = replace(plain.household, battery=replace(BATTERY, reserve_share=1.0))
-    simulated = Situation(full, plain.around, DeviceState(stored_wh=round(1_000 * BATTERY.capacity_kwh)))
+    simulated = HomeScenario(full, plain.around, DeviceState(stored_wh=round(1_000 * BATTERY.capacity_kwh)))
     assert by_inverter(TARIFF, plain) == by_inverter(TARIFF, simulated)
 
 

@@ -21,13 +21,13 @@ from market.agents.household import HomeBattery
 from market.agents.store import Source
 from market.grid.operator import list_events, list_promises
 from market.homes.community_solver import compile_solvers
-from market.replay.grid import GridScript, HomeOptIn, HomePromise, Step
+from market.replay.grid import GridScript, HomeOptIn, HomePromise, ScriptStep
 from market.replay.network import network_of, running_network
 from market.replay.own_agents import move_home
 from market.replay.run import replay
 from market.replay.town import open_town
 from market.service.views import open_views
-from market.store.records import Kind
+from market.store.records import MovementKind
 from market.store.views import Views
 from market.town.clock import ReplayClock
 from market.town.folder import GRID_OPERATOR
@@ -98,21 +98,25 @@ def script(*, calls_ahead_h):
         "reserve": Terms(service=Service.RESERVE, ready_nano_per_wh=READY, **rates),
     }
     window = Window(start_s=at(1, 0), end_s=at(7, 0), import_w=LIMIT_W)
-    steps = [Step(at(-1, 10), OpenProgramme(programme_id=name, terms=each)) for name, each in terms.items()]
-    steps.append(Step(at(-1, 10), StateLimits(organisation="town", group="all", windows=[window])))
+    steps = [
+        ScriptStep(at(-1, 10), OpenProgramme(programme_id=name, terms=each)) for name, each in terms.items()
+    ]
+    steps.append(ScriptStep(at(-1, 10), StateLimits(organisation="town", group="all", windows=[window])))
     for home in HOMES[:-1]:
-        steps += [Step(at(0, 0), HomeOptIn(home, name, 500 if home == BY_HAND else 2_000)) for name in terms]
+        steps += [
+            ScriptStep(at(0, 0), HomeOptIn(home, name, 500 if home == BY_HAND else 2_000)) for name in terms
+        ]
     for number, (programme_id, day, hours, _) in enumerate(EVENTS):
         announced = Announce(
             programme_id=programme_id, start_s=at(day, hours.start), duration_s=len(hours) * HOUR_S
         )
         by_hand = HomePromise(BY_HAND, SetPromise(event=ref(number), power_w=500))
-        steps += [Step(at(day - 1, 21), announced), Step(at(day - 1, 21), by_hand)]
-    steps.append(Step(at(4, 7), ref(0)))
+        steps += [ScriptStep(at(day - 1, 21), announced), ScriptStep(at(day - 1, 21), by_hand)]
+    steps.append(ScriptStep(at(4, 7), ref(0)))
     for number in (1, 2):
         _, day, _, called = EVENTS[number]
         call = CallReserve(event=ref(number), start_s=at(day, called.start), is_test=number == 2)
-        steps.append(Step(at(day, called.start - calls_ahead_h), call))
+        steps.append(ScriptStep(at(day, called.start - calls_ahead_h), call))
     return Script(FUNDS_NANO, steps)
 
 
@@ -220,7 +224,7 @@ def check_money(town):
     with closing(open_views(town)) as database:
         for home in HOMES:
             moved = Views(database).movements(town.party(home), 0, 2**40)
-            assert [each.amount_nano for each in moved if each.kind is Kind.SERVICES] == [
+            assert [each.amount_nano for each in moved if each.kind is MovementKind.SERVICES] == [
                 *filter(None, net[home])
             ]
 

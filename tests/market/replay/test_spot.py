@@ -12,7 +12,7 @@ from market.agents.household import HomeBattery, Household
 from market.agents.simulated import Surroundings
 from market.commands.market.replay import _show
 from market.local_time import day_start_s
-from market.replay.baselines import Cost, Situation, by_one_planner
+from market.replay.baselines import Cost, HomeScenario, by_one_planner
 from market.replay.result import TownResult
 from market.replay.town import open_town
 from market.tariffs.files import read_tariff
@@ -46,7 +46,7 @@ def planned(file):
     start_s = day_start_s(date(2024, 6, 9), tariff.zone)
     around = Surroundings(range(start_s, start_s + 7_200, 3_600), tariff.zone, [0, 0], [0, 0], None)
     home = Household(home="a", meter="a", battery=HomeBattery(capacity_kwh=5.0, power_kw=1.0))
-    return by_one_planner(tariff, [Situation(home, around, DeviceState())])
+    return by_one_planner(tariff, [HomeScenario(home, around, DeviceState())])
 
 
 def test_the_planner_feeds_in_from_a_battery_as_homes_can(tmp_path):

@@ -6,7 +6,7 @@ from sqlalchemy import update
 
 from chaincode.api.execution import Status
 from market.store import blocks, indexer
-from market.store.blocks import Call, Reader
+from market.store.blocks import BlockTransaction, Reader
 from market.store.database import explorer_state
 from market.store.indexer import Indexer
 from market.store.search import Search
@@ -124,6 +124,10 @@ def test_nobody_is_named_for_what_they_have_not_signed(town):
     )
     done = TransactionResult(sha256(signed.body).hexdigest(), Status.OK, b"")
     forged = TransactionResult(done.tx_id, Status.REFUSED, b'{"code":"SIGNATURE_REFUSED","details":{}}')
-    assert Call(0, signed, done, ()).introduced() == party("ann")
-    assert Call(0, signed, forged, ()).client_id == Call(0, signed, forged, ()).introduced() == ""
-    assert Call(0, replace(signed, certificates=bob.chain), done, ()).introduced() == ""
+    assert BlockTransaction(0, signed, done, ()).introduced() == party("ann")
+    assert (
+        BlockTransaction(0, signed, forged, ()).client_id
+        == BlockTransaction(0, signed, forged, ()).introduced()
+        == ""
+    )
+    assert BlockTransaction(0, replace(signed, certificates=bob.chain), done, ()).introduced() == ""

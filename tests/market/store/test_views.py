@@ -2,7 +2,7 @@
 
 from chaincode.accounts.records import Account, Party
 from chaincode.metering.records import HomePeriod, Period, PeriodRef, Sums, SumsRef, Trades
-from market.store.records import Kind
+from market.store.records import MovementKind
 from market.store.views import Views
 from tests.market.store.town import (
     DAY_S,
@@ -47,13 +47,13 @@ async def test_a_balance_is_that_of_the_account(town, views):
 def test_each_movement_names_its_reason_and_its_transaction(town, views):
     found = views.movements(ANN, 0, town.end_s + DAY_S)
     assert [(each.kind, each.subject, each.amount_nano) for each in found] == [
-        (Kind.PAID_IN, "first", RICH_NANO),
-        (Kind.TRANSFER, BOB, -5),
-        (Kind.SESSION, SESSION, -sum(100 * (INSIDE + hour) for hour in range(24))),
-        (Kind.ORDERS, MARKET, -100 * INSIDE),
-        (Kind.BILL, str(town.day_s), -1_000),
-        (Kind.BILL, str(town.day_s), 300),
-        (Kind.TRANSFER, BOB, 1),
+        (MovementKind.PAID_IN, "first", RICH_NANO),
+        (MovementKind.TRANSFER, BOB, -5),
+        (MovementKind.SESSION, SESSION, -sum(100 * (INSIDE + hour) for hour in range(24))),
+        (MovementKind.ORDERS, MARKET, -100 * INSIDE),
+        (MovementKind.BILL, str(town.day_s), -1_000),
+        (MovementKind.BILL, str(town.day_s), 300),
+        (MovementKind.TRANSFER, BOB, 1),
     ]
     assert [bool(each.moved.tx_id) for each in found] == [True, True, True, False, False, False, True]
 

@@ -14,7 +14,7 @@ from chaincode.api.records import encode
 from identity import files
 from market.billing.bank.bookkeeping import make_export
 from market.billing.bank.files import write_bank_files
-from market.billing.bank.items import Books
+from market.billing.bank.items import Receivables
 from market.billing.invoicing.documents import read_issued
 from market.office.bank import BankDesk
 from market.office.bookkeeping import ask_ledger, tables_of
@@ -41,7 +41,7 @@ class Months:
         await self.desk.statement([("file", document(*entries, **more))], book=True)
 
     async def export(self, first):
-        issued, books = read_issued(self.folder), Books(self.folder)
+        issued, books = read_issued(self.folder), Receivables(self.folder)
         ledger, problems = await ask_ledger(issued, books, self.hamlet.bank)
         export = make_export(first, issued, books, ledger)
         return replace(export, problems=export.problems + problems)

@@ -18,8 +18,8 @@ from market.office import bank_files
 from market.office.customers import customers_of
 from tests.market.billing.bank.office import AMOUNTS, CUSTOMERS, Office, collected, issue, returned
 from tests.market.billing.bank.statements import detail, entry, transfer
-from tests.market.billing.bank.test_again import NEW_IBAN
 from tests.market.billing.bank.test_checks import TURKISH, mandate
+from tests.market.billing.bank.test_follow_ups import NEW_IBAN
 from tests.market.billing.hamlet import TODAY
 
 LATE = date(2026, 3, 20)

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from market.billing.invoicing.corrections import changes_of
 from market.billing.invoicing.issuer import Issuer
 from market.billing.invoicing.months import Month, days_of, months_later
-from market.billing.invoicing.other_days import TariffDay
+from market.billing.invoicing.off_ledger_days import TariffDay
 from market.local_time import day_start_s
 from market.tariffs.tariff import Tariff
 from tests.market.billing.hamlet import CUSTOMERS

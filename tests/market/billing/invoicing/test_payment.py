@@ -3,7 +3,7 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from market.billing.invoicing.payment import Payment, split_payment
+from market.billing.invoicing.payment import InvoicePayment, split_payment
 from market.tariffs.invoice_lines import NANO_PER_CENT
 from tests.market.billing.invoicing.test_issuer import EURO, account
 
@@ -36,7 +36,7 @@ MONTH = st.tuples(
 @given(st.lists(MONTH, min_size=1, max_size=8), st.integers(0, EURO))
 def test_over_all_invoices_the_bank_moves_their_sum_and_the_account_has_its_deposit(months, deposit_nano):
     balance_nano, early_nano, invoiced_cents, moved_cents = deposit_nano, 0, 0, 0
-    last = Payment(due_cents=0, ledger_nano=0, carried_cents=0, left_nano=0)
+    last = InvoicePayment(due_cents=0, ledger_nano=0, carried_cents=0, left_nano=0)
     for billed_nano, beside_cents, next_nano, locked_nano, has_bank in [*months, (0, 0, 0, 0, True)]:
         balance_nano -= billed_nano - early_nano + next_nano
         early_nano, total_cents = next_nano, billed_nano // NANO_PER_CENT + beside_cents

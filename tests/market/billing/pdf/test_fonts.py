@@ -10,7 +10,7 @@ from typer.testing import CliRunner
 from chaincode.api.records import encode
 from market.billing.pdf.fonts import choose_fonts
 from market.billing.pdf.invoice_pdf import draw_invoice
-from market.billing.pdf.paper import Paper
+from market.billing.pdf.paper import PdfDocument
 from market.billing.pdf.particulars import missing_fonts
 from market.commands.bill.main import app
 from tests.market.billing.hamlet import CUSTOMERS
@@ -26,7 +26,7 @@ def named(folder, *lines):
 
 def written(text):
     """Return a page with a text, and the glyphs that the page uses."""
-    with Paper("en", text) as paper:
+    with PdfDocument("en", text) as paper:
         paper.add_page()
         paper.put(text, size=12)
         used = [glyph.glyph_name for font in paper.fonts.values() for glyph, _ in font.subset.items()]

@@ -18,7 +18,7 @@ from market.billing.bank.collection import Collection, record_received
 from market.billing.bills.proof import check_proof
 from market.grid.baselines import digest_of
 from market.grid.operator import read_board, read_event
-from market.replay.grid import GridScript, HomeOptIn, HomePromise, Step
+from market.replay.grid import GridScript, HomeOptIn, HomePromise, ScriptStep
 from market.service.duties.grid_services import (
     audit_event,
     fix_baselines,
@@ -26,7 +26,7 @@ from market.service.duties.grid_services import (
     serve_grid,
 )
 from market.service.views import keeping_views, open_views
-from market.store.records import Kind
+from market.store.records import MovementKind
 from market.store.views import Views
 from market.town.agenda import INCOMPLETE
 from market.town.clock import ReplayClock
@@ -57,17 +57,25 @@ EVENT = EventRef(organisation="town", programme_id="evening", start_s=at(EVENT_D
 WINDOW = EventRef(organisation="town", programme_id="reserve", start_s=at(RESERVE_DAY, 16))
 
 STEPS = [
-    Step(at(EVENT_DAY, 9), OpenProgramme(programme_id="evening", terms=EVENING)),
-    Step(at(EVENT_DAY, 9), OpenProgramme(programme_id="reserve", terms=RESERVE)),
-    *(Step(at(EVENT_DAY, 9), HomeOptIn(h, p, 2_000)) for h in ("ann", "bob") for p in ("evening", "reserve")),
-    Step(at(EVENT_DAY, 10), Announce(programme_id="evening", start_s=EVENT.start_s, duration_s=2 * HOUR_S)),
-    Step(at(EVENT_DAY, 10), Announce(programme_id="reserve", start_s=WINDOW.start_s, duration_s=4 * HOUR_S)),
+    ScriptStep(at(EVENT_DAY, 9), OpenProgramme(programme_id="evening", terms=EVENING)),
+    ScriptStep(at(EVENT_DAY, 9), OpenProgramme(programme_id="reserve", terms=RESERVE)),
     *(
-        Step(at(EVENT_DAY, 10), HomePromise(home, SetPromise(event=ref, power_w=2_000)))
+        ScriptStep(at(EVENT_DAY, 9), HomeOptIn(h, p, 2_000))
+        for h in ("ann", "bob")
+        for p in ("evening", "reserve")
+    ),
+    ScriptStep(
+        at(EVENT_DAY, 10), Announce(programme_id="evening", start_s=EVENT.start_s, duration_s=2 * HOUR_S)
+    ),
+    ScriptStep(
+        at(EVENT_DAY, 10), Announce(programme_id="reserve", start_s=WINDOW.start_s, duration_s=4 * HOUR_S)
+    ),
+    *(
+        ScriptStep(at(EVENT_DAY, 10), HomePromise(home, SetPromise(event=ref, power_w=2_000)))
         for home in ("ann", "bob")
         for ref in (EVENT, WINDOW)
     ),
-    Step(at(RESERVE_DAY, 16), CallReserve(event=WINDOW, start_s=at(RESERVE_DAY, 17))),
+    ScriptStep(at(RESERVE_DAY, 16), CallReserve(event=WINDOW, start_s=at(RESERVE_DAY, 17))),
 ]
 
 
@@ -174,7 +182,9 @@ async def test_earnings_are_the_same_on_ledger_read_model_invoice_table_bank_fil
         await keeper.caught_up()
         database = open_views(town)
         moved = [
-            each for each in Views(database).movements("town.bob", 0, 2**40) if each.kind is Kind.SERVICES
+            each
+            for each in Views(database).movements("town.bob", 0, 2**40)
+            if each.kind is MovementKind.SERVICES
         ]
         database.close()
         assert [(each.subject, each.amount_nano) for each in moved] == [

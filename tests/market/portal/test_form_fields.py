@@ -1,6 +1,6 @@
 import pytest
 
-from market.portal.typed import CELSIUS, KW, KWH, PERCENT, read_number
+from market.portal.form_fields import CELSIUS, KW, KWH, PERCENT, read_number
 
 
 @pytest.mark.parametrize(

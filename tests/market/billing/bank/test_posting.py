@@ -6,9 +6,9 @@ import shutil
 import pytest
 
 from market.billing.bank.collection import Collection, record_received, take_out
-from market.billing.bank.counting import COUNTED
 from market.billing.bank.files import write_bank_files
 from market.billing.bank.planning import read_invoices
+from market.billing.bank.posting import COUNTED
 from market.billing.invoicing.numbering import Gap, InvoicesHeld, write_gap
 from market.office.bank import catch_up
 from network.client import ClientError

@@ -14,7 +14,7 @@ from typing import Final
 import numpy as np
 
 from market.billing.bills.billed import BilledPeriod
-from market.billing.bills.services import Served, lines_of
+from market.billing.bills.services import ServicePayment, lines_of
 from market.billing.invoicing.home_month import DayFigures, HomeMonth, reconcile
 from market.local_time import Ints
 from market.tariffs.invoice_lines import Delivered, InvoiceLine, make_invoice
@@ -40,7 +40,7 @@ class TariffDay:
     metered_wh: Ints
     paid_nano: Ints
     estimated: bool = False
-    served: Sequence[Served] = ()
+    served: Sequence[ServicePayment] = ()
 
 
 def is_withdrawn(billed: BilledPeriod) -> bool:

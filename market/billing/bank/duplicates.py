@@ -12,20 +12,20 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from market.billing.bank.camt import Statement
-from market.billing.bank.journal import Journal, Movement, Source
+from market.billing.bank.camt import BankStatement
+from market.billing.bank.journal import Journal, Movement, MovementSource
 from market.billing.bank.orders import Order
 
 NEAR_DAYS: Final = 3
 """Largest difference between the dates of one payment in the two kinds of document, days."""
 
 
-def identified(statement: Statement, batches: Mapping[str, Sequence[Order]]) -> Iterator[Movement]:
+def identified(statement: BankStatement, batches: Mapping[str, Sequence[Order]]) -> Iterator[Movement]:
     """Yield a statement's movements with IDs; a lump sum that is one of our batches is split up."""
     summary, seen = statement.summary, Counter[tuple[object, ...]]()
     for movement in (part for each in statement.movements for part in _parts(each, batches)):
         # A statement has whole days, under a new ID at each download. Notifications come one by one.
-        document = summary.statement_id if summary.source is Source.NOTIFICATION else ""
+        document = summary.statement_id if summary.source is MovementSource.NOTIFICATION else ""
         where = (summary.iban, summary.source.value, movement.entry_ref or document, str(movement.day))
         seen[marks := (*where, movement.cents, *_content(movement))] += 1
         digest = hashlib.sha256("\n".join(map(str, (*marks, seen[marks]))).encode())
@@ -70,7 +70,7 @@ class Repeats:
     def add(self, movement: Movement) -> None:
         """Add a movement to the index."""
         self._known.add(movement.movement_id)
-        if movement.source is not Source.CLERK:
+        if movement.source is not MovementSource.CLERK:
             self._by_amount[movement.cents].append(movement)
             self._by_entry[movement.entry_cents].append(movement)
 
@@ -138,7 +138,7 @@ def _may_be_same(one: Movement, other: Movement) -> bool:
     if one.day == other.day:
         return not _differ(one.iban, other.iban) and not _differ(one.end_to_end_id, other.end_to_end_id)
     # An instant payment may be notified on Saturday, and stand in Monday's statement.
-    is_notified_first = (one.day < other.day) == (one.source is Source.NOTIFICATION)
+    is_notified_first = (one.day < other.day) == (one.source is MovementSource.NOTIFICATION)
     return is_notified_first and _content(one) == _content(other) and one.is_transfer == other.is_transfer
 
 

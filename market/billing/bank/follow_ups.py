@@ -11,7 +11,7 @@ from market.billing.bank import pain, rules
 from market.billing.bank.arrears import STATEMENT_DAYS, is_unanswered
 from market.billing.bank.booking import claims_of
 from market.billing.bank.collection import take_out
-from market.billing.bank.items import Books, Claim, State
+from market.billing.bank.items import Claim, Receivables, State
 from market.billing.bank.orders import end_to_end_id
 from market.billing.bank.planning import Checker, read_invoices
 from market.billing.bank.reasons import PASSING, reason_in_words
@@ -23,7 +23,7 @@ from market.billing.invoicing.numbering import BANK, last_banked
 from market.endpoint import LedgerClient
 
 
-class LaterFile(NamedTuple):
+class FollowUpFile(NamedTuple):
     """A checked file for the bank that is not written yet."""
 
     name: str
@@ -32,8 +32,14 @@ class LaterFile(NamedTuple):
 
 
 def plan_file(
-    books: Books, numbers: Sequence[int], customers: Customers, today: date, *, is_debit: bool, anyway: bool
-) -> LaterFile:
+    books: Receivables,
+    numbers: Sequence[int],
+    customers: Customers,
+    today: date,
+    *,
+    is_debit: bool,
+    anyway: bool,
+) -> FollowUpFile:
     """Return a file that collects or refunds the open amounts of invoices, using current bank details.
 
     A debit is dated after the notice period. With `anyway` the clerk overrides the warnings against a retry.
@@ -66,7 +72,7 @@ def plan_file(
     kind = "again" if is_debit else "refund"
     taken = (file.name.split(".")[0][len(kind) + 1 :] for file in (books.folder / BANK).glob(f"{kind}-*"))
     last = max(map(int, filter(str.isdecimal, taken)), default=0)
-    return LaterFile(f"{kind}-{last + 1}.xml", instructions, content)
+    return FollowUpFile(f"{kind}-{last + 1}.xml", instructions, content)
 
 
 def _hindrance(claim: Claim, today: date, *, is_debit: bool) -> str:
@@ -105,7 +111,7 @@ def _warning(claim: Claim, it: pain.Instruction, *, is_in_doubt: bool) -> str:
     return f"came back ({item.reason or 'MS03'}). {reason_in_words(item.reason)} Enter a new {needed}"
 
 
-async def write_file(books: Books, file: LaterFile, client: LedgerClient) -> None:
+async def write_file(books: Receivables, file: FollowUpFile, client: LedgerClient) -> None:
     """Write a follow-up file; as the settlement agent, holding the folder's lock.
 
     Earnings that a refund pays leave the ledger first, unless they did so for an earlier order.

@@ -5,7 +5,7 @@ import pytest
 
 from chaincode.accounts.records import Party
 from chaincode.metering.records import Period, PeriodRef
-from market.replay.answers import KeptAnswers
+from market.replay.query_cache import QueryCache
 from market.service.duties.opening import AHEAD, open_days
 from network.client import Refused
 from tests.market.service.town import FIRST, make_town, opened, start_s
@@ -26,7 +26,7 @@ class Counter:
 
 async def test_each_query_is_sent_once_per_block():
     ledger = Counter()
-    kept = KeptAnswers(ledger, lambda: ledger.height)
+    kept = QueryCache(ledger, lambda: ledger.height)
 
     async def ask():
         return [await kept.evaluate("accounts:read", Party(party_id=each), int) for each in ("t.a", "t.b")]
@@ -38,7 +38,7 @@ async def test_each_query_is_sent_once_per_block():
 
 async def test_an_answer_that_a_block_overtakes_is_not_kept():
     ledger, party = Counter(), Party(party_id="t.a")
-    kept = KeptAnswers(ledger, lambda: ledger.height)
+    kept = QueryCache(ledger, lambda: ledger.height)
     late = ledger.may_answer = asyncio.Event()
     slow = asyncio.create_task(kept.evaluate("accounts:read", party, int))
     await asyncio.sleep(0)
@@ -52,7 +52,7 @@ async def test_an_answer_that_a_block_overtakes_is_not_kept():
 
 async def test_what_was_not_found_is_found_once_its_transaction_is_answered(tmp_path):
     async with opened(make_town(tmp_path / "town")) as market:
-        kept = KeptAnswers(market.utility, market.clock.height)
+        kept = QueryCache(market.utility, market.clock.height)
         ref = PeriodRef(organisation="town", slot_start_s=start_s(FIRST + timedelta(days=AHEAD)))
         await market.clock.wait_until(start_s(FIRST))
         for _ in range(2):

@@ -17,7 +17,7 @@ from market.store.dropped_books import book_results, request_results
 from network.client import AsyncClient, Event, Refused
 
 
-class Told(NamedTuple):
+class EventWithRecords(NamedTuple):
     """An event, and the records that it stands for: bills of a session, fills of a book, a period's sums."""
 
     event: Event
@@ -34,18 +34,20 @@ async def blocks(client: AsyncClient, from_height: int) -> AsyncGenerator[list[E
             block = []
 
 
-async def with_records(client: AsyncClient, event: Event, archive: LedgerClient | None = None) -> Told:
+async def with_records(
+    client: AsyncClient, event: Event, archive: LedgerClient | None = None
+) -> EventWithRecords:
     """Read the records that an event names; `archive` also answers for dropped periods."""
     match event.contract, event.name:
         case "transactive", "settled":
-            return Told(event, await session_bills(client, event.read(Settled).session_id))
+            return EventWithRecords(event, await session_bills(client, event.read(Settled).session_id))
         case "auction", "book_settled":
-            return Told(event, await book_results(client, event))
+            return EventWithRecords(event, await book_results(client, event))
         case "auction", "request_closed":
-            return Told(event, await request_results(client, event))
+            return EventWithRecords(event, await request_results(client, event))
         case "metering", "summed":
-            return Told(event, await _sums(archive or client, event.read(Summed)))
-    return Told(event)
+            return EventWithRecords(event, await _sums(archive or client, event.read(Summed)))
+    return EventWithRecords(event)
 
 
 async def _sums(client: LedgerClient, stated: Summed) -> list[bytes]:

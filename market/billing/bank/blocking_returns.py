@@ -7,7 +7,7 @@ from typing import Final
 
 import stdnum.iban
 
-from market.billing.bank.checks import Fault
+from market.billing.bank.checks import FieldFault
 from market.billing.bank.journal import read_journal
 from market.billing.bank.orders import Order
 from market.billing.bank.pain import Instruction
@@ -17,7 +17,7 @@ FIELDS: Final = ("iban.returned", "mandate.returned")
 """The fields of the faults that the clerk may override."""
 
 
-class Ended:
+class BlockingReturns:
     """The returns that block later payments, until a statement shows that such a payment succeeded."""
 
     def __init__(self, folder: Path, orders: Sequence[Order]) -> None:
@@ -37,7 +37,7 @@ class Ended:
                     if back.day >= order.day or not _stops(back, reason, order.mandate)
                 ]
 
-    def faults(self, it: Instruction) -> list[Fault]:
+    def faults(self, it: Instruction) -> list[FieldFault]:
         """Return the latest return that blocks a payment, as a fault, if there is one."""
         mandate = it.customer.mandate.reference if it.customer.mandate and it.cents > 0 else ""
         for order, reason in reversed(self._returns.get(stdnum.iban.compact(it.customer.iban), [])):
@@ -46,7 +46,7 @@ class Ended:
                 what = (
                     f"the payment of invoice {order.number} came back ({reason}). {reason_in_words(reason)}"
                 )
-                return [Fault(field, f"{what} Enter a new {needed}, or release the payment")]
+                return [FieldFault(field, f"{what} Enter a new {needed}, or release the payment")]
         return []
 
 

@@ -20,8 +20,8 @@ from chaincode.api.errors import UnknownFunction
 from chaincode.api.records import split_party
 from identity import files
 from market.billing.bank.collection import find_payments
-from market.billing.bank.items import Books, Claim, State
-from market.billing.bank.journal import Received, Step, append
+from market.billing.bank.items import Claim, Receivables, State
+from market.billing.bank.journal import JournalStep, Received, append
 from market.billing.bank.waiting import waiting_numbers
 from market.billing.invoicing.numbering import BANK, state_format
 from market.endpoint import LedgerClient
@@ -35,7 +35,7 @@ COUNTED: Final = "counted.json"
 AT_ONCE: Final = 16
 
 
-class Tally(msgspec.Struct, array_like=True):
+class LedgerTally(msgspec.Struct, array_like=True):
     """The payments of one debt that the ledger has recorded.
 
     Fields
@@ -58,7 +58,7 @@ class Debt:
     party_id: str
     reference: str
     claims: list[Claim]
-    tally: Tally
+    tally: LedgerTally
 
     @property
     def whole_nano(self) -> int:
@@ -106,7 +106,7 @@ def _paid_nano(claim: Claim) -> int:
     return ledger_nano * min(max(claim.paid_cents, 0), due_cents) // due_cents
 
 
-async def learn(books: Books, client: LedgerClient, today: date) -> None:
+async def learn(books: Receivables, client: LedgerClient, today: date) -> None:
     """Add to the journal the payments that only the ledger knows; as the settlement agent, under the lock."""
     tallies = _read_tallies(books.folder)
     debts = list(_debts(books, tallies))
@@ -117,7 +117,7 @@ async def learn(books: Books, client: LedgerClient, today: date) -> None:
     if received:
         received += list(_received_beside(books, debts, {each.number for each in received}))
         state_format(books.folder)
-        append(books.folder, step := Step(booked_on=today, received=tuple(received)))
+        append(books.folder, step := JournalStep(booked_on=today, received=tuple(received)))
         books.follow(books.journal.after(step))
     for debt in changed:
         debt.tally.wanted_nano = debt.tally.counted_nano
@@ -127,7 +127,7 @@ async def learn(books: Books, client: LedgerClient, today: date) -> None:
         _write_tallies(books.folder, tallies)
 
 
-async def count(books: Books, client: LedgerClient) -> list[str]:
+async def count(books: Receivables, client: LedgerClient) -> list[str]:
     """Post new journal payments to the ledger, after `learn`; return a message for each refusal."""
     tallies = _read_tallies(books.folder)
     due = [each for each in _debts(books, tallies) if each.is_due]
@@ -148,13 +148,13 @@ async def count(books: Books, client: LedgerClient) -> list[str]:
     return waiting
 
 
-def uncounted(books: Books) -> list[int]:
+def uncounted(books: Receivables) -> list[int]:
     """Return the invoices whose payments or returns the ledger still lacks."""
     debts = _debts(books, _read_tallies(books.folder))
     return sorted(claim.head.number for debt in debts if debt.is_due for claim in debt.claims)
 
 
-async def debts_on_ledger(books: Books, client: LedgerClient) -> list[Debt]:
+async def debts_on_ledger(books: Receivables, client: LedgerClient) -> list[Debt]:
     """Return all debts with the amounts that the ledger has recorded for them; for a control sum."""
     debts = list(_debts(books, {}))
     await _read_ledger(client, debts)
@@ -222,7 +222,7 @@ def _received(debt: Debt) -> Iterator[Received]:
                 yield Received(number=claim.head.number, cents=due_cents * counted_nano // debt.whole_nano)
 
 
-def _received_beside(books: Books, debts: Sequence[Debt], received: set[int]) -> Iterator[Received]:
+def _received_beside(books: Receivables, debts: Sequence[Debt], received: set[int]) -> Iterator[Received]:
     """Yield the invoices of a received run that have no part on the ledger, such as fixed charges alone.
 
     They leave no trace of their own. A direct debit counts with the others of its file, and a transfer only
@@ -245,7 +245,7 @@ def _numbers(reference: str) -> range:
     return range(first, last + 1)
 
 
-def _debts(books: Books, tallies: dict[str, Tally]) -> Iterator[Debt]:
+def _debts(books: Receivables, tallies: dict[str, LedgerTally]) -> Iterator[Debt]:
     for file in sorted((books.folder / BANK).glob("owed-*.json")):
         reference = file.stem.replace("owed", "invoices")
         by_home: dict[str, list[Claim]] = {}
@@ -253,16 +253,18 @@ def _debts(books: Books, tallies: dict[str, Tally]) -> Iterator[Debt]:
             if claim.head.payment.ledger_nano > 0:
                 by_home.setdefault(claim.head.party_id, []).append(claim)
         for party_id, claims in by_home.items():
-            yield Debt(party_id, reference, claims, tallies.setdefault(f"{party_id}/{reference}", Tally()))
+            yield Debt(
+                party_id, reference, claims, tallies.setdefault(f"{party_id}/{reference}", LedgerTally())
+            )
 
 
-def _read_tallies(folder: Path) -> dict[str, Tally]:
+def _read_tallies(folder: Path) -> dict[str, LedgerTally]:
     try:
-        return msgspec.json.decode((folder / COUNTED).read_bytes(), type=dict[str, Tally])
+        return msgspec.json.decode((folder / COUNTED).read_bytes(), type=dict[str, LedgerTally])
     except (FileNotFoundError, msgspec.MsgspecError):
         return {}  # it is rebuilt from the ledger
 
 
-def _write_tallies(folder: Path, tallies: dict[str, Tally]) -> None:
-    kept = {name: each for name, each in tallies.items() if each != Tally()}
+def _write_tallies(folder: Path, tallies: dict[str, LedgerTally]) -> None:
+    kept = {name: each for name, each in tallies.items() if each != LedgerTally()}
     files.replace(folder / COUNTED, msgspec.json.encode(kept), mode=files.PRIVATE)

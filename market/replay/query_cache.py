@@ -12,7 +12,7 @@ from network.client import Event, Receipt, Refused
 T = TypeVar("T", bound=Record)
 
 
-class KeptAnswers:
+class QueryCache:
     """A `LedgerClient` that sends each query once per block. Callers share an answer, and must not change it.
 
     An answer follows from the newest block alone. `height` tells the ledger's height without delay, so a
