@@ -280,6 +280,7 @@ MOVED: dict[str, str] = {
     "market.portal.typed": "market.portal.form_fields",
     "market.backup.places": "market.backup.settings_edits",
     "market.portal.console.words:Problem": "market.portal.console.words:ConsoleError",
+    "market.replay.grid:HomePromise": "market.replay.grid:ScriptedPromise",
     "market.tariffs.tariff:PUBLISHED": "market.tariffs.files",
     "market.tariffs.tariff:published_names": "market.tariffs.files",
     "market.tariffs.tariff:read_tariff": "market.tariffs.files",

@@ -170,7 +170,7 @@ def _require_possible(town: Town, facts: Facts, wishes: RestoreOptions) -> None:
 
 
 def _require_gone(town: Town, facts: Facts) -> None:
-    """Refuse while the old market can be seen to run: on this machine, or at its own ledger's address."""
+    """Refuse if the old market is still running: on this machine, or at its own ledger's address."""
     where = ""
     with suppress(WattloomError, OSError):
         old = Town(Path(facts.folder))

@@ -104,7 +104,7 @@ def prune(newest: BackupResult, keep: int) -> list[Path]:
 
 
 def named_elsewhere(town: Town) -> list[str]:
-    """Return the settings that name something outside the town's folder, which no backup holds."""
+    """Return the settings that point outside the town's folder, to files that no backup holds."""
     settings = town.settings
     named = {
         "tariff": settings.tariff,

@@ -5,7 +5,7 @@ from enum import StrEnum
 
 
 class Channel(StrEnum):
-    """What a column measures."""
+    """The quantity that a column measures."""
 
     LOAD = "load"
     PV = "pv"

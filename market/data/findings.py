@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 
 class Treatment(StrEnum):
-    """How the reader treated a column, a kind of row, a register or a title line."""
+    """The reader's treatment of a column, a kind of row, a register or a title line."""
 
     UNDERSTOOD = "understood"
     IGNORED = "ignored"

@@ -126,9 +126,8 @@ def _secret(town: Town) -> bytes:
 def _explain(error: HTTPException) -> ResponseReturnValue:
     """Return an error as HTML or JSON, as requested."""
     code = error.code or 500
-    if isinstance(
-        error, SecurityError
-    ):  # an HTML page needs links, which cannot be built for an untrusted host
+    # An HTML page needs links, which cannot be built for an untrusted host.
+    if isinstance(error, SecurityError):
         return "This portal has another name: see its --url.\n", code, {"Content-Type": "text/plain"}
     if request.path.endswith(".json"):
         return jsonify(error=HTTPStatus(code).phrase), code

@@ -30,7 +30,7 @@ class Portal:
 
     Attributes
     ----------
-    now_s : the market's time, Unix seconds; in a replay it is not life's
+    now_s : the market's time, Unix seconds; in a replay it is not the real time
     ledger : tells how to reach the ledger, for people's own orders
     tasks : supervises the portal's background tasks; their checks stand in the town's list
     guesses : wrong passwords or codes for a name from one source, such as a network

@@ -19,7 +19,7 @@ FIRST: Final = date(2026, 5, 4)
 
 
 def generated_homes(town: Path, *, homes: int, days: int) -> Path:
-    """Return a file of homes beside a town's folder, with the days that it needs to trade so many.
+    """Return a file of generated homes beside a town's folder, long enough to trade for `days` days.
 
     Raises `SettingsError` if the town has fewer homes or days already.
     """

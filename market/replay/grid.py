@@ -23,7 +23,7 @@ class HomeOptIn(NamedTuple):
     power_w: int
 
 
-class HomePromise(NamedTuple):
+class ScriptedPromise(NamedTuple):
     """A home, by its name, promises without an agent."""
 
     home: str
@@ -34,7 +34,7 @@ class ScriptStep(NamedTuple):
     """An action at the end of the first slot that ends at or after `at_s`, before agents plan."""
 
     at_s: int
-    action: OpenProgramme | Announce | CallReserve | HomeOptIn | HomePromise | SetGroup | StateLimits
+    action: OpenProgramme | Announce | CallReserve | HomeOptIn | ScriptedPromise | SetGroup | StateLimits
 
 
 @dataclass
@@ -54,7 +54,7 @@ class GridScript:
     refused: list[tuple[ScriptStep, str]] = field(default_factory=list)
 
     def attach(self, market: Market, *, done_s: int) -> None:
-        """Let a market do the steps after `done_s` at their times."""
+        """Have a market run the steps after `done_s` at their times."""
         waiting = sorted((each for each in self.steps if each.at_s > done_s), key=lambda each: each.at_s)
 
         async def act(at_s: int) -> None:
@@ -88,7 +88,7 @@ class GridScript:
             case HomeOptIn():
                 request = OptIn(programme_id=action.programme_id, power_w=action.power_w)
                 await market.member(action.home).submit("services:opt_in", request)
-            case HomePromise():
+            case ScriptedPromise():
                 await market.member(action.home).submit("services:promise", action.request)
 
 

@@ -44,7 +44,7 @@ class MeasuredHouses:
         return found
 
     def measured(self, homes: Sequence[Household], slot_start_s: int) -> tuple[Ints, Ints] | None:
-        """Return what each home used and could generate in a slot, (N,) Wh each; None after the last day."""
+        """Return each home's use and generation in a slot, (N,) Wh each; None after the last day."""
         if slot_start_s not in self._starts:
             return None
         place = self._starts.index(slot_start_s)
@@ -54,7 +54,7 @@ class MeasuredHouses:
         return load, sun
 
     def measured_in(self, home: Household, slots: range) -> tuple[Ints, Ints]:
-        """Return what a home used and could generate in some slots, (T,) Wh each."""
+        """Return a home's use and available generation in some slots, (T,) Wh each."""
         first = self._starts.index(slots.start)
         places = slice(first, first + len(slots))
         return self._load[home.meter][places], self._sun[home.meter][places]

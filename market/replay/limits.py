@@ -1,4 +1,4 @@
-"""How well a replayed town has kept the grid operator's limits, by its meters."""
+"""Check a replayed town's meter readings against the grid operator's limits."""
 
 from datetime import date, timedelta
 from typing import Final, NamedTuple

@@ -24,7 +24,7 @@ HOMES_IN_A_SECOND: Final = 25
 
 
 def fitting_speed(slot_s: int, homes: int) -> int:
-    """Return how much faster than real time a network can go without falling behind."""
+    """Return the highest multiple of real time at which a network keeps up."""
     return max(1, slot_s // (SLOT_TAKES_S + homes // HOMES_IN_A_SECOND))
 
 

@@ -139,7 +139,7 @@ LEAST_SAVING = 0.01
 
 
 async def result_of(market: Market, first: date, days: int) -> TownResult:
-    """Read what homes were billed for some days, and compute what they could have been."""
+    """Read homes' bills of some days, and compute their baselines."""
     ledger, months = Alone(market.settings.calendar, market.tariff), []
     for month in by_month(first, days):
         statements = market.records.statements(

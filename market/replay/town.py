@@ -72,7 +72,7 @@ class Replayed:
         return next(each.at_s for each in events_of(self.town.settings, after) if each.duty is Duty.BILL)
 
     def is_finished(self) -> bool:
-        """Tell whether the town has lived through its last bill."""
+        """Tell whether the replay has reached its last bill."""
         records = self.town.records()
         last = records.last_entry()
         records.close()

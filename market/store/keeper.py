@@ -1,4 +1,4 @@
-"""The keeper: it follows the ledger, keeps the read model up to date, and builds it anew while it serves.
+"""The keeper follows the ledger, updates the read model, and can rebuild it while it is served.
 
 Each block is applied once, in one transaction together with its height, so a keeper that was killed goes on
 where it was.
@@ -24,7 +24,7 @@ MOST_EVENTS: Final = 5_000
 
 
 class Keeper:
-    """Keeps the read model of one organisation's homes.
+    """Maintains the read model of one organisation's homes.
 
     Parameters
     ----------

@@ -74,7 +74,7 @@ class BookRecord(Record, frozen=True, kw_only=True):
 
 
 class TradeSource(StrEnum):
-    """Where a firm trade was made."""
+    """The origin of a firm trade."""
 
     SESSION = "session"
     ORDERS = "orders"

@@ -49,7 +49,7 @@ class IndexEntry(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def position(self) -> int:
-        """Its key in the index."""
+        """The entry's key in the index."""
         return position_of(self.height, self.place)
 
 

@@ -36,7 +36,7 @@ _HEADER: Final = "begin with a line such as start,eur_per_mwh or start,cents_per
 
 
 class _Columns(NamedTuple):
-    """Where a table has its times and prices; `unit` is the price 1 in nano per Wh."""
+    """The time and price columns of a table; `unit` converts its prices to nano per Wh."""
 
     header: list[str]
     start: int

@@ -35,7 +35,7 @@ class Stage(StrEnum):
 
 
 class Origin(StrEnum):
-    """Where a day's spot prices came from."""
+    """The origin of a day's spot prices."""
 
     EXCHANGE = "exchange"
     PREVIOUS_DAY = "previous-day"

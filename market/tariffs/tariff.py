@@ -94,7 +94,7 @@ class Tariff(Validity, frozen=True, kw_only=True, forbid_unknown_fields=True, di
 
     @property
     def spot_prices(self) -> SpotPrices | None:
-        """Where spot prices are looked up; None: the fallback price holds on all days."""
+        """The source of spot prices; None: the fallback price holds on all days."""
         return vars(self).get("_spot_prices")
 
     def with_spot(self, prices: SpotPrices | None) -> "Tariff":

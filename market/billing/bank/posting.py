@@ -40,7 +40,7 @@ class LedgerTally(msgspec.Struct, array_like=True):
 
     Fields
     ------
-    payments, counted_nano : how many it has, and their sum
+    payments, counted_nano : their number and their sum
     wanted_nano : the journal's sum when the ledger was last brought to it
     is_taken_back : whether the last payment went back
     """
@@ -223,10 +223,9 @@ def _received(debt: Debt) -> Iterator[Received]:
 
 
 def _received_beside(books: Receivables, debts: Sequence[Debt], received: set[int]) -> Iterator[Received]:
-    """Yield the invoices of a received run that have no part on the ledger, such as fixed charges alone.
+    """Yield the invoices of a collected run that leave no trace on the ledger, such as fixed charges alone.
 
-    They leave no trace of their own. A direct debit counts with the others of its file, and a transfer only
-    if the whole run was received.
+    A direct debit counts with the others of its file, and a transfer only if the whole run was received.
     """
     paid_files = {each.file for each in books.orders.values() if each.number in received}
     runs = {debt.reference for debt in debts if any(each.head.number in received for each in debt.claims)}

@@ -1,4 +1,4 @@
-"""What SEPA allows: countries, characters, amounts and days.
+"""SEPA's rules on countries, characters, amounts and days.
 
 Source: European Payments Council, rulebooks and customer-to-PSP guidelines of SCT and SDD Core.
 """

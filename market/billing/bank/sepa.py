@@ -1,4 +1,4 @@
-"""Which invoices go to the utility's bank, as direct debits or as payouts.
+"""Select the invoices that go to the utility's bank, as direct debits or as payouts.
 
 Each payment bears its invoice's reference as its end-to-end ID.
 """

@@ -66,7 +66,7 @@ class PeriodCopy(NamedTuple):
 
 
 class Copies(Protocol):
-    """Where a utility keeps its copies, such as a town's `Records`."""
+    """A utility's store of period copies, such as a town's `Records`."""
 
     def archived(self, slot_start_s: int, homes: Sequence[str] | None = None) -> PeriodCopy | None:
         """Return a period's copy with the leaves of some homes, or of all; None if there is none."""

@@ -36,7 +36,7 @@ class BillingError(WattloomError):
 
 
 class SharingKey(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """How a community shares its surplus.
+    """The rule by which a community shares its surplus.
 
     Fields
     ------

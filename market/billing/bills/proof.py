@@ -202,9 +202,8 @@ class _Wanted:
     def add(self, client: Client, statement: Statement, copies: Copies | None) -> Period:
         """Add the records that prove a statement's bill, and return its period."""
         try:
-            if (
-                statement.period in self.dropped
-            ):  # an archive node would answer, but the state cannot prove it
+            # An archive node would answer, but the state cannot prove it.
+            if statement.period in self.dropped:
                 gone = Archived(
                     organisation=statement.period.organisation, slot_start_s=statement.slot_start_s
                 )

@@ -16,7 +16,7 @@ BATCH = 200
 
 
 class SignedReading(Record, frozen=True, kw_only=True):
-    """What `wattloom meter reading` prints; `signature` is hexadecimal."""
+    """The output of `wattloom meter reading`; `signature` is hexadecimal."""
 
     lfdi: str
     slot_start_s: int

@@ -1,4 +1,7 @@
-"""A home's bill and rebate for each slot, in whole Wh: the basis of invoices, pages and reports."""
+"""A home's bill and rebate for each slot, in whole Wh: the basis of invoices, pages and reports.
+
+The contract's own formula for the rebate is in `chaincode.metering.by_meter`.
+"""
 
 from dataclasses import dataclass, fields
 

@@ -18,7 +18,7 @@ TOTALS = ("net_cents", "vat_cents", "income_cents", "income_vat_cents")
 
 @dataclass(frozen=True, slots=True)
 class InvoicedMonth:
-    """A home's latest invoice of a month, and the differences to it that later invoices have carried."""
+    """A home's latest invoice of a month, with the differences that later invoices have carried."""
 
     latest: IssuedInvoice
     carried: Sequence[Difference] = ()

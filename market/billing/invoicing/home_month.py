@@ -151,9 +151,8 @@ def bill_month(tariff: Tariff, billed: Sequence[BilledPeriod]) -> HomeMonth:
     missing = slots.total_nano + on_trades - named
     agreed = slots.agreed_wh + slots.private_wh
     beyond = slots.metered_wh - agreed
-    unkept = (
-        ~by_meter & (agreed * beyond < 0) & (missing > prices.utility)
-    )  # a smaller amount is rounding within one Wh
+    # A smaller amount is rounding within one Wh.
+    unkept = ~by_meter & (agreed * beyond < 0) & (missing > prices.utility)
     unkept_wh = np.where(unkept, np.minimum(np.abs(agreed), np.abs(beyond)), 0)
     delivered = _with_parts_of_wh(_with_losses(plain, missing * ~by_meter, unkept_wh), missing * by_meter)
     served = [each for period in billed for each in period.served]

@@ -236,9 +236,8 @@ class Issuer:
         self.sent[home].append(document)
         self.new.append(NewInvoice(document, figures))
         if payment.ledger_nano < 0 and (account := self._accounts.get(figures.party_id)):
-            self._accounts[figures.party_id] = account.give(
-                -payment.ledger_nano
-            )  # so that a later month cannot pay it out again
+            # So that a later month cannot pay it out again.
+            self._accounts[figures.party_id] = account.give(-payment.ledger_nano)
 
     def _payment(self, home: str, figures: HomeMonth, asked_cents: int, billed_nano: int) -> InvoicePayment:
         sent = self.sent[home]

@@ -30,8 +30,8 @@ class Month:
     first : its first day
     billed : the periods of all homes; see `read_billed`
     by_tariff : by home and day, the readings of days that the ledger cannot bill
-    reasons : by day, why a home that has neither waits for it, if not for `NO_BILL`
-    left_out : days that only those invoices bill which have them already
+    reasons : by day, why a home has neither a bill nor readings; by default `NO_BILL`
+    left_out : days that are billed only if an earlier invoice already has them
     due : days that the ledger is about to bill again
     organisation : that of the homes; needed with `by_tariff`
     """
@@ -119,7 +119,7 @@ def _whole_days(month: Month, periods: Sequence[BilledPeriod]) -> set[date]:
 
 
 def name_days(days: Sequence[date]) -> list[str]:
-    """Return each stretch of days that follow each other, such as 2026-03-04 to 2026-03-06."""
+    """Return each run of consecutive days as text, such as 2026-03-04 to 2026-03-06."""
     runs = ([day for _, day in run] for _, run in groupby(enumerate(days), lambda at: at[1] - at[0] * DAY))
     return [str(run[0]) if len(run) == 1 else f"{run[0]} to {run[-1]}" for run in runs]
 

@@ -60,7 +60,7 @@ def no_days(tariff: Tariff, party_id: str, slot_s: int) -> HomeMonth:
 def with_other_days(
     tariff: Tariff, month: HomeMonth, by_tariff: Sequence[TariffDay], outside: Sequence[BilledPeriod]
 ) -> HomeMonth:
-    """Return a month with more days, on one invoice: peak and fixed charges are those of all its days.
+    """Add off-ledger days to a month; peak and fixed charges are computed over all its days.
 
     Parameters
     ----------

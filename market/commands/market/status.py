@@ -311,7 +311,7 @@ def bills(
 
 @dataclass(slots=True)
 class _Line:
-    """What a home pays on some days; energy is positive if bought."""
+    """A home's energy and cost over some days; energy is positive if bought."""
 
     days: int = 0
     traded_wh: int = 0

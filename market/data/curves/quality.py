@@ -12,7 +12,7 @@ from market.data.meter_table.words import fold
 
 
 class Quality(IntEnum):
-    """How far a value can be relied on, from worst to best; a worse one never replaces a better one."""
+    """The reliability of a value, from worst to best; a worse one never replaces a better one."""
 
     MISSING = 0
     ESTIMATED = 1

@@ -40,7 +40,7 @@ class Answers:
 
     Attributes
     ----------
-    time_zone : whose clock its times show, such as Europe/Berlin
+    time_zone : of its timestamps, such as Europe/Berlin
     label : which end of each interval a time names
     unit : of the values whose unit it does not name
     dates : the order of dates such as 05/01/2026
@@ -83,8 +83,8 @@ class RawSeries:
     part : the sheet or the member of a zip file in which it begins
     alternates : whether it is a tariff's register, which may be blank while another one counts
     name, kind, subject : what its column and rows say, its rows' kind, and its name in the findings
-    fault : its first cell that is no number, which matters only if the series counts
-    clock_s, offset_s, values, lines, qualities : of each cell; a gap is not a number
+    fault : the error of its first non-numeric cell; raised only if the series is used
+    clock_s, offset_s, values, lines, qualities : of each cell; a gap is NaN
     """
 
     home: str
@@ -137,16 +137,16 @@ class Recording:
 
     Attributes
     ----------
-    given, answers : what a person said; the same with what the layout and the cells add
+    given, answers : the user's answers; the same, completed from the layout and the cells
     zone : the time zone of times without an offset, None if nothing says it
     label : the end of an interval that a time names, None if nothing says it
     sums_repeated_hour : whether the hour that a clock repeats stands there once, with the energy of both
-    faults : the first of each home whose values cannot be used; None: the first fault ends the reading
+    faults : the first error of each skipped home; None: errors are raised instead
     findings : what was understood, ignored and asked, and the warnings
     questions : what must be answered before any value counts
-    meanings, used_meanings : what a person said of columns and kinds of rows, and which of these the file has
+    meanings, used_meanings : the user's `--read` options, and those that matched the file
     used_direction : whether the direction that a person gave was needed
-    states_connections : whether a table has a column for them, as one has that `convert` wrote
+    states_connections : whether a table has a column of connection limits, as `convert` writes
     extent : the first and the last time in a table, also outside of the days that are read
     weather : whether temperature and wind are read, in place of energy
     part : the sheet or the member of a zip file that is being read

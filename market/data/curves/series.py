@@ -34,10 +34,10 @@ class TimeSeries:
     Attributes
     ----------
     start_s, step_s : when the first interval begins, and each one's seconds
-    values : kWh, or what the channel measures; not a number for gaps
+    values : kWh, or what the channel measures; NaN for gaps
     lines : where each value stands in the file, 0 for gaps
     qualities : `Quality` of each value
-    repeats : how many values stand there twice
+    repeats : the number of duplicate values that were dropped
     """
 
     raw: RawSeries

@@ -70,9 +70,8 @@ def find_header(recording: Recording, head: Sequence[Line]) -> Header:
     for layouts in (list(described_in(recording.answers.layouts)), built_in()):
         found = ((at, recognise(layouts, head[at][1], titles)) for at in candidates)
         if known := [(at, each) for at, each in found if each is not None]:
-            place, layout = min(
-                known, key=lambda each: each[1].home_columns
-            )  # a line of IDs is the last choice
+            # A line of IDs is the last choice.
+            place, layout = min(known, key=lambda each: each[1].home_columns)
             break
     others = [line for at, line in enumerate(head[:first]) if at != place]
     return Header(*head[place], others, head[first][0], layout, timed)

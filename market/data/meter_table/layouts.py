@@ -29,7 +29,7 @@ MAX_LAYOUT_BYTES = 1 << 20
 
 
 class ColumnRole(StrEnum):
-    """What a column holds, or what a kind of row is."""
+    """The role of a column, or of a kind of row."""
 
     USE = "use"
     GENERATION = "generation"

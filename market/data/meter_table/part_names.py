@@ -39,7 +39,7 @@ class PartName(NamedTuple):
     directions : those that it states
     hint : those that it may mean
     device : whether it names an appliance
-    described : what a person said of the part
+    described : the user's description of the part
     """
 
     home: str = ""

@@ -37,7 +37,7 @@ class Titles:
     unclear : a line that states a direction in unknown words; empty if there is none
     hint_generation : whether a line that does not count speaks of generation
     hints : for each direction the first title, or name of the part, that speaks of it
-    described : what a person said of the whole part
+    described : the user's description of the whole part
     """
 
     def __init__(

@@ -25,7 +25,7 @@ class Name:
     device : whether it is of one appliance
     energy : whether it has a word such as `value`
     other : why it is no electric energy of the home; empty if it may be
-    assumed : whether only the publisher's habit gives the direction
+    assumed : whether the direction is only the layout's default
     """
 
     directions: frozenset[Channel] = frozenset()

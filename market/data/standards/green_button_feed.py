@@ -49,7 +49,7 @@ class Resource:
 
     @property
     def address(self) -> str:
-        """Its own link; empty if it has none."""
+        """The resource's `self` link; empty if it has none."""
         return "".join(self.links.get("self", ())[:1])
 
     @property

@@ -48,7 +48,7 @@ class Stream(NamedTuple):
 
     @property
     def kwh_per_value(self) -> float:
-        """How many kWh a value of 1 is."""
+        """The factor that converts a value to kWh."""
         return KILOS[self.unit] * (1.0 if self.unit.endswith("h") else self.step_s / 3600)
 
 

@@ -14,7 +14,7 @@ from typing import NamedTuple
 
 
 class DateOrder(StrEnum):
-    """What comes first in a date such as 05/01/2026."""
+    """The order of day and month in a date such as 05/01/2026."""
 
     DAY_FIRST = "day-first"
     MONTH_FIRST = "month-first"

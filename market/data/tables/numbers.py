@@ -23,7 +23,7 @@ class NotANumber(ValueError):
 
 
 class Notation:
-    """How a file writes numbers: `mark` is its decimal mark, None while no cell has shown it.
+    """A file's number format: `mark` is its decimal mark, None while it is unknown.
 
     With `is_stated` a person gave the mark, so the other sign groups thousands.
     `float` alone will not do: it reads 0_9 as 9, and the digits of every script.

@@ -127,7 +127,7 @@ def transaction_page(reader: Reader, height: int, place: int) -> TransactionPage
 
 
 def verdict_on(found: ReadBlock, client: Client) -> tuple[bool | None, str]:
-    """Return whether a block verifies from the genesis on, and the reason if not."""
+    """Return whether a block verifies against the genesis, and the reason if not."""
     try:
         lineage = client.prove_state((), read_lineage(the_portal().town)).lineage
         before = [each for each in lineage.handovers if each.height < found.height]

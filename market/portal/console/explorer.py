@@ -44,7 +44,7 @@ class Query(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Found(msgspec.Struct, frozen=True, kw_only=True):
-    """What a search has found, newest first.
+    """The results of a search, newest first.
 
     Fields
     ------

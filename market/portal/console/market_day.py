@@ -27,7 +27,7 @@ NOTES: Final = 200
 
 
 class Energy(msgspec.Struct, frozen=True, kw_only=True):
-    """What all homes draw and feed in, per slot up to the last that is known; by meters, else by devices.
+    """All homes' import and export per slot, up to the last known; from meters, else from devices.
 
     Fields
     ------
@@ -95,7 +95,7 @@ class MarketDay(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def market_day(portal: Portal, day: date) -> MarketDay:
-    """Return what the utility's databases know of a day."""
+    """Return a day's figures from the utility's databases."""
     slots, settings = portal.slots_of(day), portal.town.settings
     try:
         prices = portal.prices(slots)
@@ -121,7 +121,7 @@ def market_day(portal: Portal, day: date) -> MarketDay:
 
 
 def with_ledger(figures: MarketDay, portal: Portal, client: Client) -> MarketDay:
-    """Add what only the ledger has: residuals, and open books. Raise `ClientError`."""
+    """Add the figures that only the ledger has: residuals and open books. Raise `ClientError`."""
     sessions = [
         replace(each, convergence=_convergence(client, each.session.session_id)) if each.session else each
         for each in figures.sessions

@@ -1,4 +1,4 @@
-"""The console's first page: what needs attention, then a day of the market."""
+"""The console's first page: items that need attention, then a day of the market."""
 
 from collections.abc import Sequence
 from datetime import timedelta

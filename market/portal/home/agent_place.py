@@ -1,4 +1,4 @@
-"""Where a home's agent runs: the family gets a pairing code for its own computer, or moves the agent back."""
+"""The page on which a family moves its agent to its own computer with a pairing code, or back."""
 
 import msgspec
 from flask import Blueprint, abort, redirect, render_template, request, url_for
@@ -21,7 +21,7 @@ bp = Blueprint("agent_place", __name__)
 
 
 class AgentPlace(msgspec.Struct, frozen=True, kw_only=True):
-    """Where the agent runs.
+    """The location of the home's agent.
 
     Fields
     ------
@@ -85,7 +85,7 @@ def move_back() -> ResponseReturnValue:
 @bp.errorhandler(ClientError)
 @bp.errorhandler(FormRefused)
 def refuse(error: ClientError | FormRefused) -> ResponseReturnValue:
-    """Say what went wrong."""
+    """Show the error."""
     return render_template("agent.html", figures=_place(), problem=signing.problem_of(error)), 422
 
 

@@ -22,7 +22,7 @@ USUAL_BATTERY: Final = HomeBattery(capacity_kwh=5.0, power_kw=2.5)
 
 
 class PricedTime(msgspec.Struct, frozen=True, kw_only=True):
-    """What the utility asks and pays during a time, without VAT."""
+    """The utility's import and feed-in prices during a time, without VAT."""
 
     from_s: int
     until_s: int
@@ -31,7 +31,7 @@ class PricedTime(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class DevicesPage(msgspec.Struct, frozen=True, kw_only=True):
-    """All that an agent plans with; `prices` are today's. An agent at home tells no devices."""
+    """An agent's devices and today's `prices`; an agent at home reports no devices."""
 
     battery: HomeBattery | None
     car: HomeCar | None

@@ -33,7 +33,7 @@ ALWAYS_S: Final = 2**40
 
 
 class Erasure(msgspec.Struct, frozen=True, kw_only=True):
-    """What happens if a home asks for erasure today.
+    """The consequences of requesting erasure today.
 
     Fields
     ------

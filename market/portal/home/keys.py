@@ -150,7 +150,7 @@ def hand_back() -> ResponseReturnValue:
 @bp.errorhandler(ClientError)
 @bp.errorhandler(FormRefused)
 def refuse(error: ClientError | FormRefused) -> ResponseReturnValue:
-    """Say what went wrong, above the keys as they are now."""
+    """Show the error above the current keys."""
     return render_template("keys.html", figures=_home_keys(), problem=signing.problem_of(error)), 422
 
 

@@ -80,7 +80,7 @@ def pairing_of(portal: Portal, home: str) -> Pairing | None:
 
 
 def keep(portal: Portal, home: str, pairing: Pairing) -> None:
-    """Write a home's pairing."""
+    """Store a home's pairing."""
     files.replace(_file(portal, home), msgspec.json.encode(pairing), mode=files.PRIVATE)
 
 

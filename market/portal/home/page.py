@@ -19,7 +19,7 @@ LONGEST_AWAY: Final = timedelta(days=366)
 
 
 class MyHomePage(msgspec.Struct, frozen=True, kw_only=True):
-    """What is known of a home, who may sign in for it, and whether agents have order books here."""
+    """A home's settings, its accounts, and whether the market has order books for agents."""
 
     today: date
     household: Household

@@ -43,7 +43,7 @@ PAST_EVENTS: Final = 20
 
 
 class OpenProgramme(msgspec.Struct, frozen=True, kw_only=True):
-    """An open programme; `power_w` is the home's opt-in, or 0."""
+    """An open programme; `power_w` is the power with which the home has opted in, or 0."""
 
     programme_id: str
     terms: Terms
@@ -138,7 +138,7 @@ def outcome_sentence(outcome: EventResult) -> str:
 @bp.errorhandler(ClientError)
 @bp.errorhandler(FormRefused)
 def explain(error: ClientError | FormRefused) -> ResponseReturnValue:
-    """Say why nothing has changed."""
+    """Show why the change was refused."""
     reasons = {
         EventTooLate.code: gettext("It is too late to skip this event: promises are firm."),
         OutsideTerms.code: gettext("This is more than your connection carries, or your agent may trade."),

@@ -23,7 +23,7 @@ from wattloom import DAY_S
 
 
 class TradeKind(StrEnum):
-    """How energy was traded."""
+    """The way in which energy was traded."""
 
     AGREED = "agreed"
     """With neighbours, before delivery."""
@@ -52,7 +52,7 @@ class BillLine(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class BillSlot(msgspec.Struct, frozen=True, kw_only=True):
-    """What a home bought and sold in a slot."""
+    """A home's purchases and sales in a slot."""
 
     start_s: int
     lines: list[BillLine]
@@ -90,7 +90,7 @@ class DayBill(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class DayTotal(msgspec.Struct, frozen=True, kw_only=True):
-    """What a day cost, and whether its reading is an estimate."""
+    """A day's cost, and whether its reading is an estimate."""
 
     day: date
     total_nano: int

@@ -1,4 +1,4 @@
-"""Money: what a home has paid and owes, its bills down to each slot, and what proves them."""
+"""The Money page: a home's payments and debts, its bills down to each slot, and their proofs."""
 
 import csv
 import io
@@ -68,7 +68,7 @@ class ListedInvoice(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Money(msgspec.Struct, frozen=True, kw_only=True):
-    """What the Money page tells.
+    """The data of the Money page.
 
     Fields
     ------

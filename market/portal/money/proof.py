@@ -24,7 +24,7 @@ bp = Blueprint("proof", __name__)
 
 
 class Checked(msgspec.Struct, frozen=True, kw_only=True):
-    """What checking the proof of a day or of a month has found; without a verdict, `problem` says why."""
+    """The result of checking the proof of a day or month; without a verdict, `problem` says why."""
 
     first: date
     is_month: bool

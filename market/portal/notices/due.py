@@ -103,9 +103,8 @@ def _silence(portal: Portal, home: str, now_s: int) -> Iterator[MailNotice]:
             continue
         if days := portal.records.readings(now_s - 2 * FRESH_S, now_s, source=source, home=home):
             heard_s = max(days) + len(days[max(days)][home].net_wh) * portal.town.settings.slot_s
-            if (
-                plan.from_s >= heard_s + patience_s
-            ):  # the service was running: its own downtime is not the home's silence
+            # The service was running: its own downtime is not the home's silence.
+            if plan.from_s >= heard_s + patience_s:
                 text = gettext(
                     "Nothing has come since %(day)s, %(time)s. Check the connection, or tell your utility.",
                     day=weekday(portal.local(heard_s).date()),

@@ -22,7 +22,7 @@ bp = Blueprint("notices", __name__)
 
 
 class Notices(msgspec.Struct, frozen=True, kw_only=True):
-    """Whether the utility sends e-mail, and what who asks has chosen."""
+    """Whether the utility sends e-mail, and the signed-in account's subscription."""
 
     is_offered: bool
     chosen: Subscription | None
@@ -37,7 +37,7 @@ def _homes_only() -> None:
 @bp.get("/account/notices", endpoint="show")
 @bp.get("/account/notices.json", endpoint="as_json")
 def notices() -> PageResponse[Notices]:
-    """Show which notices go to which address."""
+    """Show the account's e-mail notices and their address."""
     return show("notices.html", _notices())
 
 
@@ -77,7 +77,7 @@ def choose() -> ResponseReturnValue:
 @bp.post("/account/notices/confirm")
 @guests_too
 def confirm() -> ResponseReturnValue:
-    """Confirm the address. This takes the account too, so whoever gets a mistyped link can do nothing."""
+    """Confirm the address. This needs the account too, so the recipient of a mistyped link can do nothing."""
     code = request.form.get("code", "")
     if not the_portal().accounts.notices.confirm(the_account().name, code, now_s=int(time.time())):
         return _refuse(gettext("This link is too old, or of another account. Save again to get a new one."))

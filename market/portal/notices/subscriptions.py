@@ -16,7 +16,7 @@ CONFIRM_WITHIN_S: Final = DAY_S
 
 
 class Topic(StrEnum):
-    """What a notice is about."""
+    """The topic of a notice."""
 
     INVOICE = "invoice"
     BILL = "bill"

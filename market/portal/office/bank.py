@@ -38,7 +38,7 @@ SHOWN: Final = 200
 
 
 class Bank(msgspec.Struct, frozen=True, kw_only=True):
-    """What needs the clerk; with a `problem`, payments that only the ledger knows may be missing.
+    """The clerk's open bank items; with a `problem`, payments that only the ledger knows may be missing.
 
     Fields
     ------
@@ -83,13 +83,13 @@ def statement() -> ResponseReturnValue:
 
 @bp.post("/office/bank/assign")
 def assign() -> ResponseReturnValue:
-    """Let a movement pay invoices."""
+    """Assign a movement to invoices."""
     return _book(lambda desk: desk.assign(request.form.get("movement", ""), _numbers(), book=_is_confirmed()))
 
 
 @bp.post("/office/bank/set-aside")
 def set_aside() -> ResponseReturnValue:
-    """Let movements belong to no invoice."""
+    """Detach movements from all invoices."""
     return _book(lambda desk: desk.set_aside(request.form.getlist("movement"), book=_is_confirmed()))
 
 

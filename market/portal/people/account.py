@@ -25,7 +25,7 @@ CODE_KEY: Final = "code_key"
 
 
 class AccountPage(msgspec.Struct, frozen=True, kw_only=True):
-    """What the page tells; `people` are all who may sign in for the home."""
+    """The data of the account page; `people` are all accounts of the home."""
 
     account: Account
     passkeys: list[Passkey]
@@ -58,7 +58,7 @@ def change_password() -> ResponseReturnValue:
 
 @bp.get("/account/codes")
 def offer_codes() -> ResponseReturnValue:
-    """Show the picture that an authenticator app reads."""
+    """Show the QR code for an authenticator app."""
     key = codes.new_key()
     session[CODE_KEY] = key
     return _codes_page(key)
@@ -67,7 +67,7 @@ def offer_codes() -> ResponseReturnValue:
 @bp.post("/account/codes")
 @guests_too
 def ask_for_codes() -> ResponseReturnValue:
-    """Ask for codes from now on, once the app shows the right one."""
+    """Turn one-time codes on, once the app shows the right one."""
     require_password()
     key = session.get(CODE_KEY, b"")
     if codes.step_of(key, request.form.get("code", ""), now_s=int(time.time())) is None:
@@ -82,7 +82,7 @@ def ask_for_codes() -> ResponseReturnValue:
 @bp.post("/account/codes/stop")
 @guests_too
 def stop_codes() -> ResponseReturnValue:
-    """Let the password do alone."""
+    """Turn one-time codes off."""
     require_password()
     the_portal().accounts.ask_for_codes(the_account().name, None)
     return redirect(url_for("account.show"), code=303)
@@ -91,7 +91,7 @@ def stop_codes() -> ResponseReturnValue:
 @bp.post("/account/passkeys/begin")
 @guests_too
 def begin_passkey() -> ResponseReturnValue:
-    """Tell the browser what to make."""
+    """Return the options for creating a passkey."""
     require_password()
     return json_text(the_portal().accounts.passkeys.offer(site(), the_account().name, begin()))
 
@@ -99,7 +99,7 @@ def begin_passkey() -> ResponseReturnValue:
 @bp.post("/account/passkeys")
 @guests_too
 def add_passkey() -> ResponseReturnValue:
-    """Keep what the browser has made."""
+    """Store the passkey that the browser has created."""
     require_password()
     asked, answer = challenge(), request.form.get("answer", "")
     device = request.args.get("device", "")
@@ -131,7 +131,7 @@ def invite_guest() -> ResponseReturnValue:
 
 @bp.post("/account/guests/remove")
 def remove_guest() -> ResponseReturnValue:
-    """Let somebody look at the home no more."""
+    """Remove a guest's access to the home."""
     the_portal().accounts.remove_guest(the_account().home, request.form.get("name", ""))
     return redirect(url_for("account.show"), code=303)
 

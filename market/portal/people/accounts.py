@@ -68,7 +68,7 @@ class Account(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class AccountInvitation(msgspec.Struct, frozen=True, kw_only=True):
-    """What a link lets its holder become; with `account` it gives that one a new password."""
+    """The role and home that an invitation link grants; with `account`, the link resets its password."""
 
     role: Role
     home: str

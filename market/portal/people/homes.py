@@ -1,4 +1,4 @@
-"""Homes: people of the utility search them, and choose whose pages they look at."""
+"""The list of homes, in which staff and auditors search and select a home to view."""
 
 from datetime import date
 from typing import Final
@@ -107,7 +107,7 @@ def visits_as_csv() -> Response:
 @bp.post("/homes")
 @guests_too
 def choose() -> ResponseReturnValue:
-    """Look at one of them."""
+    """Select the home to view."""
     household = the_portal().records.household(request.form.get("home", ""))
     if household is None:
         abort(404)

@@ -33,7 +33,7 @@ LETTER_COLUMNS = (
 
 
 class InvitationMethod(StrEnum):
-    """How a home is invited, or why it is not."""
+    """The channel by which a home is invited, or the reason why it is not."""
 
     MAIL = "mail"
     LETTER = "letter"

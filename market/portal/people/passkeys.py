@@ -97,7 +97,7 @@ class Passkeys:
         )
 
     def add(self, site: Site, account: str, challenge: str, answer: str, *, device: str, now_s: int) -> bool:
-        """Keep the passkey that a browser has made; return False if its answer does not fit."""
+        """Store the passkey that a browser has created; return False if its response is invalid."""
         try:
             made = verify_registration_response(
                 credential=answer,

@@ -86,7 +86,7 @@ def begin_passkey() -> ResponseReturnValue:
 @bp.post("/sign-in/passkey")
 @public
 def use_passkey() -> ResponseReturnValue:
-    """Start the session of whoever's passkey has signed."""
+    """Start the session of the account whose passkey has signed."""
     portal, asked = the_portal(), challenge()
     if not network_may_try():
         abort(429)

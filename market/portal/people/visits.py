@@ -34,7 +34,7 @@ class Visits:
         self._database = database
 
     def note(self, *made: Visit) -> None:
-        """Keep visits, and forget those of over a year ago."""
+        """Store visits, and delete those older than a year."""
         rows = [
             msgspec.structs.asdict(each) | {"quarter_s": each.at_s - each.at_s % TOGETHER_S} for each in made
         ]

@@ -1,1 +1,1 @@
-"""Today: what happens now, what comes next and why, and what yesterday has saved."""
+"""The Today page: the current state, the next actions with their reasons, and yesterday's saving."""

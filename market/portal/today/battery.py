@@ -13,7 +13,7 @@ LEAST_SHARE: Final = 0.03
 
 
 class Does(StrEnum):
-    """What a battery did in the last slot, and what it was good for."""
+    """A battery's activity in the last slot, with its purpose."""
 
     KEEPS_SUN = "keeps-sun"
     FILLS_CHEAPLY = "fills-cheaply"
@@ -24,7 +24,7 @@ class Does(StrEnum):
 
 
 class BatteryNow(msgspec.Struct, frozen=True, kw_only=True):
-    """What a battery does, what it holds, and what it can hold."""
+    """A battery's activity, stored energy and capacity."""
 
     does: Does
     stored_wh: int

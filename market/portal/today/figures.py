@@ -69,7 +69,7 @@ class Curve(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Saving(msgspec.Struct, frozen=True, kw_only=True):
-    """What a billed day cost beside the same energy at the utility's prices; without VAT and fixed charges.
+    """A billed day's cost, compared with the utility's prices; without VAT and fixed charges.
 
     Fields
     ------
@@ -99,7 +99,7 @@ class Saving(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class TodayPage(msgspec.Struct, frozen=True, kw_only=True):
-    """All that the Today page tells.
+    """The data of the Today page.
 
     Fields
     ------

@@ -1,4 +1,4 @@
-"""Today: what happens now, the day's curve, and what yesterday has cost."""
+"""The routes of the Today page."""
 
 from flask import Blueprint, Response, abort, g, redirect, render_template, request, url_for
 from flask.typing import ResponseReturnValue

@@ -1,4 +1,4 @@
-"""Sentences about the grid operator's events: what a home has promised, and why."""
+"""Sentences about the grid operator's events: a home's promises and their reasons."""
 
 from flask import abort, request
 

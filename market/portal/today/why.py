@@ -1,4 +1,4 @@
-"""Why: what a home's devices do next, each action with a sentence that says what decided it."""
+"""Explain the next actions of a home's devices, each with a sentence that gives its reason."""
 
 from typing import Final
 

@@ -1,1 +1,1 @@
-"""Market: what homes have agreed on, their own orders, and private trades."""
+"""The Market pages: agreed trades, a home's own orders, and private trades."""

@@ -49,7 +49,7 @@ class OpenBook(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class OrderStatus(StrEnum):
-    """What has become of an order."""
+    """The status of an order."""
 
     OPEN = "open"
     TRADED = "traded"

@@ -1,4 +1,4 @@
-"""Market: what neighbours trade today and tomorrow, at which prices, and what the home trades with them."""
+"""The Market page: neighbours' trades and prices today and tomorrow, and the home's own trades."""
 
 from collections.abc import Iterator, Sequence
 from datetime import date, timedelta
@@ -36,7 +36,7 @@ class Trade(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class TradingDay(msgspec.Struct, frozen=True, kw_only=True):
-    """What homes have agreed on for a day.
+    """The trades that homes have agreed on for a day.
 
     Fields
     ------
@@ -58,7 +58,7 @@ class TradingDay(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class MarketDays(msgspec.Struct, frozen=True, kw_only=True):
-    """All that the Market page tells.
+    """The data of the Market page.
 
     Fields
     ------

@@ -29,7 +29,7 @@ class PlacedOrders:
         self._database = database
 
     def add(self, home: str, slot_start_s: int, order: Order) -> None:
-        """Keep an order; a form that is sent twice has placed only one."""
+        """Store an order; a form that is sent twice places only one."""
         row = {name: getattr(order.terms, name) for name in ("energy_wh", "price_nano_per_wh")}
         row["side"] = order.terms.side.value
         row |= {"home": home, "order_id": order.order_id, "slot_start_s": slot_start_s, "is_withdrawn": False}

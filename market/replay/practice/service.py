@@ -33,7 +33,7 @@ async def serve(practice: Practice, opened: Callable[[], None]) -> NoReturn:
 
 
 async def _go_on(practice: Practice, simulation: Simulation, wish: Wish) -> None:
-    """Work up to the morning of a day; each midnight the grid operator sends the day that is over."""
+    """Run up to the morning of a day; each midnight the grid operator sends the past day's readings."""
     market, until_s = simulation.market, practice.morning_s(wish.day)
     last = market.records.last_entry()
     unsent = practice.today()

@@ -21,7 +21,7 @@ from market.agents.household import HomeBattery
 from market.agents.store import Source
 from market.grid.operator import list_events, list_promises
 from market.homes.community_solver import compile_solvers
-from market.replay.grid import GridScript, HomeOptIn, HomePromise, ScriptStep
+from market.replay.grid import GridScript, HomeOptIn, ScriptedPromise, ScriptStep
 from market.replay.network import network_of, running_network
 from market.replay.own_agents import move_home
 from market.replay.run import replay
@@ -110,7 +110,7 @@ def script(*, calls_ahead_h):
         announced = Announce(
             programme_id=programme_id, start_s=at(day, hours.start), duration_s=len(hours) * HOUR_S
         )
-        by_hand = HomePromise(BY_HAND, SetPromise(event=ref(number), power_w=500))
+        by_hand = ScriptedPromise(BY_HAND, SetPromise(event=ref(number), power_w=500))
         steps += [ScriptStep(at(day - 1, 21), announced), ScriptStep(at(day - 1, 21), by_hand)]
     steps.append(ScriptStep(at(4, 7), ref(0)))
     for number in (1, 2):

@@ -1,4 +1,4 @@
-"""What bills are computed from."""
+"""Add the table of the records from which bills are computed."""
 
 import sqlalchemy as sa
 from alembic import op

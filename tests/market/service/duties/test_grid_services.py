@@ -18,7 +18,7 @@ from market.billing.bank.collection import Collection, record_received
 from market.billing.bills.proof import check_proof
 from market.grid.baselines import digest_of
 from market.grid.operator import read_board, read_event
-from market.replay.grid import GridScript, HomeOptIn, HomePromise, ScriptStep
+from market.replay.grid import GridScript, HomeOptIn, ScriptedPromise, ScriptStep
 from market.service.duties.grid_services import (
     audit_event,
     fix_baselines,
@@ -71,7 +71,7 @@ STEPS = [
         at(EVENT_DAY, 10), Announce(programme_id="reserve", start_s=WINDOW.start_s, duration_s=4 * HOUR_S)
     ),
     *(
-        ScriptStep(at(EVENT_DAY, 10), HomePromise(home, SetPromise(event=ref, power_w=2_000)))
+        ScriptStep(at(EVENT_DAY, 10), ScriptedPromise(home, SetPromise(event=ref, power_w=2_000)))
         for home in ("ann", "bob")
         for ref in (EVENT, WINDOW)
     ),
