@@ -76,7 +76,7 @@ def check(
 ) -> None:
     """Check that a market can use a tariff file.
 
-    A mistake is named with line, field and remedy. What is valid but often a slip gets a warning. Files of
+    A mistake is named with line, field and remedy. A valid but suspect entry gets a warning. Files of
     spot prices are read too; `tariff show` tries a URL.
     """
     found = read_tariff(tariff)
