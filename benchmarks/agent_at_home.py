@@ -27,7 +27,7 @@ SLOT_S: Final = 900
 """A whole slot has one plan, wherever it begins."""
 
 POLL_S: Final = 10
-"""So often a browser that shows the page asks for it."""
+"""Interval at which a browser that shows the page polls it, s."""
 
 
 def run() -> list[dict[str, Any]]:

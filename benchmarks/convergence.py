@@ -161,7 +161,7 @@ def main(
         path.write_text(json.dumps([asdict(each) for each in found], indent=1) + "\n", encoding="utf-8")
 
 
-def _repaired(solver: CommunitySolver, run: admm.Run, iteration: int) -> float | None:
+def _repaired(solver: CommunitySolver, run: admm.AdmmRun, iteration: int) -> float | None:
     at = run.iterates[min(iteration, len(run.iterates)) - 1]
     try:
         return repair(solver, at.trade_kwh).objective

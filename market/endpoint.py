@@ -1,4 +1,4 @@
-"""How the market's parts reach a ledger, and what they need of its client."""
+"""The address of a ledger, and the client interface that the market's parts need."""
 
 import time
 from collections.abc import AsyncIterator, Sequence

@@ -1,4 +1,4 @@
-"""Local time: a community lives by the clock of its time zone, and its days have 23, 24 or 25 hours."""
+"""Local time: a community follows its time zone, so its days have 23, 24 or 25 hours."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -49,12 +49,12 @@ def day_start_s(day: date, zone: tzinfo) -> int:
 
 
 def day_after(start_s: int, zone: tzinfo) -> int:
-    """Return when the day after the one of a time begins, Unix seconds."""
+    """Return the start of the local day after the one that contains `start_s`, Unix seconds."""
     return day_start_s(local_time(start_s, zone).date() + timedelta(days=1), zone)
 
 
 def local_time(at_s: int, zone: tzinfo) -> datetime:
-    """Return what the zone's clock shows at a time."""
+    """Return the local date and time of a Unix time."""
     return datetime.fromtimestamp(at_s, tz=UTC).astimezone(zone)
 
 
@@ -75,7 +75,7 @@ class SlotCalendar:
         return range(first, end, self.slot_s)
 
     def place(self, at_s: int) -> tuple[int, int]:
-        """Return when the day of a time begins, and in which of its slots the time is."""
+        """Return the start of the local day that contains `at_s`, and the index of its slot in that day."""
         return _place(self.zone, self.slot_s, at_s)
 
     def start_of(self, at_s: int) -> int:

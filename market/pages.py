@@ -185,13 +185,13 @@ KNOWN = (
     "Every home planned as if it had known the day's sun, weather and needs the evening before. Real plans "
     "rest on forecasts, so they save less."
 )
-"""What the plans of a simulated day knew."""
+"""A note on what the plans of a simulated day knew in advance."""
 
 NUMBERS = ("no", "one", "two", "three", "four", "five", "six", "seven", "eight", "nine", "ten")
 
 
 def headline(homes: int, slot_start_s: int, alone: float, trading: float) -> str:
-    """Return what trading meant for a community's day in a sentence, given what it paid alone and so, $."""
+    """Return a sentence on a community's day, from what it paid alone and with trading, $."""
     count = NUMBERS[homes] if homes < len(NUMBERS) else str(homes)
     midday = datetime.fromtimestamp(slot_start_s + DAY_S // 2, tz=UTC)  # the same date in almost all zones
     who = f"{count.capitalize()} homes traded on {midday:%A}"

@@ -54,7 +54,10 @@ _BEARER_NAME = re.compile(r"[0-9a-f]{64}")
 
 
 def is_bearer(party_id: str) -> bool:
-    """Tell whether a party is whoever has a key, such as a purse's: no certificate may carry its name."""
+    """Return whether a party is named by a key's hash, as a purse is.
+
+    No certificate may carry such a name.
+    """
     return _BEARER_NAME.fullmatch(split_party(party_id)[1]) is not None
 
 

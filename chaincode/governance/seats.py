@@ -145,5 +145,5 @@ class Tally:
 
     @property
     def cannot_pass(self) -> bool:
-        """So many votes are against that the missing ones could not pass it."""
+        """Whether the votes against are enough that the missing ones could not pass it."""
         return self.all - self.no < self.needed

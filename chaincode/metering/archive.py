@@ -24,10 +24,10 @@ from chaincode.metering.records import MAX_SLOTS, HomeBill, Period, Traded
 from wattloom import DAY_S
 
 FINAL_S: Final = 30 * DAY_S
-"""So long after a period its trades are settled, and its services are proven or void."""
+"""Time after a period's end by which its trades are settled, and its services are proven or void."""
 
 KEPT_S: Final = 30 * DAY_S
-"""So long archived rows stay in the state: a utility that restores a younger backup copies them again."""
+"""Time for which archived rows stay in the state, so that a utility can copy them again after a restore."""
 
 STEP_ROWS, STEP_BYTES, STEP_WORK = 500, 300_000, 2_000
 """A page of rows, or a timer's step, ends with so many rows or homes, or bytes; and the work of that."""

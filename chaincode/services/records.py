@@ -26,7 +26,7 @@ BASELINE_AGE_S: Final = 7 * DAY_S
 """An event needs baselines that were fixed within this time before it is announced."""
 
 READINGS_S: Final = 4 * DAY_S
-"""So long after an event its homes' readings are awaited."""
+"""Time after an event for which its homes' readings are awaited."""
 
 CALL_LEAD_S: Final = 30
 """A call comes so long before its first slot. Agents look once, as a slot begins, and block times lag."""

@@ -12,7 +12,10 @@ from chaincode.transactive.records import Progress, Session
 from chaincode.transactive.terms import MAX_HOMES, Terms, Waiting
 
 MIN_AGENTS = 3
-"""So many homes with their own agent hide each other. Hosted homes do not help: the utility knows them."""
+"""Fewest homes with their own agent that hide each other.
+
+Hosted homes do not count: the utility knows them.
+"""
 
 MAX_AGENTS = 300
 """Each agent derives a mask for every other one in every round."""
@@ -23,7 +26,7 @@ MAX_MASKED_HOMES = 20_000
 MAX_PAGES = MAX_MASKED_HOMES // MAX_HOMES - 1
 
 MOST_DISCARDED = 3
-"""So many rounds of a session may be discarded; one more makes it void."""
+"""Maximum number of discarded rounds in a session; one more makes it void."""
 
 MOST_FLOW = 4
 """A sum of flows beyond so many times all connections is impossible; panels may exceed a connection."""

@@ -31,7 +31,7 @@ class RunFailed(WattloomError):
 
 
 class Load(msgspec.Struct, frozen=True, kw_only=True):
-    """So many users act for so long: at `due_s` from the start, or else each as soon as it has its answer.
+    """A number of users and a duration. Users act at `due_s` from the start, or else after each answer.
 
     Attributes
     ----------

@@ -137,7 +137,7 @@ class Setup(Struct, frozen=True, kw_only=True):
 
 
 class QuarterHour(Struct, frozen=True, kw_only=True):
-    """So many homes have placed one order each, then the gate has closed and the book was cleared."""
+    """One measured quarter hour: each home places an order, the gate closes, and the book is cleared."""
 
     homes: Annotated[int, Meta(gt=0)]
     ordering: Usage

@@ -17,7 +17,7 @@ from loadtest.report.records import Kind, Usage
 from loadtest.testbed.receipts import EPOCH, ReceiptOffice
 from loadtest.testbed.servers import CHAIN_ID, PURSE_NANO, Servers
 from loadtest.testbed.usage import UsageMeter
-from market.holds.home import Home
+from market.holds.home import PurseOwner
 from market.holds.ordering import fill_purses, order_purses
 from market.holds.payee import check_payment
 from market.holds.wallet import Wallet
@@ -28,7 +28,7 @@ TRADES = 100
 MARKS = (100, 1_000, 5_000)
 """Figures are taken when so many trades are done, and at the end."""
 ALONE = 30
-"""So many more are made one after the other, for their delay; of the others `AT_ONCE` are under way."""
+"""Number of extra trades made one at a time, to measure latency. The others run `AT_ONCE` at a time."""
 AT_ONCE = 50
 
 ENERGY_WH, PRICE_NANO_PER_WH = 1_000, 200_000
@@ -106,19 +106,19 @@ async def _compare(servers: Servers, trades: int) -> list[dict[str, Any]]:
 
 
 @asynccontextmanager
-async def open_home(servers: Servers, organisation: str) -> AsyncIterator[Home]:
+async def open_home(servers: Servers, organisation: str) -> AsyncIterator[PurseOwner]:
     """Give an organisation's home of `ACCOUNTS`, with a new wallet."""
     identity, folder = servers.member(organisation, "home", "home"), servers.path / f"{organisation}-wallet"
     Wallet.create(folder)
     with Wallet(folder, chain_id=CHAIN_ID, organisation=organisation) as wallet:
         async with (
             servers.async_client(identity) as client,
-            Home(wallet, client, chain_id=CHAIN_ID, identity=identity) as home,
+            PurseOwner(wallet, client, chain_id=CHAIN_ID, identity=identity) as home,
         ):
             yield home
 
 
-async def _prepare(buyer: Home, office: ReceiptOffice, trades: int) -> None:
+async def _prepare(buyer: PurseOwner, office: ReceiptOffice, trades: int) -> None:
     """Buy a purse for each trade, and have a key vouched for to receipt it."""
     first, *others = (min(MAX_ORDERED, trades - done) for done in range(0, trades, MAX_ORDERED))
     await order_purses(buyer, PURSE_NANO, first)  # alone, because it introduces the buyer to the ledger
@@ -161,7 +161,7 @@ async def _repeat(trades: int, trade: Trade, meter: UsageMeter) -> list[dict[str
     return figures
 
 
-def _escrow(buyer: Home, seller: Home) -> Trade:
+def _escrow(buyer: PurseOwner, seller: PurseOwner) -> Trade:
     async def trade(_: int) -> tuple[float, float]:
         began_s = time.perf_counter()
         terms = Deploy(
@@ -179,7 +179,7 @@ def _escrow(buyer: Home, seller: Home) -> Trade:
     return trade
 
 
-def _negotiated(buyer: Home, seller: Home, meter: Meter, purses: list[str]) -> Trade:
+def _negotiated(buyer: PurseOwner, seller: PurseOwner, meter: Meter, purses: list[str]) -> Trade:
     async def trade(number: int) -> tuple[float, float]:
         began_s, now_s = time.perf_counter(), int(time.time())
         deal = Deal(

@@ -20,7 +20,7 @@ from identity.tls import TlsAuthority
 from loadtest.generator.process import RunFailed
 from loadtest.report.records import Kind
 from loadtest.testbed.community import Community
-from market.holds.folder import HoldFolder, Settings
+from market.holds.folder import HoldFolder, HoldSettings
 from network.client import AsyncClient, Client, connect
 from network.consortium import processes
 from network.consortium.checks import with_free_ports
@@ -190,7 +190,7 @@ class Servers:
         folder, member = self.path / organisation, self.path / f"{organisation}-member"
         signs = organisation == HOMES_OF
         self.member(organisation, "holds", "settlement-agent" if signs else "relayer").save(member)
-        settings = Settings(
+        settings = HoldSettings(
             chain_id=CHAIN_ID,
             gateways=self.addresses,
             gateway_ca=str(self.ledger_path / "tls" / "tls-ca.pem"),

@@ -12,7 +12,7 @@ import typer
 from chaincode.escrow.records import Term
 from identity.credentials import ClientIdentity, load_roots
 from identity.passphrases import PassphraseFile, read_passphrase
-from market.holds.folder import HoldFolder, Settings
+from market.holds.folder import HoldFolder, HoldSettings
 from network.client import Client
 from wattloom import logs
 from wattloom.formats import relative_to
@@ -87,7 +87,7 @@ def init(
     passphrase = read_passphrase(passphrase_file)
     load_roots(gateway_ca)
     ClientIdentity.load(member, password=passphrase)
-    settings = Settings(
+    settings = HoldSettings(
         chain_id=chain_id,
         gateways=gateway,
         gateway_ca=relative_to(folder, gateway_ca),

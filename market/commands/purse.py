@@ -21,7 +21,7 @@ from identity.passphrases import PassphraseFile, read_passphrase
 from market.commands.hold import ChainId, GatewayCa, Gateways
 from market.holds.access import LedgerAccess, read_access, write_access
 from market.holds.errors import WalletUnusable
-from market.holds.home import Home, Payment
+from market.holds.home import Payment, PurseOwner
 from market.holds.ordering import fill_purses, order_purses, renew_purse
 from market.holds.payee import SETTLE_S, check_payment, prove_payment
 from market.holds.wallet import Wallet
@@ -116,7 +116,7 @@ def order(
 ) -> None:
     """Buy new purses from the home's account, and fill them once they are signed."""
 
-    async def run(home: Home) -> list[str]:
+    async def run(home: PurseOwner) -> list[str]:
         await order_purses(home, amount_nano, count)
         return await _collect(home, wait_s)
 
@@ -134,7 +134,7 @@ def show(
 ) -> None:
     """List the purses, after filling those that have been signed."""
 
-    async def run(home: Home) -> list[dict[str, Any]]:
+    async def run(home: PurseOwner) -> list[dict[str, Any]]:
         await fill_purses(home)
         if look:
             for purse in home.wallet.purses():
@@ -155,7 +155,7 @@ def receive(folder: Folder, passphrase_file: PassphraseFile = None) -> None:
     Use a new purse for each trade.
     """
 
-    async def run(home: Home) -> str:
+    async def run(home: PurseOwner) -> str:
         return home.wallet.open_for_payments((await home.nodes()).term.number)
 
     typer.echo(_run(folder, passphrase_file, run))
@@ -194,7 +194,7 @@ def pay(
         salt=secrets.token_hex(32),
     )
 
-    async def run(home: Home) -> Payment:
+    async def run(home: PurseOwner) -> Payment:
         return await home.pay(deal, expires_at_s=deal.ends_at_s + settle_s)
 
     payment = _run(folder, passphrase_file, run)
@@ -294,7 +294,7 @@ def renew(
     This also works after the purse's term has ended.
     """
 
-    async def run(home: Home) -> list[str]:
+    async def run(home: PurseOwner) -> list[str]:
         await renew_purse(home, home.find(purse).name, amount_nano, count)
         return await _collect(home, wait_s)
 
@@ -311,7 +311,7 @@ def reclaim(folder: Folder, purse: Purse, passphrase_file: PassphraseFile = None
     typer.echo("all that was left is in the account")
 
 
-def _row(home: Home, name: str) -> dict[str, Any]:
+def _row(home: PurseOwner, name: str) -> dict[str, Any]:
     purse = home.wallet.purse(name)
     state = "frozen" if purse.view.purse.frozen else "ready"
     if purse.order_id is not None and purse.opening is None:
@@ -326,7 +326,7 @@ def _row(home: Home, name: str) -> dict[str, Any]:
     }
 
 
-async def _collect(home: Home, wait_s: int) -> list[str]:
+async def _collect(home: PurseOwner, wait_s: int) -> list[str]:
     """Collect until all purses are filled, or the time is over; return the orders that wait."""
     until_s = time.monotonic() + wait_s
     while (waiting := await fill_purses(home)) and time.monotonic() < until_s:
@@ -341,7 +341,7 @@ def _tell_waiting(waiting: list[str]) -> None:
         typer.echo("all purses are filled")
 
 
-def _run(folder: Path, passphrase_file: Path | None, act: Callable[[Home], Awaitable[T]]) -> T:
+def _run(folder: Path, passphrase_file: Path | None, act: Callable[[PurseOwner], Awaitable[T]]) -> T:
     """Open a wallet and its ledger, and let the home act."""
     if not (folder / SETTINGS_FILE).exists():
         raise WalletUnusable(f"{folder}: is not a wallet; make one with `wattloom purse init`")
@@ -353,7 +353,7 @@ def _run(folder: Path, passphrase_file: Path | None, act: Callable[[Home], Await
         with Wallet(folder, chain_id=access.chain_id, organisation=organisation) as wallet:
             async with (
                 access.connect(folder, password) as client,
-                Home(wallet, client, chain_id=access.chain_id, identity=identity) as home,
+                PurseOwner(wallet, client, chain_id=access.chain_id, identity=identity) as home,
             ):
                 return await act(home)
 

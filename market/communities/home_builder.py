@@ -20,7 +20,7 @@ from market.communities.equipment import (
 )
 from market.homes.checks import FloatArray
 from market.homes.devices.hvac import Hvac
-from market.homes.devices.loads_and_renewables import MustRun, Renewable, Shiftable, Window
+from market.homes.devices.loads_and_renewables import ApplianceWindow, MustRun, Renewable, Shiftable
 from market.homes.devices.storage import Battery
 from market.homes.home import DemandResponse, Home
 from market.local_time import Ints
@@ -106,7 +106,9 @@ def draw_flexible_load(
         if (slots := np.flatnonzero(inside & (day == each))).size
     ]
     sums = [(first, end, float(preferred_kwh[first:end].sum())) for first, end in spans]
-    windows = tuple(Window(first, end, energy_kwh) for first, end, energy_kwh in sums if energy_kwh > 0.0)
+    windows = tuple(
+        ApplianceWindow(first, end, energy_kwh) for first, end, energy_kwh in sums if energy_kwh > 0.0
+    )
     if not windows:
         return None
     usual_kw = APPLIANCE_HEADROOM * float(preferred_kwh.max()) / slot_h

@@ -22,7 +22,7 @@ from market.coordination.errors import (
 from market.coordination.masked_sums import MaskedAnswer, Masker
 from market.coordination.messages import (
     AgreedPrices,
-    Side,
+    MethodSide,
     agreed_prices_from_wire,
     answer_to_wire,
     key_from_wire,
@@ -67,7 +67,13 @@ class CoordinatorEndpoint:
 
 
 async def take_part(
-    coordinator: CoordinatorEndpoint, home: Signer, *, party_id: str, session_id: str, slots: int, side: Side
+    coordinator: CoordinatorEndpoint,
+    home: Signer,
+    *,
+    party_id: str,
+    session_id: str,
+    slots: int,
+    side: MethodSide,
 ) -> AgreedPrices:
     """Answer for one home until the session ends; return the agreed prices.
 
@@ -111,7 +117,7 @@ class _Participation:
         masker.admit(Roster.verified(keys, session, coordinator.roots, at_s=int(time.time())))
         return masker
 
-    async def answer_questions(self, masker: Masker, side: Side, *, slots: int) -> AgreedPrices:
+    async def answer_questions(self, masker: Masker, side: MethodSide, *, slots: int) -> AgreedPrices:
         """Answer every question until the session ends."""
         number = 0
         while True:
@@ -129,7 +135,7 @@ class _Participation:
                         )
                     await self._answer(message.question, masker, side)
 
-    async def _answer(self, question: wire.Question, masker: Masker, side: Side) -> None:
+    async def _answer(self, question: wire.Question, masker: Masker, side: MethodSide) -> None:
         def masked() -> MaskedAnswer:
             answer = side.answer(question_from_wire(question))
             return masker.mask(answer.addends, answer.vetoes)

@@ -17,11 +17,11 @@ import numpy as np
 from market.coordination.questions import (
     DEFAULT_SETTINGS,
     BadTotals,
+    CoordinationSettings,
     NotConverged,
     Parts,
     Question,
     QuestionKind,
-    Settings,
     Totals,
     from_upper_triangle,
     make_question,
@@ -53,7 +53,7 @@ class Round:
 
 
 @dataclass(frozen=True, slots=True, eq=False)
-class Outcome:
+class CoordinationResult:
     """Prices at which the homes' trades clear.
 
     Attributes
@@ -74,7 +74,7 @@ class Outcome:
 
 
 PRICE_RISE_PER_START = 0.25
-"""By which share of the first price each further start is higher."""
+"""Share of the first price by which each restart raises the starting price."""
 
 
 class HomesChanged(Exception):
@@ -95,7 +95,7 @@ class Conversation:
     rounds : all rounds so far
     """
 
-    def __init__(self, slots: int, homes: int, settings: Settings) -> None:
+    def __init__(self, slots: int, homes: int, settings: CoordinationSettings) -> None:
         self.slots, self.homes, self.settings = slots, homes, settings
         self.price = np.zeros(slots)
         self.rounds: list[Round] = []
@@ -152,16 +152,16 @@ class Conversation:
         self.rounds.append(Round(kind, imbalance, dual=rho * relaxation * moved**0.5))
         return self.rounds[-1].meets(self.settings.tolerance)
 
-    def outcome(self, price: FloatArray, *, rho: float, fell_back: bool) -> Outcome:
+    def outcome(self, price: FloatArray, *, rho: float, fell_back: bool) -> CoordinationResult:
         """Return the outcome with the last round's prices."""
-        return Outcome(price, rho, self.homes, self._exchanges, tuple(self.rounds), fell_back)
+        return CoordinationResult(price, rho, self.homes, self._exchanges, tuple(self.rounds), fell_back)
 
 
 ADMM_RHO, ADMM_RELAXATION = 0.1, 1.6
 ADMM_MOST_ITERATIONS = 3000
 
 
-def fall_back_to_admm(conversation: Conversation) -> Generator[Question, Totals, Outcome]:
+def fall_back_to_admm(conversation: Conversation) -> Generator[Question, Totals, CoordinationResult]:
     """Iterate exchange ADMM, from a new start whenever homes have left.
 
     Raises
@@ -177,7 +177,7 @@ def fall_back_to_admm(conversation: Conversation) -> Generator[Question, Totals,
             raise NotConverged(problem="a home cannot solve its own problem") from None
 
 
-def _exchange_admm(conversation: Conversation) -> Generator[Question, Totals, Outcome]:
+def _exchange_admm(conversation: Conversation) -> Generator[Question, Totals, CoordinationResult]:
     yield from conversation.start()
     price, shift, relaxation = conversation.price, np.zeros(conversation.slots), 0.0
     for _ in range(ADMM_MOST_ITERATIONS):
@@ -206,7 +206,9 @@ Found = TypeVar("Found")
 Steps = Generator[Question, Totals, Found]
 
 
-def coordinate(slots: int, homes: int, settings: Settings = DEFAULT_SETTINGS) -> Steps[Outcome]:
+def coordinate(
+    slots: int, homes: int, settings: CoordinationSettings = DEFAULT_SETTINGS
+) -> Steps[CoordinationResult]:
     """Find prices at which the trades of `homes` homes over T slots clear.
 
     When homes drop out, the others start again. If numbers break down or the rounds run out, exchange ADMM
@@ -231,7 +233,7 @@ def coordinate(slots: int, homes: int, settings: Settings = DEFAULT_SETTINGS) ->
     return (yield from fall_back_to_admm(conversation))
 
 
-def _follow_the_path(conversation: Conversation) -> Steps[Outcome | None]:
+def _follow_the_path(conversation: Conversation) -> Steps[CoordinationResult | None]:
     """Take interior rounds, with checks once the barrier is small; return None if the rounds run out."""
     sums = yield from conversation.start()
     kind, switch = QuestionKind.START, conversation.settings.switch_barrier
@@ -259,7 +261,7 @@ def _step(conversation: Conversation, sums: Parts, barrier: float) -> Steps[Part
     return moved
 
 
-def _check(conversation: Conversation, trade: FloatArray) -> Steps[Outcome | None]:
+def _check(conversation: Conversation, trade: FloatArray) -> Steps[CoordinationResult | None]:
     """Run rounds of exchange ADMM with Newton steps for the prices; return None without convergence.
 
     Each round is anchored at the trades of the last one. Imbalance is piecewise linear in prices, so it may

@@ -6,18 +6,18 @@ from dataclasses import dataclass
 import numpy as np
 
 from market.coordination import interior_point
-from market.coordination.coordinator import Outcome, coordinate
+from market.coordination.coordinator import CoordinationResult, coordinate
 from market.coordination.interior_point import InteriorPoint
 from market.coordination.questions import (
     DEFAULT_SETTINGS,
     VETOES,
-    Answer,
     BadQuestion,
     BoolArray,
+    CoordinationSettings,
+    HomeAnswer,
     Parts,
     Question,
     QuestionKind,
-    Settings,
     Totals,
     answer_fields,
     answer_shape,
@@ -43,7 +43,7 @@ class HomeGroup:
     anchor_kwh : (N, T), what the last round of exchange ADMM held trades to
     """
 
-    def __init__(self, homes: Sequence[HomeSolver], settings: Settings) -> None:
+    def __init__(self, homes: Sequence[HomeSolver], settings: CoordinationSettings) -> None:
         self._kkt = KktBatch([home.standard for home in homes])
         self._exchange = CommunitySolver(homes)
         self._settings = settings
@@ -123,7 +123,7 @@ class HomeGroup:
 class Homes:
     """A community's homes in one process; homes of one structure are solved together."""
 
-    def __init__(self, homes: Sequence[Home], settings: Settings = DEFAULT_SETTINGS) -> None:
+    def __init__(self, homes: Sequence[Home], settings: CoordinationSettings = DEFAULT_SETTINGS) -> None:
         self.slots = homes[0].slots
         self.count = len(homes)
         alike: dict[bytes, list[tuple[int, HomeSolver]]] = {}
@@ -184,7 +184,7 @@ class Homes:
 class HomeSide:
     """One home's side: it answers the coordinator's questions."""
 
-    def __init__(self, home: Home, settings: Settings = DEFAULT_SETTINGS) -> None:
+    def __init__(self, home: Home, settings: CoordinationSettings = DEFAULT_SETTINGS) -> None:
         self._homes = Homes([home], settings)
 
     @property
@@ -197,7 +197,7 @@ class HomeSide:
         """The home's anchor of the last round of exchange ADMM, (T,), kWh; a session can repeat it."""
         return np.asarray(self._homes.anchor_kwh[0])
 
-    def answer(self, question: Question) -> Answer:
+    def answer(self, question: Question) -> HomeAnswer:
         """Return the home's own addends and vetoes; each question changes its state.
 
         Raises
@@ -205,7 +205,7 @@ class HomeSide:
         BadQuestion : the question is of another size, or comes before any start
         """
         addends, vetoes = self._homes.answers(question)
-        return Answer(addends=addends[0], vetoes=vetoes[0])
+        return HomeAnswer(addends=addends[0], vetoes=vetoes[0])
 
 
 Observer = Callable[[QuestionKind, FloatArray], None]
@@ -217,11 +217,14 @@ class ClearedTrades:
     """Trades (N, T), kWh, whose columns sum to zero, and how they were found."""
 
     trade_kwh: FloatArray
-    outcome: Outcome
+    outcome: CoordinationResult
 
 
 def run_in_process(
-    homes: Homes | Sequence[Home], settings: Settings = DEFAULT_SETTINGS, *, observe: Observer | None = None
+    homes: Homes | Sequence[Home],
+    settings: CoordinationSettings = DEFAULT_SETTINGS,
+    *,
+    observe: Observer | None = None,
 ) -> ClearedTrades:
     """Coordinate homes of common slots; the final imbalance, below the tolerance, is shared evenly.
 

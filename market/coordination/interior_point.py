@@ -22,7 +22,7 @@ LEAST_REGULARISATION, MOST_REGULARISATION = 1e-8, 1e-6
 
 
 @dataclass(frozen=True, slots=True, eq=False)
-class Step:
+class NewtonStep:
     """A Newton step of N homes: u (N, m) of variables and equality multipliers, s and y (N, k)."""
 
     u: FloatArray
@@ -53,12 +53,12 @@ class InteriorPoint:
 
     @property
     def complementarity(self) -> FloatArray:
-        """s.y of each home, (N,), $: what is left of its duality gap."""
+        """s.y of each home, (N,), $: its remaining duality gap."""
         return np.asarray((self.s * self.y).sum(axis=1))
 
     @property
     def inequalities(self) -> int:
-        """k, of each home."""
+        """The number k of inequalities of each home."""
         return self._kkt.k
 
     def begin(self, barrier: float, chosen: BoolArray | None = None) -> None:
@@ -90,16 +90,16 @@ class InteriorPoint:
 
     def step(
         self, change: FloatArray | float, target: FloatArray | float, correction: FloatArray | float = 0.0
-    ) -> Step:
+    ) -> NewtonStep:
         """Return the step to s y = target - correction, (N, 1) and (N, k), as prices change by (T,)."""
         push = (target - correction) / self.s - self.y
         rhs = -self._gradient - self._pushed(push + self._weights * self._inequality_residual)
         rhs[:, self._kkt.trade] -= self._free * change
         u = self._kkt.solve(rhs)
         s = -self._inequality_residual - self._kkt.multiply_inequalities(u)
-        return Step(u=u, s=s, y=push - self._weights * s)
+        return NewtonStep(u=u, s=s, y=push - self._weights * s)
 
-    def trades(self, step: Step) -> FloatArray:
+    def trades(self, step: NewtonStep) -> FloatArray:
         """Return a step's trades, (N, T)."""
         return np.asarray(step.u[:, self._kkt.trade])
 
@@ -107,12 +107,12 @@ class InteriorPoint:
         """Return how a step's trades grow with its target, (N, T)."""
         return np.asarray(self._kkt.solve(-self._pushed(1.0 / self.s))[:, self._kkt.trade])
 
-    def reach(self, step: Step) -> FloatArray:
+    def reach(self, step: NewtonStep) -> FloatArray:
         """Return how many times each home can take the step before some s or y is zero, (N, 1)."""
         shrink = np.maximum((-step.s / self.s).max(axis=1), (-step.y / self.y).max(axis=1))
         return np.asarray(1.0 / np.maximum(shrink, 1e-9))[:, None]
 
-    def move(self, step: Step, length: FloatArray) -> None:
+    def move(self, step: NewtonStep, length: FloatArray) -> None:
         """Take the step as far as `length`, (N, 1)."""
         self.u = self.u + length * step.u
         self.s = self.s + length * step.s
@@ -144,7 +144,7 @@ def move_to_central_path(point: InteriorPoint, price: FloatArray, barrier: float
     point.begin(barrier, off)
 
 
-def corrected_step(point: InteriorPoint, change: FloatArray, target: float) -> Step:
+def corrected_step(point: InteriorPoint, change: FloatArray, target: float) -> NewtonStep:
     """Return homes' steps to a barrier as prices change by (T,), corrected for terms of second order.
 
     The correction estimates the products ds dy that Newton's method neglects by those of the plain step,
@@ -154,7 +154,7 @@ def corrected_step(point: InteriorPoint, change: FloatArray, target: float) -> S
     length = np.minimum(1.0, point.reach(plain))
     better = point.step(change, target, length**2 * plain.s * plain.y)
     helps = np.minimum(1.0, point.reach(better)) >= HELPFUL * length
-    return Step(
+    return NewtonStep(
         u=np.where(helps, better.u, plain.u),
         s=np.where(helps, better.s, plain.s),
         y=np.where(helps, better.y, plain.y),

@@ -39,7 +39,7 @@ Flags = NDArray[np.bool_]
 
 FRACTION_BITS: Final = 60
 LIMIT: Final = 2.0**51
-"""What a number must stay below in size, so that `MAX_HOMES` of them sum to less than 2^67 = 2^(127 - 60)."""
+"""Bound on a number's magnitude, so that `MAX_HOMES` of them sum to less than 2^67 = 2^(127 - 60)."""
 
 NUMBER_BYTES: Final = 16
 VETO_BYTES: Final = 8
@@ -198,7 +198,7 @@ class Masker:
 
 @dataclass(frozen=True, slots=True)
 class UnmaskedSums:
-    """What the coordinator learns: the sums (n,), and which entries any home vetoes (v,)."""
+    """The unmasked result: the sums (n,), and which entries any home vetoes (v,)."""
 
     homes: int
     sums: Floats
@@ -206,7 +206,7 @@ class UnmaskedSums:
 
 
 def check_size(party_id: str, answer: MaskedAnswer, *, addends: int, vetoes: int) -> None:
-    """Raise `WrongSize` unless the answer holds exactly so many addends and vetoes."""
+    """Raise `WrongSize` unless the answer has exactly these numbers of addends and vetoes."""
     wanted = {"numbers": NUMBER_BYTES * (addends + 1), "votes": VETO_BYTES * vetoes}
     for field, expected in wanted.items():
         got = len(getattr(answer, field))

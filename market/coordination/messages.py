@@ -13,7 +13,7 @@ from numpy.typing import NDArray
 from market.coordination import coordination_pb2 as wire
 from market.coordination.errors import Malformed, UnexpectedMessage
 from market.coordination.masked_sums import MaskedAnswer
-from market.coordination.questions import Answer, Question, QuestionKind, Totals
+from market.coordination.questions import HomeAnswer, Question, QuestionKind, Totals
 from market.coordination.roster import KEY_BYTES, NONCE_BYTES, Roster, SessionName, SignedKey, digest
 
 
@@ -84,8 +84,8 @@ class CoordinatorMethod:
 
     Attributes
     ----------
-    begin : starts the method for so many homes. After drop-outs it must start with a new question, because
-        homes answer none twice
+    begin : starts the method for a number of homes. After drop-outs it must start with a new question,
+        because homes answer none twice
     shape : the size of an answer to each kind of question
     """
 
@@ -93,10 +93,10 @@ class CoordinatorMethod:
     shape: AnswerShape
 
 
-class Side(Protocol):
+class MethodSide(Protocol):
     """A home's side of a method."""
 
-    def answer(self, question: Question) -> Answer:
+    def answer(self, question: Question) -> HomeAnswer:
         """Return the home's own addends and vetoes, in the clear: they are masked before they leave."""
         ...
 

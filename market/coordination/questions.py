@@ -61,7 +61,7 @@ class NotConverged(SecondOrderError):
 
 
 @dataclass(frozen=True, slots=True)
-class Settings:
+class CoordinationSettings:
     """Parameters of second-order coordination.
 
     Attributes
@@ -74,7 +74,7 @@ class Settings:
     check_rounds : the most rounds in one check
     rho : $/kWh^2, of those rounds; the dual residual is measured with it
     tolerance : of both residuals, kWh and $
-    most_rounds : after so many rounds over-relaxed exchange ADMM takes over
+    most_rounds : number of rounds after which over-relaxed exchange ADMM takes over
     """
 
     start_price_per_kwh: float = 0.1
@@ -89,14 +89,14 @@ class Settings:
     most_rounds: int = 40
 
 
-DEFAULT_SETTINGS = Settings()
+DEFAULT_SETTINGS = CoordinationSettings()
 
 
 BoolArray = npt.NDArray[np.bool_]
 
 
 class QuestionKind(StrEnum):
-    """What a question asks; see the table above."""
+    """The kind of a question; see the table above."""
 
     START = "start"
     MOVE = "move"
@@ -123,7 +123,7 @@ class Question:
 
 
 @dataclass(frozen=True, slots=True, eq=False)
-class Answer:
+class HomeAnswer:
     """One home's answer.
 
     Attributes
@@ -158,7 +158,7 @@ Fields = Mapping[str, int]
 """Names of consecutive parts of a vector, and how many numbers each has."""
 
 Parts = dict[str, FloatArray]
-"""Those parts."""
+"""The parts of a vector, by name."""
 
 
 def triangle_size(slots: int) -> int:

@@ -47,7 +47,7 @@ class SessionName:
 
     @property
     def hash(self) -> bytes:
-        """What keys and masks of this session are bound to."""
+        """The hash that this session's keys and masks are bound to."""
         return digest(b"wattloom masking session v1", self.session_id.encode(), self.nonce)
 
 
@@ -126,7 +126,7 @@ def _signed(session: SessionName, public_key: bytes) -> bytes:
 
 
 MIN_HOMES: Final = 3
-"""Of two homes each could compute the other's number from the sum."""
+"""With only two homes, each could compute the other's number from the sum."""
 
 MAX_HOMES: Final = 2**16
 
@@ -178,6 +178,6 @@ class Roster:
 
     @property
     def hash(self) -> bytes:
-        """What masks under this roster are bound to."""
+        """The hash that masks under this roster are bound to."""
         entries = (part for party_id, key in self.keys.items() for part in (party_id.encode(), key.hash))
         return digest(b"wattloom masking roster v1", *entries)

@@ -27,7 +27,7 @@ from chaincode.registry.records import Home, HomeId, Signature
 from identity.signatures import VerifyingKey
 from market.holds import holds_pb2 as wire
 from market.holds.database import DeclaredTrades
-from market.holds.declarations import PrivateTrade, Side
+from market.holds.declarations import PrivateTrade, TradeSide
 from market.holds.errors import DeclarationRefused, HoldError
 from market.holds.ledger import LedgerViews
 from market.holds.nodes import NodeConnection
@@ -37,7 +37,7 @@ from wattloom import DAY_S
 from wattloom.logs import log
 
 STEP_WH: Final = 10_000
-"""An organisation owes in whole steps, so at most for so much energy more than was sold."""
+"""Step in which debts between organisations grow, Wh; a debt exceeds the sales by one step at most."""
 
 ASKED_S: Final = 90 * DAY_S
 """How long after delivery a trade can still be agreed on: about as long as bills can be corrected."""
@@ -103,7 +103,7 @@ class Agreements:
             bought[trade.term, trade.partner].append(trade.commitment_id)
         for (term, seller), names in bought.items():
             try:
-                names.sort()  # the order tells no homes
+                names.sort()  # so that the order reveals no homes
                 for first in range(0, len(names), AT_ONCE):
                     await self._ask(term, seller, names[first : first + AT_ONCE])
             except (HoldError, Refused) as error:
@@ -126,7 +126,7 @@ class Agreements:
         if not confirmed:
             return
         bought, total_wh = await asyncio.to_thread(
-            self._trades.trades_with, Side.BOUGHT, seller, term, confirmed
+            self._trades.trades_with, TradeSide.BOUGHT, seller, term, confirmed
         )
         owed_wh = await self._owed_wh(term, seller=seller, buyer=own)
         if total_wh > owed_wh:
@@ -151,7 +151,9 @@ class Agreements:
         )
         with rejections_as(ProofRefused):
             VerifyingKey(node.public_key).verify(question.signature, statement)
-        sold, total_wh = await asyncio.to_thread(self._trades.trades_with, Side.SOLD, buyer, term, set(names))
+        sold, total_wh = await asyncio.to_thread(
+            self._trades.trades_with, TradeSide.SOLD, buyer, term, set(names)
+        )
         if not sold:
             return []
         if total_wh > await self._owed_wh(term, seller=self._organisation, buyer=buyer):

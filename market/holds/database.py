@@ -29,9 +29,9 @@ from sqlalchemy import (
 
 from chaincode.api.records import decode, encode
 from chaincode.escrow.records import Held
-from market.holds.declarations import PrivateTrade, Side
+from market.holds.declarations import PrivateTrade, TradeSide
 from market.holds.errors import DeclarationRefused
-from market.holds.rule import Entry
+from market.holds.rule import BookEntry
 from wattloom import databases
 
 MIGRATIONS: Final = Path(__file__).parent / "migrations"
@@ -68,7 +68,7 @@ trades = Table(
     Column("agreed", Boolean, nullable=False),  # with the partner, if that is another organisation
     Column("price_nano_per_wh", BigInteger),
 )
-"""What the organisation's homes have declared to have traded in private: `declarations.PrivateTrade`."""
+"""The private trades that the organisation's homes have declared: `declarations.PrivateTrade`."""
 
 # Statements are built once: building one takes as long as running it.
 _ENTRIES: Final = select(
@@ -94,14 +94,14 @@ _CERTIFY: Final = (
 
 
 class SqlBook:
-    """The book within one transaction; see `rule.Book`."""
+    """The book within one transaction; see `rule.CommitmentBook`."""
 
     def __init__(self, connection: Connection) -> None:
         self._connection = connection
 
-    def entries(self, purse: str) -> dict[int, Entry]:
+    def entries(self, purse: str) -> dict[int, BookEntry]:
         """Return a purse's entries by number."""
-        return {row[0]: Entry(*row) for row in self._connection.execute(_ENTRIES, {"purse": purse})}
+        return {row[0]: BookEntry(*row) for row in self._connection.execute(_ENTRIES, {"purse": purse})}
 
     def find(self, purse: str, number: int) -> Held:
         """Return a commitment that has an entry."""
@@ -115,7 +115,7 @@ class SqlBook:
         self._connection.execute(_ADD, named | _values(held, commitment_id))
 
     def certify(self, held: Held, commitment_id: str) -> None:
-        """Put a certificate in the place of what the node has signed."""
+        """Replace the node's signed commitment with a certificate."""
         named = {"of_purse": held.commitment.purse, "of_number": held.commitment.number}
         self._connection.execute(_CERTIFY, named | _values(held, commitment_id))
 
@@ -138,7 +138,7 @@ class HoldDatabase(databases.Database):
 
 
 class SqlBooks:
-    """The book in a database, which several processes of a node may share; see `rule.Books`."""
+    """The book in a database, which several processes of a node may share; see `rule.CommitmentBooks`."""
 
     def __init__(self, database: HoldDatabase) -> None:
         self._database = database
@@ -202,7 +202,7 @@ class DeclaredTrades:
         return [(each, each.commitment_id in complete) for each in self._list(own)]
 
     def forget_home(self, party_id: str) -> None:
-        """Take a home's name off its trades; they stay, because its partners' bills need both sides."""
+        """Remove a home's name from its trades. They stay, because its partners' bills need both sides."""
         with self._database.erasing() as connection:
             connection.execute(update(trades).where(trades.c.party_id == party_id).values(party_id=""))
 
@@ -222,13 +222,13 @@ class DeclaredTrades:
             return [PrivateTrade(**row) for row in rows]
 
     def trades_with(
-        self, side: Side, partner: str, term: int, commitment_ids: Collection[str]
+        self, side: TradeSide, partner: str, term: int, commitment_ids: Collection[str]
     ) -> tuple[set[str], int]:
         """Return which commitments have paid for trades with an organisation, as homes have declared.
 
         With them comes their energy in Wh, and that of all trades of this side and term which were agreed on.
         """
-        energy_wh = trades.c.energy_wh if side is Side.BOUGHT else -trades.c.energy_wh
+        energy_wh = trades.c.energy_wh if side is TradeSide.BOUGHT else -trades.c.energy_wh
         named = trades.c.commitment_id.in_(commitment_ids)
         alike = trades.c.partner == partner, trades.c.term == term, energy_wh > 0
         with self._database.reading() as connection:

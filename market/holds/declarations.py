@@ -27,7 +27,7 @@ from market.holds.errors import DeclarationRefused
 _LABEL: Final = b"wattloom/holds/declaration/v1"
 
 
-class Side(StrEnum):
+class TradeSide(StrEnum):
     """Which end of a trade a home was."""
 
     BOUGHT = "bought"
@@ -40,7 +40,7 @@ class Declaration(Record, frozen=True, kw_only=True):
     `chain` is the home's certificate, and those between it and its organisation's.
     """
 
-    side: Side
+    side: TradeSide
     commitment: Commitment
     deal: Deal
     public_key: PublicKey
@@ -50,10 +50,10 @@ class Declaration(Record, frozen=True, kw_only=True):
 
 
 class PrivateTrade(Record, frozen=True, kw_only=True):
-    """What a utility takes off a home's metered energy: positive bought, over the time of its delivery.
+    """A private trade, which the utility deducts from a home's metered energy; positive is bought.
 
-    `partner` is the organisation of the other purse, `term` that of the commitment. Release 861bf0a has kept
-    no price.
+    `partner` is the organisation of the other purse, `term` that of the commitment. Trades stored by release
+    861bf0a have no price.
     """
 
     party_id: str
@@ -70,7 +70,7 @@ class PrivateTrade(Record, frozen=True, kw_only=True):
 def declare(
     home: ClientIdentity,
     purse: OpenSslSigner,
-    side: Side,
+    side: TradeSide,
     commitment: Commitment,
     deal: Deal,
     *,
@@ -89,7 +89,7 @@ def declare(
     )
 
 
-def _statement(side: Side, commitment: str, certificate: bytes) -> bytes:
+def _statement(side: TradeSide, commitment: str, certificate: bytes) -> bytes:
     return with_lengths(_LABEL, side.encode(), bytes.fromhex(commitment), certificate)
 
 
@@ -109,7 +109,7 @@ def verify_declaration(chain_id: str, said: Declaration, paid: Paid, *, authorit
     commitment, deal = said.commitment, said.deal
     name = commitment_id(chain_id, commitment)
     purse, other = commitment.purse, deal.payee
-    if said.side is Side.SOLD:
+    if said.side is TradeSide.SOLD:
         purse, other = other, purse
     # (1) a home of this organisation, which says so itself
     try:
@@ -135,7 +135,7 @@ def verify_declaration(chain_id: str, said: Declaration, paid: Paid, *, authorit
         purse=purse,
         partner=organisation_of(other),
         term=commitment.term,
-        energy_wh=paid.energy_wh if said.side is Side.BOUGHT else -paid.energy_wh,
+        energy_wh=paid.energy_wh if said.side is TradeSide.BOUGHT else -paid.energy_wh,
         starts_at_s=deal.starts_at_s,
         ends_at_s=deal.ends_at_s,
         price_nano_per_wh=deal.price_nano_per_wh,

@@ -1,4 +1,4 @@
-"""What a hold node does for its organisation on the ledger, without being asked.
+"""A hold node's background tasks on the ledger, for its organisation.
 
 It opens terms, signs the purses that homes have paid for, records the root of what it holds, agrees with
 other organisations on private trades, and reports holders who have signed two commitments with one number.
@@ -52,7 +52,7 @@ DUTIES: Final = Task(
 
 
 class Duties:
-    """Runs beside one node's service, on its event loop; whatever fails begins again."""
+    """Runs a node's background tasks on its service's event loop, and restarts them after a failure."""
 
     def __init__(
         self,
@@ -73,7 +73,7 @@ class Duties:
         self._orders: asyncio.Queue[Ordered] = asyncio.Queue()
 
     def start(self) -> None:
-        """Begin, and do what was left."""
+        """Start the tasks, including work left from an earlier run."""
         self._task = asyncio.create_task(self._run())
 
     async def stop(self) -> None:
@@ -105,14 +105,14 @@ class Duties:
             await asyncio.sleep(RETRY_S)
 
     async def _report_recovery(self) -> None:
-        """Call the duties sound again once they have run for a while, and the ledger answers."""
+        """Report the tasks as healthy again once they have run for a while, and the ledger answers."""
         if self.tasks.is_failing(DUTIES):
             await asyncio.sleep(RETRY_S)
             await self._client.describe()
             self.tasks.works(DUTIES)
 
     async def _follow_ledger(self) -> None:
-        """Read what was ordered before, then heed each event."""
+        """Read the existing orders, then handle each new event."""
         height = (await self._client.describe()).height
         newest = await self._newest_term()
         if newest is not None:
@@ -121,9 +121,9 @@ class Duties:
                 await self._read_sales(number)
                 await self._read_orders(number)
         async for event in self._client.events(height + 1, contract="escrow"):
-            await self._heed(event)
+            await self._handle_event(event)
 
-    async def _heed(self, event: Event) -> None:
+    async def _handle_event(self, event: Event) -> None:
         match event.name:
             case "term_opened":
                 await self._begin_term(event.read(Term))

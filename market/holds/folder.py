@@ -25,7 +25,7 @@ KEY_FILE: Final = "hold.key"
 SERIES: Final = "series"
 
 
-class Settings(LedgerAccess, frozen=True, forbid_unknown_fields=True, kw_only=True):
+class HoldSettings(LedgerAccess, frozen=True, forbid_unknown_fields=True, kw_only=True):
     """A node's settings. It acts as a settlement agent; a relayer signs no purses and confirms no sales.
 
     Attributes
@@ -56,11 +56,11 @@ class HoldFolder:
                 f"{path}: is not the folder of a hold node; make one with `wattloom hold init`"
             )
         self.path: Final = path
-        self.settings: Final = read_access(path / SETTINGS_FILE, Settings)
+        self.settings: Final = read_access(path / SETTINGS_FILE, HoldSettings)
         self._password = password
 
     @classmethod
-    def create(cls, path: Path, settings: Settings, *, password: str | None = None) -> "HoldFolder":
+    def create(cls, path: Path, settings: HoldSettings, *, password: str | None = None) -> "HoldFolder":
         """Make the folder of a new node with a new key."""
         if path.exists() and any(path.iterdir()):
             raise HoldNodeUnusable(f"{path}: is not empty; nothing is overwritten")
@@ -85,7 +85,7 @@ class HoldFolder:
         return self.settings.identity(self.path, self._password)
 
     def registration(self, *, address: str | None = None) -> HoldNode:
-        """Return what the ledger is told of this node."""
+        """Return this node's registration for the ledger."""
         member = parse(self.member().certificate)
         return HoldNode(
             organisation=member.organisation,

@@ -39,7 +39,7 @@ from chaincode.existence.records import Spend
 from identity.credentials import ClientIdentity
 from identity.parsing import parse
 from market.holds import holds_pb2 as wire
-from market.holds.declarations import Side, declare
+from market.holds.declarations import TradeSide, declare
 from market.holds.errors import NodeRefused, NoPurse, PurseSpoiled
 from market.holds.nodes import HoldNodes
 from market.holds.statements import recovery_statement
@@ -51,14 +51,14 @@ WITHDRAW_S: Final = 3_600
 
 
 class Payment(Record, frozen=True, kw_only=True):
-    """What a payer hands the payee before delivery: the certificate, and the deal that it is for."""
+    """The proof that a payer hands the payee before delivery: the certificate, and its deal."""
 
     held: Held
     deal: Deal
 
 
-class Home:
-    """One home, on one event loop: `async with Home(wallet, client, ...) as home`.
+class PurseOwner:
+    """One home, on one event loop: `async with PurseOwner(wallet, client, ...) as home`.
 
     Parameters
     ----------
@@ -79,7 +79,7 @@ class Home:
         self._series: dict[SeriesRef, Series] = {}  # they never change
         self.compared: set[str] = set()
 
-    async def __aenter__(self) -> "Home":
+    async def __aenter__(self) -> "PurseOwner":
         return self
 
     async def __aexit__(self, *_: object) -> None:
@@ -203,7 +203,7 @@ class Home:
             )
 
     def _agree(self, payment: Payment) -> Agreed | None:
-        """Return the word that a deal is for an offer of this wallet, if it is."""
+        """Return this wallet's confirmation that a deal is for one of its offers, if it is."""
         payee = payment.deal.payee
         if payment.deal.offer is None or not self.wallet.owns(payee):
             return None
@@ -220,7 +220,7 @@ class Home:
         """
         commitment, deal = payment.held.commitment, payment.deal
         bought = self.wallet.owns(commitment.purse)
-        side = Side.BOUGHT if bought else Side.SOLD
+        side = TradeSide.BOUGHT if bought else TradeSide.SOLD
         key = self.wallet.signer(self.wallet.purse(commitment.purse if bought else deal.payee))
         said = declare(self._identity, key, side, commitment, deal, chain_id=self.chain_id)
         await (await self.nodes(commitment.term)).declare(self.organisation, said)
@@ -230,7 +230,7 @@ class Home:
         return await self.leave(self.wallet.purse(purse), Exit(party_id=self._party_id), amount_nano)
 
     async def leave(self, purse: KeptPurse, way: Exit, amount_nano: int) -> Paid:
-        """Commit money to where it leaves to, and have that paid."""
+        """Commit money to an exit, and have it paid."""
         nodes = await self.nodes(purse.place.term)
         until_s = min(int(time.time()) + WITHDRAW_S, nodes.term.ends_at_s)
         return await self.exit(await self._commit(purse, way, amount_nano, until_s), way)

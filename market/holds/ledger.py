@@ -1,4 +1,4 @@
-"""What a hold node reads on the ledger and writes there, over its organisation's gateways."""
+"""A hold node's reads and writes on the ledger, through its organisation's gateways."""
 
 from collections import OrderedDict
 from typing import Final, TypeVar
@@ -25,7 +25,7 @@ from chaincode.escrow.statements import verify_opening
 from network.client import AsyncClient, Refused, whole
 
 MAX_PURSES: Final = 10_000
-"""Purses of which a node remembers what the ledger said; it asks again for one that it has forgotten."""
+"""Size of a node's cache of purses; an evicted one is read from the ledger again."""
 
 Fact = TypeVar("Fact")
 

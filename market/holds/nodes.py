@@ -1,4 +1,4 @@
-"""A home's way to the hold nodes of a term: all are asked at once, and a quorum is enough."""
+"""A home's client of the hold nodes of a term: it asks all at once, and a quorum is enough."""
 
 import asyncio
 import secrets
@@ -32,9 +32,9 @@ PATIENCE_S: Final = 10.0
 OPTIONS: Final = (("grpc.ssl_target_name_override", NAME), ("grpc.enable_http_proxy", 0))
 
 AGAIN: Final = {grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.RESOURCE_EXHAUSTED}
-"""A node that answers like this may serve the call later, and another one now."""
+"""Status codes after which another node may serve the call now, and this one later."""
 LATE_S: Final = 1.0
-"""How long the slower nodes may still take when a home has what it needs, and hangs up."""
+"""Grace period for slower nodes before a home disconnects, s."""
 
 Result = TypeVar("Result")
 
@@ -104,7 +104,7 @@ class HoldNodes:
         await asyncio.gather(*(node.close() for node in self._nodes))
 
     async def hold(self, wanted: Held, before: Sequence[Held]) -> Held:
-        """Return a commitment with the votes of a quorum; slower nodes are still told.
+        """Return a commitment with the votes of a quorum; the calls to slower nodes go on.
 
         Parameters
         ----------

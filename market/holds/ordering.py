@@ -9,14 +9,14 @@ from chaincode.escrow.purses import SIGN_S
 from chaincode.escrow.records import Exit, Order, Ordered, OrderRef
 from chaincode.escrow.statements import purpose_of
 from market.holds.errors import NodeRefused
-from market.holds.home import Home
+from market.holds.home import PurseOwner
 from network.client import Refused
 
 CANCEL_S: Final = 60
-"""How much longer than its time an order is given, for clocks differ."""
+"""Extra time before an expired order is cancelled, s, to allow for clock skew."""
 
 
-async def order_purses(home: Home, amount_nano: int, count: int = 1) -> str:
+async def order_purses(home: PurseOwner, amount_nano: int, count: int = 1) -> str:
     """Pay for new purses out of the home's account; return the order's id.
 
     Raises
@@ -29,7 +29,7 @@ async def order_purses(home: Home, amount_nano: int, count: int = 1) -> str:
     return purpose_of(order)
 
 
-async def fill_purses(home: Home) -> list[str]:
+async def fill_purses(home: PurseOwner) -> list[str]:
     """Fill the purses whose signatures have come; return the orders that still wait.
 
     An order that the ledger does not know was never sent, and is placed now. One that nobody has signed
@@ -59,7 +59,7 @@ async def fill_purses(home: Home) -> list[str]:
     return waiting
 
 
-async def _pay_again(home: Home, order_id: str, purse: str) -> None:
+async def _pay_again(home: PurseOwner, order_id: str, purse: str) -> None:
     """Pay for an order out of a purse, if it has committed that; else forget the order."""
     for held, purpose in home.wallet.promises(purse):
         is_open = time.time() <= held.commitment.expires_at_s
@@ -70,7 +70,7 @@ async def _pay_again(home: Home, order_id: str, purse: str) -> None:
     home.wallet.forget(order_id)
 
 
-async def renew_purse(home: Home, purse: str, amount_nano: int, count: int = 1) -> None:
+async def renew_purse(home: PurseOwner, purse: str, amount_nano: int, count: int = 1) -> None:
     """Move money from a purse into new ones, which nobody can link to it; also once its term is over."""
     old, newest = home.wallet.purse(purse), await home.nodes()
     series = await home.series(newest.term.number, amount_nano)
@@ -81,7 +81,7 @@ async def renew_purse(home: Home, purse: str, amount_nano: int, count: int = 1) 
         await home.leave(old, way, order.total_nano)
 
 
-async def _place(home: Home, order: Order) -> None:
+async def _place(home: PurseOwner, order: Order) -> None:
     """Place an order, unless the ledger has it already."""
     try:
         await home.client.submit("escrow:order_purses", order)
@@ -91,7 +91,7 @@ async def _place(home: Home, order: Order) -> None:
             raise
 
 
-async def _find_order(home: Home, term: int, order_id: str) -> Ordered | None:
+async def _find_order(home: PurseOwner, term: int, order_id: str) -> Ordered | None:
     """Return an order as the ledger has it.
 
     One that bears the home's name is asked for under that name, because hold nodes see the home's purses

@@ -1,4 +1,4 @@
-"""What a payee does: check that a payment is held before it delivers, and prove that it was."""
+"""The payee's side: check that a payment is held before delivering, and prove that it was."""
 
 import time
 from contextlib import suppress
@@ -12,14 +12,14 @@ from identity.digests import leaf_hash
 from identity.errors import IdentityRejected
 from identity.transparency_log import verify_inclusion
 from market.holds.errors import PaymentRefused
-from market.holds.home import Home, Payment
+from market.holds.home import Payment, PurseOwner
 from market.holds.ledger import read_root
 
 SETTLE_S: Final = 3_600
 """Time that a payee wants between the end of delivery and the expiry of what is committed for it."""
 
 
-async def check_payment(home: Home, payment: Payment) -> str:
+async def check_payment(home: PurseOwner, payment: Payment) -> str:
     """Return what the payer's meter must sign, its receipt's subject; then energy may be delivered.
 
     Raises
@@ -60,7 +60,7 @@ async def check_payment(home: Home, payment: Payment) -> str:
     return commitment_id(home.chain_id, commitment)
 
 
-async def prove_payment(home: Home, payment: Payment) -> dict[str, HoldRoot]:
+async def prove_payment(home: PurseOwner, payment: Payment) -> dict[str, HoldRoot]:
     """Return the roots on the ledger that cover a payment, by the organisation that recorded them."""
     name = commitment_id(home.chain_id, payment.held.commitment)
     covering = {}

@@ -20,8 +20,11 @@ _SPARE_BYTES: Final = 16
 """Drawn beyond the modulus, so that no blinding factor is favoured by more than 2^-128."""
 
 
-class Place(NamedTuple):
-    """Which purse of a wallet: its term and amount, how many were ordered together, which time, and which."""
+class PursePlace(NamedTuple):
+    """A purse's index in its wallet.
+
+    Term, amount, size of its order, number of that order, position in it.
+    """
 
     term: int
     amount_nano: int
@@ -42,22 +45,22 @@ class PurseKeys:
     def __init__(self, secret: bytes, *, chain_id: str, organisation: str) -> None:
         self._secret, self._chain_id, self._organisation = secret, chain_id, organisation
 
-    def signer(self, place: Place) -> OpenSslSigner:
+    def signer(self, place: PursePlace) -> OpenSslSigner:
         """Return a purse's key."""
         return OpenSslSigner(derive_scalar(self._secret, self._draw(place, b"key", 32), 0))
 
-    def name(self, place: Place) -> str:
+    def name(self, place: PursePlace) -> str:
         """Return a purse's name on the ledger."""
         return purse_id(self._organisation, self.signer(place).spki, term=place.term)
 
-    def blind(self, place: Place, series: Series) -> Blinded:
+    def blind(self, place: PursePlace, series: Series) -> Blinded:
         """Return what the organisation signs, and what unblinds its signature."""
         n = modulus(series.blind_key)
         salt = self._draw(place, b"salt", PSS_SALT_BYTES)
         r = int.from_bytes(self._draw(place, series.blind_key, MODULUS_BYTES + _SPARE_BYTES), "big") % n
         return blinding.blind(n, self._message(place), salt=salt, r=r)
 
-    def open(self, place: Place, series: Series, blind_signature: bytes) -> Opening:
+    def open(self, place: PursePlace, series: Series, blind_signature: bytes) -> Opening:
         """Return what fills a purse; raise `IdentityRejected` unless the organisation has signed it."""
         inverse = self.blind(place, series).inverse
         signature = blinding.finalize(
@@ -65,10 +68,10 @@ class PurseKeys:
         )
         return Opening(amount_nano=series.amount_nano, signature=signature)
 
-    def _message(self, place: Place) -> bytes:
+    def _message(self, place: PursePlace) -> bytes:
         return purse_statement(self._chain_id, purse=self.name(place), amount_nano=place.amount_nano)
 
-    def _draw(self, place: Place, what: bytes, size: int) -> bytes:
+    def _draw(self, place: PursePlace, what: bytes, size: int) -> bytes:
         """Return bytes that nobody without the secret can tell from random ones."""
         names = (self._chain_id.encode(), self._organisation.encode())
         numbers = (number.to_bytes(8, "big") for number in place)

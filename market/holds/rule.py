@@ -39,8 +39,8 @@ from chaincode.existence.errors import ProofRefused
 from market.holds.errors import NotCovered, PurseFrozen
 
 
-class Entry(NamedTuple):
-    """What a node counts with: a commitment that it has signed, or knows to be certified."""
+class BookEntry(NamedTuple):
+    """A commitment in a node's book: one that it has signed, or knows to be certified."""
 
     number: int
     amount_nano: int
@@ -49,10 +49,10 @@ class Entry(NamedTuple):
     certified: bool
 
 
-class Book(Protocol):
+class CommitmentBook(Protocol):
     """The commitments that a node knows."""
 
-    def entries(self, purse: str) -> dict[int, Entry]:
+    def entries(self, purse: str) -> dict[int, BookEntry]:
         """Return a purse's entries by number."""
         ...
 
@@ -65,14 +65,14 @@ class Book(Protocol):
         ...
 
     def certify(self, held: Held, commitment_id: str) -> None:
-        """Put a certificate in the place of what the node has signed."""
+        """Replace the node's signed commitment with a certificate."""
         ...
 
 
-class Books(Protocol):
+class CommitmentBooks(Protocol):
     """Where a node keeps its book."""
 
-    def writing(self) -> AbstractContextManager[Book]:
+    def writing(self) -> AbstractContextManager[CommitmentBook]:
         """Open the book for one writer; all is durable at the end, or nothing is kept."""
         ...
 
@@ -105,7 +105,7 @@ class Holder:
     def __init__(
         self,
         chain_id: str,
-        books: Books,
+        books: CommitmentBooks,
         sign: Callable[[bytes], bytes],
         report: Callable[[ReportConflict], None] = lambda _: None,
     ) -> None:
@@ -160,7 +160,7 @@ class Holder:
         with self._books.writing() as book:
             self._learn(book, certificate, book.entries(purse))
 
-    def _learn(self, book: Book, certificate: Held, known: Mapping[int, Entry]) -> Entry:
+    def _learn(self, book: CommitmentBook, certificate: Held, known: Mapping[int, BookEntry]) -> BookEntry:
         """Keep a certificate that was verified, unless it is known."""
         commitment, name = certificate.commitment, commitment_id(self._chain_id, certificate.commitment)
         before = known.get(commitment.number)
@@ -170,7 +170,7 @@ class Holder:
             if before.commitment_id != name:
                 self._report(_evidence(book.find(commitment.purse, commitment.number), certificate))
             book.certify(certificate, name)
-        return Entry(commitment.number, commitment.amount_nano, commitment.expires_at_s, name, True)
+        return BookEntry(commitment.number, commitment.amount_nano, commitment.expires_at_s, name, True)
 
     def _check_certificate(self, certificate: Held, purse: str, term: Term) -> None:
         if (certificate.commitment.purse, certificate.commitment.term) != (purse, term.number):
@@ -188,14 +188,14 @@ def _evidence(first: Held, second: Held) -> ReportConflict:
     )
 
 
-def require_certified(known: Mapping[int, Entry], number: int) -> None:
+def require_certified(known: Mapping[int, BookEntry], number: int) -> None:
     """Raise `Lacking` unless every number before has a certificate."""
     for earlier in range(1, number):
         if earlier not in known or not known[earlier].certified:
             raise Lacking(earlier)
 
 
-def require_cover(known: Iterable[Entry], wanted: Commitment, view: PurseView) -> None:
+def require_cover(known: Iterable[BookEntry], wanted: Commitment, view: PurseView) -> None:
     """Raise `PurseFrozen`, `NotAPurse` or `NotCovered` unless the purse can pay this beside all that is held.
 
     A key that never had money gets no signature, not even for nothing: anybody can make such keys.
@@ -209,10 +209,10 @@ def require_cover(known: Iterable[Entry], wanted: Commitment, view: PurseView) -
         raise NotCovered(amount_nano=wanted.amount_nano, free_nano=left_nano)
 
 
-def free_nano(known: Iterable[Entry | Commitment], view: PurseView) -> int:
+def free_nano(known: Iterable[BookEntry | Commitment], view: PurseView) -> int:
     """Return what a purse has beside the commitments that may still be paid."""
     return view.balance_nano - sum(each.amount_nano for each in known if _counts(each, view))
 
 
-def _counts(commitment: Entry | Commitment, view: PurseView) -> bool:
+def _counts(commitment: BookEntry | Commitment, view: PurseView) -> bool:
     return commitment.number not in view.purse.used and commitment.expires_at_s >= view.block_time_s

@@ -111,7 +111,7 @@ class HoldServer:
         log.info("hold node started", address=self.address)
 
     async def stop(self) -> None:
-        """Say so, let the calls in hand finish, and close."""
+        """Announce the shutdown, let running calls finish, and close."""
         self._rpc.announce_end()
         await self._rpc.stop()
         await self.duties.stop()
@@ -134,10 +134,10 @@ async def serve_holds(
     ServerNotStarted, DatabaseUnusable, KeyFileError
     """
     server = HoldServer(folder, address=address, metrics_port=metrics_port)
-    loop, told = asyncio.get_running_loop(), asyncio.Event()
+    loop, stop_requested = asyncio.get_running_loop(), asyncio.Event()
     for number in (signal.SIGINT, signal.SIGTERM):
-        loop.add_signal_handler(number, told.set)
+        loop.add_signal_handler(number, stop_requested.set)
     await server.start()
     on_ready(server.address)
-    await told.wait()
+    await stop_requested.wait()
     await server.stop()

@@ -172,7 +172,7 @@ class HoldService:
 
 
 def status_of(error: Exception) -> Status:
-    """Return the status of an error; nothing is told of one that we do not foresee."""
+    """Return the gRPC status of an error; an unexpected one reveals no details."""
     match error:
         case ChaincodeError() | Refused():
             sentence = error.sentence if isinstance(error, Refused) else str(error)

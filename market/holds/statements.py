@@ -1,4 +1,4 @@
-"""What purses and hold nodes sign for other hold nodes alone."""
+"""The statements that purses and hold nodes sign for other hold nodes only."""
 
 from collections.abc import Iterable
 from typing import Final
@@ -11,7 +11,7 @@ _SALES: Final = b"wattloom/holds/sales/v1"
 
 
 def recovery_statement(chain_id: str, purse: str) -> bytes:
-    """Return what a purse's key signs to be told what is known of the purse."""
+    """Return the statement that a purse's key signs to recover its commitments from a node."""
     return with_lengths(_LABEL, chain_id.encode(), purse.encode())
 
 

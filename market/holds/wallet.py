@@ -1,7 +1,7 @@
-"""A home's wallet: its purses, and what they have promised.
+"""A home's wallet: its purses and their commitments.
 
-Whatever is sent is on the disk before. So a wallet that was killed at any instant repeats its last step, and
-an order or a commitment that others know already is the same one again.
+Everything is written to disk before it is sent. So a wallet that was killed at any instant repeats its last
+step, with the same order or commitment that others may have seen already.
 """
 
 import secrets
@@ -30,7 +30,7 @@ from identity import files
 from identity.existence.receipts import SECRET_BYTES
 from identity.existence.signers import OpenSslSigner
 from market.holds.errors import NoPurse, NotHeld, WalletUnusable
-from market.holds.purse_keys import Place, PurseKeys
+from market.holds.purse_keys import PurseKeys, PursePlace
 from market.holds.rule import free_nano
 from wattloom.formats import SqliteFormat
 
@@ -67,7 +67,7 @@ class KeptPurse(NamedTuple):
     """
 
     name: str
-    place: Place
+    place: PursePlace
     order_id: str | None
     paid_by: str | None
     opening: Opening | None
@@ -140,7 +140,7 @@ class Wallet:
         """Return an order that was made before."""
         return self._order(series, [purse.place for purse in self.unsigned(order_id)[order_id]])
 
-    def _order(self, series: Series, places: Sequence[Place]) -> Order:
+    def _order(self, series: Series, places: Sequence[PursePlace]) -> Order:
         return Order(
             organisation=self._organisation,
             term=series.term,
@@ -257,7 +257,7 @@ class Wallet:
     def keep(self, held: Held) -> None:
         """Keep a commitment with its votes, or one that this wallet has forgotten.
 
-        Nobody waits for the disk here: hold nodes tell it again, if the power fails before it is written.
+        This write is not synced: after a power failure the wallet recovers it from the hold nodes.
         """
         purse, number = held.commitment.purse, held.commitment.number
         self._db.execute("PRAGMA synchronous = NORMAL")
@@ -267,16 +267,16 @@ class Wallet:
         )
         self._db.execute("PRAGMA synchronous = FULL")
 
-    def _next_places(self, term: int, amount_nano: int, count: int) -> list[Place]:
+    def _next_places(self, term: int, amount_nano: int, count: int) -> list[PursePlace]:
         """Return the places of an order that this wallet has not made yet."""
         last = self._db.execute(
             "SELECT max(batch) FROM purse WHERE term = ? AND amount_nano = ? AND together = ?",
             (term, amount_nano, count),
         ).fetchone()[0]
         batch = 0 if last is None else last + 1
-        return [Place(term, amount_nano, count, batch, place) for place in range(count)]
+        return [PursePlace(term, amount_nano, count, batch, place) for place in range(count)]
 
-    def _add(self, places: Sequence[Place], order_id: str | None, paid_by: str | None = None) -> None:
+    def _add(self, places: Sequence[PursePlace], order_id: str | None, paid_by: str | None = None) -> None:
         rows = []
         for place in places:
             purse = Purse(purse=self._keys.name(place), term=place.term)
@@ -309,7 +309,7 @@ def _purse(
 ) -> KeptPurse:
     return KeptPurse(
         name=name,
-        place=Place(term, amount_nano, together, batch, place),
+        place=PursePlace(term, amount_nano, together, batch, place),
         order_id=order_id,
         paid_by=paid_by,
         opening=None if opening is None else decode(opening, Opening),

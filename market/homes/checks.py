@@ -1,6 +1,6 @@
 """Errors of the home engines, and checks of homes' records.
 
-Each check returns the value that it has found sound, or raises `BadHome`.
+Each check returns the validated value, or raises `BadHome`.
 
 HomesError
 ├── BadHome      a home's data cannot describe a home

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 class CommunitySolver:
     """N homes of T slots each, of any devices, in the order given. Not for use by several threads.
 
-    Answers begin at the last ones, which is quicker and moves them by about 1e-10 kWh.
+    Solves are warm-started from the last answers, which is quicker and moves them by about 1e-10 kWh.
     """
 
     uses_batches: ClassVar[bool] = True
@@ -92,7 +92,7 @@ class CommunitySolver:
         return [_if_any(plan) for plan in self._plans(trade_kwh, exact=exact)]
 
     def _plans(self, trade_kwh: FloatArray, *, exact: bool = True) -> list[Callable[[], Schedule]]:
-        """Return what gives each home's plan that keeps its trade, or raises `SolveFailed`."""
+        """Return for each home a function that gives its plan for a fixed trade, or raises `SolveFailed`."""
         asked = list(zip(self._solvers, trade_kwh, strict=True))
         if not self.uses_batches:
             return [partial(solver.solve_fixed_otherwise, trade) for solver, trade in asked]

@@ -27,7 +27,7 @@ class Envelope:
     penalty_per_kwh: float = 0.0
 
     def data(self) -> Data:
-        """Return what `state` is stated with."""
+        """Return the parameters of `state`."""
         if self.lower_kwh is None or self.upper_kwh is None:
             return {}
         return {

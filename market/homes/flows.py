@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from market.homes.batch.batches import ExchangeBatch
 
 TOLERANCES = 1e-7, 1e-5
-"""Of PIQP, one after the other. Below the first it stalls on about one community in ten."""
+"""PIQP's tolerances, tried in this order. Below the first it stalls on about one community in ten."""
 
 
 @dataclass(frozen=True, slots=True, eq=False)

@@ -165,7 +165,7 @@ class Home:
 
     @property
     def setting(self) -> HomeSetting:
-        """What the home's devices must know of it."""
+        """The facts about the home that its devices need."""
         least_price = float(np.min(self.tariff.energy_price_per_kwh))
         if not all(getattr(device, "curtailable", True) for device in self.devices):
             least_price = min(least_price, float(self.tariff.feed_in_prices(self.slots).min()))
@@ -233,7 +233,7 @@ class Schedule:
 
     @property
     def payment(self) -> float:
-        """What the home pays its utility, $, less what that pays it; trades with neighbours apart."""
+        """The home's net payment to its utility, $, without trades with neighbours."""
         costs = self.energy_cost + self.peak_cost + self.fixed_cost
         return costs - self.feed_in_income - self.service_income
 

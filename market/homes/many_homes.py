@@ -20,7 +20,7 @@ from market.homes.flows import FlowSolver
 from market.homes.home import Home
 
 BATCH = 100
-"""Plans alone are found for so many homes at a time: a home's solver takes half a megabyte."""
+"""Batch size for stand-alone plans: a home's solver takes half a megabyte."""
 
 
 def is_fixed(home: Home) -> bool:
@@ -108,7 +108,7 @@ class ManyHomes:
         self._is_settled = False
 
     def hold(self, trade_kwh: FloatArray, flow_kwh: FloatArray, *, but: int) -> None:
-        """Let homes keep a plan (N, T) whatever they are asked; call this before any answer.
+        """Fix homes to a plan (N, T), whatever the prices; call this before any answer.
 
         The fixed homes and `but` of the others, taken evenly, go on answering prices; with zero nobody does.
         """

@@ -174,7 +174,7 @@ class HomeModel:
 
 
 def data_of(home: Home) -> list[Data]:
-    """Return what the home's problem is stated with: the home's own data, then each device's."""
+    """Return the parameters of the home's problem: the home's own, then each device's."""
     tariff, response, slots = home.tariff, home.demand_response, home.slots
     charges = tariff.neighbour_charges(slots)
     charged = np.flatnonzero(charges)
@@ -267,7 +267,7 @@ def solve_with_clarabel(problem: cp.Problem, *, subject: str) -> float:
     """Solve tightly and return the optimum; raise `SolveFailed` unless Clarabel proves it."""
     try:
         with warnings.catch_warnings():
-            warnings.simplefilter("ignore", UserWarning)  # "may be inaccurate": told by the status below
+            warnings.simplefilter("ignore", UserWarning)  # "may be inaccurate": the status below reports that
             problem.solve(solver=cp.CLARABEL, **CLARABEL_TIGHT)
     except cp.SolverError as failure:
         raise SolveFailed(engine="clarabel", status=str(failure), subject=subject) from failure

@@ -40,7 +40,7 @@ class OwnSun:
     steered: tuple[str, ...] = ("battery",)
 
     def data(self) -> Data:
-        """Return what `constraints` are stated with."""
+        """Return the parameters of `constraints`."""
         need_kwh = np.maximum(self.net_kwh, 0.0)
         return {
             "sun_start_kwh": self.start_kwh,

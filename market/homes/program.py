@@ -25,7 +25,7 @@ from market.homes.model import HomeModel, data_of, is_number
 IndexArray = npt.NDArray[np.int64]
 
 MOST_FORMS = 256
-"""How many compiled problems a process keeps, those used last: 0.6 MB each for a day, 2 MB for a week."""
+"""Size of the LRU cache of compiled problems: 0.6 MB each for a day, 2 MB for a week."""
 
 
 Example = TypeVar("Example")
@@ -33,7 +33,7 @@ Example = TypeVar("Example")
 
 @dataclass(frozen=True, slots=True)
 class Alike(Generic[Example]):
-    """Everything that has this form, and an example of it: what a cache needs to make and find their own."""
+    """A cache key that compares by `form` only, and carries an example to build the cached value from."""
 
     form: Hashable
     example: Example = field(compare=False)
@@ -185,7 +185,7 @@ def _compiled(homes: Alike[Home]) -> CompiledModel:
 
 
 def _form(data: Data) -> Hashable:
-    """Return what homes must share of this data to share a compiled problem."""
+    """Return the part of this data that homes must share to use one compiled problem."""
     return tuple((name, np.shape(value) if is_number(value) else value) for name, value in data.items())
 
 

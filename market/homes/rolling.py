@@ -18,7 +18,7 @@ class WarmStart:
     trade_kwh: FloatArray
 
 
-class Plan(Protocol):
+class CoordinatedPlan(Protocol):
     """The result of a coordination, such as a `CentralOptimum`."""
 
     @property
@@ -37,12 +37,12 @@ class Plan(Protocol):
 Forecast = Callable[[int], Sequence[Home]]
 """Returns the homes for the T slots from a given slot on; `roll` sets their states."""
 
-Coordinate = Callable[[Sequence[Home], WarmStart | None], Plan]
+Coordinate = Callable[[Sequence[Home], WarmStart | None], CoordinatedPlan]
 """Plans homes together; the first plan has no warm start."""
 
 
 @dataclass(frozen=True, slots=True, eq=False)
-class Step:
+class RollingStep:
     """One turn of a rolling horizon.
 
     Attributes
@@ -54,7 +54,7 @@ class Step:
     first_slot: int
     steps: int
     homes: tuple[Home, ...]
-    plan: Plan
+    plan: CoordinatedPlan
 
     def costs(self) -> FloatArray:
         """Return what the kept slots cost each home, (N,), $: theirs, and the rise of the peak in them.
@@ -68,7 +68,7 @@ class Step:
         return float(schedule.slot_costs[: self.steps].sum()) + home.tariff.peak_price_per_kw * rise_kw
 
 
-def roll(forecast: Forecast, coordinate: Coordinate, *, steps: int, turns: int) -> Iterator[Step]:
+def roll(forecast: Forecast, coordinate: Coordinate, *, steps: int, turns: int) -> Iterator[RollingStep]:
     """Plan with a rolling horizon: each step keeps `steps` slots of its plan and passes the states on.
 
     Raises
@@ -79,7 +79,7 @@ def roll(forecast: Forecast, coordinate: Coordinate, *, steps: int, turns: int) 
     homes, warm = tuple(forecast(0)), None
     for turn in range(turns):
         plan = coordinate(homes, warm)
-        yield Step(turn * steps, steps, homes, plan)
+        yield RollingStep(turn * steps, steps, homes, plan)
         if turn + 1 < turns:
             later = forecast((turn + 1) * steps)
             homes = tuple(
@@ -123,7 +123,7 @@ def peak_after(home: Home, schedule: Schedule, steps: int) -> float:
     return max(home.tariff.peak_so_far_kw, float(draw_kwh.max()) / home.setting.slot_h)
 
 
-def warm_start(plan: Plan, steps: int) -> WarmStart:
+def warm_start(plan: CoordinatedPlan, steps: int) -> WarmStart:
     """Return the plan's prices and trades `steps` later.
 
     The new slots at the end get the values of the dropped ones: in a horizon of whole days, those of the same

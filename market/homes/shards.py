@@ -18,7 +18,7 @@ from market.homes.many_homes import ManyHomes, load_and_sun_kwh
 from wattloom.logs import log
 
 SHARD: Final = 30
-"""The most homes with something to steer in one problem."""
+"""Maximum number of flexible homes in one shard."""
 
 
 def plan_in_shards(
@@ -113,7 +113,7 @@ class _Room:
 
 
 class _Pools:
-    """The homes with nothing to steer as two: one has all their needs, and one all their spare energy."""
+    """The inflexible homes merged into two: one with all their demand, and one with all their surplus."""
 
     def __init__(self, homes: ManyHomes) -> None:
         self._fixed, self._slot_s = homes.fixed, homes.homes[0].slot_s
@@ -129,7 +129,7 @@ class _Pools:
             self._selling = homes.fixed.buy_per_kwh.max(axis=0), sold_per_kwh
 
     def share(self, part: float) -> list[Home]:
-        """Return the two homes with a part of what is left; none if there is nobody to stand for."""
+        """Return the two pooled homes with a part of what is left; none if there are no inflexible homes."""
         if not len(self._fixed.flow_kwh):
             return []
         self._offered_kwh = need_kwh, spare_kwh = part * self._left_kwh

@@ -103,7 +103,7 @@ def _violated(part: DeviceModel, slots: int) -> int | None:
 
 
 def _imbalance(slot: int, stated: HomeModel) -> Diagnosis:
-    """Return what the slot has too much, which is the trade's doing, or lacks, and what needs most in it."""
+    """Diagnose a slot: a surplus, which the trade causes, or a shortage and the device that needs most."""
     home, gap_kwh = stated.home.home_id, float(value_of(stated.balance)[slot])
     trade_kwh, grid_kwh = float(value_of(stated.trade_kwh)[slot]), float(value_of(stated.grid_kwh)[slot])
     if gap_kwh > 0:

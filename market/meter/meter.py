@@ -27,7 +27,7 @@ from identity.existence import blinding, receipts
 from identity.existence.receipts import TREE_SALT_BYTES, Tree, derive_scalar, modulus
 from identity.existence.signers import SIGNERS, Signer
 from market.meter.errors import MeterUnusable
-from market.meter.store import KeptTree, MeterStore, Question, RollbackCounter
+from market.meter.store import KeptTree, MeterStore, RollbackCounter, WitnessQuestion
 
 _PEM = re.compile(rb"-----BEGIN CERTIFICATE-----([A-Za-z0-9+/=\s]+)-----END CERTIFICATE-----")
 
@@ -62,13 +62,13 @@ class BlindQuestion(NamedTuple):
 
     @property
     def statement(self) -> bytes:
-        """What the meter has signed."""
+        """The statement that the meter has signed."""
         return receipts.question_statement(
             epoch=self.epoch, lfdi=self.lfdi, witness=self.witness, tree=self.tree, blinded=self.blinded
         )
 
 
-class Reading(NamedTuple):
+class SignedMeterReading(NamedTuple):
     """The net energy of consecutive slots (positive drawn), signed by the meter under its own name.
 
     The signature is over the hash of salt and energy, so hash and signature can stand on the ledger.
@@ -165,7 +165,7 @@ class Meter:
         return self._store.discarded
 
     def ask(self, epoch: int, trees: int) -> RequestTrees:
-        """Return a signed request for so many trees."""
+        """Return a signed request for `trees` trees."""
         signed = receipts.request_statement(self.chain_id, epoch=epoch, lfdi=self.lfdi, trees=trees)
         return RequestTrees(epoch=epoch, lfdi=self.lfdi, trees=trees, signature=self._own.sign(signed))
 
@@ -187,7 +187,7 @@ class Meter:
         signature = self._own.sign(signed)
         return Enlist(lfdi=self.lfdi, version=version, blind_key=blind_key, signature=signature)
 
-    def read(self, *, slot_start_s: int, slot_s: int, net_wh: Iterable[int]) -> Reading:
+    def read(self, *, slot_start_s: int, slot_s: int, net_wh: Iterable[int]) -> SignedMeterReading:
         """Return a signed reading of consecutive slots, under a new salt; receipts sign for no more.
 
         Raises
@@ -200,7 +200,9 @@ class Meter:
         signed = receipts.reading_statement(
             self.chain_id, lfdi=self.lfdi, slot_start_s=slot_start_s, slot_s=slot_s, digest=digest
         )
-        return Reading(self.lfdi, slot_start_s, slot_s, energy, salt, digest, self._own.sign(signed))
+        return SignedMeterReading(
+            self.lfdi, slot_start_s, slot_s, energy, salt, digest, self._own.sign(signed)
+        )
 
     def questions(self, epoch: Epoch, trees: int) -> Iterator[BlindQuestion]:
         """Make the epoch's trees if they are missing, and yield the questions that need an answer.
@@ -278,14 +280,14 @@ class Meter:
     def heed(self, receipts: Iterable[Received]) -> int:
         """Discard the trees of every epoch in which the ledger has a receipt of ours that we have not signed.
 
-        The ledger tells of all receipts to everybody who follows it; to ask it for one's own would say which
-        they are. Returns how many trees were discarded.
+        The meter learns of receipts from the ledger's public events, since a query for its own would reveal
+        them. Returns how many trees were discarded.
         """
         foreign = {
-            told.epoch
-            for told in receipts
-            if self._store.owns(bytes.fromhex(told.root))
-            and not self._store.signed(bytes.fromhex(told.subject), bytes.fromhex(told.root))
+            receipt.epoch
+            for receipt in receipts
+            if self._store.owns(bytes.fromhex(receipt.root))
+            and not self._store.signed(bytes.fromhex(receipt.subject), bytes.fromhex(receipt.root))
         }
         return sum(self._store.discard(epoch) for epoch in sorted(foreign))
 
@@ -302,10 +304,12 @@ class Meter:
             if position in kept:
                 continue
             blinded = blinding.blind(modulus(drawn.blind_key), self._vouched(tree))
-            question = Question(tree.id, position, drawn.blind_key, blinded.message, blinded.inverse, None)
+            question = WitnessQuestion(
+                tree.id, position, drawn.blind_key, blinded.message, blinded.inverse, None
+            )
             self._store.keep_question(question)
 
-    def _question(self, epoch: Epoch, tree: KeptTree, question: Question) -> BlindQuestion:
+    def _question(self, epoch: Epoch, tree: KeptTree, question: WitnessQuestion) -> BlindQuestion:
         witness = epoch.witnesses[question.position].lfdi
         unsigned = BlindQuestion(epoch.number, self.lfdi, witness, tree.number, question.blinded, b"")
         return unsigned._replace(signature=self._own.sign(unsigned.statement))

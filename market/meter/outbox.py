@@ -1,4 +1,4 @@
-"""The outbox: a folder from which a relay submits what must not carry a meter's name."""
+"""The outbox: a folder from which a relay submits records that must not carry a meter's name."""
 
 import secrets
 from pathlib import Path
@@ -11,7 +11,7 @@ from identity import files
 
 TREE: Final = "tree"
 RECEIPT: Final = "receipt"
-"""First words of the files' names."""
+"""Prefixes of the file names."""
 
 
 class QueuedTree(Record, frozen=True, kw_only=True):

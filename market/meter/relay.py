@@ -18,10 +18,10 @@ from network.client import Client, Refused
 R = TypeVar("R", bound=Record)
 
 SIGNATURES_AT_ONCE: Final = 600
-"""So many witnesses' signatures fit into one transaction."""
+"""Maximum number of witnesses' signatures in one transaction."""
 
 KNOWN = {AlreadyExists.code, KeySpent.code}
-"""Refusals of what the ledger has already."""
+"""Refusal codes which mean that the ledger has the record already."""
 
 
 class Relayed(NamedTuple):

@@ -88,7 +88,7 @@ class KeptTree(NamedTuple):
     public_keys: bytes
 
 
-class Question(NamedTuple):
+class WitnessQuestion(NamedTuple):
     """A question to one witness about one tree, how to unblind its answer, and the signature once it came."""
 
     tree: int
@@ -163,7 +163,7 @@ class MeterStore:
         """Note that a tree is on the ledger, so that its keys may sign."""
         self._db.execute("UPDATE tree SET published = 1 WHERE root = ?", (root,))
 
-    def questions(self, tree: KeptTree) -> list[Question]:
+    def questions(self, tree: KeptTree) -> list[WitnessQuestion]:
         """Return the questions about a tree, by position of the witness."""
         found = self._db.execute(
             "SELECT tree, position, blind_key, blinded, inverse, signature FROM question WHERE tree = ?"
@@ -171,11 +171,11 @@ class MeterStore:
             (tree.id,),
         )
         return [
-            Question(id_, position, blind_key, blinded, int.from_bytes(inverse, "big"), signature)
+            WitnessQuestion(id_, position, blind_key, blinded, int.from_bytes(inverse, "big"), signature)
             for id_, position, blind_key, blinded, inverse, signature in found
         ]
 
-    def keep_question(self, question: Question) -> None:
+    def keep_question(self, question: WitnessQuestion) -> None:
         """Store a question before it is asked."""
         inverse = question.inverse.to_bytes(len(question.blinded), "big")
         row = (question.tree, question.position, question.blind_key, question.blinded, inverse)
@@ -183,7 +183,7 @@ class MeterStore:
             "INSERT INTO question (tree, position, blind_key, blinded, inverse) VALUES (?, ?, ?, ?, ?)", row
         )
 
-    def keep_signature(self, question: Question, signature: bytes) -> None:
+    def keep_signature(self, question: WitnessQuestion, signature: bytes) -> None:
         """Store a witness's signature."""
         self._db.execute(
             "UPDATE question SET signature = ? WHERE tree = ? AND position = ?",

@@ -218,7 +218,7 @@ class WitnessMeter:
         self._db.execute("PRAGMA synchronous = FULL")
 
     def close(self) -> None:
-        """Let go of the file."""
+        """Close the file."""
         self._db.close()
 
     def new_key(self) -> WitnessKey:

@@ -151,7 +151,7 @@ class NotNearest(CallRefusal):
 
 
 class TooManyKeys(CallRefusal):
-    """As many keys are registered as may be."""
+    """The limit of registered keys is reached."""
 
     code, status, retry_after_s = "TOO_MANY_KEYS", StatusCode.RESOURCE_EXHAUSTED, 60.0
 
@@ -160,7 +160,7 @@ class TooManyKeys(CallRefusal):
 
 
 class WrongLength(CallRefusal):
-    """A sealed message or a place has not the one length."""
+    """A sealed message or a place does not have the required length."""
 
     code, status = "WRONG_LENGTH", StatusCode.INVALID_ARGUMENT
 

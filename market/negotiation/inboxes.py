@@ -1,4 +1,4 @@
-"""What one server keeps in memory: registrations, and sealed messages until they are read or too old.
+"""One server's memory: registrations, and sealed messages until they are read or too old.
 
 A server that stops loses both. Homes register again, and send again what was not answered.
 """
@@ -59,7 +59,7 @@ class Inbox:
     changed: asyncio.Event = field(default_factory=asyncio.Event)
 
     def tell(self) -> None:
-        """Wake its readers."""
+        """Wake the inbox's readers."""
         self.changed.set()
         self.changed = asyncio.Event()
 

@@ -1,4 +1,4 @@
-"""A home's way to the backbone under one key: it stays registered, sends, and receives."""
+"""A home's client of the backbone under one key: it stays registered, sends, and receives."""
 
 import asyncio
 import random
@@ -24,10 +24,10 @@ from wattloom.logs import log
 from wattloom.rpc.border import reason_of
 
 REGISTERED_S: Final = 3_000
-"""How long a registration lasts; less than servers take, for clocks differ."""
+"""Lifetime of a registration, s; below the servers' maximum, to allow for clock skew."""
 RENEWED_AFTER_S: Final = 1_000.0
 CALL_S: Final = 6.0
-"""Time for a call, during which a server may ask two others."""
+"""Timeout of a call, s, during which a server may ask two others."""
 PAUSE_S: Final = 1.0
 
 
@@ -63,8 +63,8 @@ class Mailbox:
             self._stubs[name] = BackboneStub(channel)
         nearest = self._backbone.nearest(self._key.place)
         try:
-            told = await asyncio.gather(*map(self._register, nearest), return_exceptions=True)
-            failures = [each for each in told if isinstance(each, BaseException)]
+            results = await asyncio.gather(*map(self._register, nearest), return_exceptions=True)
+            failures = [each for each in results if isinstance(each, BaseException)]
             if len(failures) == len(nearest):
                 raise failures[0]
         except BaseException:
@@ -160,7 +160,8 @@ class Mailbox:
                 await self._hand_over(received.sealed)
                 await call.write(wire.ReadInboxRequest(taken=received.number))
         except (grpc.aio.AioRpcError, asyncio.InvalidStateError) as error:
-            # The second tells of a write after the end. Either may hide that this task is cancelled.
+            # InvalidStateError means a write after the call ended. Either may hide that this task is
+            # cancelled.
             task = asyncio.current_task()
             if task is not None and task.cancelling():
                 raise asyncio.CancelledError from error

@@ -19,17 +19,17 @@ from market.negotiation.errors import (
     TooLate,
     TooManyMessages,
 )
-from market.negotiation.terms import Agreement, Kind, Message, Side, SignedMessage, Terms
+from market.negotiation.terms import Agreement, Message, MessageKind, Side, SignedMessage, Terms
 
 MAX_MESSAGES: Final = 32
 MAX_AHEAD_S: Final = 8 * 86_400
 """Nobody agrees on energy of more than about a week ahead."""
-_LAST_WORDS: Final = (Kind.ACCEPT, Kind.DECLINE)
+_LAST_WORDS: Final = (MessageKind.ACCEPT, MessageKind.DECLINE)
 
 
 @dataclass(frozen=True, slots=True)
 class Negotiation:
-    """What two keys have said to each other, in order; `side` is the end that keeps it."""
+    """The messages between two keys, in order; `side` is the end that keeps this copy."""
 
     side: Side
     messages: tuple[SignedMessage, ...] = ()
@@ -60,9 +60,9 @@ class Negotiation:
         return not self.ended and self.last.sender is not self.side
 
     def state(self, at_s: int) -> Literal["your-turn", "their-turn", "agreed", "declined", "expired"]:
-        """Tell how it stands for this side at a time."""
+        """Return the negotiation's state for this side at a time."""
         if self.ended:
-            return "agreed" if self.last.kind is Kind.ACCEPT else "declined"
+            return "agreed" if self.last.kind is MessageKind.ACCEPT else "declined"
         if at_s >= self.terms.starts_at_s:
             return "expired"
         return "your-turn" if self.my_turn else "their-turn"
@@ -73,7 +73,7 @@ class Negotiation:
 
     def gives_way_to(self, offer: Message) -> bool:
         """Tell whether two first offers have crossed, and the other one, with the lower id, counts."""
-        crossed = len(self.messages) == 1 and {self.last.kind, offer.kind} == {Kind.OFFER}
+        crossed = len(self.messages) == 1 and {self.last.kind, offer.kind} == {MessageKind.OFFER}
         return (
             crossed
             and self.last.sender is self.side is not offer.sender
@@ -86,12 +86,12 @@ class Negotiation:
 
     @property
     def agreement(self) -> Agreement | None:
-        """What both have signed, once one has accepted."""
-        if self.last.kind is not Kind.ACCEPT:
+        """The agreement that both have signed, once one has accepted."""
+        if self.last.kind is not MessageKind.ACCEPT:
             return None
         return Agreement(proposal=self.messages[-2], acceptance=self.messages[-1])
 
-    def draft(self, kind: Kind, terms: Terms | None = None) -> Message:
+    def draft(self, kind: MessageKind, terms: Terms | None = None) -> Message:
         """Return this side's answer to the last message; without terms it repeats those."""
         return Message(
             kind=kind,
@@ -123,13 +123,17 @@ class Negotiation:
 
     def _check_place(self, message: Message) -> None:
         if not self.messages:
-            if message.kind is not Kind.OFFER or message.answers is not None:
+            if message.kind is not MessageKind.OFFER or message.answers is not None:
                 raise OutOfTurn("a negotiation begins with an offer")
             return
         last = self.last
         if self.ended:
             raise Ended(f"the {last.sender} has ended this negotiation: {last.kind}")
-        if message.kind is Kind.OFFER or message.answers != last.message_id or message.sender is last.sender:
+        if (
+            message.kind is MessageKind.OFFER
+            or message.answers != last.message_id
+            or message.sender is last.sender
+        ):
             raise OutOfTurn(f"the {last.sender}'s {last.kind} awaits the other side's answer")
         if (message.seller, message.buyer) != (last.seller, last.buyer):
             raise OutOfTurn("the message belongs to another negotiation")

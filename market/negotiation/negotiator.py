@@ -22,12 +22,12 @@ from market.negotiation.mailbox import Mailbox
 from market.negotiation.negotiation import Negotiation
 from market.negotiation.routing import Backbone, place_of, read_place
 from market.negotiation.sealing import NegotiationKey
-from market.negotiation.terms import Agreement, Kind, Message, Side, SignedMessage, Terms
+from market.negotiation.terms import Agreement, Message, MessageKind, Side, SignedMessage, Terms
 from wattloom.logs import log
 
 MAX_OPEN: Final = 1_000
 RESEND_S: Final = 5.0
-"""A message without an answer is sent again after so long."""
+"""Interval at which an unanswered message is sent again, s."""
 
 
 class Negotiations:
@@ -142,23 +142,25 @@ class Negotiator:
         """
         theirs = await self._mailbox.find(read_place(peer))
         seller, buyer = (self._key.public_key, theirs.public_key)[:: 1 if side is Side.SELLER else -1]
-        message = Message(kind=Kind.OFFER, sender=side, seller=seller, buyer=buyer, answers=None, terms=terms)
+        message = Message(
+            kind=MessageKind.OFFER, sender=side, seller=seller, buyer=buyer, answers=None, terms=terms
+        )
         await self._say(message)
 
     async def counter(self, peer: str, terms: Terms) -> None:
         """Answer with other terms; raise as `offer` does."""
-        await self._say(self.negotiations[peer].draft(Kind.COUNTER, terms))
+        await self._say(self.negotiations[peer].draft(MessageKind.COUNTER, terms))
 
     async def accept(self, peer: str) -> Agreement:
         """Accept the terms on the table; raise as `offer` does."""
-        await self._say(self.negotiations[peer].draft(Kind.ACCEPT))
+        await self._say(self.negotiations[peer].draft(MessageKind.ACCEPT))
         agreement = self.negotiations[peer].agreement
         assert agreement is not None  # noqa: S101 - it has just been accepted
         return agreement
 
     async def decline(self, peer: str) -> None:
         """End the negotiation without an agreement; raise as `offer` does."""
-        await self._say(self.negotiations[peer].draft(Kind.DECLINE))
+        await self._say(self.negotiations[peer].draft(MessageKind.DECLINE))
 
     async def resend(self, peer: str) -> None:
         """Send this side's last message again, if it was the last; raise `BackboneError`."""
@@ -169,7 +171,7 @@ class Negotiator:
     async def next_message(self) -> str:
         """Return the address of the peer whose message comes next, once it is stored.
 
-        An agent keeps calling this, also after its last word: it says that again if it was lost.
+        An agent keeps calling this even after its last message, which is sent again if it was lost.
         """
         while True:
             async with self._mailbox.next_content() as content:

@@ -1,4 +1,4 @@
-"""The keys of one use under which a home negotiates, their registrations, and sealed messages.
+"""The single-use keys under which a home negotiates, their registrations, and sealed messages.
 
 A home's P-256 key signs its registration, which names an X25519 key, for which others seal. Messages are
 sealed by HPKE in base mode, each with a new key of its sender's: X25519, HKDF-SHA256, ChaCha20-Poly1305
@@ -66,7 +66,7 @@ class Registration:
 
     @property
     def statement(self) -> bytes:
-        """What the key signs."""
+        """The statement that the key signs."""
         fields = self.public_key, self.sealing_key, self.expires_at_s.to_bytes(8, "big")
         return with_lengths(_LABEL.format("registration").encode(), *fields)
 

@@ -241,10 +241,10 @@ def registration_from_wire(message: wire.Registration) -> Registration:
 
 async def serve_backbone(server: BackboneServer, on_ready: Callable[[str], None]) -> None:
     """Serve until SIGINT or SIGTERM; `on_ready` receives the address. Raise `ServerNotStarted`."""
-    told = asyncio.Event()
+    stop_requested = asyncio.Event()
     for number in (signal.SIGINT, signal.SIGTERM):
-        asyncio.get_running_loop().add_signal_handler(number, told.set)
+        asyncio.get_running_loop().add_signal_handler(number, stop_requested.set)
     await server.start()
     on_ready(server.address)
-    await told.wait()
+    await stop_requested.wait()
     await server.stop()

@@ -1,4 +1,4 @@
-"""What two homes send each other: signed messages with the whole terms of a trade."""
+"""The messages between two homes: signed, and each with the whole terms of a trade."""
 
 from enum import StrEnum
 from hashlib import sha256
@@ -35,7 +35,7 @@ class Terms(Record, frozen=True, kw_only=True):
 
     @property
     def amount_nano(self) -> int:
-        """What the buyer pays for all of it."""
+        """The buyer's total payment, nano."""
         return self.energy_wh * self.price_nano_per_wh
 
 
@@ -46,8 +46,8 @@ class Side(StrEnum):
     BUYER = "buyer"
 
 
-class Kind(StrEnum):
-    """What a message does; `accept` and `decline` repeat the terms that they answer."""
+class MessageKind(StrEnum):
+    """The kind of a message; `accept` and `decline` repeat the terms that they answer."""
 
     OFFER = "offer"
     COUNTER = "counter"
@@ -65,7 +65,7 @@ class Message(Record, frozen=True, kw_only=True):
     answers : id of the message before; nothing in the first
     """
 
-    kind: Kind
+    kind: MessageKind
     sender: Side
     seller: PublicKey
     buyer: PublicKey

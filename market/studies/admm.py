@@ -32,7 +32,7 @@ from wattloom.errors import WattloomError
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Iterate:
-    """What an iteration came to.
+    """The result of one iteration.
 
     Attributes
     ----------
@@ -59,7 +59,7 @@ class Iterate:
 
 
 @dataclass(frozen=True, slots=True, eq=False)
-class Run:
+class AdmmRun:
     """All iterations of a session, and whether the last one met the tolerances."""
 
     iterates: tuple[Iterate, ...]
@@ -73,7 +73,7 @@ class Run:
 
 def run(
     solver: CommunitySolver, terms: Terms, *, start_kwh: FloatArray | None = None, primal_only: bool = False
-) -> Run:
+) -> AdmmRun:
     """Iterate until the terms' tolerances are met or their iterations are used up.
 
     Parameters
@@ -90,10 +90,10 @@ def run(
     for iterate in iterations(solver, terms, start_kwh=start_kwh):
         iterates.append(iterate)
         if meets_tolerances(iterate.residuals, terms, primal_only=primal_only):
-            return Run(tuple(iterates), converged=True)
+            return AdmmRun(tuple(iterates), converged=True)
         if len(iterates) == terms.max_iterations:
             break
-    return Run(tuple(iterates), converged=False)
+    return AdmmRun(tuple(iterates), converged=False)
 
 
 def meets_tolerances(residuals: Residuals, terms: Terms, *, primal_only: bool = False) -> bool:
@@ -203,7 +203,7 @@ class Repaired:
 
     @property
     def objective(self) -> float:
-        """What the community's plans cost, $."""
+        """The total cost of the community's plans, $."""
         return sum(schedule.objective for schedule in self.schedules)
 
 

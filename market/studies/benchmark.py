@@ -85,7 +85,7 @@ MASKED_BYTES_PER_NUMBER = 16
 MASKED_BYTES_PER_VETO = 8
 
 
-class CentralOptimum(msgspec.Struct, frozen=True, kw_only=True):
+class CentralResult(msgspec.Struct, frozen=True, kw_only=True):
     """One solver that knows every home: least cost, everybody's cost alone ($), and its seconds."""
 
     objective: float
@@ -137,7 +137,7 @@ class Measurement(msgspec.Struct, frozen=True, kw_only=True):
     bytes_up_masked: int | None
     surplus_lost_percent: float
     targets: list[Target]
-    central: CentralOptimum
+    central: CentralResult
     memory_mb: float
 
 
@@ -147,13 +147,13 @@ def memory_mb() -> float:
 
 
 @dataclass(frozen=True, slots=True, eq=False)
-class Case:
+class BenchmarkCase:
     """One community; `set_up_s` is what stating its homes and extracting their matrices took."""
 
     model: str
     community: Community
     solver: CommunitySolver
-    central: CentralOptimum
+    central: CentralResult
     set_up_s: float
 
     def lost(self, cost: float) -> float:
@@ -161,7 +161,7 @@ class Case:
         return surplus_lost(cost, alone=self.central.alone, optimum=self.central.objective)
 
 
-def prepare_case(model: str, *, homes: int, slots: int, seed: int, report_step: ReportStep) -> Case:
+def prepare_case(model: str, *, homes: int, slots: int, seed: int, report_step: ReportStep) -> BenchmarkCase:
     """Return a generated community, solved centrally and alone.
 
     Raises
@@ -178,5 +178,5 @@ def prepare_case(model: str, *, homes: int, slots: int, seed: int, report_step: 
     alone = sum(plan.objective for plan in solver.stand_alone())
     report_step("one solver plans for all")
     best = CentralProgram(community.homes).solve()
-    central = CentralOptimum(objective=best.objective, alone=alone, seconds=best.seconds)
-    return Case(model, community, solver, central, set_up_s)
+    central = CentralResult(objective=best.objective, alone=alone, seconds=best.seconds)
+    return BenchmarkCase(model, community, solver, central, set_up_s)

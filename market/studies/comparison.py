@@ -41,7 +41,7 @@ MAX_ITERATIONS = 1_000
 
 
 class Scenario(msgspec.Struct, frozen=True, kw_only=True):
-    """What a community's day came to in one scenario.
+    """The result of a community's day in one scenario.
 
     Attributes
     ----------
@@ -63,7 +63,7 @@ class Scenario(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def self_sufficiency(self) -> float:
-        """Which share of what is used the community supplies itself."""
+        """The share of its use that the community supplies itself."""
         return 1.0 - sum(self.grid_kwh) / self.used_kwh
 
     def peak_kw(self, slot_s: int) -> float:

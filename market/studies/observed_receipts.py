@@ -15,7 +15,7 @@ AMOUNTS = np.geomspace(20, 20_000, 25)
 SURE = 50.0
 
 MATCHED = 400
-"""So many trees of an epoch are matched with meters at once; beyond, each is looked at by itself."""
+"""Maximum number of trees in an epoch that are matched jointly with meters; more are matched one by one."""
 
 
 def by_creator(village: Village) -> Floats:
@@ -74,7 +74,7 @@ CLUES: Mapping[str, Callable[[Village], Floats]] = {
     "amount": by_amount,
     "readings": by_readings,
 }
-"""What the observer looks at; that receipts share a tree is part of each."""
+"""The observer's clues. Each also uses the fact that receipts share a tree."""
 
 
 def name_meters(village: Village, clue: Floats, seed: int) -> Ints:
@@ -126,7 +126,7 @@ def _fit(village: Village, kind: Ints, known: Floats) -> Floats:
 
 
 @dataclass(frozen=True)
-class Score:
+class ReceiptScore:
     """The share of receipts whose meter the observer names, by clue and by all together.
 
     Attributes
@@ -141,8 +141,8 @@ class Score:
     together: float
 
 
-def score(setting: Setting, *, villages: int = 3, seed: int = 1) -> Score:
-    """Let some villages live under a setting, and return the mean of the observer's scores."""
+def score(setting: Setting, *, villages: int = 3, seed: int = 1) -> ReceiptScore:
+    """Simulate some villages under a setting, and return the mean of the observer's scores."""
     found: dict[str, list[float]] = {name: [] for name in (*CLUES, "together")}
     pairs = []
     for number in range(seed, seed + villages):
@@ -155,7 +155,7 @@ def score(setting: Setting, *, villages: int = 3, seed: int = 1) -> Score:
         pairs.append(count_pairs(village.tree) / count_pairs(village.receipts.meter))
     means = {name: float(np.mean(shares)) for name, shares in found.items()}
     together = means.pop("together")
-    return Score(1 / setting.meters, float(np.mean(pairs)), means, together)
+    return ReceiptScore(1 / setting.meters, float(np.mean(pairs)), means, together)
 
 
 USUAL = Setting()
@@ -176,7 +176,7 @@ SETTINGS: dict[str, Setting] = {
     "four trees, steps of 500 Wh": replace(USUAL, trees_per_day=4, unit_wh=500),
     "four trees, steps of 500 Wh, once a day": replace(USUAL, trees_per_day=4, unit_wh=500, relay_every=48),
 }
-"""What is compared; controls are what nobody should do, and what the observer must see through."""
+"""The settings compared. Controls are deliberately unsafe, and the observer must see through them."""
 
 
 def score_table(settings: dict[str, Setting] = SETTINGS, *, villages: int = 3) -> Iterator[dict[str, Any]]:

@@ -11,12 +11,19 @@ from scipy.sparse.csgraph import connected_components
 
 from market.studies.observed_receipts import SURE, by_amount, by_time, count_pairs, match_owners, percent
 from market.studies.simulated_receipts import Floats, Ints
-from market.studies.simulated_trades import HOMES, MINUTES, Market, Side, Trading, simulate_market
+from market.studies.simulated_trades import (
+    HOMES,
+    MINUTES,
+    TradeParties,
+    Trading,
+    VillageMarket,
+    simulate_market,
+)
 
 IMPOSSIBLE = -SURE * SURE
 
 
-def by_records(side: Side, purses: Ints) -> Floats:
+def by_records(side: TradeParties, purses: Ints) -> Floats:
     """Compare some purses with their orders or withdrawals under names, by time and mark, (n, n)."""
     waited = side.used[purses, None] - side.recorded[purses]
     possible = (waited >= 0) & (side.mark[purses, None] == side.mark[purses])
@@ -24,7 +31,7 @@ def by_records(side: Side, purses: Ints) -> Floats:
     return fits
 
 
-def link_payers(market: Market) -> Ints:
+def link_payers(market: VillageMarket) -> Ints:
     """Return a number for each trade, the same for all that purses and trees show to be one payer's."""
     purse, tree = market.payers.purse, market.village.tree + market.payers.purse.max() + 1
     edges = coo_array((np.ones(len(purse)), (purse, tree)), shape=(tree.max() + 1, tree.max() + 1))
@@ -32,7 +39,7 @@ def link_payers(market: Market) -> Ints:
     return linked
 
 
-def payers_habits(market: Market) -> Floats:
+def payers_habits(market: VillageMarket) -> Floats:
     """Compare hours and energy of linked trades with what each home used to use, (purses, homes)."""
     linked = link_payers(market)
     groups = replace(market.village, tree=linked, tree_meter=np.unique(linked))
@@ -41,7 +48,7 @@ def payers_habits(market: Market) -> Floats:
     return habits
 
 
-def payees_habits(market: Market) -> Floats:
+def payees_habits(market: VillageMarket) -> Floats:
     """Compare the hours of a purse's trades with when each home used to sell, (purses, homes)."""
     habits = np.zeros((len(market.payees.owner), market.village.setting.meters))
     often = np.log(market.sold + 1.0)
@@ -58,15 +65,15 @@ class Named(NamedTuple):
 
 
 @dataclass(frozen=True)
-class Score:
-    """What the observer finds out; `pairs` is the share of pairs of one payer's trades that are linked."""
+class TradeScore:
+    """The observer's success rates; `pairs` is the share of pairs of one payer's trades that are linked."""
 
     pairs: float
     payer: Named
     payee: Named
 
 
-def score(trading: Trading, *, villages: int = 3, seed: int = 1) -> Score:
+def score(trading: Trading, *, villages: int = 3, seed: int = 1) -> TradeScore:
     """Let some villages trade in one way, and return the mean of the observer's scores."""
     pairs, payers, payees = [], [], []
     for number in range(seed, seed + villages):
@@ -74,10 +81,10 @@ def score(trading: Trading, *, villages: int = 3, seed: int = 1) -> Score:
         pairs.append(count_pairs(link_payers(market)) / count_pairs(market.payers.home))
         payers.append(_name(market.payers, payers_habits(market), number))
         payees.append(_name(market.payees, payees_habits(market), number))
-    return Score(float(np.mean(pairs)), _mean(payers), _mean(payees))
+    return TradeScore(float(np.mean(pairs)), _mean(payers), _mean(payees))
 
 
-def _name(side: Side, habits: Floats, seed: int) -> Named:
+def _name(side: TradeParties, habits: Floats, seed: int) -> Named:
     """Let the observer name a home for each purse; chance decides between equals."""
     chance = np.random.default_rng(seed).random(habits.shape) * 1e-9
     records = partial(by_records, side)
@@ -111,7 +118,7 @@ SETTINGS: dict[str, Trading] = {
     "the same, 20 homes": replace(USUAL, village=replace(HOMES, meters=20)),
     "the same, 200 homes": replace(USUAL, village=replace(HOMES, meters=200)),
 }
-"""What is compared; controls are what nobody should do, and what the observer must see through."""
+"""The settings compared. Controls are deliberately unsafe, and the observer must see through them."""
 
 
 def score_table(settings: dict[str, Trading] = SETTINGS, *, villages: int = 3) -> Iterator[dict[str, Any]]:

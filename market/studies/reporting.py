@@ -1,4 +1,4 @@
-"""What studies share: reports of steps, lists of numbers in options, and papers' numbers beside ours."""
+"""Helpers of all studies: progress reports, and tables of the papers' numbers beside ours."""
 
 from collections.abc import Callable, Iterable
 from importlib.resources import files
@@ -50,4 +50,4 @@ def _cell(value: float | str | None) -> str | None:
 
 
 ReportStep = Callable[[str], None]
-"""Is given each step of a study in words."""
+"""A callback with each step of a study, in words."""

@@ -21,7 +21,7 @@ Floats = NDArray[np.float64]
 
 @dataclass(frozen=True)
 class Setting:
-    """What a village does.
+    """The parameters of a simulated village.
 
     Attributes
     ----------
@@ -57,7 +57,7 @@ class Events:
 
 @dataclass(frozen=True)
 class Village:
-    """What happened; the observer is told parts of it.
+    """The simulated events, of which the observer sees parts.
 
     Attributes
     ----------
@@ -79,7 +79,7 @@ class Village:
 
 
 def simulate_village(setting: Setting, seed: int) -> Village:
-    """Let a village live for some days."""
+    """Simulate a village for some days."""
     rng = np.random.default_rng(seed)
     hours, size = draw_habits(rng, setting.meters)
     history = _events(rng, setting, hours, size, HISTORY_DAYS, HISTORY_PER_DAY)

@@ -54,7 +54,7 @@ class Trading:
 
 
 @dataclass(frozen=True)
-class Side:
+class TradeParties:
     """All payers, or all payees. Each purse has one record under its owner's name: an order, or a withdrawal.
 
     Attributes
@@ -77,16 +77,16 @@ class Side:
 
 
 @dataclass(frozen=True)
-class Market:
-    """What happened; `sold` is how often each home has sold before in each half hour, (homes, 48)."""
+class VillageMarket:
+    """The simulated trades; `sold` is how often each home has sold before in each half hour, (homes, 48)."""
 
     village: Village
-    payers: Side
-    payees: Side
+    payers: TradeParties
+    payees: TradeParties
     sold: Ints
 
 
-def simulate_market(trading: Trading, seed: int) -> Market:
+def simulate_market(trading: Trading, seed: int) -> VillageMarket:
     """Let a village trade for some days."""
     rng = np.random.default_rng([seed, 1])
     village = simulate_village(trading.village, seed)
@@ -97,7 +97,7 @@ def simulate_market(trading: Trading, seed: int) -> Market:
     time = trades.day * SLOTS + trades.slot
     cost = trades.energy_wh * trading.exact
     earned = -(-trades.energy_wh // WH_PER_PURSE) * (not trading.patient)
-    return Market(
+    return VillageMarket(
         village=village,
         payers=_side(trading, trades.meter, time, cost, rng, waits=trading.ahead),
         payees=_side(trading, payee, -time - 1, earned, rng, waits=trading.patient),
@@ -107,7 +107,7 @@ def simulate_market(trading: Trading, seed: int) -> Market:
 
 def _side(
     trading: Trading, home: Ints, time: Ints, amount: Ints, rng: np.random.Generator, *, waits: bool
-) -> Side:
+) -> TradeParties:
     number = home * len(home) + count_before(home, time) // trading.trades_per_purse
     _, first, purse = np.unique(number, return_index=True, return_inverse=True)
     owner = home[first]
@@ -121,4 +121,4 @@ def _side(
     else:
         mark = np.bincount(purse, amount).astype(np.int64)
     recorded = day * SLOTS if waits else used - rng.exponential(MINUTES, len(owner))
-    return Side(home, purse, owner, day.astype(np.int64), used, recorded, mark)
+    return TradeParties(home, purse, owner, day.astype(np.int64), used, recorded, mark)

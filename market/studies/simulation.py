@@ -24,7 +24,7 @@ from market.studies.benchmark import (
     BYTES_PER_NUMBER,
     MASKED_BYTES_PER_NUMBER,
     MASKED_BYTES_PER_VETO,
-    Case,
+    BenchmarkCase,
     Measurement,
     Target,
     memory_mb,
@@ -41,7 +41,7 @@ SURPLUS_TARGET = 1e-3
 
 
 @dataclass(frozen=True, slots=True, eq=False)
-class Round:
+class TimedRound:
     """A round's end: trades (N, T), kWh, the exchanges so far, and the seconds from the first question."""
 
     trade_kwh: FloatArray
@@ -49,12 +49,12 @@ class Round:
     seconds: float
 
 
-def share_lost(case: Case, point: Round) -> float:
+def share_lost(case: BenchmarkCase, point: TimedRound) -> float:
     """Return the share of the surplus that is lost where trades are repaired at this round."""
     return case.lost(repair(case.solver, point.trade_kwh).objective)
 
 
-def first_usable(case: Case, points: Sequence[Round]) -> Target:
+def first_usable(case: BenchmarkCase, points: Sequence[TimedRound]) -> Target:
     """Return the first round that loses little enough, found by halving: on the whole the loss falls.
 
     The last round must. The seconds include one repair, which is every home's plan with its trade fixed.
@@ -68,7 +68,9 @@ def first_usable(case: Case, points: Sequence[Round]) -> Target:
     return target_met(f"{100 * SURPLUS_TARGET:g} % lost, repaired", case, points, high, repair_s)
 
 
-def target_met(name: str, case: Case, points: Sequence[Round], rounds: int, repair_s: float = 0.0) -> Target:
+def target_met(
+    name: str, case: BenchmarkCase, points: Sequence[TimedRound], rounds: int, repair_s: float = 0.0
+) -> Target:
     """Return the target as met by a round, counted from 1."""
     point = points[rounds - 1]
     seconds = point.seconds + repair_s
@@ -81,13 +83,15 @@ def target_met(name: str, case: Case, points: Sequence[Round], rounds: int, repa
     )
 
 
-def targets_met(case: Case, points: Sequence[Round], *, converged: bool, lost_at_end: float) -> list[Target]:
+def targets_met(
+    case: BenchmarkCase, points: Sequence[TimedRound], *, converged: bool, lost_at_end: float
+) -> list[Target]:
     """Return the targets that a run has met."""
     met = [target_met(TIGHT, case, points, len(points))] if converged else []
     return [*met, first_usable(case, points)] if lost_at_end <= SURPLUS_TARGET else met
 
 
-def measure_admm(case: Case, *, max_iterations: int, report_step: ReportStep) -> Measurement:
+def measure_admm(case: BenchmarkCase, *, max_iterations: int, report_step: ReportStep) -> Measurement:
     """Iterate until both residuals are small; then look for the first iteration that is good enough.
 
     Raises
@@ -119,14 +123,16 @@ def measure_admm(case: Case, *, max_iterations: int, report_step: ReportStep) ->
     )
 
 
-def _run_admm(case: Case, max_iterations: int, report_step: ReportStep) -> tuple[list[Round], bool]:
+def _run_admm(
+    case: BenchmarkCase, max_iterations: int, report_step: ReportStep
+) -> tuple[list[TimedRound], bool]:
     terms = offered_terms(
         case.community, slot_start_s=case.community.slot_start_s, max_iterations=max_iterations
     )
-    points: list[Round] = []
+    points: list[TimedRound] = []
     started = time.perf_counter()
     for iterate in admm.iterations(case.solver, terms):
-        points.append(Round(iterate.trade_kwh, iterate.number, time.perf_counter() - started))
+        points.append(TimedRound(iterate.trade_kwh, iterate.number, time.perf_counter() - started))
         report_step(
             f"iteration {iterate.number}, residuals {iterate.primal_kwh:.1e} kWh and {iterate.dual:.1e} $"
         )
@@ -143,13 +149,13 @@ class _RoundRecorder:
 
     report_step: ReportStep
     started: float = field(default_factory=time.perf_counter)
-    points: list[Round] = field(default_factory=list)
+    points: list[TimedRound] = field(default_factory=list)
     asked: Counter[QuestionKind] = field(default_factory=Counter)
 
     def __call__(self, kind: QuestionKind, trade_kwh: FloatArray) -> None:
         self.asked[kind] += 1
         seconds = time.perf_counter() - self.started
-        self.points.append(Round(trade_kwh, self.asked.total(), seconds))
+        self.points.append(TimedRound(trade_kwh, self.asked.total(), seconds))
         self.report_step(f"round {len(self.points)}, {kind}")
 
     def numbers(self, slots: int) -> tuple[int, int, int]:
@@ -161,7 +167,7 @@ class _RoundRecorder:
         return down, up, vetoes
 
 
-def measure_second_order(case: Case, *, report_step: ReportStep) -> Measurement:
+def measure_second_order(case: BenchmarkCase, *, report_step: ReportStep) -> Measurement:
     """Coordinate to both residuals; then look for the first round that repair makes good enough.
 
     Raises
@@ -243,7 +249,7 @@ app = Commands()
 
 
 FIRST_HOMES = 10
-"""At most so many homes are coordinated first, unmeasured, so that compiled code is there."""
+"""Maximum size of an untimed warm-up run, which compiles the solver."""
 
 
 class Method(StrEnum):
@@ -295,7 +301,7 @@ def simulate(
 
 
 def _measure(
-    case: Case, method: Method, max_iterations: int, report_step: ReportStep
+    case: BenchmarkCase, method: Method, max_iterations: int, report_step: ReportStep
 ) -> Iterator[Measurement]:
     if method is not Method.SECOND_ORDER:
         yield measure_admm(case, max_iterations=max_iterations, report_step=report_step)

@@ -60,7 +60,7 @@ LEDGER_MOVED_ON = {
 
 
 @dataclass(frozen=True, slots=True)
-class SessionResult:
+class HomeSessionResult:
     """How a session ended for a home: the plan that it will keep, and its bill unless void or metered.
 
     `objective_before_rounding` is the objective of the home's last decision, before the ledger balanced and
@@ -94,7 +94,7 @@ class HomeAgent:
         self._start_kwh = start_kwh
         self._alone = solver.stand_alone()
 
-    async def run(self) -> SessionResult:
+    async def run(self) -> HomeSessionResult:
         """Take part until the session has ended."""
         height = (await self._client.describe()).height
         view = await self.step()
@@ -234,16 +234,18 @@ class HomeAgent:
         """Return the home's last decision in whole watt-hours, as the ledger would fix it, kWh."""
         return from_wh(own_wh(to_nano(trade)) for trade in self._decided_kwh(view).tolist())
 
-    async def _finish(self, view: SessionView) -> SessionResult:
+    async def _finish(self, view: SessionView) -> HomeSessionResult:
         settled = view.progress.phase is Phase.SETTLED and view.own is not None
         if not settled:
-            return SessionResult(bill=None, plan=self._alone, objective_before_rounding=self._alone.objective)
+            return HomeSessionResult(
+                bill=None, plan=self._alone, objective_before_rounding=self._alone.objective
+            )
         if view.session.terms.metered:
             plan = self._plan(self._decided_kwh(view), view)
-            return SessionResult(bill=None, plan=plan, objective_before_rounding=plan.objective)
+            return HomeSessionResult(bill=None, plan=plan, objective_before_rounding=plan.objective)
         asked = BillRef(session_id=self._session.session_id, party_id=self._party_id)
         bill = await self._client.evaluate("transactive:read_bill", asked, Bill)
-        return SessionResult(
+        return HomeSessionResult(
             bill=bill,
             plan=self._plan(from_wh(bill.trades_wh), view),
             objective_before_rounding=self._plan(self._decided_kwh(view), view).objective,

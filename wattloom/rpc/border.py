@@ -124,7 +124,10 @@ class Border:
         *,
         is_brief: bool,
     ) -> "grpc.RpcMethodHandler[Any, Any]":
-        """Read every request as a stream: for a unary one, gRPC would wait where nobody counts."""
+        """Return a handler that reads every request as a stream.
+
+        For a unary request gRPC would wait for the message itself, where our limits do not count the call.
+        """
         request, response = GetMessageClass(method.input_type), GetMessageClass(method.output_type)
         handler = grpc.stream_unary_rpc_method_handler if is_brief else grpc.stream_stream_rpc_method_handler
         return handler(

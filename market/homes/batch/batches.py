@@ -16,13 +16,13 @@ from market.homes.batch.compiled import ALONE, from_lanes, lanes_for, over_group
 from market.homes.batch.interior_point import Point
 from market.homes.batch.linear_algebra import sensitivities
 from market.homes.batch.optimise import Optima, optimise
-from market.homes.batch.pattern import Structure, Values
+from market.homes.batch.pattern import BatchValues, Structure
 from market.homes.batch.standard_form import IntArray, StandardForm
 from market.homes.checks import FloatArray
 from market.homes.program import MOST_FORMS, Alike
 
 UNKNOWNS_WORTH_THREADS = 10_000
-"""Below so many unknowns in all, handing work to a thread costs about as much as doing it."""
+"""Total number of unknowns from which threads pay for their overhead."""
 
 BoolArray = npt.NDArray[np.bool_]
 
@@ -79,9 +79,9 @@ class ExchangeBatch:
         return plans
 
     def sensitivity(self) -> FloatArray:
-        """Return how trades of the last answers yield, -dx/dprice, (N, T, T); symmetric.
+        """Return the price sensitivity of the last trades, -dx/dprice, (N, T, T); symmetric.
 
-        Answers are piecewise linear; this is the piece on which the inequalities that bind go on to do so.
+        Answers are piecewise linear in prices; this is the slope while the active set stays the same.
         """
         slots = self._shape[1]
         found = np.empty((self._shape[0], slots, slots))
@@ -113,7 +113,7 @@ class _SameStructure:
     def __init__(self, homes: Sequence[StandardForm]) -> None:
         self._structure = _structure_of(Alike(homes[0].structure, homes[0]))
         columns = zip(*(self._structure.values(home) for home in homes), strict=True)
-        self._values = Values(*(to_lanes(column, ALONE) for column in columns))
+        self._values = BatchValues(*(to_lanes(column, ALONE) for column in columns))
         self._places: IntArray = self._structure.place[homes[0].trade]
         self._homes = homes
         self._free = np.array([home.free[home.trade] for home in homes])
@@ -122,7 +122,7 @@ class _SameStructure:
         self._unweighted = self._values.diagonal[:, self._places, 0].copy()
         self._rho = np.nan
         self._optima = self._nothing_known()
-        self.optimise(0, 0)  # compiled before it is waited for
+        self.optimise(0, 0)  # compile now, before any caller waits
 
     @property
     def unknowns(self) -> int:
@@ -153,7 +153,7 @@ class _SameStructure:
         return [np.where(home.free, u, home.fixed) for home, u in zip(self._homes, found, strict=True)]
 
     def sensitivity(self) -> FloatArray:
-        """Return how the last answers yield to prices, (N, T, T)."""
+        """Return the price sensitivity of the last answers, (N, T, T)."""
         homes, slots = self._free.shape
         out, work = np.empty((homes, slots, slots, 1)), np.empty_like(self._values.q)
         places = self._places.astype(np.uint32)
@@ -177,7 +177,7 @@ def _structure_of(homes: Alike[StandardForm]) -> Structure:
 
 
 FACTORS_WORTH_THREADS = 100_000
-"""How many numbers factors must have for threads to gain more than calling them takes."""
+"""Size of the factors from which threads pay for their overhead."""
 
 
 class KktBatch:
@@ -203,7 +203,7 @@ class KktBatch:
         self._lanes = lanes_for(len(homes))
         self._structure = _structure_of(Alike(homes[0].structure, homes[0]))
         rows = zip(*(self._structure.values(home) for home in homes), strict=True)
-        self._values = Values(*(to_lanes(part, self._lanes) for part in rows))
+        self._values = BatchValues(*(to_lanes(part, self._lanes) for part in rows))
         zeros = {"q": np.zeros_like(self._values.q), "d": np.zeros_like(self._values.d)}
         self._linear = self._values._replace(**zeros)
         self._groups = len(self._values.d)
@@ -251,13 +251,13 @@ class KktBatch:
         by_home = out.transpose(0, 3, 1, 2).reshape(-1, slots, slots)
         return by_home[: len(self.homes)]
 
-    def _gradient(self, values: Values, u: FloatArray, y: FloatArray) -> FloatArray:
+    def _gradient(self, values: BatchValues, u: FloatArray, y: FloatArray) -> FloatArray:
         out = np.empty_like(values.q)
         placed, multipliers = self._placed(u), to_lanes(y, self._lanes)
         self._over(linear_algebra.gradients, out, self._structure.pattern, values, placed, multipliers)
         return self._unplaced(out)
 
-    def _inequality_residual(self, values: Values, u: FloatArray) -> FloatArray:
+    def _inequality_residual(self, values: BatchValues, u: FloatArray) -> FloatArray:
         out = np.empty_like(values.d)
         self._over(linear_algebra.inequality_residuals, out, self._structure.pattern, values, self._placed(u))
         return from_lanes(out, len(self.homes))

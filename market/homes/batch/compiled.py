@@ -1,4 +1,4 @@
-"""How compiled code runs: compiled once and cached, several homes beside each other, on all cores.
+"""Compile and cache the numba code, and run it vectorised over homes and on all cores.
 
 Numbers of several homes are lanes of one array; threads share out groups of lanes.
 """
@@ -32,18 +32,20 @@ P = ParamSpec("P")
 R = TypeVar("R")
 
 Lanes = tuple[int, ...]
-"""Zeros, as many as homes go in step. The length of a tuple is part of its type, so that compiled code knows
-it and makes vector instructions of a loop over the lanes."""
+"""A tuple with one zero per SIMD lane.
+
+A tuple's length is part of its type, so the compiler knows it and vectorises loops over the lanes.
+"""
 
 ALONE: Lanes = (0,)
 IN_STEP: Lanes = (0,) * 4
-"""One home; and so many that fill a vector register and still leave little idle in a small batch."""
+"""Lane counts: one home, or four, which fill a vector register and leave few lanes idle in a small batch."""
 
 
 def compiled(function: Callable[P, R]) -> Callable[P, R]:
-    """Return `function` compiled on its first call, or read from what a former run has kept.
+    """Return `function` compiled on its first call, or loaded from the cache of an earlier run.
 
-    Where nothing can be kept, because no folder may be written, every process compiles for itself.
+    If no cache folder is writable, every process compiles for itself.
     """
     compiling = numba.njit(**OPTIONS)(function)
     with _keeping(), suppress(RuntimeError):
@@ -52,7 +54,7 @@ def compiled(function: Callable[P, R]) -> Callable[P, R]:
 
 
 def inner(function: Callable[P, R]) -> Callable[P, R]:
-    """Return `function` for compiled functions to call: without what a call from Python needs."""
+    """Return `function` compiled for calls from other compiled code only, without a Python wrapper."""
     return cast("Callable[P, R]", numba.njit(**INNER)(function))
 
 
@@ -85,12 +87,12 @@ def _folder(base: str) -> Path:
 
 
 def lanes_for(homes: int) -> Lanes:
-    """Return how many homes go in step in a batch of that many."""
+    """Return the lanes for a batch of `homes` homes."""
     return IN_STEP if homes > 1 else ALONE
 
 
 def to_lanes(numbers: FloatArray | Sequence[FloatArray], lanes: Lanes) -> FloatArray:
-    """Return one row of numbers per home, (N, rows), as (groups, rows, lanes); the last home fills up."""
+    """Reshape one row per home, (N, rows), to (groups, rows, lanes); the last home pads the last group."""
     array = np.asarray(numbers, dtype=np.float64)
     width = len(lanes)
     idle = -len(array) % width

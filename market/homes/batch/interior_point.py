@@ -14,13 +14,13 @@ import numpy as np
 
 from market.homes.batch.compiled import ALONE, inner
 from market.homes.batch.linear_algebra import factor, gradient, inequality_residual, solve
-from market.homes.batch.pattern import Pattern, Values
+from market.homes.batch.pattern import BatchValues, Pattern
 from market.homes.checks import FloatArray
 
 ITERATIONS = 60
 MOST_RHO, LEAST_RHO = 1e-6, 1e-10
 SHORT_OF_THE_EDGE = 0.99
-"""What share of the way to the nearest bound a step goes."""
+"""Share of the distance to the nearest bound that a step covers."""
 
 
 class Point(NamedTuple):
@@ -32,7 +32,7 @@ class Point(NamedTuple):
 
 
 class Work(NamedTuple):
-    """What an iteration needs: factors, residuals of the equalities and of C z + s = d, y / s, and the step.
+    """An iteration's workspace: factors, residuals of the equalities and of C z + s = d, y / s, the step.
 
     `shift` is the wanted change of s y over s: y for the predictor, y plus a correction for the corrector.
     """
@@ -60,7 +60,7 @@ def new_work(pattern: Pattern, m: int, k: int) -> Work:
 
 
 @inner
-def start(pattern: Pattern, values: Values, at: Point, work: Work) -> None:
+def start(pattern: Pattern, values: BatchValues, at: Point, work: Work) -> None:
     """Write Mehrotra's starting point: slacks and multipliers of least squares, moved above zero."""
     k = at.s.shape[0]
     for i in range(at.u.shape[0]):
@@ -87,7 +87,7 @@ def start(pattern: Pattern, values: Values, at: Point, work: Work) -> None:
 
 
 @inner
-def approach(pattern: Pattern, values: Values, at: Point, work: Work, goal: float) -> bool:
+def approach(pattern: Pattern, values: BatchValues, at: Point, work: Work, goal: float) -> bool:
     """Iterate until the mean of s y is at most `goal`; tell whether it got there."""
     k = at.s.shape[0]
     for _ in range(ITERATIONS):
@@ -111,7 +111,7 @@ def approach(pattern: Pattern, values: Values, at: Point, work: Work, goal: floa
 
 
 @inner
-def _direction(pattern: Pattern, values: Values, work: Work) -> None:
+def _direction(pattern: Pattern, values: BatchValues, work: Work) -> None:
     """Write the step that solves the linearised conditions: ds = -rc - C dz, dy = -w ds - shift."""
     _reduce(work.step.u, pattern, values.C, work.r, work.rc, work.w, work.shift)
     solve(work.step.u, work.factors, pattern, ALONE)

@@ -1,4 +1,4 @@
-"""Compiled sparse linear algebra: for homes in step, and loops over groups of them.
+"""Compiled sparse linear algebra, vectorised over a group of homes, and loops over such groups.
 
 Every number has one value per lane. Arrays of one group are (rows, lanes); those of all are (groups, rows,
 lanes), and a call treats groups first..last. `lanes` is a tuple of as many zeros as there are lanes: see
@@ -9,7 +9,7 @@ costs more than its arithmetic.
 import numpy as np
 
 from market.homes.batch.compiled import Lanes, compiled, inner
-from market.homes.batch.pattern import IndexArray, Pattern, Values
+from market.homes.batch.pattern import BatchValues, IndexArray, Pattern
 from market.homes.checks import FloatArray
 
 LEAST_PIVOT = 1e-14
@@ -18,7 +18,7 @@ LEAST_PIVOT = 1e-14
 
 @inner
 def gradient(
-    out: FloatArray, pattern: Pattern, values: Values, u: FloatArray, y: FloatArray, lanes: Lanes
+    out: FloatArray, pattern: Pattern, values: BatchValues, u: FloatArray, y: FloatArray, lanes: Lanes
 ) -> None:
     """Set out = K0 u + q + C'y with K0 = [P, A'; A, 0]: by place, P z + c + A'lam + C'y and A z - b."""
     for i in range(u.shape[0]):
@@ -38,7 +38,7 @@ def gradient(
 
 @inner
 def inequality_residual(
-    out: FloatArray, pattern: Pattern, values: Values, u: FloatArray, lanes: Lanes
+    out: FloatArray, pattern: Pattern, values: BatchValues, u: FloatArray, lanes: Lanes
 ) -> None:
     """Set out = C z - d, by how much each inequality is violated."""
     for i in range(out.shape[0]):
@@ -52,7 +52,13 @@ def inequality_residual(
 
 @inner
 def factor(
-    K: FloatArray, pattern: Pattern, values: Values, w: FloatArray, rho: float, delta: float, lanes: Lanes
+    K: FloatArray,
+    pattern: Pattern,
+    values: BatchValues,
+    w: FloatArray,
+    rho: float,
+    delta: float,
+    lanes: Lanes,
 ) -> None:
     """Write 1/D and L of K = [P + rho I + C'WC, A'; A, -delta I] = L D L', laid out by position.
 
@@ -83,7 +89,13 @@ def factor(
 
 @inner
 def _assemble(
-    K: FloatArray, pattern: Pattern, values: Values, w: FloatArray, rho: float, delta: float, lanes: Lanes
+    K: FloatArray,
+    pattern: Pattern,
+    values: BatchValues,
+    w: FloatArray,
+    rho: float,
+    delta: float,
+    lanes: Lanes,
 ) -> None:
     m = pattern.sign.size
     for i in range(m):
@@ -122,9 +134,9 @@ def solve(x: FloatArray, K: FloatArray, pattern: Pattern, lanes: Lanes) -> None:
 
 
 @inner
-def of_group(values: Values, group: int) -> Values:
+def of_group(values: BatchValues, group: int) -> BatchValues:
     """Return the numbers of one group."""
-    return Values(
+    return BatchValues(
         values.diagonal[group],
         values.off[group],
         values.C[group],
@@ -140,7 +152,7 @@ def gradients(
     last: int,
     out: FloatArray,
     pattern: Pattern,
-    values: Values,
+    values: BatchValues,
     u: FloatArray,
     y: FloatArray,
     lanes: Lanes,
@@ -152,7 +164,7 @@ def gradients(
 
 @compiled
 def inequality_residuals(
-    first: int, last: int, out: FloatArray, pattern: Pattern, values: Values, u: FloatArray, lanes: Lanes
+    first: int, last: int, out: FloatArray, pattern: Pattern, values: BatchValues, u: FloatArray, lanes: Lanes
 ) -> None:
     """Call `inequality_residual` for each group."""
     for group in range(first, last):
@@ -165,7 +177,7 @@ def factors(
     last: int,
     K: FloatArray,
     pattern: Pattern,
-    values: Values,
+    values: BatchValues,
     w: FloatArray,
     rho: float,
     delta: float,

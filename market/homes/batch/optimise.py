@@ -1,13 +1,14 @@
-"""One home after the other to its proven optimum: from its last one where that helps, else from nowhere.
+"""Solve each home to optimality, with a warm start if possible.
 
-The interior point comes near; an active-set method finishes: guess which inequalities bind, solve the
-equations they make, mend the guess. With the binding rows a as equations, the optimum solves P z + c + A'lam
-+ C_a'y_a = 0, A z = b, C_a z = d_a. That system is often singular: a home may have several best plans, and
-binding rows may depend on each other. So each pass solves it with proximal terms around the last pass, rho
-||dz||^2 / 2 and ||dy||^2 / (2 w), which vanish as the passes converge. A guess is mended as a semismooth
-Newton method does: rows with a negative multiplier are let go, rows that are violated are taken in. It is
-accepted only when the conditions of optimality hold for the home's own problem, without proximal terms: so
-an answer is proven, wherever the guess came from. One home at a time: arrays are (rows, 1).
+An interior-point method comes near the optimum, and an active-set method finishes: guess which inequalities
+bind, solve the resulting equations, correct the guess. With the binding rows a as equations, the optimum
+solves P z + c + A'lam + C_a'y_a = 0, A z = b, C_a z = d_a. That system is often singular: a home may have
+several best plans, and binding rows may depend on each other. So each pass solves it with proximal terms
+around the last pass, rho ||dz||^2 / 2 and ||dy||^2 / (2 w), which vanish as the passes converge. A guess is
+corrected as in a semismooth Newton method: rows with a negative multiplier leave the active set, and violated
+rows enter it. It is accepted only when the optimality conditions hold for the home's own problem, without
+proximal terms: so an answer is proven, wherever the guess came from. One home at a time: arrays are (rows,
+1).
 
 Source: Hintermueller, Ito, Kunisch: The primal-dual active set strategy as a semismooth Newton method, SIAM
 J. Optim. 13, 2002; Rockafellar: Augmented Lagrangians and applications of the proximal point algorithm in
@@ -22,21 +23,21 @@ import numpy.typing as npt
 from market.homes.batch.compiled import ALONE, compiled, inner
 from market.homes.batch.interior_point import Point, Work, approach, new_point, new_work, start
 from market.homes.batch.linear_algebra import factor, gradient, inequality_residual, of_group, solve
-from market.homes.batch.pattern import Pattern, Values
+from market.homes.batch.pattern import BatchValues, Pattern
 from market.homes.checks import FloatArray
 
 RHO, BINDING = 1e-6, 1e5
-"""The proximal terms: rho, and w of a binding row. Weaker ones take fewer passes, until rounding shows."""
+"""The proximal terms: rho, and w of a binding row. Weaker ones take fewer passes, but lose precision."""
 
 GUESSES, PASSES = 8, 8
 EXACT = 1e-13
-"""By how much conditions may be missed, relative to the largest number in q and d, or to one."""
+"""Tolerance of the optimality conditions, relative to the largest number in q and d, or to one."""
 
 
 @inner
 def finish(
     pattern: Pattern,
-    values: Values,
+    values: BatchValues,
     u: FloatArray,
     y: FloatArray,
     binding: FloatArray,
@@ -45,8 +46,8 @@ def finish(
 ) -> bool:
     """Move u (m, 1) and y (k, 1) to the optimum from a guess of `binding` rows (k, 1), one or zero each.
 
-    Tell whether the optimum is proven; if not, all three are worthless. `ready`: `work` already holds the
-    factors for this guess.
+    Return whether the optimum is proven; if not, all three arrays are garbage. `ready` means that `work`
+    already holds the factors for this guess.
     """
     allowed = EXACT * max(1.0, _largest(values.q), _largest(values.d))
     for guess in range(GUESSES):
@@ -75,7 +76,7 @@ def _largest(numbers: FloatArray) -> float:
 
 
 @inner
-def _missed(pattern: Pattern, values: Values, u: FloatArray, y: FloatArray, work: Work) -> float:
+def _missed(pattern: Pattern, values: BatchValues, u: FloatArray, y: FloatArray, work: Work) -> float:
     """Write the residuals into `work`; return the largest of the equations."""
     gradient(work.r, pattern, values, u, y, ALONE)
     inequality_residual(work.rc, pattern, values, u, ALONE)
@@ -89,7 +90,7 @@ def _missed(pattern: Pattern, values: Values, u: FloatArray, y: FloatArray, work
 
 
 @inner
-def _step(pattern: Pattern, values: Values, u: FloatArray, y: FloatArray, work: Work) -> None:
+def _step(pattern: Pattern, values: BatchValues, u: FloatArray, y: FloatArray, work: Work) -> None:
     """Solve the equations once, around u and y."""
     step = work.step.u
     for i in range(u.shape[0]):
@@ -111,7 +112,7 @@ def _step(pattern: Pattern, values: Values, u: FloatArray, y: FloatArray, work: 
 
 @inner
 def _mend(y: FloatArray, binding: FloatArray, work: Work, allowed: float) -> int:
-    """Let rows go or take them in; return how many."""
+    """Update the active set; return how many rows have entered or left it."""
     mended = 0
     for i in range(y.shape[0]):
         if binding[i, 0] > 0.0 and y[i, 0] < -allowed:
@@ -125,12 +126,11 @@ def _mend(y: FloatArray, binding: FloatArray, work: Work, allowed: float) -> int
 
 HALFWAY = 0.1
 NEAR = (1e-6, 1e-8, 1e-10)
-"""How near the interior point comes, as the mean of slack times multiplier: for the point that solves begin
-at, and before each attempt to finish."""
+"""Targets for the mean of slack times multiplier: at the cold-start point, and before each active-set try."""
 
 
 class Optima(NamedTuple):
-    """Where homes stand after their last solve, and where solves from nowhere begin.
+    """Each home's last solution for warm starts, and its cached point for cold starts.
 
     Attributes
     ----------
@@ -155,15 +155,17 @@ class Optima(NamedTuple):
 
 
 CLOSE_GAP, CLOSE_RESIDUAL = 1e-8, 1e-6
-"""An answer is close at this mean of slack times multiplier, if no condition is missed by more than that."""
+"""Tolerances of an inexact answer: the mean of slack times multiplier, and the largest residual."""
 
 
 @compiled
-def optimise(first: int, last: int, pattern: Pattern, values: Values, optima: Optima, exact: bool) -> None:
+def optimise(
+    first: int, last: int, pattern: Pattern, values: BatchValues, optima: Optima, exact: bool
+) -> None:
     """Bring homes first..last to their optima; `proven` tells which got there.
 
-    Unless `exact`, a close interior point is taken, and only `u` is written. To finish takes longer than
-    to get there where a home has many best plans.
+    Unless `exact`, a close interior point is accepted, and only `u` is written. That saves the active-set
+    phase, which takes the most time where a home has many best plans.
     """
     m, k = values.q.shape[1], values.d.shape[1]
     at, memory = new_point(m, k), new_work(pattern, m, k)
@@ -184,7 +186,7 @@ def optimise(first: int, last: int, pattern: Pattern, values: Values, optima: Op
 
 
 @inner
-def _close(pattern: Pattern, values: Values, u: FloatArray, at: Point, work: Work) -> bool:
+def _close(pattern: Pattern, values: BatchValues, u: FloatArray, at: Point, work: Work) -> bool:
     """Write an interior point into `u`; tell whether it is close to the optimum."""
     start(pattern, values, at, work)
     is_near = approach(pattern, values, at, work, CLOSE_GAP)
@@ -194,11 +196,11 @@ def _close(pattern: Pattern, values: Values, u: FloatArray, at: Point, work: Wor
 
 
 @inner
-def _halfway(pattern: Pattern, values: Values, optima: Optima, home: int, at: Point, work: Work) -> bool:
-    """Write the home's halfway point into `at`, found first if need be; tell whether there is one."""
+def _halfway(pattern: Pattern, values: BatchValues, optima: Optima, home: int, at: Point, work: Work) -> bool:
+    """Write the home's cold-start point into `at`, computing it if needed; return whether there is one."""
     halfway = Point(optima.halfway.u[home], optima.halfway.s[home], optima.halfway.y[home])
     if not optima.begun[home]:
-        unpriced = Values(
+        unpriced = BatchValues(
             values.diagonal, values.off, values.C, values.products, optima.unpriced[home], values.d
         )
         start(pattern, unpriced, halfway, work)
@@ -213,7 +215,7 @@ def _halfway(pattern: Pattern, values: Values, optima: Optima, home: int, at: Po
 @inner
 def _onwards(
     pattern: Pattern,
-    values: Values,
+    values: BatchValues,
     u: FloatArray,
     y: FloatArray,
     binding: FloatArray,

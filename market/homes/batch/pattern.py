@@ -1,4 +1,4 @@
-"""What homes of one structure share: their sparsity and how it is factored."""
+"""The sparsity pattern and symbolic factorisation that homes of one structure share."""
 
 from dataclasses import dataclass
 from typing import NamedTuple
@@ -44,7 +44,7 @@ class Pattern(NamedTuple):
     pair_at: IndexArray
 
 
-class Values(NamedTuple):
+class BatchValues(NamedTuple):
     """The numbers of homes in step, for compiled code; arrays are (rows, lanes) or (groups, rows, lanes).
 
     Attributes
@@ -66,7 +66,7 @@ class Values(NamedTuple):
 
 @dataclass(frozen=True, slots=True, weakref_slot=True, eq=False)
 class Structure:
-    """The pattern of all homes that one home stands for, and where their numbers go.
+    """The sparsity pattern of all homes of one structure, and where their numbers go in it.
 
     Attributes
     ----------
@@ -83,7 +83,7 @@ class Structure:
 
     @property
     def size(self) -> int:
-        """How many numbers the factors of K are."""
+        """The number of entries in the factors of K."""
         return self.pattern.sign.size + self.pattern.below.size
 
     @classmethod
@@ -113,11 +113,11 @@ class Structure:
         )
         return cls(home.sizes, place, pattern, P.row == P.column, lower, (first, second))
 
-    def values(self, home: StandardForm) -> Values:
+    def values(self, home: StandardForm) -> BatchValues:
         """Return the numbers of one home of this structure, each array (rows,)."""
         first, second = self.pairs
         p = self.sizes[1]
-        return Values(
+        return BatchValues(
             diagonal=_by_place(np.concatenate([home.P[self.on_diagonal], np.zeros(p)]), self.place),
             off=np.concatenate([home.P[self.below_diagonal], home.A]),
             C=home.C,

@@ -31,7 +31,7 @@ class Elimination:
 
     @property
     def size(self) -> int:
-        """How many numbers the diagonal and L hold."""
+        """The number of entries in the diagonal and L."""
         return self.place.size + self.below.size
 
     def where(self, rows: IntArray, columns: IntArray) -> IntArray:
@@ -159,7 +159,7 @@ class StandardForm:
 
     @property
     def structure(self) -> bytes:
-        """What homes must share to be solved in one batch."""
+        """The key that homes must share to be solved in one batch."""
         indices = [part.tobytes() for entries in self.entries for part in (entries.row, entries.column)]
         return b"|".join([repr(self.sizes).encode(), self.trade.tobytes(), *indices])
 

@@ -1,4 +1,4 @@
-"""What a device is to its home and adds to the home's problem, and the spans of slots it works in."""
+"""The interface of a device in its home's optimisation problem, and helpers for spans of slots."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
@@ -16,7 +16,7 @@ Series = Mapping[str, FloatArray]
 """A device's planned series, by name with unit, each (T,)."""
 
 Data = Mapping[str, Any]
-"""What a part of a home's problem is stated with, by name.
+"""The named parameters of one part of a home's problem.
 
 Numbers and arrays may differ between homes that share one compiled problem, and are cvxpy's parameters there.
 So a statement may multiply a variable with one of them, but none with another. Anything else (tuples of
@@ -25,16 +25,16 @@ slots, names, truth values) shapes the problem and must be hashable.
 
 
 class Weight(float):
-    """A number, 0 or more, that multiplies a square: only then cvxpy takes the cost for convex."""
+    """A non-negative factor of a square; cvxpy needs the sign to accept the cost as convex."""
 
 
 TOLERANCE_KWH = 1e-6
-"""By how much the state that a plan leaves may miss what was promised: a tolerance, not a mistake."""
+"""Tolerance by which the state after a plan may miss a requirement."""
 
 
 @dataclass(frozen=True, slots=True)
 class HomeSetting:
-    """What devices must know about their home.
+    """The facts about a home that its devices need.
 
     Attributes
     ----------
@@ -77,7 +77,7 @@ class Device(Protocol):
 
     @property
     def name(self) -> str:
-        """What the device is called within its home: unique there."""
+        """The device's name, unique within its home."""
 
     def check(self, setting: HomeSetting, /) -> None:
         """Raise `BadHome` unless the device can be planned in this setting: lengths, windows, prices."""
@@ -119,7 +119,7 @@ def span_ranges(spans: Sequence[tuple[int, int]]) -> list[slice]:
     return [slice(first, end) for first, end in pairwise(ends)]
 
 
-class Span(Protocol):
+class SlotSpan(Protocol):
     """Slots first..end, half-open."""
 
     @property
@@ -131,7 +131,7 @@ class Span(Protocol):
         """The slot after the last."""
 
 
-def check_order(field: str, spans: Sequence[Span]) -> None:
+def check_order(field: str, spans: Sequence[SlotSpan]) -> None:
     """Raise `BadHome` unless the spans have slots, are in order of time, and apart from each other."""
     end = 0
     for span in spans:
@@ -145,13 +145,13 @@ def check_order(field: str, spans: Sequence[Span]) -> None:
         end = span.end
 
 
-def refuse_span(field: str, span: Span, problem: str, remedy: str) -> None:
+def refuse_span(field: str, span: SlotSpan, problem: str, remedy: str) -> None:
     """Raise `BadHome` naming the span, as people count: from its first slot to its last."""
     name = f"{field} of slots {span.first} to {span.end - 1}"
     raise BadHome(field=name, problem=problem, remedy=remedy, slot=span.first)
 
 
-def check_within(field: str, spans: Sequence[Span], slots: int) -> None:
+def check_within(field: str, spans: Sequence[SlotSpan], slots: int) -> None:
     """Raise `BadHome` unless the horizon holds all spans."""
     for span in spans:
         if span.end > slots:

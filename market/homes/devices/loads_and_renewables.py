@@ -58,7 +58,7 @@ class MustRun:
 
 
 @dataclass(frozen=True, slots=True)
-class Window:
+class ApplianceWindow:
     """Slots first..end, half-open, in which an appliance must get `energy_kwh`."""
 
     first: int
@@ -85,7 +85,7 @@ class Shiftable:
     """
 
     name: str
-    windows: tuple[Window, ...]
+    windows: tuple[ApplianceWindow, ...]
     power_kw: float
     preferred_kwh: checks.FloatArray | None = None
     discomfort_per_kwh2: float = 0.0
@@ -153,13 +153,15 @@ class Shiftable:
         """Return the forecast's appliance with what begun windows still owe, before its own windows."""
         used_kwh = planned["used_kwh"]
         owed = (
-            Window(0, window.end - steps, max(0.0, window.energy_kwh - used_kwh[window.first : steps].sum()))
+            ApplianceWindow(
+                0, window.end - steps, max(0.0, window.energy_kwh - used_kwh[window.first : steps].sum())
+            )
             for window in self.windows
             if window.first < steps < window.end
         )
         return replace(forecast, windows=(*owed, *forecast.windows))
 
-    def _most_kwh(self, window: Window, setting: HomeSetting) -> float:
+    def _most_kwh(self, window: ApplianceWindow, setting: HomeSetting) -> float:
         return self.power_kw * setting.slot_h * (window.end - window.first)
 
 

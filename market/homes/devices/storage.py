@@ -113,7 +113,7 @@ class Battery:
 
     @property
     def efficiencies(self) -> tuple[float, float]:
-        """Charging's and discharging's."""
+        """The efficiencies of charging and of discharging."""
         return self.charge_efficiency, self.discharge_efficiency
 
     @property

@@ -11,9 +11,9 @@ import typer
 
 from market.studies.auction.community import MAX_DAYS, MAX_USERS, MIN_USERS, Form, Setup
 from market.studies.auction.inputs import load_prices, load_profiles
-from market.studies.auction.ledgers import InMemoryLedger, Ledger, open_solo_ledger
+from market.studies.auction.ledgers import InMemoryLedger, StudyLedger, open_solo_ledger
 from market.studies.auction.report import as_table, write_study
-from market.studies.auction.study import Part, Plan, run_study
+from market.studies.auction.study import StudyPlan, Sweep, run_study
 from market.studies.auction_day.strategies import StrategyName
 from market.studies.reporting import ReportStep
 from wattloom.terminal import Commands, require_folder, show, show_progress, tell, whole_numbers
@@ -21,7 +21,7 @@ from wattloom.terminal import Commands, require_folder, show, show_progress, tel
 app = Commands()
 
 BASE_USERS = 100
-"""Of the default setting, or the most that are asked for where those are fewer."""
+"""Number of users in the default setting, unless all numbers asked for are smaller."""
 
 
 class LedgerName(StrEnum):
@@ -68,7 +68,7 @@ def auction(
             help="Ledger that runs the contract: in memory, or solo with signatures, blocks and a disk."
         ),
     ] = LedgerName.MEMORY,
-    only: Annotated[list[Part] | None, typer.Option(help="Sweep to run. Default: all.")] = None,
+    only: Annotated[list[Sweep] | None, typer.Option(help="Sweep to run. Default: all.")] = None,
     quick: Annotated[
         bool, typer.Option("--quick", help="Simulate one day, with fewer points in each sweep.")
     ] = False,
@@ -87,7 +87,9 @@ def auction(
         days, percents = 1, percents[::2]
         numbers = [each for each in numbers if each <= BASE_USERS] or numbers[:1]
     base = Setup(users=min(BASE_USERS, numbers[-1]), days=days, form=form, strategy=strategy, seed=seed)
-    plan = Plan(base=base, users=numbers, shares=[each / 100 for each in percents], parts=only or list(Part))
+    plan = StudyPlan(
+        base=base, users=numbers, shares=[each / 100 for each in percents], parts=only or list(Sweep)
+    )
     types, tariff = load_profiles(data, seed=seed), load_prices()
     require_folder("--out", out_folder)
     tell(f"seed {seed}; {types.source}; tariff {tariff.source}")
@@ -101,12 +103,12 @@ def auction(
 
 
 @contextmanager
-def _in_memory() -> Iterator[Ledger]:
+def _in_memory() -> Iterator[StudyLedger]:
     yield InMemoryLedger()
 
 
 @contextmanager
-def _on_solo() -> Iterator[Ledger]:
+def _on_solo() -> Iterator[StudyLedger]:
     with (
         tempfile.TemporaryDirectory(prefix="wattloom-") as folder,
         open_solo_ledger(Path(folder) / "ledger") as ledger,
@@ -119,6 +121,6 @@ OPEN = {LedgerName.MEMORY: _in_memory, LedgerName.SOLO: _on_solo}
 
 @contextmanager
 def _reporting() -> Iterator[ReportStep]:
-    """Show what is going on in one line that changes; where nobody watches, a line for every run."""
+    """Show progress in one changing line; without a terminal, print a line for every run."""
     with show_progress() as shown:
         yield lambda step: shown.show(step) if ": day" in step else shown.begin(step)

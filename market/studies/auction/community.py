@@ -35,7 +35,7 @@ OFFERS_S = 30
 """For how long a request takes offers; assumed, the paper has a timeout and no figure."""
 
 MAX_OFFERS = 10
-"""A home that sees so many offers to a request makes none; assumed. All may, and few would be served."""
+"""A home makes no offer to a request that has this many; assumed. Few of more offers would be served."""
 
 
 class Form(StrEnum):
@@ -81,7 +81,7 @@ class Setup(msgspec.Struct, frozen=True, kw_only=True):
 
 
 TYPES, INTERVALS, QUOTES, OFFERS = range(4)
-"""What numbers are drawn for; each has a stream of its own, so that none depends on how many others take."""
+"""IDs of the random streams. Each subject has its own, so its draws do not depend on the others."""
 
 
 def random_stream(seed: int, subject: int) -> np.random.Generator:

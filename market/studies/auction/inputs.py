@@ -1,4 +1,4 @@
-"""What a simulation is fed with: load and roof profiles of users, and the grid's prices."""
+"""A simulation's inputs: the users' load and solar profiles, and the grid's prices."""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
@@ -147,7 +147,7 @@ SUNDAY, MONDAY = date(2012, 11, 4), date(2012, 11, 5)
 
 
 @dataclass(frozen=True, slots=True, eq=False)
-class Prices:
+class GridPrices:
     """Grid prices, nano per Wh: (2, 24), of weekdays and weekends by local hour; one for feeding in."""
 
     grid: Ints
@@ -160,11 +160,11 @@ class Prices:
         return int(self.grid[int(local.weekday() >= 5), local.hour])
 
 
-def load_prices() -> Prices:
+def load_prices() -> GridPrices:
     """Return the prices of the study's tariff."""
     tariff = read_tariff(TARIFF)
     midnights_s = [day_start_s(day, tariff.zone) for day in (MONDAY, SUNDAY)]
     starts_s = np.add.outer(midnights_s, HOUR_S * np.arange(HOURS)).ravel()
     prices = tariff.prices_at(tariff.assumed_on(Calendar.of(starts_s, tariff.zone)))
     with_vat = np.rint(prices.utility * (1 + float(tariff.vat_percent) / 100)).astype(np.int64)
-    return Prices(with_vat.reshape(2, HOURS), FEED_IN, tariff.name)
+    return GridPrices(with_vat.reshape(2, HOURS), FEED_IN, tariff.name)

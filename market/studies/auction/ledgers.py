@@ -17,12 +17,12 @@ from chaincode.auction.records import Exposure
 from chaincode.metering.contract import metering
 from chaincode.registry.contract import registry
 from chaincode.registry.records import Home
-from chaincode.testing import Call as ContractCall
+from chaincode.testing import LedgerCall as ContractCall
 from chaincode.testing import MemoryLedger, caller
 from identity.certificates import Authority
 from identity.credentials import ClientIdentity
 from market.studies.auction.community import START_S, Setup
-from market.studies.auction.inputs import HOUR_S, HOURS, Prices
+from market.studies.auction.inputs import HOUR_S, HOURS, GridPrices
 from network.solo.sequencer import NS, SteppedEngine
 from network.solo.start import create_ledger
 from network.transactions import SignedTransaction, sign
@@ -39,14 +39,14 @@ GATE_S = 60
 """How long before delivery a book is cleared."""
 
 LIMIT_WH = 20_000
-"""What a home may buy, and sell, in an hour; more than a user of the study ever does."""
+"""A home's limit for buying, and for selling, in an hour; more than any user of the study trades."""
 
 MONEY_NANO = 10**13
-"""What everybody has to begin with: far more than a month costs."""
+"""Each party's starting balance: far more than a month costs."""
 
 
-class Call(NamedTuple):
-    """A transaction: whose, which function, with what."""
+class LedgerCall(NamedTuple):
+    """A transaction: its caller, function and argument."""
 
     who: str
     function: str
@@ -54,9 +54,9 @@ class Call(NamedTuple):
 
 
 class CallRefused(Exception):
-    """The contract refused a call, which none of a run's should be: the study and the contract disagree."""
+    """The contract refused a call. That is a bug: the study and the contract disagree."""
 
-    def __init__(self, call: Call, reason: str) -> None:
+    def __init__(self, call: LedgerCall, reason: str) -> None:
         super().__init__(f"{call.function} of {call.who} was refused: {reason}")
         self.call, self.reason = call, reason
 
@@ -65,10 +65,10 @@ class TimerFailed(Exception):
     """A timer of the contract failed: a bug."""
 
 
-class Ledger(Protocol):
+class StudyLedger(Protocol):
     """A ledger whose time the study moves."""
 
-    def block(self, calls: Sequence[Call], *, time_s: int) -> list[bytes]:
+    def block(self, calls: Sequence[LedgerCall], *, time_s: int) -> list[bytes]:
         """Run due timers, then the calls in order, in as many blocks as it takes; raise `CallRefused`."""
         ...
 
@@ -81,7 +81,7 @@ class Ledger(Protocol):
         ...
 
     def tidy(self) -> None:
-        """Forget what is settled, if the ledger is one that may."""
+        """Delete settled records, if this kind of ledger allows it."""
         ...
 
 
@@ -100,38 +100,41 @@ def party(name: str) -> str:
     return f"{ORGANISATION}.{name}"
 
 
-def open_market(ledger: Ledger, setup: Setup, prices: Prices) -> None:
+def open_market(ledger: StudyLedger, setup: Setup, prices: GridPrices) -> None:
     """Let everybody come to the ledger, and open the market with the tariffs of all days."""
     time_s = START_S - DAY_S
     homes = [user(number) for number in range(setup.users)]
-    accounts = [Call(REGISTRAR, "accounts:open", Party(party_id=party(name))) for name in (UTILITY, *homes)]
+    accounts = [
+        LedgerCall(REGISTRAR, "accounts:open", Party(party_id=party(name))) for name in (UTILITY, *homes)
+    ]
     limits = [
-        Call(REGISTRAR, "registry:register_home", Home(party_id=party(name), limit_wh=LIMIT_WH))
+        LedgerCall(REGISTRAR, "registry:register_home", Home(party_id=party(name), limit_wh=LIMIT_WH))
         for name in homes
     ]
     money = [
-        Call(BANK, "accounts:mint", Amount(party_id=party(name), amount_nano=MONEY_NANO)) for name in homes
+        LedgerCall(BANK, "accounts:mint", Amount(party_id=party(name), amount_nano=MONEY_NANO))
+        for name in homes
     ]
     ledger.block([*accounts, *limits, *money], time_s=time_s)
     market = OpenMarket(market_id=MARKET, gate_closure_s=GATE_S, pricing=setup.pricing)
     days = range((START_S - DAY_S) // DAY_S, setup.end_s // DAY_S + 2)
-    tariffs = [Call(UTILITY, "auction:set_tariff", _tariff(day * DAY_S, prices)) for day in days]
-    ledger.block([Call(UTILITY, "auction:open_market", market), *tariffs], time_s=time_s)
+    tariffs = [LedgerCall(UTILITY, "auction:set_tariff", _tariff(day * DAY_S, prices)) for day in days]
+    ledger.block([LedgerCall(UTILITY, "auction:open_market", market), *tariffs], time_s=time_s)
 
 
-def suggestion(ledger: Ledger, *, start_s: int, duration_s: int = HOUR_S) -> Suggestion:
+def suggestion(ledger: StudyLedger, *, start_s: int, duration_s: int = HOUR_S) -> Suggestion:
     """Return what the contract suggests for an interval."""
     interval = Interval(market_id=MARKET, start_s=start_s, duration_s=duration_s)
     return ledger.ask(AUDITOR, "auction:suggest_price", interval, Suggestion)
 
 
-def balance_nano(ledger: Ledger, name: str) -> int:
+def balance_nano(ledger: StudyLedger, name: str) -> int:
     """Return all money of a party, locked or free."""
     account = ledger.ask(AUDITOR, "accounts:statement", Party(party_id=party(name)), Account)
     return account.total_nano
 
 
-def _tariff(day_start_s: int, prices: Prices) -> SetTariff:
+def _tariff(day_start_s: int, prices: GridPrices) -> SetTariff:
     grid = [prices.at(day_start_s + hour * HOUR_S) for hour in range(HOURS)]
     return SetTariff(
         market_id=MARKET,
@@ -143,11 +146,11 @@ def _tariff(day_start_s: int, prices: Prices) -> SetTariff:
 
 BLOCK_CALLS = 1_000
 SETTLED = ("order", "exposure", "request", "offer", "slot")
-"""Kinds of records that nothing of the future depends on, once all that they are part of is settled."""
+"""Kinds of records that may be deleted once their slot is settled."""
 
 
 class InMemoryLedger:
-    """A `Ledger` without a ledger: as many calls a block as `block_calls`, which changes no result."""
+    """Runs the contract in memory, without signatures or storage. `block_calls` changes no result."""
 
     def __init__(self, *, block_calls: int = BLOCK_CALLS) -> None:
         contracts = [accounts, registry, metering, auction]
@@ -156,7 +159,7 @@ class InMemoryLedger:
         self._block_calls = block_calls
         self._callers = {name: caller(party(name), role) for name, role in OFFICERS.items()}
 
-    def block(self, calls: Sequence[Call], *, time_s: int) -> list[bytes]:
+    def block(self, calls: Sequence[LedgerCall], *, time_s: int) -> list[bytes]:
         """Run due timers and the calls; raise `CallRefused`."""
         results: list[bytes] = []
         for first in range(0, len(calls) or 1, self._block_calls):
@@ -185,7 +188,7 @@ class InMemoryLedger:
             doomed = [key for key, _ in committed.scan("auction", start, keys.join(kind, MARKET, over_s))]
             committed.apply({"auction": dict.fromkeys(doomed)})
 
-    def _block(self, calls: Sequence[Call], time_s: int) -> list[bytes]:
+    def _block(self, calls: Sequence[LedgerCall], time_s: int) -> list[bytes]:
         wanted = [ContractCall(self._caller(call.who), call.function, call.argument) for call in calls]
         outcomes = self._ledger.run_block(wanted, time_s=time_s)
         for call, outcome in zip(calls, outcomes, strict=True):
@@ -210,7 +213,7 @@ VALID_S = 300
 
 
 class SteppedLedger:
-    """A `Ledger` that is one; members get their keys when they first call."""
+    """Runs the contract on a real solo ledger; members get their keys when they first call."""
 
     def __init__(self, engine: SteppedEngine, authority: Authority) -> None:
         self._engine, self._authority = engine, authority
@@ -218,7 +221,7 @@ class SteppedLedger:
         self._known: set[str] = set()
         self._now_s = BEGINS_S
 
-    def block(self, calls: Sequence[Call], *, time_s: int) -> list[bytes]:
+    def block(self, calls: Sequence[LedgerCall], *, time_s: int) -> list[bytes]:
         """Run due timers and the calls; raise `CallRefused`."""
         self._now_s = time_s
         records = self._engine.make_blocks([self._signed(*call) for call in calls], time_s=time_s)
@@ -249,7 +252,7 @@ class SteppedLedger:
         ]
 
     def tidy(self) -> None:
-        """Forget nothing: a ledger does not."""
+        """Do nothing: a real ledger keeps its records."""
 
     def _signed(self, who: str, function: str, argument: Record) -> SignedTransaction:
         return sign(

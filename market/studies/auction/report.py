@@ -22,8 +22,8 @@ from market.pages import (
     write_page,
 )
 from market.studies.auction.inputs import HOUR_S, HOURS
-from market.studies.auction.simulation import Costs, Outcome
-from market.studies.auction.study import SHARES_COMPARED, Reported, Study, paper_claims
+from market.studies.auction.simulation import Costs, RunResult
+from market.studies.auction.study import SHARES_COMPARED, ReportedCost, Study, paper_claims
 from market.studies.reporting import ComparedLine, compared_table
 
 HOUR_MIDDLES = slot_middles(HOURS, HOUR_S)
@@ -74,7 +74,7 @@ def _grid_by_share(axes: Axes, found: Study) -> None:
 
 
 def _costs(axes: Axes, found: Study) -> None:
-    lines: Sequence[tuple[str, Callable[[Outcome], Costs], str, str, str]] = (
+    lines: Sequence[tuple[str, Callable[[RunResult], Costs], str, str, str]] = (
         ("consumers", lambda each: each.consumers, "market", TRADING, "-"),
         ("generating users", lambda each: each.generators, "market", SUN, "-"),
         ("all users", lambda each: each.everybody, "market", INK, "-"),
@@ -110,7 +110,7 @@ ALWAYS = ("figure-3", "figure-4", "figure-5")
 """Figures that need no sweep."""
 
 
-def _runs_of(key: str, found: Study) -> Sequence[Outcome]:
+def _runs_of(key: str, found: Study) -> Sequence[RunResult]:
     return found.by_users if key in ("figure-6", "figure-7") else found.by_share
 
 
@@ -152,7 +152,7 @@ def _in_hours(axes: Axes, what: str) -> None:
     hour_axis(axes, HOURS)
 
 
-def _share_label(each: Outcome) -> str:
+def _share_label(each: RunResult) -> str:
     return f"{100 * each.setup.share:.0f} %"
 
 
@@ -179,7 +179,7 @@ def as_table(found: Study) -> Table:
     )
 
 
-def _reported_line(found: Study, each: Reported) -> ComparedLine:
+def _reported_line(found: Study, each: ReportedCost) -> ComparedLine:
     at = found.at_share(each.share)
     return ComparedLine(
         what=f"{each.who}, {100 * each.share:.0f} % generate",
@@ -217,7 +217,7 @@ def _numbers(found: Study, figures: Sequence[str]) -> dict[str, Any]:
     }
 
 
-def _percents(each: Outcome) -> dict[str, float | None]:
+def _percents(each: RunResult) -> dict[str, float | None]:
     return {
         "share_percent": 100 * each.setup.share,
         "consumers": each.consumers.percent,

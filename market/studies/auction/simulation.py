@@ -18,8 +18,15 @@ from market.studies.auction.community import (
     local_hours,
     random_stream,
 )
-from market.studies.auction.inputs import HOUR_S, HOURS, Floats, Ints, Prices, Profiles
-from market.studies.auction.ledgers import MONEY_NANO, InMemoryLedger, Ledger, balance_nano, open_market, user
+from market.studies.auction.inputs import HOUR_S, HOURS, Floats, GridPrices, Ints, Profiles
+from market.studies.auction.ledgers import (
+    MONEY_NANO,
+    InMemoryLedger,
+    StudyLedger,
+    balance_nano,
+    open_market,
+    user,
+)
 from market.studies.auction.trading import OrderBookTrading, RequestTrading
 from market.studies.auction_day.strategies import make_strategy
 from market.studies.reporting import ReportStep
@@ -41,7 +48,7 @@ class CostsWithoutTrade:
     stored: Ints
 
 
-def costs_without_trade(setup: Setup, people: Population, prices: Prices) -> CostsWithoutTrade:
+def costs_without_trade(setup: Setup, people: Population, prices: GridPrices) -> CostsWithoutTrade:
     """Return what everybody pays without trade."""
     original, stored = (np.zeros(setup.users, dtype=np.int64) for _ in range(2))
     level_wh: Ints = np.zeros(setup.users, dtype=np.int64)
@@ -63,7 +70,7 @@ CENT_NANO = NANO // 100
 
 
 class Costs(msgspec.Struct, frozen=True, kw_only=True):
-    """What users of one class pay on average, $ a day; negative where they earn.
+    """The average daily cost of the users of one class, $; negative where they earn.
 
     `stored` is what the market must be compared with: the same users have the same roofs and storage there.
 
@@ -101,8 +108,8 @@ class Costs(msgspec.Struct, frozen=True, kw_only=True):
         return 100 * self.stored / self.original if self.original else None
 
 
-class Outcome(msgspec.Struct, frozen=True, kw_only=True):
-    """What a run came to.
+class RunResult(msgspec.Struct, frozen=True, kw_only=True):
+    """The result of one run.
 
     Attributes
     ----------
@@ -134,11 +141,11 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True):
 def simulate(
     setup: Setup,
     profiles: Profiles,
-    prices: Prices,
+    prices: GridPrices,
     *,
-    ledger: Ledger | None = None,
+    ledger: StudyLedger | None = None,
     report_step: ReportStep = lambda _: None,
-) -> Outcome:
+) -> RunResult:
     """Run one community; on a ledger in memory unless another, new one is given.
 
     Raises
@@ -181,7 +188,7 @@ def _outcome(
     fed_in_nano: Ints,
     kept: bool,
     began_s: float,
-) -> Outcome:
+) -> RunResult:
     everybody = np.ones(setup.users, dtype=np.bool_)
 
     more_nano = (paid_nano - without.stored) // setup.days
@@ -197,7 +204,7 @@ def _outcome(
             fed_in_income=_mean(fed_in_nano[who], setup),
         )
 
-    return Outcome(
+    return RunResult(
         setup=setup,
         need_wh=_by_hour(totals.need_wh),
         grid_wh=_by_hour(totals.grid_wh),

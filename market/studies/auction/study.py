@@ -10,16 +10,16 @@ from msgspec.structs import replace
 
 from chaincode.auction.matching import Pricing
 from market.studies.auction.community import Form, Setup
-from market.studies.auction.inputs import Prices, Profiles
-from market.studies.auction.ledgers import Ledger
-from market.studies.auction.simulation import Outcome, simulate
+from market.studies.auction.inputs import GridPrices, Profiles
+from market.studies.auction.ledgers import StudyLedger
+from market.studies.auction.simulation import RunResult, simulate
 from market.studies.auction_day.strategies import StrategyName
 from market.studies.reporting import ReportStep, load_claims
 
 Who = Literal["consumers", "generators", "everybody"]
 
 
-class Reported(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+class ReportedCost(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """A cost in the market at a share of generating users, percent of the original one, or words for it."""
 
     share: float
@@ -33,7 +33,7 @@ class Claims(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
 
     citation: str
     setting: str
-    reported: list[Reported]
+    reported: list[ReportedCost]
     figures: dict[str, str]
     differs: list[str]
 
@@ -44,14 +44,14 @@ def paper_claims() -> Claims:
 
 
 V = TypeVar("V")
-OpenLedger = Callable[[], AbstractContextManager[Ledger]]
+OpenLedger = Callable[[], AbstractContextManager[StudyLedger]]
 
 SHARES_COMPARED = (0.3, 0.5, 0.7)
 """The shares that the paper reports numbers of; every market design is run at them."""
 
 
-class Part(StrEnum):
-    """What is swept."""
+class Sweep(StrEnum):
+    """A parameter that the study sweeps."""
 
     USERS = "users"
     SHARES = "shares"
@@ -75,13 +75,13 @@ MARKET_DESIGNS: Mapping[str, Mapping[str, object]] = {
 """By name, what each design changes of the default setting."""
 
 
-class Plan(msgspec.Struct, frozen=True, kw_only=True):
-    """What is run: a default setting, and what is swept."""
+class StudyPlan(msgspec.Struct, frozen=True, kw_only=True):
+    """The runs of a study: a default setting, and its sweeps."""
 
     base: Setup
     users: list[int]
     shares: list[float]
-    parts: list[Part]
+    parts: list[Sweep]
 
     def setups(self) -> list[Setup]:
         """Return every run once, in order."""
@@ -91,21 +91,21 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
 
     def of_users(self) -> list[Setup]:
         """Return the runs of the sweep over users."""
-        return [replace(self.base, users=number) for number in self._if(Part.USERS, self.users)]
+        return [replace(self.base, users=number) for number in self._if(Sweep.USERS, self.users)]
 
     def of_shares(self) -> list[Setup]:
         """Return the runs of the sweep over the share that generates."""
-        return [replace(self.base, share=share) for share in self._if(Part.SHARES, self.shares)]
+        return [replace(self.base, share=share) for share in self._if(Sweep.SHARES, self.shares)]
 
     def of_designs(self) -> dict[str, list[Setup]]:
         """Return the runs of every market design."""
         return {
             name: [replace(self.base, share=share, **changes) for share in SHARES_COMPARED]
             for name, changes in MARKET_DESIGNS.items()
-            if Part.DESIGNS in self.parts
+            if Sweep.DESIGNS in self.parts
         }
 
-    def _if(self, part: Part, values: list[V]) -> list[V]:
+    def _if(self, part: Sweep, values: list[V]) -> list[V]:
         return values if part in self.parts else []
 
 
@@ -113,11 +113,11 @@ class MarketDesign(msgspec.Struct, frozen=True, kw_only=True):
     """One market design, at each of `SHARES_COMPARED`."""
 
     name: str
-    outcomes: list[Outcome]
+    outcomes: list[RunResult]
 
 
 class Study(msgspec.Struct, frozen=True, kw_only=True):
-    """All that was found.
+    """All results of a study.
 
     Attributes
     ----------
@@ -132,28 +132,28 @@ class Study(msgspec.Struct, frozen=True, kw_only=True):
     prices: str
     grid_nano_per_wh: list[list[int]]
     feed_in_nano_per_wh: int
-    base: Outcome
-    by_users: list[Outcome]
-    by_share: list[Outcome]
+    base: RunResult
+    by_users: list[RunResult]
+    by_share: list[RunResult]
     designs: list[MarketDesign]
 
-    def at_share(self, share: float) -> Outcome | None:
+    def at_share(self, share: float) -> RunResult | None:
         """Return the default setting at a share of generating users, if it was run."""
         known = [self.base, *self.by_share]
         return next((each for each in known if abs(each.setup.share - share) < 1e-9), None)
 
 
 def run_study(
-    plan: Plan,
+    plan: StudyPlan,
     profiles: Profiles,
-    prices: Prices,
+    prices: GridPrices,
     *,
     ledger: str,
     open_ledger: OpenLedger,
     report_step: ReportStep,
 ) -> Study:
     """Run all of a plan; each run on a new ledger, the same run never twice."""
-    found: dict[Setup, Outcome] = {}
+    found: dict[Setup, RunResult] = {}
     setups = plan.setups()
     for number, setup in enumerate(setups, start=1):
         title = f"run {number} of {len(setups)}, {describe(setup)}"
@@ -180,7 +180,7 @@ def run_study(
 
 
 def describe(setup: Setup) -> str:
-    """Return what tells one run of a study from the others."""
+    """Return a label that distinguishes a run from the others."""
     form = "requests" if setup.form is Form.REQUEST else f"book, {setup.pricing}"
     own = ", own needs kept" if setup.keeps_own else ""
     return f"{setup.users} users, {100 * setup.share:.0f} % generate, {form}, {setup.strategy}{own}"

@@ -28,7 +28,16 @@ from market.studies.auction.community import (
     random_stream,
 )
 from market.studies.auction.inputs import HOUR_S, HOURS, LOCAL_S, Ints
-from market.studies.auction.ledgers import AUDITOR, GATE_S, MARKET, Call, Ledger, number_of, suggestion, user
+from market.studies.auction.ledgers import (
+    AUDITOR,
+    GATE_S,
+    MARKET,
+    LedgerCall,
+    StudyLedger,
+    number_of,
+    suggestion,
+    user,
+)
 from market.studies.auction_day.strategies import Situation, Strategy
 
 ORDERS_LEAD_S = 60
@@ -39,7 +48,7 @@ class OrderBookTrading:
     """One run of the order book, hour by hour."""
 
     def __init__(
-        self, setup: Setup, people: Population, strategy: Strategy, ledger: Ledger, totals: EnergyTotals
+        self, setup: Setup, people: Population, strategy: Strategy, ledger: StudyLedger, totals: EnergyTotals
     ) -> None:
         self._setup, self._strategy, self._ledger, self._totals = setup, strategy, ledger, totals
         self._net_wh, self._own_need_wh = people.net_wh, people.own_need_wh()
@@ -104,9 +113,9 @@ def _orders(
     buying: npt.NDArray[np.bool_],
     energy_wh: Ints,
     prices: Ints,
-) -> Sequence[Call]:
+) -> Sequence[LedgerCall]:
     return [
-        Call(
+        LedgerCall(
             user(number),
             "auction:place_order",
             PlaceOrder(
@@ -126,7 +135,7 @@ REQUEST_LEAD_S = OFFERS_S + 2
 
 
 class Need(NamedTuple):
-    """What a user lacks in an interval."""
+    """A user's unmet demand in an interval."""
 
     user: int
     start_s: int
@@ -138,7 +147,7 @@ class RequestTrading:
     """One run of the request form, minute by minute; what is settled at one minute is asked in one block."""
 
     def __init__(
-        self, setup: Setup, people: Population, strategy: Strategy, ledger: Ledger, totals: EnergyTotals
+        self, setup: Setup, people: Population, strategy: Strategy, ledger: StudyLedger, totals: EnergyTotals
     ) -> None:
         self._setup, self._strategy, self._ledger, self._totals = setup, strategy, ledger, totals
         self._flows = Flows(people.net_wh)
@@ -149,7 +158,7 @@ class RequestTrading:
         self._sellers = np.flatnonzero(people.generating)
         self._stored_wh = [0] * setup.users
         self._surplus_wh = [0] * setup.users
-        """What an interval that is still going on will leave over."""
+        """Each user's surplus from the interval that is still running."""
 
     def run(self) -> Iterator[int]:
         """Settle everybody's intervals until the run's end; yield the time at the end of each hour."""
@@ -211,7 +220,7 @@ class RequestTrading:
             else:
                 self._supplied(need, grid_wh=need.energy_wh)
 
-    def _request(self, need: Need) -> Call:
+    def _request(self, need: Need) -> LedgerCall:
         request = RequestEnergy(
             market_id=MARKET,
             start_s=need.start_s,
@@ -219,12 +228,12 @@ class RequestTrading:
             need_wh=need.energy_wh,
             offers_s=OFFERS_S,
         )
-        return Call(user(need.user), "auction:request_energy", request)
+        return LedgerCall(user(need.user), "auction:request_energy", request)
 
-    def _offers(self, needs: Sequence[Need], requests: Sequence[Request]) -> list[Call]:
+    def _offers(self, needs: Sequence[Need], requests: Sequence[Request]) -> list[LedgerCall]:
         """Return what neighbours offer: each what it has, in an order that chance decides."""
         left_wh = {number: self._for_sale(number, needs[0].start_s) for number in self._sellers.tolist()}
-        calls: list[Call] = []
+        calls: list[LedgerCall] = []
         for need, request in zip(needs, requests, strict=True):
             ready = [number for number, wh in left_wh.items() if wh > 0 and number != need.user]
             if not ready:
@@ -269,7 +278,7 @@ class RequestTrading:
         self._totals.supply(need.user, need.start_s, need.end_s, need_wh=need.energy_wh, grid_wh=grid_wh)
 
 
-def _offer(number: int, request: Request, energy_wh: int, price: int) -> Call:
+def _offer(number: int, request: Request, energy_wh: int, price: int) -> LedgerCall:
     offer = PlaceOffer(
         market_id=MARKET,
         slot_start_s=request.slot_start_s,
@@ -277,4 +286,4 @@ def _offer(number: int, request: Request, energy_wh: int, price: int) -> Call:
         energy_wh=energy_wh,
         price_nano_per_wh=price,
     )
-    return Call(user(number), "auction:place_offer", offer)
+    return LedgerCall(user(number), "auction:place_offer", offer)

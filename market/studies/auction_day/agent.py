@@ -29,7 +29,7 @@ from market.endpoint import LedgerClient
 from market.studies.auction_day.market_feed import TIMEOUT_S, MarketFeed
 from market.studies.auction_day.strategies import Ints, Situation, Strategy
 from market.studies.auction_day.terms import OFFERS_S, AuctionTerms
-from market.studies.auction_day.trades import HomeTrades
+from market.studies.auction_day.trades import FirmTrades
 from network.client import Refused
 
 T = TypeVar("T")
@@ -102,7 +102,7 @@ class EnergyRequests:
         client: LedgerClient,
         terms: AuctionTerms,
         feed: MarketFeed,
-        trades: HomeTrades,
+        trades: FirmTrades,
         quoter: Quoter,
         generator: np.random.Generator,
     ) -> None:
@@ -233,7 +233,7 @@ class AuctionAgent:
         generator: np.random.Generator,
     ) -> None:
         self.party_id = party_id
-        self.trades = HomeTrades(terms.slots)
+        self.trades = FirmTrades(terms.slots)
         self.feed = feed
         self.expected_wh = expected_wh
         self._client = client

@@ -8,7 +8,7 @@ from chaincode.auction.messages import RequestClosed, RequestSummary
 from market.endpoint import LedgerClient
 
 
-class LedgerClock(Protocol):
+class RoundClock(Protocol):
     """The ledger's time, by which the rounds of a market run."""
 
     async def wait_until(self, time_s: int, /) -> None:

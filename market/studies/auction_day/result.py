@@ -8,7 +8,7 @@ import numpy as np
 from chaincode.accounts.records import Account
 from market.studies.auction_day.strategies import Ints
 from market.studies.auction_day.terms import AuctionTerms
-from market.studies.day.result import Array, Check, LedgerDay
+from market.studies.day.result import Array, DayCheck, LedgerDay
 from market.units import NANO
 
 
@@ -43,12 +43,12 @@ class HomeAuctionDay:
 
     @property
     def paid_nano(self) -> int:
-        """What the ledger charged in all."""
+        """The ledger's total charge, nano."""
         return self.neighbours_nano + self.grid_nano + self.deviation_nano
 
     @property
     def paid_trading(self) -> float:
-        """What the home paid its utility and its neighbours, $."""
+        """The home's payments to its utility and its neighbours, $."""
         return self.paid_utility + self.neighbours_nano / NANO
 
     @property
@@ -86,31 +86,31 @@ class AuctionDay:
     supplied_wh: int
     ledger: LedgerDay
     seconds: float
-    checks: tuple[Check, ...] = ()
+    checks: tuple[DayCheck, ...] = ()
 
     @property
     def paid_alone(self) -> float:
-        """What all homes would have paid without trading, $."""
+        """The total payment of all homes without trading, $."""
         return sum(home.paid_alone for home in self.homes)
 
     @property
     def paid_trading(self) -> float:
-        """What all homes paid, $."""
+        """The total payment of all homes with trading, $."""
         return sum(home.paid_trading for home in self.homes)
 
     @property
     def traded_wh(self) -> int:
-        """What neighbours traded with each other."""
+        """The energy traded between neighbours."""
         return sum(int(home.neighbours_wh.clip(min=0).sum()) for home in self.homes)
 
     @property
     def needed_wh(self) -> int:
-        """What homes wanted to buy."""
+        """The energy that homes wanted to buy."""
         return sum(int(home.expected_wh.clip(min=0).sum()) for home in self.homes)
 
     @property
     def surplus_wh(self) -> int:
-        """What homes wanted to sell."""
+        """The energy that homes wanted to sell."""
         return -sum(int(home.expected_wh.clip(max=0).sum()) for home in self.homes)
 
     @property
@@ -119,18 +119,18 @@ class AuctionDay:
         return sum(len(home.missed) for home in self.homes)
 
     @property
-    def failed(self) -> tuple[Check, ...]:
+    def failed(self) -> tuple[DayCheck, ...]:
         """The checks that do not hold."""
         return tuple(check for check in self.checks if not check.holds)
 
 
-def check_day(day: AuctionDay, accounts: Sequence[Account], terms: AuctionTerms) -> tuple[Check, ...]:
+def check_day(day: AuctionDay, accounts: Sequence[Account], terms: AuctionTerms) -> tuple[DayCheck, ...]:
     """Return all checks with their figures, given all accounts at the end."""
     return (
         _energy_balances(day),
         _money_is_conserved(day, accounts),
         _nobody_loses(day, rounding_bound(terms)),
-        Check("ledger verified", holds=True, detail=f"all {day.ledger.blocks} blocks, executed again"),
+        DayCheck("ledger verified", holds=True, detail=f"all {day.ledger.blocks} blocks, executed again"),
     )
 
 
@@ -139,13 +139,13 @@ def rounding_bound(terms: AuctionTerms) -> float:
     return float(np.abs(terms.grid_nano_per_wh).sum()) / 2 / NANO
 
 
-def _energy_balances(day: AuctionDay) -> Check:
+def _energy_balances(day: AuctionDay) -> DayCheck:
     net_wh = np.sum([home.neighbours_wh for home in day.homes], axis=0)
     unbalanced = int(np.count_nonzero(net_wh))
-    return Check("energy balances", unbalanced == 0, f"{unbalanced} slots where sold is not bought")
+    return DayCheck("energy balances", unbalanced == 0, f"{unbalanced} slots where sold is not bought")
 
 
-def _money_is_conserved(day: AuctionDay, accounts: Sequence[Account]) -> Check:
+def _money_is_conserved(day: AuctionDay, accounts: Sequence[Account]) -> DayCheck:
     """Compare accounts with bills: each home has spent what it was billed, and no money is locked."""
     paid_nano = sum(home.paid_nano for home in day.homes)
     locked_nano = sum(account.locked_nano for account in accounts)
@@ -155,10 +155,10 @@ def _money_is_conserved(day: AuctionDay, accounts: Sequence[Account]) -> Check:
         f"homes paid their utility {paid_nano / NANO:.4f} $, bills of neighbours sum to {apart_nano} nano, "
         f"{wrong} accounts differ from their bills"
     )
-    return Check("money is conserved", locked_nano == apart_nano == wrong == 0, detail)
+    return DayCheck("money is conserved", locked_nano == apart_nano == wrong == 0, detail)
 
 
-def _nobody_loses(day: AuctionDay, bound: float) -> Check:
+def _nobody_loses(day: AuctionDay, bound: float) -> DayCheck:
     least = min(day.homes, key=lambda home: home.saving)
     detail = f"least saving {least.saving:.4f} $ ({least.home}), rounding may cost {bound:.4f} $"
-    return Check("nobody loses", least.saving >= -bound, detail)
+    return DayCheck("nobody loses", least.saving >= -bound, detail)

@@ -11,7 +11,7 @@ from market.billing.bills import settlement as billing
 from market.billing.bills.settlement import make_statements
 from market.endpoint import LedgerClient
 from market.studies.auction_day.agent import AuctionAgent
-from market.studies.auction_day.market_feed import LedgerClock
+from market.studies.auction_day.market_feed import RoundClock
 from market.studies.auction_day.strategies import Ints
 from market.studies.auction_day.terms import AuctionTerms
 from network.client import ClientError
@@ -23,7 +23,7 @@ Progress = Callable[[int], None]
 async def run(
     agents: Sequence[AuctionAgent],
     terms: AuctionTerms,
-    clock: LedgerClock,
+    clock: RoundClock,
     *,
     from_height: int,
     progress: Progress,
@@ -51,7 +51,7 @@ async def settle(
     agents: Sequence[AuctionAgent],
     metered_wh: Sequence[Ints],
     terms: AuctionTerms,
-    clock: LedgerClock,
+    clock: RoundClock,
 ) -> None:
     """After delivery: bill what every home's meter shows (N, T), let homes check it, wait until it is paid.
 
@@ -62,12 +62,12 @@ async def settle(
     statements = make_statements(ref, homes, np.array(metered_wh))
     await clock.wait_until(terms.end_s)
     await billing.settle(grid, statements)
-    told = dict(zip(agents, statements, strict=True))
-    await _all(agents, "bill", lambda agent: agent.check_bill(told[agent]))
+    statement_of = dict(zip(agents, statements, strict=True))
+    await _all(agents, "bill", lambda agent: agent.check_bill(statement_of[agent]))
     await clock.wait_until(terms.paid_s)
 
 
-async def _round(agents: Sequence[AuctionAgent], terms: AuctionTerms, clock: LedgerClock, slot: int) -> None:
+async def _round(agents: Sequence[AuctionAgent], terms: AuctionTerms, clock: RoundClock, slot: int) -> None:
     await clock.wait_until(terms.opens_s(slot))
     await _all(agents, f"order {slot}", lambda agent: agent.order(slot))
     await clock.wait_until(terms.gate_s(slot))

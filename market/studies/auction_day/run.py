@@ -26,7 +26,7 @@ from market.studies.auction_day.traders import (
     BANK,
     GRID,
     REGISTRAR,
-    Participant,
+    AuctionParticipant,
     Trader,
     enrol,
     make_trader,
@@ -140,7 +140,7 @@ class AuctionSession:
             ],
         )
 
-    def _participant(self, number: int) -> Participant:
+    def _participant(self, number: int) -> AuctionParticipant:
         return participant_of(self.members.parties[number], self.community.homes[number])
 
 

@@ -25,7 +25,7 @@ REGISTRAR, BANK, GRID = "registrar", "utility", "grid"
 
 
 @dataclass(frozen=True, slots=True)
-class Participant:
+class AuctionParticipant:
     """A home as its registrar and its utility know it; energy that it sells is green if it `generates`."""
 
     party_id: str
@@ -34,7 +34,10 @@ class Participant:
 
 
 async def enrol(
-    officers: Mapping[str, LedgerClient], utility: str, homes: Sequence[Participant], terms: AuctionTerms
+    officers: Mapping[str, LedgerClient],
+    utility: str,
+    homes: Sequence[AuctionParticipant],
+    terms: AuctionTerms,
 ) -> None:
     """Register every home, and pay in the most that it and the utility can owe in the day."""
     registrar, bank = officers[REGISTRAR], officers[BANK]
@@ -49,7 +52,7 @@ async def enrol(
         await bank.submit("accounts:mint", Amount(party_id=party_id, amount_nano=amount_nano), Account)
 
 
-async def open_market(grid: LedgerClient, homes: Sequence[Participant], terms: AuctionTerms) -> None:
+async def open_market(grid: LedgerClient, homes: Sequence[AuctionParticipant], terms: AuctionTerms) -> None:
     """Open the market, set tariffs and deviation prices, and register which homes sell green energy."""
     await grid.submit("auction:open_market", terms.market(), Market)
     for tariff in terms.tariffs():
@@ -73,16 +76,16 @@ class Trader:
         return metered_wh(self.home, self.plan, self.agent.expected_wh, self.agent.trades)
 
 
-def participant_of(party_id: str, home: Home) -> Participant:
+def participant_of(party_id: str, home: Home) -> AuctionParticipant:
     """Return a home as its utility knows it."""
     generates = any(isinstance(device, Renewable) for device in home.devices)
-    return Participant(party_id, registered_limit_wh(home), generates)
+    return AuctionParticipant(party_id, registered_limit_wh(home), generates)
 
 
 def make_trader(
     client: LedgerClient,
     feed: MarketFeed,
-    participant: Participant,
+    participant: AuctionParticipant,
     home: Home,
     plan: Schedule,
     *,

@@ -33,7 +33,7 @@ def spilt_kwh(home: Home, plan: Schedule) -> FloatArray:
 
 
 @dataclass(slots=True, eq=False)
-class HomeTrades:
+class FirmTrades:
     """A home's firm trades, (T,) each; bought is positive, paid is positive, Wh and nano.
 
     Attributes
@@ -62,11 +62,11 @@ class HomeTrades:
 
     @property
     def paid_nano(self) -> int:
-        """What the home has paid on the ledger in all."""
+        """The home's total payment on the ledger, nano."""
         return int(self.neighbours_nano.sum() + self.grid_nano.sum()) + self.deviation_nano
 
 
-def metered_wh(home: Home, plan: Schedule, expected_wh: Ints, trades: HomeTrades) -> Ints:
+def metered_wh(home: Home, plan: Schedule, expected_wh: Ints, trades: FirmTrades) -> Ints:
     """Return what flows through the meter of a home that keeps its plan (T,), import less export, whole Wh.
 
     What its plan would spill flows only where it is sold.
@@ -76,13 +76,13 @@ def metered_wh(home: Home, plan: Schedule, expected_wh: Ints, trades: HomeTrades
     return expected_wh + np.maximum(spilt_wh - sold_wh, 0)
 
 
-def grid_draw_kwh(plan: Schedule, trades: HomeTrades) -> FloatArray:
+def grid_draw_kwh(plan: Schedule, trades: FirmTrades) -> FloatArray:
     """Return what a home that keeps its plan draws from the grid (T,), kWh per slot."""
     bought_kwh = np.maximum(trades.neighbours_wh, 0) / WH_PER_KWH
     return np.maximum(plan.grid_kwh - bought_kwh, 0.0)
 
 
-def paid_to_utility(home: Home, plan: Schedule, trades: HomeTrades) -> float:
+def paid_to_utility(home: Home, plan: Schedule, trades: FirmTrades) -> float:
     """Return what a home that has traded still pays its utility, $, less what that pays it.
 
     The home keeps the plan that it made alone. Energy of neighbours takes the place of the grid's, which also

@@ -13,7 +13,7 @@ from chaincode.api import Int64Array
 from chaincode.transactive.terms import Terms
 from market.coordination.client import CoordinatorEndpoint, take_part
 from market.coordination.errors import CoordinationError, MaskingError
-from market.coordination.messages import AgreedPrices, Side
+from market.coordination.messages import AgreedPrices, MethodSide
 from market.coordination.questions import SecondOrderError
 from market.coordination.server import CoordinationServer
 from market.homes.checks import SolveFailed
@@ -26,7 +26,7 @@ PLANNING_FAILURES = (CoordinationError, MaskingError, SecondOrderError, SolveFai
 """Errors that end a home's planning off the ledger; it then trades in an ordinary session."""
 
 
-class PlanningSide(Side, Protocol):
+class PlanningSide(MethodSide, Protocol):
     """A home's side of a method, which keeps the state of its last answer."""
 
     @property

@@ -18,14 +18,14 @@ from market.pages import (
     hour_axis,
     slot_middles,
 )
-from market.studies.day.result import Array, DayResult, HomeDay
+from market.studies.day.result import Array, DayResult, HomeDayResult
 from market.units import WH_PER_KWH
 
 VISIBLE_KW = 0.01
 """Less than this is a solver's remainder, and not worth a name in the legend."""
 
 
-def day_figures(day: DayResult, home: HomeDay) -> dict[str, Markup]:
+def day_figures(day: DayResult, home: HomeDayResult) -> dict[str, Markup]:
     """Return the SVG of each plot by its name; `home` is the one that stands for all."""
     plots = {
         "home": lambda axes, day: _home(axes, day, home),
@@ -38,7 +38,7 @@ def day_figures(day: DayResult, home: HomeDay) -> dict[str, Markup]:
     }
 
 
-def sources_kwh(home: HomeDay) -> dict[str, Array]:
+def sources_kwh(home: HomeDayResult) -> dict[str, Array]:
     """Return where the energy came from that the home took in, for use or into its battery, (T,) each."""
     bought = np.maximum(home.trade_wh, 0) / WH_PER_KWH
     taken = sum(np.maximum(each, 0.0) for each in home.trading.net_demand_kwh.values())
@@ -46,7 +46,7 @@ def sources_kwh(home: HomeDay) -> dict[str, Array]:
     return {"own sun, battery": own, "neighbours": bought, "grid": home.trading.grid_kwh}
 
 
-def _home(axes: Axes, day: DayResult, home: HomeDay) -> None:
+def _home(axes: Axes, day: DayResult, home: HomeDayResult) -> None:
     """Draw whose energy a home took in, and below the line what it gave away."""
     slot_h = day.slot_s / 3600
     _sources(axes, day, [home])
@@ -72,7 +72,7 @@ def _community(axes: Axes, day: DayResult) -> None:
     _finish(axes, day, "kW")
 
 
-def _sources(axes: Axes, day: DayResult, homes: Sequence[HomeDay]) -> None:
+def _sources(axes: Axes, day: DayResult, homes: Sequence[HomeDayResult]) -> None:
     each = [sources_kwh(home) for home in homes]
     bottom = np.zeros(len(day.price))
     for name, colour in (("grid", ALONE), ("neighbours", TRADING), ("own sun, battery", SUN)):

@@ -11,7 +11,7 @@ from rich.table import Table
 
 from market.pages import KNOWN, SHARED_TEMPLATES, headline, payment_table, render_page, saved_percent
 from market.studies.day.plots import day_figures
-from market.studies.day.result import Check, DayResult, HomeDay, LedgerDay
+from market.studies.day.result import DayCheck, DayResult, HomeDayResult, LedgerDay
 
 
 def headline_of(day: DayResult) -> str:
@@ -71,7 +71,7 @@ def as_json(day: DayResult) -> dict[str, Any]:
     }
 
 
-def ledger_json(ledger: LedgerDay, checks: Iterable[Check]) -> dict[str, Any]:
+def ledger_json(ledger: LedgerDay, checks: Iterable[DayCheck]) -> dict[str, Any]:
     """Return what the ledger of a day did, and which checks hold."""
     return {
         "engine": ledger.engine,
@@ -83,7 +83,7 @@ def ledger_json(ledger: LedgerDay, checks: Iterable[Check]) -> dict[str, Any]:
     }
 
 
-def typical_home(day: DayResult) -> HomeDay:
+def typical_home(day: DayResult) -> HomeDayResult:
     """Return the home in the middle of all, ordered by how much less they pay."""
     return sorted(day.homes, key=lambda home: home.paid_alone - home.paid_trading)[len(day.homes) // 2]
 

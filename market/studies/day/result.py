@@ -16,7 +16,7 @@ Array = NDArray[np.float64]
 
 
 @dataclass(frozen=True, slots=True, eq=False)
-class HomeDay:
+class HomeDayResult:
     """One home's day.
 
     Attributes
@@ -36,12 +36,12 @@ class HomeDay:
 
     @property
     def paid_alone(self) -> float:
-        """What the home would have paid its utility without neighbours, $."""
+        """The home's payment to its utility without neighbours, $."""
         return self.alone.payment
 
     @property
     def paid_trading(self) -> float:
-        """What the home paid its utility and its neighbours, $."""
+        """The home's payments to its utility and its neighbours, $."""
         return self.trading.payment + self.bill_nano / NANO
 
     @property
@@ -101,7 +101,7 @@ class LedgerDay:
 
 
 @dataclass(frozen=True, slots=True)
-class Check:
+class DayCheck:
     """A condition that must hold after a day, and whether it does."""
 
     name: str
@@ -129,7 +129,7 @@ class DayResult:
     synthetic: bool
     slot_start_s: int
     slot_s: int
-    homes: tuple[HomeDay, ...]
+    homes: tuple[HomeDayResult, ...]
     price: Array
     grid_price: Array
     feed_in_price: Array
@@ -141,7 +141,7 @@ class DayResult:
     ledger: LedgerDay
     seconds: float
     planning: PlanningDay | None = None
-    checks: tuple[Check, ...] = ()
+    checks: tuple[DayCheck, ...] = ()
 
     @property
     def iterations(self) -> int:
@@ -150,12 +150,12 @@ class DayResult:
 
     @property
     def paid_alone(self) -> float:
-        """What all homes would have paid without neighbours, $."""
+        """The total payment of all homes without neighbours, $."""
         return sum(home.paid_alone for home in self.homes)
 
     @property
     def paid_trading(self) -> float:
-        """What all homes paid, $."""
+        """The total payment of all homes with trading, $."""
         return sum(home.paid_trading for home in self.homes)
 
     @property
@@ -164,7 +164,7 @@ class DayResult:
         return np.asarray(np.any([home.trade_wh for home in self.homes], axis=0))
 
     @property
-    def failed(self) -> tuple[Check, ...]:
+    def failed(self) -> tuple[DayCheck, ...]:
         """The checks that do not hold."""
         return tuple(check for check in self.checks if not check.holds)
 
@@ -175,7 +175,7 @@ ROUNDING_PER_SLOT = 2e-5
 """$ that rounding to whole watt-hours may add to it for each home and slot: the price of a tenth of one."""
 
 
-def check_day(day: DayResult) -> tuple[Check, ...]:
+def check_day(day: DayResult) -> tuple[DayCheck, ...]:
     """Return all checks with their figures."""
     after_rounding = sum(home.trading.objective + home.bill_nano / NANO for home in day.homes)
     return (
@@ -188,29 +188,31 @@ def check_day(day: DayResult) -> tuple[Check, ...]:
         _bills_balance(day),
         _energy_balances(day),
         _nobody_loses(day),
-        Check("ledger verified", holds=True, detail=f"all {day.ledger.blocks} blocks, executed again"),
+        DayCheck("ledger verified", holds=True, detail=f"all {day.ledger.blocks} blocks, executed again"),
     )
 
 
-def _near_optimum(name: str, day: DayResult, objective: float, limit: float) -> Check:
+def _near_optimum(name: str, day: DayResult, objective: float, limit: float) -> DayCheck:
     gap = abs(objective - day.optimum)
-    return Check(name, gap <= limit, f"objective {objective:.6f}, optimum {day.optimum:.6f}, apart {gap:.1e}")
+    return DayCheck(
+        name, gap <= limit, f"objective {objective:.6f}, optimum {day.optimum:.6f}, apart {gap:.1e}"
+    )
 
 
-def _bills_balance(day: DayResult) -> Check:
+def _bills_balance(day: DayResult) -> DayCheck:
     total = sum(home.bill_nano for home in day.homes)
-    return Check("bills balance", total == 0, f"they sum to {total} nano")
+    return DayCheck("bills balance", total == 0, f"they sum to {total} nano")
 
 
-def _energy_balances(day: DayResult) -> Check:
+def _energy_balances(day: DayResult) -> DayCheck:
     unbalanced = sum(1 for slot in zip(*(home.trade_wh for home in day.homes), strict=True) if sum(slot))
-    return Check("energy balances", unbalanced == 0, f"{unbalanced} slots where sold is not bought")
+    return DayCheck("energy balances", unbalanced == 0, f"{unbalanced} slots where sold is not bought")
 
 
-def _nobody_loses(day: DayResult) -> Check:
+def _nobody_loses(day: DayResult) -> DayCheck:
     worst = min(day.homes, key=lambda home: home.gain + home.rounding_bound)
     detail = (
         f"least gain {worst.gain:.4f} $ ({worst.home}), comfort weighed as the home does; "
         f"rounding may cost {worst.rounding_bound:.4f} $"
     )
-    return Check("nobody loses", worst.gain >= -worst.rounding_bound, detail)
+    return DayCheck("nobody loses", worst.gain >= -worst.rounding_bound, detail)

@@ -23,15 +23,23 @@ from market.homes.home import Community, Schedule
 from market.homes.solver import HomeSolver
 from market.local_time import day_after
 from market.studies.day.ledgers import DayLedger, EngineName, create_day_ledger
-from market.studies.day.result import Array, DayResult, HomeDay, LedgerDay, PlanningDay, Residual, check_day
+from market.studies.day.result import (
+    Array,
+    DayResult,
+    HomeDayResult,
+    LedgerDay,
+    PlanningDay,
+    Residual,
+    check_day,
+)
 from market.studies.day.trading import Members, OffLedger, Progress, Traded, enrol, trade
-from market.transactive.agent import SessionResult
+from market.transactive.agent import HomeSessionResult
 from market.transactive.terms import offered_terms, rounding_bound
 from market.units import NANO, from_pico
 from wattloom.errors import WattloomError
 
 ANOTHER_START = 0.25
-"""By which share of the first start price each further start is higher."""
+"""Share of the first starting price by which each restart raises it."""
 
 MARGIN = 2
 """Homes meet the session's tolerances with this margin: the ledger rounds their trades to 1e-9 kWh."""
@@ -199,10 +207,10 @@ def _planning_day(traded: Traded) -> PlanningDay | None:
     )
 
 
-def _home_day(solver: HomeSolver, alone: Schedule, outcome: SessionResult, price: Array) -> HomeDay:
+def _home_day(solver: HomeSolver, alone: Schedule, outcome: HomeSessionResult, price: Array) -> HomeDayResult:
     bill = outcome.bill
     assert bill is not None  # noqa: S101 - for the type checker: a void session was raised before
-    return HomeDay(
+    return HomeDayResult(
         home=solver.home.home_id,
         alone=alone,
         trading=outcome.plan,

@@ -21,7 +21,7 @@ from market.endpoint import Endpoint
 from market.homes.home import Community
 from market.homes.solver import HomeSolver
 from market.studies.day.planner import Planner, PlanningSide, agree_off_ledger, terms_after
-from market.transactive.agent import HomeAgent, SessionResult
+from market.transactive.agent import HomeAgent, HomeSessionResult
 from market.transactive.sessions import SessionCoordinator, wait_until_open
 from market.transactive.terms import registered_limit_wh
 from network.client import AsyncClient
@@ -85,7 +85,7 @@ class Traded:
     """
 
     view: SessionView
-    outcomes: list[SessionResult]
+    outcomes: list[HomeSessionResult]
     residuals: list[Residual]
     agreed: AgreedPrices | None = None
     planning_s: float = 0.0
@@ -203,7 +203,7 @@ class _Home:
     party_id: str
     planner: Planner | None
 
-    async def run(self) -> SessionResult:
+    async def run(self) -> HomeSessionResult:
         start_kwh = await self.planner.plan(SESSION) if self.planner else None
         await wait_until_open(self.client, SESSION)
         agent = HomeAgent(

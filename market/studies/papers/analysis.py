@@ -1,4 +1,4 @@
-"""What sessions and plans came to: convergence, surplus lost, and the energies of every home."""
+"""Analysis of sessions and plans: convergence, surplus lost, and the energies of every home."""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
@@ -15,8 +15,8 @@ from market.homes.devices.loads_and_renewables import Renewable, Shiftable
 from market.homes.home import Home, Schedule
 from market.studies import admm
 from market.studies.admm import NobodyCanBalance, repair, surplus_lost
-from market.studies.papers.findings import Criterion, PlanningResult, Row, Series, SessionResult, User
-from market.studies.papers.sessions import EVERY_DUAL, ImbalanceRecorder, Session, rho_label
+from market.studies.papers.findings import Criterion, PlanningResult, PlanSeries, Row, SessionResult, User
+from market.studies.papers.sessions import EVERY_DUAL, HeldSession, ImbalanceRecorder, rho_label
 from market.studies.rationality import saving_percent
 from market.units import NANO, Array
 
@@ -39,7 +39,7 @@ class CostBounds:
 
 
 def session_result(
-    session: Session,
+    session: HeldSession,
     bounds: CostBounds,
     *,
     missed_at_count_percent: float | None = None,
@@ -71,7 +71,7 @@ def session_result(
     )
 
 
-def _planned(session: Session, rounds: ImbalanceRecorder | None) -> PlanningResult | None:
+def _planned(session: HeldSession, rounds: ImbalanceRecorder | None) -> PlanningResult | None:
     found = session.found
     if found is None or rounds is None:
         return None
@@ -119,7 +119,7 @@ def accepted_by_the_criterion(solver: CommunitySolver, printed: Terms, bounds: C
 def missed_when_stopped(
     solver: CommunitySolver, terms: Terms, bounds: CostBounds, *, iterations: int
 ) -> float | None:
-    """Return what is missed of what can be saved, percent, after so many iterations and a repair.
+    """Return the percentage of the possible saving that is missed by stopping early and repairing.
 
     None where the homes could not keep any repaired trade.
     """
@@ -131,13 +131,13 @@ def missed_when_stopped(
 
 
 DIGITS = 6
-"""Of a kWh that a series is told in: a thousandth of a watt-hour."""
+"""Decimals of a kWh in a reported series: a thousandth of a watt-hour."""
 
 
-def plan_series(homes: Sequence[Home], alone: Sequence[Schedule], together: Sequence[Schedule]) -> Series:
+def plan_series(homes: Sequence[Home], alone: Sequence[Schedule], together: Sequence[Schedule]) -> PlanSeries:
     """Return what the plans alone and together draw, use, store and trade, one row per home."""
     pairs = list(zip(homes, together, strict=True))
-    return Series(
+    return PlanSeries(
         grid_alone=[_row(plan.grid_kwh) for plan in alone],
         grid=[_row(plan.grid_kwh) for plan in together],
         renewable=[_row(device_total_kwh(home, plan, Renewable, "used_kwh")) for home, plan in pairs],

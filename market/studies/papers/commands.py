@@ -8,7 +8,7 @@ import typer
 from market.studies.papers.comparison import compare_with_paper, load_paper
 from market.studies.papers.experiment import run_experiment
 from market.studies.papers.models import MODELS, load_model
-from market.studies.papers.report import Report
+from market.studies.papers.report import PapersReport
 from market.studies.papers.sessions import IterationLimits, experiment_communities
 from market.studies.reporting import compared_table
 from wattloom.terminal import Commands, progress_of, require_folder, show, tell
@@ -64,7 +64,7 @@ def reproduce(
         )
     ]
     require_folder("--out", out_folder)
-    document = Report()
+    document = PapersReport()
     for configuration, community in studies:
         with progress_of(community.name) as report_step:
             found = run_experiment(configuration, community, limits=size.limits, report_step=report_step)

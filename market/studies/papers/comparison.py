@@ -11,7 +11,7 @@ from market.homes.home import Community, Schedule
 from market.studies import rationality
 from market.studies.papers.findings import Findings, SessionResult
 from market.studies.papers.models import Configuration, load_model
-from market.studies.papers.sessions import Session
+from market.studies.papers.sessions import HeldSession
 from market.studies.rationality import Settlement
 from market.studies.reporting import ComparedLine, load_claims
 from market.transactive.terms import rounding_bound
@@ -36,7 +36,7 @@ class PaperText(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
 
 
 @dataclass(frozen=True, slots=True)
-class Paper:
+class ResearchPaper:
     """One paper: how it is configured, and what it says."""
 
     configuration: Configuration
@@ -49,19 +49,19 @@ class Paper:
 
     @property
     def saving_percent(self) -> float | None:
-        """What it reports that trading saves all users."""
+        """The reported saving of all users from trading, percent."""
         share = self.configuration.as_printed.reported.cost_reduction
         return None if share is None else 100 * share
 
     @property
     def user_savings_percent(self) -> list[float]:
-        """What it reports that trading saves each user."""
+        """The reported saving of each user from trading, percent."""
         return [100 * share for share in self.configuration.as_printed.reported.home_cost_reductions]
 
 
-def load_paper(model: str) -> Paper:
+def load_paper(model: str) -> ResearchPaper:
     """Return one paper; raise `ConfigurationError` for a name that is none of `MODELS`."""
-    return Paper(load_model(model), load_claims(__package__, dict[str, PaperText])[model])
+    return ResearchPaper(load_model(model), load_claims(__package__, dict[str, PaperText])[model])
 
 
 PRINTED, FIXED, CLEARING, BARGAINING, PLANNED = (
@@ -71,15 +71,16 @@ PRINTED, FIXED, CLEARING, BARGAINING, PLANNED = (
     "bargaining",
     "second order",
 )
-"""The printed session as billed; ours at the printed price, as billed, with even savings; ours if planned."""
+"""Names of the settlements compared: the printed session's, ours under three billings, and ours if planned.
+"""
 
 
 def compare_settlements(
     community: Community,
     alone: Sequence[Schedule],
-    printed: Session,
-    ours: Session,
-    planned: Session,
+    printed: HeldSession,
+    ours: HeldSession,
+    planned: HeldSession,
     *,
     price_per_kwh: float,
 ) -> rationality.GainReport:
@@ -107,7 +108,7 @@ def _costs(plans: Sequence[Schedule]) -> Array:
     return np.array([plan.objective for plan in plans])
 
 
-def compare_with_paper(paper: Paper, found: Findings) -> list[ComparedLine]:
+def compare_with_paper(paper: ResearchPaper, found: Findings) -> list[ComparedLine]:
     """Return every line: what the paper reports, what its printed algorithm gave here, what ours did."""
     return [
         *_iterations(paper, found),
@@ -117,7 +118,7 @@ def compare_with_paper(paper: Paper, found: Findings) -> list[ComparedLine]:
     ]
 
 
-def _iterations(paper: Paper, found: Findings) -> Iterator[ComparedLine]:
+def _iterations(paper: ResearchPaper, found: Findings) -> Iterator[ComparedLine]:
     if paper.iterations is not None and paper.words.threshold is None:
         yield _line("iterations, to a threshold that the paper does not state", paper=paper.iterations)
     for threshold in found.printed.reached:
@@ -136,7 +137,7 @@ def _iterations(paper: Paper, found: Findings) -> Iterator[ComparedLine]:
     )
 
 
-def _at_the_papers_count(paper: Paper, found: Findings) -> Iterator[ComparedLine]:
+def _at_the_papers_count(paper: ResearchPaper, found: Findings) -> Iterator[ComparedLine]:
     if paper.iterations is None:
         return
     yield _line(
@@ -150,7 +151,7 @@ def _at_the_papers_count(paper: Paper, found: Findings) -> Iterator[ComparedLine
     yield _of_runs(found, what, "%", attrgetter("missed_at_count_percent"))
 
 
-def _savings(paper: Paper, found: Findings) -> Iterator[ComparedLine]:
+def _savings(paper: ResearchPaper, found: Findings) -> Iterator[ComparedLine]:
     yield _of_runs(found, "gain of all", "%", attrgetter("saving_percent"), paper=paper.saving_percent)
     yield _of_runs(found, "of what can be gained, missed", "%", attrgetter("surplus_lost_percent"))
     printed, clearing, planned = map(found.gains.settlement, (PRINTED, CLEARING, PLANNED))

@@ -21,7 +21,7 @@ from market.studies.papers.analysis import (
 from market.studies.papers.comparison import compare_settlements
 from market.studies.papers.findings import Findings, Sensitivity, SessionResult
 from market.studies.papers.models import Configuration
-from market.studies.papers.sessions import ImbalanceRecorder, IterationLimits, Session, hold_session
+from market.studies.papers.sessions import HeldSession, ImbalanceRecorder, IterationLimits, hold_session
 from market.studies.rationality import saving_percent
 from market.studies.reporting import ReportStep
 
@@ -89,13 +89,13 @@ def run_experiment(
 class _Held:
     """A session, and the numbers of it."""
 
-    session: Session
+    session: HeldSession
     run: SessionResult
 
 
 @dataclass(frozen=True, slots=True, eq=False)
 class _Study:
-    """What the sessions are judged by."""
+    """The references against which the sessions are judged."""
 
     configuration: Configuration
     community: Community

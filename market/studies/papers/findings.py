@@ -1,4 +1,4 @@
-"""What was found for one paper on one community: every number that a figure, a table or the JSON shows.
+"""The findings for one paper on one community: every number that a figure, a table or the JSON shows.
 
 Figures, page and JSON are made of these records alone, so that they cannot tell different numbers.
 Costs in $ of the whole horizon, discomfort included; energies in kWh; trades positive where a home buys.
@@ -13,7 +13,7 @@ Row = list[float]
 
 
 class PlanningResult(msgspec.Struct, frozen=True, kw_only=True):
-    """What homes agreed on off the ledger, before the session.
+    """The result of planning off the ledger, before the session.
 
     Attributes
     ----------
@@ -80,7 +80,7 @@ class User(msgspec.Struct, frozen=True, kw_only=True):
     outside_comfort_kh: float
 
 
-class Series(msgspec.Struct, frozen=True, kw_only=True):
+class PlanSeries(msgspec.Struct, frozen=True, kw_only=True):
     """A plan's series, one row per home, kWh per slot."""
 
     grid_alone: list[Row]
@@ -94,7 +94,7 @@ class Series(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Criterion(msgspec.Struct, frozen=True, kw_only=True):
-    """What the papers' primal criterion accepts under a large constant rho, in process."""
+    """The result that the papers' primal criterion accepts under a large constant rho, in process."""
 
     rho: float
     iterations: int
@@ -105,7 +105,7 @@ class Criterion(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Sensitivity(msgspec.Struct, frozen=True, kw_only=True):
-    """What all would save at the central optimum if one value were another for every home, by this factor."""
+    """The total saving at the central optimum if one value is multiplied by a factor for every home."""
 
     what: str
     factor: float
@@ -140,7 +140,7 @@ class Findings(msgspec.Struct, frozen=True, kw_only=True):
     users: list[User]
     seller: int
     buyer: int
-    series: Series
+    series: PlanSeries
 
     @property
     def slug(self) -> str:

@@ -68,7 +68,7 @@ class Reported(Section, frozen=True, kw_only=True):
 
 
 class AsPrinted(Section, frozen=True, kw_only=True):
-    """What the paper says that it did.
+    """The setup as the paper states it.
 
     Attributes
     ----------

@@ -22,7 +22,7 @@ from market.pages import (
     text_label,
     write_page,
 )
-from market.studies.papers.comparison import CLEARING, Paper, compare_with_paper, load_paper
+from market.studies.papers.comparison import CLEARING, ResearchPaper, compare_with_paper, load_paper
 from market.studies.papers.findings import Findings, Row
 
 Panel = Callable[[Axes, Findings], None]
@@ -143,7 +143,7 @@ PANELS: Mapping[str, Mapping[str, tuple[Panel, ...]]] = {
 """Model and figure to panels; `claims.yaml` says what each figure shows."""
 
 COLUMNS = {1: 1, 2: 2, 3: 3, 4: 2}
-"""Panels to panels beside each other."""
+"""Number of columns, by a figure's number of panels."""
 
 PANEL_INCHES, SINGLE_INCHES = (5.2, 3.1), (7.8, 4.6)
 
@@ -168,8 +168,8 @@ def _name_homes(figure: Figure, found: Findings) -> None:
 TEMPLATE = Path(__file__).parents[1] / "templates" / "reproduction.html"
 
 
-class Report:
-    """Grows by what is found, papers in the order of their first finding; pictures are PNG by file name."""
+class PapersReport:
+    """Collects findings, papers in the order of their first one; pictures are PNG by file name."""
 
     def __init__(self, findings: Iterable[Findings] = ()) -> None:
         self.numbers: dict[str, Any] = {"papers": {}}
@@ -194,7 +194,7 @@ class Report:
         return write_page(folder, TEMPLATE, numbers=self.numbers, pictures=self.pictures)
 
 
-def _of_paper(of: Paper) -> dict[str, Any]:
+def _of_paper(of: ResearchPaper) -> dict[str, Any]:
     configuration = of.configuration
     return {
         "citation": configuration.paper,

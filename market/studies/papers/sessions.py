@@ -152,7 +152,7 @@ class ImbalanceRecorder:
 
 
 @dataclass(frozen=True, slots=True, eq=False)
-class Session:
+class HeldSession:
     """How a session went. One that ended without trades leaves every home alone, without a bill.
 
     Attributes
@@ -195,7 +195,7 @@ class Session:
 
     @property
     def costs(self) -> list[float]:
-        """What each home pays, $: its plan and its bill."""
+        """Each home's cost, $: its plan and its bill."""
         return [plan.objective + float(bill) for plan, bill in zip(self.plans, self.bills, strict=True)]
 
 
@@ -223,7 +223,7 @@ def hold_session(
     off_ledger: OffLedger | None = None,
     report_step: ReportStep,
     progress: Progress,
-) -> Session:
+) -> HeldSession:
     """Hold a session on a solo ledger made for it; `progress` is given the session after each event.
 
     Raises
@@ -240,11 +240,11 @@ def hold_session(
         return _session(traded, watch, ledger.verify())
 
 
-def _session(traded: Traded, watch: _PhaseTimes, ledger: Verified) -> Session:
+def _session(traded: Traded, watch: _PhaseTimes, ledger: Verified) -> HeldSession:
     terms = traded.view.session.terms
     bills = [outcome.bill for outcome in traded.outcomes if outcome.bill is not None]
     settled = bool(bills)
-    return Session(
+    return HeldSession(
         terms=terms,
         primal_kwh=from_nano(residual.primal_nano_kwh for residual in traded.residuals),
         dual_per_kwh=from_nano(residual.dual_nano_per_kwh for residual in traded.residuals),

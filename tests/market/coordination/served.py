@@ -11,7 +11,7 @@ from identity.certificates import Authority
 from identity.tls import TlsAuthority
 from market.coordination.client import CoordinatorEndpoint, take_part
 from market.coordination.messages import Bounds, Conclusion, CoordinatorMethod
-from market.coordination.questions import Answer, Question, QuestionKind
+from market.coordination.questions import HomeAnswer, Question, QuestionKind
 from market.coordination.server import CoordinationServer
 
 START_S = int(time.time()) - 3_600
@@ -54,7 +54,7 @@ class Linear:
 
     def answer(self, question):
         self.asked.append(question)
-        return Answer(
+        return HomeAnswer(
             addends=np.concatenate([self.a - self.b * question.values, self.b]), vetoes=np.zeros(VETOES, bool)
         )
 

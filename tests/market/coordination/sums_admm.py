@@ -6,7 +6,7 @@ Source: Boyd et al. 2011, 7.3.2. Each home keeps its own anchor; the prices go o
 import numpy as np
 
 from market.coordination.messages import Conclusion, CoordinatorMethod
-from market.coordination.questions import Answer, Question, QuestionKind
+from market.coordination.questions import HomeAnswer, Question, QuestionKind
 
 RHO = 0.1
 TOLERANCE = 2e-7
@@ -28,7 +28,7 @@ class AdmmSide:
         self.trade_kwh = self._solver.solve_exchange(prices, anchor, RHO)
         self.questions += 1
         moved = np.linalg.norm(self.trade_kwh - anchor) > TOLERANCE / RHO
-        return Answer(addends=self.trade_kwh, vetoes=np.array([moved]))
+        return HomeAnswer(addends=self.trade_kwh, vetoes=np.array([moved]))
 
 
 def sums_admm(slots):

@@ -9,8 +9,8 @@ from market.coordination.coordinator import coordinate
 from market.coordination.homes import Homes, HomeSide
 from market.coordination.questions import (
     DEFAULT_SETTINGS,
-    Answer,
     BadTotals,
+    HomeAnswer,
     NotConverged,
     QuestionKind,
     Totals,
@@ -34,7 +34,7 @@ def test_sums_are_all_that_the_coordinator_needs():
         answers = [side.answer(question) for side in alone]
         masks = random.integers(-(2**20), 2**20, (len(answers), answers[0].addends.size))
         masks[-1] -= masks.sum(axis=0)
-        return total_of([Answer(a.addends + m, a.vetoes) for a, m in zip(answers, masks, strict=True)])
+        return total_of([HomeAnswer(a.addends + m, a.vetoes) for a, m in zip(answers, masks, strict=True)])
 
     found = conclude(masked, len(alone))
     assert not found.fell_back

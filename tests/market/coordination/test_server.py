@@ -21,7 +21,7 @@ from market.coordination.errors import (
     TooLate,
 )
 from market.coordination.messages import Conclusion, CoordinatorMethod
-from market.coordination.questions import Answer, Question, QuestionKind
+from market.coordination.questions import HomeAnswer, Question, QuestionKind
 from market.coordination.server import CoordinationServer
 from tests.market.coordination.served import (
     AUTHORITY,
@@ -56,14 +56,14 @@ class WrongSize(Linear):
 
     def answer(self, question):
         answer = super().answer(question)
-        return Answer(addends=np.append(answer.addends, 1.0), vetoes=answer.vetoes)
+        return HomeAnswer(addends=np.append(answer.addends, 1.0), vetoes=answer.vetoes)
 
 
 class NoNumber(Linear):
     """Answers with what is no number."""
 
     def answer(self, question):
-        return Answer(addends=np.full(2 * SLOTS, np.nan), vetoes=np.zeros(VETOES, bool))
+        return HomeAnswer(addends=np.full(2 * SLOTS, np.nan), vetoes=np.zeros(VETOES, bool))
 
 
 async def ended(tasks):

@@ -11,14 +11,14 @@ from chaincode.api.records import encode
 from chaincode.escrow.exchange import EnergyOwed, EnergyOwedRef
 from chaincode.escrow.records import Deal
 from chaincode.escrow.statements import commitment_id, purse_id
-from chaincode.registry.records import Home as HomeOfLedger
+from chaincode.registry.records import PurseOwner as HomeOfLedger
 from identity.certificates import Authority
 from market.holds import holds_pb2 as wire
 from market.holds.across import STEP_WH, Agreements, SalesQuestion
 from market.holds.database import DeclaredTrades
 from market.holds.errors import NodeRefused
-from market.holds.folder import HoldFolder, Settings
-from market.holds.home import Home
+from market.holds.folder import HoldFolder, HoldSettings
+from market.holds.home import PurseOwner
 from market.holds.nodes import NodeConnection
 from market.holds.ordering import fill_purses, order_purses
 from market.holds.statements import sales_statement
@@ -71,7 +71,7 @@ class TwoOrganisations:
     def _make_node(self, organisation):
         folder = self.town.path / f"{organisation}-node"
         self.communities[organisation].member("bank", "settlement-agent").save(folder.with_suffix(".member"))
-        settings = Settings(
+        settings = HoldSettings(
             chain_id=CHAIN_ID,
             gateways=[self.town.address],
             gateway_ca="../ledger-ca.pem",
@@ -104,7 +104,7 @@ class TwoOrganisations:
         with Wallet(folder, chain_id=CHAIN_ID, organisation=organisation) as wallet:
             async with (
                 AsyncClient([self.town.address], identity=identity, **self.town.reach) as client,
-                Home(wallet, client, chain_id=CHAIN_ID, identity=identity) as home,
+                PurseOwner(wallet, client, chain_id=CHAIN_ID, identity=identity) as home,
             ):
                 yield home
 

@@ -8,7 +8,7 @@ from chaincode.escrow.statements import commitment_id
 from identity.digests import leaf_hash
 from identity.transparency_log import verify_inclusion
 from market.holds.database import DeclaredTrades, HoldDatabase, SqlBooks, metadata
-from market.holds.declarations import PrivateTrade, Side
+from market.holds.declarations import PrivateTrade, TradeSide
 from market.holds.errors import NotRecorded
 from market.holds.roots import HoldTree
 from market.holds.rule import Conflict, Holder, Lacking
@@ -124,9 +124,9 @@ def test_trades_with_another_organisation_count_once_both_have_agreed(database):
     for trade in sold:
         trades.add(trade)
     first, second, third = (trade.commitment_id for trade in sold)
-    assert trades.trades_with(Side.SOLD, "south", 1, {first, third}) == ({first}, 1)
+    assert trades.trades_with(TradeSide.SOLD, "south", 1, {first, third}) == ({first}, 1)
     trades.agree({first})
-    assert trades.trades_with(Side.SOLD, "south", 1, {second}) == ({second}, 21)
-    assert trades.trades_with(Side.BOUGHT, "south", 1, {second}) == (set(), 0)
+    assert trades.trades_with(TradeSide.SOLD, "south", 1, {second}) == ({second}, 21)
+    assert trades.trades_with(TradeSide.BOUGHT, "south", 1, {second}) == (set(), 0)
     assert trades.list_complete() == sold[:1]
     assert trades.sold_during_wh(replace(sold[0], ends_at_s=450)) == 10 + 150

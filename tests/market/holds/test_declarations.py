@@ -7,7 +7,7 @@ from chaincode.api import ChaincodeError
 from chaincode.escrow.records import Commitment, Paid
 from chaincode.escrow.statements import commitment_id, purpose_of, purse_id
 from market.holds.database import DeclaredTrades, HoldDatabase
-from market.holds.declarations import Side, declare, verify_declaration
+from market.holds.declarations import TradeSide, declare, verify_declaration
 from market.holds.errors import DeclarationRefused
 from tests.chaincode.escrow.world import key
 from tests.market.holds.town import CHAIN, authority, deal, member
@@ -36,8 +36,8 @@ def verified(said, paid=PAID, organisation="north"):
 
 
 def test_each_side_declares_the_energy_that_was_paid_to_its_own_organisation():
-    bought = declare(ANN, key("payer"), Side.BOUGHT, COMMITMENT, SOLD, chain_id=CHAIN)
-    sold = declare(BOB, key("shop"), Side.SOLD, COMMITMENT, SOLD, chain_id=CHAIN)
+    bought = declare(ANN, key("payer"), TradeSide.BOUGHT, COMMITMENT, SOLD, chain_id=CHAIN)
+    sold = declare(BOB, key("shop"), TradeSide.SOLD, COMMITMENT, SOLD, chain_id=CHAIN)
     assert (verified(bought).party_id, verified(bought).energy_wh) == ("north.ann", 900)
     trade = verified(sold, organisation="south")
     assert (trade.party_id, trade.energy_wh) == ("south.bob", -900)
@@ -46,12 +46,12 @@ def test_each_side_declares_the_energy_that_was_paid_to_its_own_organisation():
 
 
 def test_nobody_declares_a_trade_of_others_or_in_anothers_name():
-    said = declare(ANN, key("payer"), Side.BOUGHT, COMMITMENT, SOLD, chain_id=CHAIN)
+    said = declare(ANN, key("payer"), TradeSide.BOUGHT, COMMITMENT, SOLD, chain_id=CHAIN)
     cat = member("north.cat", "home")
     for forged in (
-        declare(ANN, key("thief"), Side.BOUGHT, COMMITMENT, SOLD, chain_id=CHAIN),
+        declare(ANN, key("thief"), TradeSide.BOUGHT, COMMITMENT, SOLD, chain_id=CHAIN),
         replace(said, chain=list(cat.chain[:-1])),
-        replace(said, side=Side.SOLD),
+        replace(said, side=TradeSide.SOLD),
         replace(said, deal=replace(SOLD, ends_at_s=SOLD.ends_at_s + 900)),
     ):
         with pytest.raises((DeclarationRefused, ChaincodeError)):
@@ -64,7 +64,7 @@ def test_a_trade_is_declared_by_one_home(tmp_path):
     database = HoldDatabase(f"sqlite:///{tmp_path / 'hold.db'}")
     database.migrate()
     trades = DeclaredTrades(database)
-    trade = verified(declare(ANN, key("payer"), Side.BOUGHT, COMMITMENT, SOLD, chain_id=CHAIN))
+    trade = verified(declare(ANN, key("payer"), TradeSide.BOUGHT, COMMITMENT, SOLD, chain_id=CHAIN))
     trades.add(trade)
     trades.add(trade)
     with pytest.raises(DeclarationRefused):
@@ -77,7 +77,7 @@ def test_a_bill_leaves_out_what_both_sides_have_declared(tmp_path):
     database = HoldDatabase(f"sqlite:///{tmp_path / 'hold.db'}")
     database.migrate()
     trades = DeclaredTrades(database)
-    bought = verified(declare(ANN, key("payer"), Side.BOUGHT, COMMITMENT, SOLD, chain_id=CHAIN))
+    bought = verified(declare(ANN, key("payer"), TradeSide.BOUGHT, COMMITMENT, SOLD, chain_id=CHAIN))
     sold = replace(bought, party_id="north.bob", purse="north.shop", energy_wh=-bought.energy_wh)
     trades.add(bought)
     assert trades.list_complete() == []

@@ -28,7 +28,7 @@ from chaincode.escrow.statements import commitment_id, commitment_statement, hol
 from identity.errors import Code, IdentityRejected
 from market.holds import rule as rules
 from market.holds.errors import NotCovered
-from market.holds.rule import Conflict, Entry, Holder, Lacking
+from market.holds.rule import BookEntry, Conflict, Holder, Lacking
 from tests.chaincode.escrow.world import CHAIN, ORGANISATIONS
 
 HONEST, LIAR = (0, 1, 2), 3
@@ -108,7 +108,7 @@ class MemoryBook:
 
     def add(self, held, name):
         each = held.commitment
-        entry = Entry(each.number, each.amount_nano, each.expires_at_s, name, bool(held.votes))
+        entry = BookEntry(each.number, each.amount_nano, each.expires_at_s, name, bool(held.votes))
         self._open[each.number] = entry, held
 
     certify = add

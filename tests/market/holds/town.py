@@ -13,8 +13,8 @@ from chaincode.escrow.records import Deal, Term
 from chaincode.genesis import GenesisAccount
 from identity.certificates import Authority
 from identity.tls import TlsIdentity
-from market.holds.folder import HoldFolder, Settings
-from market.holds.home import Home
+from market.holds.folder import HoldFolder, HoldSettings
+from market.holds.home import PurseOwner
 from market.holds.ordering import fill_purses, order_purses
 from market.holds.wallet import Wallet
 from network.client import AsyncClient, Client
@@ -66,7 +66,7 @@ class Town:
         holder.save(self.path / f"{organisation}-member")
         made = HoldFolder.create(
             self.path / f"{organisation}-node",
-            Settings(
+            HoldSettings(
                 chain_id=CHAIN,
                 gateways=[self.address],
                 gateway_ca="../ca.pem",
@@ -98,7 +98,7 @@ class Town:
             )
             async with (
                 client,
-                Home(wallet, client, chain_id=CHAIN, identity=identity) as home,
+                PurseOwner(wallet, client, chain_id=CHAIN, identity=identity) as home,
             ):
                 yield home
 

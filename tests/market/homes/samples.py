@@ -4,7 +4,7 @@ import numpy as np
 from hypothesis import strategies as st
 
 from market.homes.devices.hvac import Hvac
-from market.homes.devices.loads_and_renewables import MustRun, Renewable, Shiftable, Window
+from market.homes.devices.loads_and_renewables import ApplianceWindow, MustRun, Renewable, Shiftable
 from market.homes.devices.storage import Battery, ElectricVehicle, Stay
 from market.homes.home import DemandResponse, Home, SlotTariff
 
@@ -81,7 +81,7 @@ def washers(draw, slots, slot_h):
     end = draw(st.integers(first + 1, slots))
     return Shiftable(
         "washer",
-        (Window(first, end, share * power_kw * slot_h * (end - first)),),
+        (ApplianceWindow(first, end, share * power_kw * slot_h * (end - first)),),
         power_kw,
         preferred_kwh=draw(series(0.0, 2.0, slots)),
         discomfort_per_kwh2=draw(st.one_of(st.just(0.0), numbers(0.01, 0.5))),

@@ -3,7 +3,7 @@
 import numpy as np
 import pytest
 
-from market.homes.devices.loads_and_renewables import MustRun, Renewable, Shiftable, Window
+from market.homes.devices.loads_and_renewables import ApplianceWindow, MustRun, Renewable, Shiftable
 from market.homes.devices.storage import Battery, ElectricVehicle, Stay
 from market.homes.home import SlotTariff
 from market.homes.solver import HomeSolver
@@ -16,7 +16,7 @@ def full_home(slot_s, days):
     hours = (np.arange(days * day) + 0.5) * slot_h
     evening = (hours % 24 > 17) & (hours % 24 < 20)
     nights = [Stay(day * d + 3 * day // 4, day * d + day + day // 4, 20.0, 32.0) for d in range(days - 1)]
-    noons = [Window(day * d + day // 2, day * d + 3 * day // 4, 2.0) for d in range(days)]
+    noons = [ApplianceWindow(day * d + day // 2, day * d + 3 * day // 4, 2.0) for d in range(days)]
     devices = (
         MustRun((0.5 + 0.4 * np.sin(hours / 12 * np.pi) ** 2) * slot_h),
         Renewable("pv", 3.0 * np.maximum(0.0, np.sin((hours % 24 - 6) / 12 * np.pi)) * slot_h),

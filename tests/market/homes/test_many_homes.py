@@ -4,7 +4,7 @@ import numpy as np
 import pytest
 
 from market.homes.community_solver import CommunitySolver
-from market.homes.devices.loads_and_renewables import MustRun, Renewable, Shiftable, Window
+from market.homes.devices.loads_and_renewables import ApplianceWindow, MustRun, Renewable, Shiftable
 from market.homes.flows import FlowSolver
 from market.homes.home import Home, SlotTariff
 from market.homes.many_homes import ManyHomes, is_fixed
@@ -17,7 +17,7 @@ def home_of(number, tariff=TARIFF, *, steers=False, curtailable=True):
     """Every second home has sun; one that steers must use 2 kWh at some time."""
     chance = np.random.default_rng(number)
     load_kwh, sun_kwh = chance.uniform(0.1, 1.5, SLOTS), chance.uniform(0, 3, SLOTS) * (number % 2)
-    washer = [Shiftable("washer", (Window(0, SLOTS, 2.0),), 2.0)] if steers else []
+    washer = [Shiftable("washer", (ApplianceWindow(0, SLOTS, 2.0),), 2.0)] if steers else []
     devices = MustRun(load_kwh), Renewable("pv", sun_kwh, curtailable), *washer
     return Home(f"home{number}", SLOTS, 3_600, tariff, devices, trade_limit_kwh=2.0)
 

@@ -8,7 +8,7 @@ import pytest
 
 from market.homes.checks import BadHome
 from market.homes.community_solver import solve_central
-from market.homes.devices.loads_and_renewables import MustRun, Renewable, Shiftable, Window
+from market.homes.devices.loads_and_renewables import ApplianceWindow, MustRun, Renewable, Shiftable
 from market.homes.devices.storage import Battery, ElectricVehicle, Stay
 from market.homes.home import SlotTariff
 from market.homes.rolling import carried, roll, warm_start
@@ -20,7 +20,7 @@ PRICES = np.where((HOUR % 24 >= 14) & (HOUR % 24 < 20), 0.4, 0.15)
 SUN_KWH = 3.0 * np.maximum(0.0, np.sin((HOUR % 24 - 6) / 12 * np.pi))
 LOAD_KWH = 0.5 + 0.4 * np.sin((HOUR - 12) / 12 * np.pi) + 0.1 * np.sin(HOUR)
 OUTDOOR_C = 19.0 + 8.0 * np.sin((HOUR - 9) / 12 * np.pi) + 3.0 * np.sin(HOUR / 20)
-EVENINGS = [Window(24 * day + 16, 24 * day + 22, 2.0) for day in range(7)]
+EVENINGS = [ApplianceWindow(24 * day + 16, 24 * day + 22, 2.0) for day in range(7)]
 NIGHTS = [Stay(24 * day + 18, 24 * day + 30, 20.0, 32.0) for day in range(6)]
 
 
@@ -102,7 +102,7 @@ def test_a_window_that_has_begun_owes_the_rest():
     plan = solve_central(horizon(0))
     later = carried(horizon(0)[0], plan.schedules[0], 18, horizon(18)[0])
     washer, used = later.devices[3], plan.schedules[0].devices["washer"]["used_kwh"]
-    assert washer.windows[0] == Window(0, 4, pytest.approx(2.0 - used[16:18].sum(), abs=1e-9))
+    assert washer.windows[0] == ApplianceWindow(0, 4, pytest.approx(2.0 - used[16:18].sum(), abs=1e-9))
 
 
 def test_a_plan_begins_from_the_last_one_shifted():

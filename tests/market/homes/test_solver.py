@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from market.homes.checks import SolveFailed
 from market.homes.community_solver import solve_central
 from market.homes.devices.device import DeviceModel
-from market.homes.devices.loads_and_renewables import MustRun, Shiftable, Window
+from market.homes.devices.loads_and_renewables import ApplianceWindow, MustRun, Shiftable
 from market.homes.home import DemandResponse, SlotTariff
 from market.homes.model import HomeModel, solve_with_clarabel
 from market.homes.solver import HomeSolver
@@ -203,7 +203,7 @@ def test_a_load_beyond_the_connection_names_home_device_and_first_slot():
 
 
 def test_an_appliance_that_the_connection_cannot_carry_is_named():
-    washer = Shiftable("washer", (Window(4, 6, 4.0),), 2.5)
+    washer = Shiftable("washer", (ApplianceWindow(4, 6, 4.0),), 2.5)
     weak = home(MustRun(np.full(24, 0.8)), washer, tariff=WEAK)
     failure = failure_of(HomeSolver(weak).stand_alone)
     assert failure.device == "washer"

@@ -21,7 +21,7 @@ from market.negotiation.errors import (
 )
 from market.negotiation.negotiation import MAX_AHEAD_S, MAX_MESSAGES, Negotiation
 from market.negotiation.sealing import NegotiationKey
-from market.negotiation.terms import Kind, Message, Side, SignedMessage, Terms
+from market.negotiation.terms import Message, MessageKind, Side, SignedMessage, Terms
 
 NOW_S = 1_000_000
 SELLER, BUYER, STRANGER = (NegotiationKey.generate() for _ in range(3))
@@ -42,7 +42,7 @@ def signed(message):
 
 
 OFFER = Message(
-    kind=Kind.OFFER,
+    kind=MessageKind.OFFER,
     sender=Side.BUYER,
     seller=SELLER.public_key,
     buyer=BUYER.public_key,
@@ -50,7 +50,7 @@ OFFER = Message(
     terms=TERMS,
 )
 OFFERED = Negotiation(Side.SELLER).add(signed(OFFER), at_s=NOW_S)
-COUNTER = OFFERED.draft(Kind.COUNTER, priced(240))
+COUNTER = OFFERED.draft(MessageKind.COUNTER, priced(240))
 COUNTERED = OFFERED.add(signed(COUNTER), at_s=NOW_S)
 
 
@@ -59,7 +59,7 @@ def seen_by_buyer(negotiation):
 
 
 def test_an_agreement_holds_the_terms_that_both_have_signed():
-    acceptance = seen_by_buyer(COUNTERED).draft(Kind.ACCEPT)
+    acceptance = seen_by_buyer(COUNTERED).draft(MessageKind.ACCEPT)
     agreed = COUNTERED.add(signed(acceptance), at_s=NOW_S)
     assert agreed.ended
     assert agreed.agreement.terms == priced(240)
@@ -69,9 +69,9 @@ def test_an_agreement_holds_the_terms_that_both_have_signed():
 
 
 def test_a_declined_negotiation_has_ended_without_an_agreement():
-    declined = OFFERED.add(signed(OFFERED.draft(Kind.DECLINE)), at_s=NOW_S)
+    declined = OFFERED.add(signed(OFFERED.draft(MessageKind.DECLINE)), at_s=NOW_S)
     assert (declined.ended, declined.agreement) == (True, None)
-    again = changed(seen_by_buyer(declined).draft(Kind.COUNTER), terms=priced(300))
+    again = changed(seen_by_buyer(declined).draft(MessageKind.COUNTER), terms=priced(300))
     with pytest.raises(Ended):
         declined.add(signed(again), at_s=NOW_S)
 
@@ -79,10 +79,10 @@ def test_a_declined_negotiation_has_ended_without_an_agreement():
 def test_the_sides_take_turns():
     assert (OFFERED.my_turn, COUNTERED.my_turn, seen_by_buyer(COUNTERED).my_turn) == (True, False, True)
     with pytest.raises(OutOfTurn):
-        COUNTERED.add(signed(COUNTERED.draft(Kind.ACCEPT)), at_s=NOW_S)  # its own proposal
+        COUNTERED.add(signed(COUNTERED.draft(MessageKind.ACCEPT)), at_s=NOW_S)  # its own proposal
 
 
-BY_BUYER = seen_by_buyer(COUNTERED).draft(Kind.COUNTER, priced(220))
+BY_BUYER = seen_by_buyer(COUNTERED).draft(MessageKind.COUNTER, priced(220))
 
 
 @pytest.mark.parametrize(
@@ -94,7 +94,7 @@ BY_BUYER = seen_by_buyer(COUNTERED).draft(Kind.COUNTER, priced(220))
         (changed(BY_BUYER, answers=OFFER.message_id), OutOfTurn),
         (changed(BY_BUYER, answers=None), OutOfTurn),
         (changed(BY_BUYER, seller=STRANGER.public_key), OutOfTurn),
-        (changed(BY_BUYER, kind=Kind.ACCEPT), TermsRefused),
+        (changed(BY_BUYER, kind=MessageKind.ACCEPT), TermsRefused),
         (changed(BY_BUYER, terms=changed(TERMS, expires_at_s=TERMS.starts_at_s)), TermsRefused),
         (changed(BY_BUYER, terms=changed(TERMS, expires_at_s=NOW_S + MAX_AHEAD_S + 1)), TermsRefused),
         (changed(BY_BUYER, terms=changed(TERMS, energy_wh=10**12, price_nano_per_wh=10**12)), TermsRefused),
@@ -107,7 +107,11 @@ def test_a_message_that_does_not_fit_is_refused(message, refusal):
 
 
 def test_a_negotiation_begins_with_an_offer():
-    for message in (COUNTER, changed(OFFER, answers=COUNTER.message_id), changed(OFFER, kind=Kind.ACCEPT)):
+    for message in (
+        COUNTER,
+        changed(OFFER, answers=COUNTER.message_id),
+        changed(OFFER, kind=MessageKind.ACCEPT),
+    ):
         with pytest.raises(OutOfTurn):
             Negotiation(Side.SELLER).add(signed(message), at_s=NOW_S)
 
@@ -127,12 +131,12 @@ def test_after_many_messages_only_a_last_word_is_left():
     while len(negotiation.messages) < MAX_MESSAGES:
         side = Side.BUYER if negotiation.last.sender is Side.SELLER else Side.SELLER
         turned = Negotiation(side, negotiation.messages)
-        counter = turned.draft(Kind.COUNTER, priced(len(negotiation.messages)))
+        counter = turned.draft(MessageKind.COUNTER, priced(len(negotiation.messages)))
         negotiation = turned.add(signed(counter), at_s=NOW_S)
     turned = Negotiation(Side.BUYER, negotiation.messages)
     with pytest.raises(TooManyMessages):
-        turned.add(signed(turned.draft(Kind.COUNTER, priced(1))), at_s=NOW_S)
-    assert turned.add(signed(turned.draft(Kind.ACCEPT)), at_s=NOW_S).agreement
+        turned.add(signed(turned.draft(MessageKind.COUNTER, priced(1))), at_s=NOW_S)
+    assert turned.add(signed(turned.draft(MessageKind.ACCEPT)), at_s=NOW_S).agreement
 
 
 def test_a_message_has_the_same_id_after_a_journey():
@@ -150,7 +154,7 @@ class End:
     sent: list = field(default_factory=list)
 
     def say(self, kind, price):
-        terms = priced(price) if kind is Kind.COUNTER else None
+        terms = priced(price) if kind is MessageKind.COUNTER else None
         message = signed(self.state.draft(kind, terms))
         self.state = self.state.add(message, at_s=NOW_S)
         self.sent.append(message)
@@ -168,7 +172,9 @@ def test_whatever_is_dropped_repeated_or_reordered_the_ends_never_disagree(data)
             with suppress(MessageRefused):
                 end.state = end.state.add(data.draw(st.sampled_from(other.sent)), at_s=NOW_S)
         elif end.state.my_turn:
-            kinds = st.sampled_from([Kind.COUNTER, Kind.COUNTER, Kind.ACCEPT, Kind.DECLINE])
+            kinds = st.sampled_from(
+                [MessageKind.COUNTER, MessageKind.COUNTER, MessageKind.ACCEPT, MessageKind.DECLINE]
+            )
             end.say(data.draw(kinds), data.draw(st.integers(0, 5)))
         shorter, longer = sorted((end.state.messages, other.state.messages), key=len)
         assert longer[: len(shorter)] == shorter

@@ -21,7 +21,7 @@ from market.negotiation.inboxes import Limits
 from market.negotiation.negotiator import Negotiator
 from market.negotiation.sealing import SEALED_BYTES, NegotiationKey
 from market.negotiation.server import BackboneServer, registration_to_wire
-from market.negotiation.terms import Kind, Side
+from market.negotiation.terms import MessageKind, Side
 from tests.market.negotiation.town import SERVER_TLS, key_near, kill, next_message, running, terms, two_homes
 
 
@@ -168,7 +168,7 @@ async def test_homes_agree_on_what_they_signed_whatever_a_relay_does(hurried, me
     async with meddling(meddle) as (backbone, _), two_homes(backbone) as (seller, shop, buyer, home):
         await agree(seller, shop, buyer)
         kinds = [signed.message.kind for signed in seller.negotiations[home].messages]
-        assert kinds == [Kind.OFFER, Kind.COUNTER, Kind.COUNTER, Kind.ACCEPT]
+        assert kinds == [MessageKind.OFFER, MessageKind.COUNTER, MessageKind.COUNTER, MessageKind.ACCEPT]
 
 
 async def test_a_relay_that_delivers_nothing_makes_no_agreement():

@@ -10,7 +10,7 @@ from msgspec import structs
 from market.agents.store import Source
 from market.holds.database import DeclaredTrades
 from market.holds.declarations import PrivateTrade
-from market.holds.folder import HoldFolder, Settings
+from market.holds.folder import HoldFolder, HoldSettings
 from market.portal.people.accounts import Role
 from market.service.duties.erasure import erase_due
 from tests.market.portal.conftest import hidden_fields
@@ -79,7 +79,7 @@ def declare(portal, home, energy_wh):
     """Give the utility a hold node that has taken a home's word on the same trade, on Sunday at noon."""
     town, noon = portal.town, portal.slots_of(SUNDAY)[12]
     if not town.settings.trading.hold_node:
-        access = Settings(chain_id="town", gateways=["h:1"], gateway_ca="-", member="-", address="h:2")
+        access = HoldSettings(chain_id="town", gateways=["h:1"], gateway_ca="-", member="-", address="h:2")
         HoldFolder.create(town.path / "node", access)
         town.settings = structs.replace(
             town.settings, trading=structs.replace(town.settings.trading, hold_node="node")

@@ -19,7 +19,7 @@ from market.endpoint import Endpoint
 from market.homes.home import Community
 from market.homes.solver import HomeSolver
 from market.studies.day.trading import ORGANISATION, SESSION, Members, enrol
-from market.transactive.agent import HomeAgent, SessionResult
+from market.transactive.agent import HomeAgent, HomeSessionResult
 from market.transactive.sessions import SessionCoordinator
 from market.transactive.terms import offered_terms, registered_limit_wh
 from network.client import AsyncClient
@@ -217,5 +217,5 @@ async def marketplace(
         yield Marketplace(community, members, terms, folder, endpoint, solvers)
 
 
-def cost_with_trading(outcome: SessionResult) -> float:
+def cost_with_trading(outcome: HomeSessionResult) -> float:
     return outcome.plan.objective + outcome.bill.amount_nano / 1e9

@@ -10,7 +10,7 @@ import pytest
 
 from market.studies.auction.ledgers import InMemoryLedger
 from market.studies.auction.report import as_table, compare_with_paper, write_study
-from market.studies.auction.study import MARKET_DESIGNS, Part, Plan, paper_claims, run_study
+from market.studies.auction.study import MARKET_DESIGNS, StudyPlan, Sweep, paper_claims, run_study
 from tests.market.studies.auction.samples import PRICES, PROFILES, SMALL
 
 PNG = b"\x89PNG"
@@ -18,7 +18,7 @@ PNG = b"\x89PNG"
 
 @pytest.fixture(scope="module")
 def whole():
-    plan = Plan(base=SMALL, users=[4, 6], shares=[0.3, 0.5, 0.7], parts=list(Part))
+    plan = StudyPlan(base=SMALL, users=[4, 6], shares=[0.3, 0.5, 0.7], parts=list(Sweep))
     told = []
     found = run_study(
         plan,
@@ -73,7 +73,7 @@ def test_no_run_is_made_twice_and_each_is_told(whole):
 
 def test_figures_without_their_runs_are_left_out(whole, tmp_path):
     plan, found, _ = whole
-    only_users = msgspec.structs.replace(plan, parts=[Part.USERS])
+    only_users = msgspec.structs.replace(plan, parts=[Sweep.USERS])
     assert only_users.of_shares() == []
     assert only_users.of_designs() == {}
     page = write_study(msgspec.structs.replace(found, by_share=[], designs=[]), tmp_path)

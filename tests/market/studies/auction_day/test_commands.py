@@ -8,7 +8,7 @@ from typer.testing import CliRunner
 
 from market.homes.home import SlotTariff
 from market.studies.auction_day import commands
-from market.studies.day.result import Check
+from market.studies.day.result import DayCheck
 from tests.market.transactive.samples import community_of, random_community, rigid_home
 
 EXIT_FAILED, EXIT_USAGE = 1, 2
@@ -83,7 +83,7 @@ def test_tariffs_that_allow_no_auction_are_told_with_a_remedy(auction, monkeypat
 
 
 def test_a_check_that_fails_fails_the_command(auction, kept, monkeypatch):
-    broken = Check("money is conserved", holds=False, detail="1 nano is gone")
+    broken = DayCheck("money is conserved", holds=False, detail="1 nano is gone")
     monkeypatch.setattr(commands, "run_day", lambda *_, **__: replace(kept[0], checks=(broken,)))
     result = auction("--homes", 3)
     assert result.exit_code == EXIT_FAILED

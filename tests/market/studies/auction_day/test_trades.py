@@ -6,7 +6,7 @@ import pytest
 from market.homes.devices.loads_and_renewables import Renewable
 from market.homes.solver import HomeSolver
 from market.studies.auction_day.trades import (
-    HomeTrades,
+    FirmTrades,
     expected_wh,
     grid_draw_kwh,
     metered_wh,
@@ -25,7 +25,7 @@ def planned():
 
 
 def traded(*neighbours_wh):
-    trades = HomeTrades(len(neighbours_wh))
+    trades = FirmTrades(len(neighbours_wh))
     trades.neighbours_wh[:] = neighbours_wh
     return trades
 

@@ -5,7 +5,7 @@ from dataclasses import replace
 import numpy as np
 
 from market.homes.home import Schedule
-from market.studies.day.result import DayResult, HomeDay, LedgerDay, Residual
+from market.studies.day.result import DayResult, HomeDayResult, LedgerDay, Residual
 
 COMFORT = 0.5
 """What a plan's discomfort weighs in its objective beside the payment, and its mean distance in kelvin."""
@@ -36,7 +36,7 @@ def schedule(home="ann", *, payment, grid_kwh=(1.0, 2.0), comfort=COMFORT):
 
 
 def home_day(home="ann", *, alone=5.0, utility=4.0, bill_nano=500_000_000, trade_wh=(100, -200), bound=0.01):
-    return HomeDay(
+    return HomeDayResult(
         home=home,
         alone=schedule(home, payment=alone),
         trading=schedule(home, payment=utility, grid_kwh=(0.9, 1.8)),

@@ -13,7 +13,7 @@ from identity.tls import TlsAuthority
 from market.coordination.client import CoordinatorEndpoint
 from market.coordination.errors import NoAgreement
 from market.coordination.messages import Bounds, CoordinatorMethod
-from market.coordination.questions import Answer, Question, QuestionKind
+from market.coordination.questions import HomeAnswer, Question, QuestionKind
 from market.coordination.server import CoordinationServer
 from market.homes.community_solver import solve_central
 from market.studies.day.planner import Planner
@@ -86,7 +86,7 @@ class NoNumbers(AdmmSide):
     def answer(self, question):
         answer = super().answer(question)
         if self.questions > 2:
-            return Answer(addends=np.full(SLOTS, np.nan), vetoes=answer.vetoes)
+            return HomeAnswer(addends=np.full(SLOTS, np.nan), vetoes=answer.vetoes)
         return answer
 
 

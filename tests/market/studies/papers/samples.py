@@ -8,8 +8,8 @@ from market.studies.papers.findings import (
     Criterion,
     Findings,
     PlanningResult,
+    PlanSeries,
     Sensitivity,
-    Series,
     SessionResult,
     User,
 )
@@ -79,7 +79,7 @@ def findings(model="hvac-2020", **changes):
     """Two homes, four slots: the first sells, the second buys."""
     rows = [[0.5, 0.25, 0.0, 1.0], [0.125, 0.0, 0.75, 0.5]]
     trade = [[-0.5, -0.25, 0.0, 0.125], [0.5, 0.25, 0.0, -0.125]]
-    series = dict.fromkeys(Series.__struct_fields__, rows) | {"trade": trade}
+    series = dict.fromkeys(PlanSeries.__struct_fields__, rows) | {"trade": trade}
     made = Findings(
         model=model,
         name="Made Up, 2 homes",
@@ -115,6 +115,6 @@ def findings(model="hvac-2020", **changes):
         users=[user("ann"), user("_bob $")],
         seller=0,
         buyer=1,
-        series=Series(**series),
+        series=PlanSeries(**series),
     )
     return replace(made, **changes)

@@ -10,7 +10,7 @@ import pytest
 from msgspec.structs import replace
 
 from market.studies.papers.models import MODELS, load_model
-from market.studies.papers.report import Report, draw_figures
+from market.studies.papers.report import PapersReport, draw_figures
 from tests.market.studies.papers.samples import findings, run
 
 PNG = b"\x89PNG\r\n\x1a\n"
@@ -108,14 +108,14 @@ def numbers_of(tree):
 @pytest.fixture(scope="module")
 def written(tmp_path_factory):
     folder = tmp_path_factory.mktemp("out")
-    page = Report(findings(model) for model in MODELS).write(folder)
+    page = PapersReport(findings(model) for model in MODELS).write(folder)
     return Page(page.read_text("utf-8")), json.loads(page.with_suffix(".json").read_text("utf-8")), folder
 
 
 @pytest.fixture
 def page_of(tmp_path):
     """Return the page of one finding."""
-    return lambda found: Report([found]).write(tmp_path).read_text("utf-8")
+    return lambda found: PapersReport([found]).write(tmp_path).read_text("utf-8")
 
 
 def test_every_number_of_the_page_is_a_number_of_the_json(written):
@@ -169,7 +169,7 @@ def test_names_are_shown_as_they_are_and_never_run(page_of):
 
 
 def test_communities_of_one_paper_stand_under_it_in_the_order_they_were_measured():
-    document = Report([findings(BRIEF, name="one"), findings(BRIEF, name="two")]).numbers
+    document = PapersReport([findings(BRIEF, name="one"), findings(BRIEF, name="two")]).numbers
     (paper,) = document["papers"].values()
     assert [community["name"] for community in paper["communities"]] == ["one", "two"]
 
