@@ -79,7 +79,7 @@ class SlotCalendar:
         return _place(self.zone, self.slot_s, at_s)
 
     def start_of(self, at_s: int) -> int:
-        """Return when the slot of a time begins."""
+        """Return the start of the slot that contains `at_s`."""
         midnight, place = _place(self.zone, self.slot_s, at_s)
         return midnight + place * self.slot_s
 

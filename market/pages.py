@@ -205,5 +205,5 @@ def headline(homes: int, slot_start_s: int, alone: float, trading: float) -> str
 
 
 def saved_percent(alone: float, trading: float) -> str:
-    """Return how much less is paid in percent of what is paid alone, or a dash where that is nothing."""
+    """Return the saving in percent of the payment alone, or a dash where that is nothing."""
     return f"{round(100 * (alone - trading) / abs(alone), 1) + 0.0:.1f}" if abs(alone) > 1e-9 else "-"

@@ -20,7 +20,7 @@ from market.agents.forecast.history import in_chunks, last_days, state_before
 from market.agents.forecast.outlook import TOGETHER
 from market.agents.grid.envelopes import Envelopes
 from market.agents.grid.promise_updates import known_promises, update_promises
-from market.agents.grid.promises import HomePromise
+from market.agents.grid.promises import AgentPromise
 from market.agents.household import Household
 from market.agents.ledger import Exchange, exchange_over, planned_over
 from market.agents.plan.slot_plans import PlanningInputs, no_plan, plain_plans, plans_of
@@ -202,7 +202,7 @@ def plan_slot(
     exchange: Exchange | None = None,
     *,
     faults: Sequence[AgentFault] = (),
-    promises: Sequence[list[HomePromise]] = (),
+    promises: Sequence[list[AgentPromise]] = (),
     are_shown: bool = True,
 ) -> None:
     """Plan a day from the slot that begins at `start_s`, and store the plans; raise `TariffError`.
@@ -232,7 +232,7 @@ def _slot(
     start_s: int,
     exchange: Exchange | None,
     faults: Sequence[AgentFault],
-    promises: Sequence[list[HomePromise]],
+    promises: Sequence[list[AgentPromise]],
 ) -> PlanningInputs:
     starts = _ahead(agents, start_s)
     tariffs = agents[0].ledger.tariffs([each.household for each in agents], starts)

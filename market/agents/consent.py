@@ -16,11 +16,12 @@ class Purpose(StrEnum):
     DEVICES = "devices"
     """The home's devices send telemetry to the utility, and its agent steers them."""
     TRADING = "trading"
-    """Its agent trades before delivery, which all members of the market can see."""
+    """The home's agent trades before delivery, which all members of the market can see."""
     SUPPORT = "support"
     """Staff and auditors open all its pages, and not only those about money."""
     BALANCE = "balance"
-    """Its agent tells the utility its power several times a minute, and follows the community's signal."""
+    """The home's agent reports its power to the utility several times a minute, and follows the live balance.
+    """
 
 
 class Consent(msgspec.Struct, frozen=True, kw_only=True):

@@ -84,7 +84,7 @@ class HomeCar(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=T
     leaves_at_weekends: time = time(10)
 
     def departures(self, outlook: Outlook) -> Ints:
-        """Return when it leaves next after each slot, (T,) Unix seconds; 0 if it is away in the slot."""
+        """Return the car's next departure after each slot, (T,) Unix seconds; 0 if it is away in the slot."""
         starts, zone = np.array(outlook.starts), outlook.zone
         first, last = (local_time(outlook.starts[at], zone).date() for at in (0, -1))
         days = [first + timedelta(days=more) for more in range(-2, (last - first).days + 2)]

@@ -236,7 +236,7 @@ def build_home_problem(
 def _held_kwh(
     has: HomeBattery, held_wh: FloatArray | None, start_share: float, *, free_kwh: FloatArray, slot_s: int
 ) -> FloatArray | None:
-    """Return the least levels of a battery, cut to what it can reach, so that a plan always exists."""
+    """Return a battery's minimum levels, capped at the reachable ones so that a plan always exists."""
     if held_wh is None or not held_wh.any():
         return None
     rises_kwh = 0.9 * has.efficiency * np.clip(free_kwh, 0.0, has.power_kw * slot_s / 3600)

@@ -41,7 +41,7 @@ class Ledger(Protocol):
         ...
 
     def tariffs(self, homes: Sequence[Household], starts: range, /) -> list[SlotTariff]:
-        """Return what energy costs each home in slots; it needs no network."""
+        """Return each home's prices in the slots; this needs no network."""
         ...
 
     async def trades(self, homes: Sequence[Household], day: date, /) -> Ints:
@@ -49,7 +49,7 @@ class Ledger(Protocol):
         ...
 
     async def plans(self, homes: Sequence[Household], day: date, /) -> Ints:
-        """Return what the day's session plans that each home gets from neighbours, (N, T) Wh.
+        """Return each home's planned energy from neighbours by the day's session, (N, T) Wh.
 
         Plans stay with the agent, so this needs no network.
         """
@@ -128,7 +128,7 @@ def _days_of(calendar: SlotCalendar, starts: range) -> tuple[list[date], slice]:
 
 
 def shared_prices_of(period: Period | None) -> FloatArray | None:
-    """Return what neighbours pay each other in each slot of a period if they balance, (T,) per kWh.
+    """Return the price between neighbours in each slot of a period if they balance, (T,) per kWh.
 
     A seller gets more while the community lacks energy, and a buyer pays less while it has too much.
     """
@@ -143,7 +143,7 @@ def shared_prices_of(period: Period | None) -> FloatArray | None:
 
 
 def tariffs_of(tariff: Tariff, homes: Sequence[Household], starts: range) -> list[SlotTariff]:
-    """Return what energy costs each home in slots; raise `TariffError`."""
+    """Return each home's prices in the slots; raise `TariffError`."""
     calendar = tariff.nearest(starts)
     by_limit = {
         kw: lay_over(tariff, calendar, grid_limit_kw=kw) for kw in {each.connection_kw for each in homes}
@@ -161,7 +161,7 @@ class Alone:
     services: None = None
 
     def tariffs(self, homes: Sequence[Household], starts: range, /) -> list[SlotTariff]:
-        """Return what energy costs each home in slots."""
+        """Return each home's prices in the slots."""
         return tariffs_of(self.tariff, homes, starts)
 
     async def trades(self, homes: Sequence[Household], day: date, /) -> Ints:
@@ -200,7 +200,7 @@ class OwnLedger:
     services: Services | None = None
 
     def tariffs(self, homes: Sequence[Household], starts: range, /) -> list[SlotTariff]:
-        """Return what energy costs the home in slots."""
+        """Return the home's prices in the slots."""
         return tariffs_of(self.tariff, homes, starts)
 
     async def trades(self, _homes: Sequence[Household], day: date, /) -> Ints:

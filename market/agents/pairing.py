@@ -117,7 +117,7 @@ class MemberFacts(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class MarketFacts(msgspec.Struct, frozen=True, kw_only=True):
-    """All that an agent needs to know of its market.
+    """The facts about its market that an agent at home needs.
 
     Fields
     ------

@@ -12,7 +12,7 @@ from market.units import NANO, WH_PER_KWH
 
 
 def steering_nano(household: Household, store: Store, slots: range, buy: Ints, sell: Ints) -> int:
-    """Return how much less a day's energy and wear cost at the tariff than alone; mostly negative.
+    """Return a day's cost of energy and wear alone minus its real cost, at the tariff; mostly negative.
 
     It is zero for a day that was not simulated alone.
 
@@ -33,14 +33,14 @@ def steering_nano(household: Household, store: Store, slots: range, buy: Ints, s
 
 
 def day_of(household: Household, store: Store, slots: range, source: Source) -> Reading | None:
-    """Return what a home's devices did on a day; None unless all of it is known."""
+    """Return a home's reading of a day from a source; None unless it is complete."""
     found = store.readings(slots.start, slots.start + 1, source=source, home=household.home)
     day = found.get(slots.start, {}).get(household.home)
     return day if day is not None and len(day.load_wh) == len(slots) and not day.missing else None
 
 
 def wear_nano(household: Household, day: Reading) -> int:
-    """Return what charging and discharging have worn off a home's battery."""
+    """Return the cost of a day's battery wear."""
     if household.battery is None:
         return 0
     moved_wh = np.abs(np.array(day.net_wh) - day.load_wh + day.sun_wh).sum()

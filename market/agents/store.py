@@ -9,7 +9,7 @@ import msgspec
 
 from market.agents.control.targets import SlotTargets
 from market.agents.devices import DeviceState
-from market.agents.grid.promises import HomePromise
+from market.agents.grid.promises import AgentPromise
 from market.agents.household import Household
 from market.agents.plan.reasons import Action
 from market.data.curves.quality import Quality
@@ -131,7 +131,7 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
     order_wh: int = 0
     course: SlotTargets | None = None
     faults: list[AgentFault] = []
-    pledges: list[HomePromise] = []
+    pledges: list[AgentPromise] = []
     basis: PlanBasis | None = None
 
     def state_at(self, at_s: int, slot_s: int) -> DeviceState:
@@ -178,7 +178,7 @@ class Store(Protocol):
         ...
 
     def put_plans(self, made: Mapping[str, Plan]) -> None:
-        """Keep homes' new plans."""
+        """Store homes' new plans."""
         ...
 
 
@@ -228,14 +228,14 @@ class MemoryStore:
         return {name: plan for name, plan in self._plans.items() if home in (None, name)}
 
     def put_plans(self, made: Mapping[str, Plan]) -> None:
-        """Keep homes' new plans."""
+        """Store homes' new plans."""
         self._plans.update(made)
 
 
 def metered(
     household: Household, drawn: Mapping[str, Reading], fed_in: Mapping[str, Reading], slots: range
 ) -> Reading:
-    """Return what a home's one or two meters have counted, out of a day's readings by home."""
+    """Return the sum of a home's one or two meters, out of a day's readings by home."""
     first = whole_day(drawn.get(household.home), len(slots))
     periods = [each for each in household.meters_between(slots.start, slots.stop) if each.feed_in]
     if not periods:

@@ -51,12 +51,12 @@ class HomeFolder:
 
     @property
     def key_file(self) -> Path:
-        """Where the agent's key is."""
+        """The path of the agent's key."""
         return self.path / "keys" / "agent.key"
 
     @property
     def settings_file(self) -> Path:
-        """Where the settings are."""
+        """The path of the settings."""
         return self.path / SETTINGS
 
     @property

@@ -62,7 +62,7 @@ class HomeStore:
         return {name: found for name in homes if (found := self.household(name))}
 
     def change_household(self, home: str, *, car_wish: CarWish | None) -> Household:  # noqa: ARG002 - as `Records`
-        """Keep a wish, or with None cancel it."""
+        """Store a wish, or with None cancel it."""
         self.put_note("wish", car_wish)
         return replace(self.known, car_wish=car_wish)
 
@@ -96,7 +96,7 @@ class HomeStore:
         return {} if plan is None else {self.known.home: plan}
 
     def put_plans(self, made: Mapping[str, Plan]) -> None:
-        """Keep a new plan."""
+        """Store a new plan."""
         if self.known.home in made:
             self.put_note("plan", made[self.known.home])
 
@@ -127,7 +127,7 @@ class HomeStore:
         return None if row is None or row[0] == b"null" else msgspec.json.decode(row[0], type=kind)
 
     def put_note(self, name: str, value: Any) -> None:  # noqa: ANN401 - whatever msgspec encodes
-        """Keep a single value, durably."""
+        """Store a single value, durably."""
         with self._open() as db:
             db.execute("REPLACE INTO notes VALUES (?, ?)", (name, msgspec.json.encode(value)))
 

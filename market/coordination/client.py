@@ -31,7 +31,7 @@ from market.coordination.messages import (
     question_from_wire,
     session_from_wire,
 )
-from market.coordination.roster import Roots, Roster, SessionKey
+from market.coordination.roster import MaskingRoster, Roots, SessionKey
 from network.transactions import Signer
 
 MAX_MESSAGE_BYTES: Final = 64 << 20
@@ -114,7 +114,7 @@ class _Participation:
         masker = Masker(party_id, key, session)
         await self._call.write(wire.TakePartRequest(key=key_to_wire(key.signed(home))))
         keys = [key_from_wire(each) for each in (await self._next("roster")).roster.keys]
-        masker.admit(Roster.verified(keys, session, coordinator.roots, at_s=int(time.time())))
+        masker.admit(MaskingRoster.verified(keys, session, coordinator.roots, at_s=int(time.time())))
         return masker
 
     async def answer_questions(self, masker: Masker, side: MethodSide, *, slots: int) -> AgreedPrices:

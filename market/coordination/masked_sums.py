@@ -31,7 +31,7 @@ from market.coordination.errors import (
     RosterRefused,
     WrongSize,
 )
-from market.coordination.roster import KEY_BYTES, Roster, SessionKey, SessionName, digest
+from market.coordination.roster import KEY_BYTES, MaskingRoster, SessionKey, SessionName, digest
 
 Floats = NDArray[np.float64]
 Words = NDArray[np.uint64]
@@ -129,13 +129,13 @@ class Masker:
         self._party_id = party_id
         self._key = key
         self._transcript = session.hash
-        self._roster: Roster | None = None
+        self._roster: MaskingRoster | None = None
         self._secrets: dict[str, bytes] = {}
         self._question: bytes | None = None
         self._answered: set[bytes] = set()
         self._answered_before: set[bytes] = set()
 
-    def admit(self, roster: Roster) -> None:
+    def admit(self, roster: MaskingRoster) -> None:
         """Accept the session's roster; raise `RosterRefused` on a second one or without this home's key."""
         own = roster.keys.get(self._party_id)
         if own is None or own.public_key != self._key.public_key:
@@ -155,7 +155,7 @@ class Masker:
         self._answered_before |= self._answered
         self._take(left)
 
-    def _take(self, roster: Roster) -> None:
+    def _take(self, roster: MaskingRoster) -> None:
         self._roster, self._question, self._answered = roster, None, set()
         self._extend(b"roster", roster.hash)
 

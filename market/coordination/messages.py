@@ -14,7 +14,7 @@ from market.coordination import coordination_pb2 as wire
 from market.coordination.errors import Malformed, UnexpectedMessage
 from market.coordination.masked_sums import MaskedAnswer
 from market.coordination.questions import HomeAnswer, Question, QuestionKind, Totals
-from market.coordination.roster import KEY_BYTES, NONCE_BYTES, Roster, SessionName, SignedKey, digest
+from market.coordination.roster import KEY_BYTES, NONCE_BYTES, MaskingRoster, SessionName, SignedKey, digest
 
 
 @dataclass(frozen=True, slots=True)
@@ -133,7 +133,7 @@ def key_from_wire(message: wire.SignedKey) -> SignedKey:
     return SignedKey(chain=tuple(message.chain), public_key=message.public_key, signature=message.signature)
 
 
-def roster_to_wire(roster: Roster) -> wire.Roster:
+def roster_to_wire(roster: MaskingRoster) -> wire.Roster:
     """Return a roster as protobuf."""
     return wire.Roster(keys=[key_to_wire(key) for key in roster.keys.values()])
 

@@ -132,13 +132,13 @@ MAX_HOMES: Final = 2**16
 
 
 @dataclass(frozen=True, slots=True)
-class Roster:
+class MaskingRoster:
     """Homes' keys by party id, in the order of the ids."""
 
     keys: dict[str, SignedKey]
 
     @classmethod
-    def of(cls, keys: Mapping[str, SignedKey]) -> "Roster":
+    def of(cls, keys: Mapping[str, SignedKey]) -> "MaskingRoster":
         """Return the roster of keys that have been verified; raise `RosterRefused` on too few or too many."""
         if not MIN_HOMES <= len(keys) <= MAX_HOMES:
             raise RosterRefused(
@@ -150,7 +150,7 @@ class Roster:
     @classmethod
     def verified(
         cls, entries: Sequence[SignedKey], session: SessionName, roots: Roots, *, at_s: int
-    ) -> "Roster":
+    ) -> "MaskingRoster":
         """Return the roster of these keys.
 
         Raises
@@ -164,12 +164,12 @@ class Roster:
             raise RosterRefused("a home or a key is named twice")
         return cls.of(by_party)
 
-    def without(self, gone: Collection[str]) -> "Roster":
+    def without(self, gone: Collection[str]) -> "MaskingRoster":
         """Return the roster after homes have dropped out; raise `RosterRefused` if too few are left."""
         left = {party_id: key for party_id, key in self.keys.items() if party_id not in gone}
         if len(left) == len(self.keys) or not set(gone) <= self.keys.keys():
             raise RosterRefused("the homes that dropped out are not on the roster")
-        return Roster.of(left)
+        return MaskingRoster.of(left)
 
     @property
     def parties(self) -> frozenset[str]:

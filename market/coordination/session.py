@@ -32,7 +32,7 @@ from market.coordination.messages import (
     roster_to_wire,
 )
 from market.coordination.questions import Question, SecondOrderError, Totals
-from market.coordination.roster import Roster
+from market.coordination.roster import MaskingRoster
 from wattloom.logs import log
 
 
@@ -46,7 +46,7 @@ class HomesPoll:
     def __init__(
         self,
         connections: Mapping[str, HomeConnection],
-        roster: Roster,
+        roster: MaskingRoster,
         *,
         shape: AnswerShape,
         answer_s: float,
@@ -137,7 +137,7 @@ async def run_session(
     NoAgreement : the method failed, the masks do not cancel, or it took too long
     """
     try:
-        roster = Roster.of({party_id: connection.key for party_id, connection in connections.items()})
+        roster = MaskingRoster.of({party_id: connection.key for party_id, connection in connections.items()})
     except RosterRefused as refused:
         _dismiss(connections, str(refused))
         raise TooFewHomes(f"{len(connections)} homes have joined: {refused}") from refused

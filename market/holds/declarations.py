@@ -28,7 +28,7 @@ _LABEL: Final = b"wattloom/holds/declaration/v1"
 
 
 class TradeSide(StrEnum):
-    """Which end of a trade a home was."""
+    """A home's side of a trade."""
 
     BOUGHT = "bought"
     SOLD = "sold"

@@ -70,7 +70,7 @@ class CommitmentBook(Protocol):
 
 
 class CommitmentBooks(Protocol):
-    """Where a node keeps its book."""
+    """The storage of a node's book."""
 
     def writing(self) -> AbstractContextManager[CommitmentBook]:
         """Open the book for one writer; all is durable at the end, or nothing is kept."""

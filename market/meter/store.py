@@ -68,7 +68,7 @@ METER_FORMAT: Final = SqliteFormat(
 )
 
 _NOTHING_LEFT: Final = "UPDATE slot SET unreceipted_wh = 0"
-"""Where a copy of the meter may have signed, it may have signed for any energy that was received."""
+"""Marks all received energy as receipted, because a copy of the meter may have signed for any of it."""
 
 _TREE: Final = "id, epoch, number, depth, salt, root, public_keys"
 

@@ -111,7 +111,7 @@ class NegotiationKey:
 
     @property
     def place(self) -> bytes:
-        """Its place on the backbone."""
+        """The key's place on the backbone."""
         return place_of(self.public_key)
 
     def register(self, expires_at_s: int) -> Registration:

@@ -52,7 +52,7 @@ class SettlementGain(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class GainReport(msgspec.Struct, frozen=True, kw_only=True):
-    """What homes gain under each settlement, in the order given."""
+    """The homes' gains under each settlement, in the order given."""
 
     settlements: list[SettlementGain]
 
@@ -94,7 +94,7 @@ def report_gains(
     ----------
     homes : names, N
     alone : (N,), stand-alone costs, $
-    tolerance : $, one number or (N,): paying so much more than alone is not a loss, such as what rounding to
+    tolerance : $, one number or (N,): an extra cost up to this is not a loss, such as what rounding to
         whole watt-hours may cost
     """
     limits = np.broadcast_to(np.asarray(tolerance, dtype=np.float64), alone.shape)

@@ -82,9 +82,9 @@ def levels_of(
 
     Parameters
     ----------
-    need_kwh : (futures, N, H), what the meter would show without the battery, beyond the exchange
-    room_kwh : (futures, N, H), the least and the most that envelope and highest draw let the battery take
-    held_wh : (N, H), what it is to hold above its reserve at the end of each slot
+    need_kwh : (scenarios, N, H), the net load without the battery, beyond the exchange
+    room_kwh : (scenarios, N, H), the range of energy that envelope and peak leave to the battery
+    held_wh : (N, H), the energy to hold above the reserve at the end of each slot
     """
     specs = [(b.efficiency, b.wear_per_kwh, b.power_kw, b.capacity_kwh, b.reserve_share) for b in batteries]
     efficiency, wear, power_kw, capacity_kwh, reserve_share = np.array(specs).T[:, :, None]

@@ -32,7 +32,7 @@ class Steered(NamedTuple):
     drawn_w: float
 
     def meter_w(self, battery_w: float, car_w: float) -> float:
-        """Return what the meter shows at these set points."""
+        """Return the meter power at these set points."""
         return self.base_w + battery_w + min(car_w, self.drawn_w)
 
     def room(self, bounds: PowerBounds) -> Room:

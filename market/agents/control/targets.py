@@ -306,12 +306,12 @@ def _obligation(
 
 
 def _left_to_battery(
-    envelope: Envelopes, need_kwh: FloatArray, futures_kwh: FloatArray
+    envelope: Envelopes, need_kwh: FloatArray, scenarios_kwh: FloatArray
 ) -> tuple[FloatArray, FloatArray]:
-    """Return the least and the most that a battery may take within an envelope, (futures, N, H) each."""
+    """Return the range of energy that a battery may take within an envelope, (scenarios, N, H) each."""
     lower_kwh, upper_kwh = envelope.lower_wh / WH_PER_KWH, envelope.upper_wh / WH_PER_KWH
-    most_kwh = np.where(envelope.groups, upper_kwh - futures_kwh, np.maximum(upper_kwh - need_kwh, 0.0))
-    return lower_kwh - futures_kwh, most_kwh
+    most_kwh = np.where(envelope.groups, upper_kwh - scenarios_kwh, np.maximum(upper_kwh - need_kwh, 0.0))
+    return lower_kwh - scenarios_kwh, most_kwh
 
 
 def _car(planned: SolvedPlan, prices: HorizonPrices, *, most_w: float, slot_h: float) -> CarTargets:

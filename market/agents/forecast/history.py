@@ -82,7 +82,10 @@ def state_before(
 
 
 def _own_sun_wh(days: Mapping[int, Reading], until_s: int, slot_s: int, battery: HomeBattery) -> int:
-    """Return how much of the battery's energy its own panels gave; what is older than the days is bought."""
+    """Return the stored energy that came from the home's own panels.
+
+    Energy older than `days` counts as bought.
+    """
     since_empty = []
     for midnight, day in sorted(days.items(), reverse=True):
         stored_wh = day.stored_wh[: max(-((midnight - until_s) // slot_s), 0)]
@@ -104,7 +107,10 @@ def seen_in(days: Mapping[int, Reading], midnight: int, place: int) -> tuple[int
 
 
 def outdoor_over(days: Mapping[int, Reading], starts: range, *, now_c: float | None) -> FloatArray | None:
-    """Return how warm slots will be, (T,): each as its time of day was last, or else as it is now."""
+    """Return the outdoor temperature of slots, (T,).
+
+    As last seen at that time of day, or else as it is now.
+    """
     by_time = {
         (midnight + place * starts.step) % DAY_S: outdoor_c
         for midnight, day in sorted(days.items())

@@ -135,13 +135,13 @@ def _sun(
     if agent.weather is None or profile is None or agent.household.home in silent:
         return sun_kwh
     try:
-        told_kwh = sun_with(
+        forecast_kwh = sun_with(
             agent.weather, sun_kwh, profile.of([learned.row]).clear(starts)[0], starts, seen_s=seen_s
         )
     except DeviceError as error:
         agent.weather_fault = str(error)
         return sun_kwh
-    return np.minimum(told_kwh, np.maximum(sun_kwh, agent.household.connection_kw * starts.step / 3600))
+    return np.minimum(forecast_kwh, np.maximum(sun_kwh, agent.household.connection_kw * starts.step / 3600))
 
 
 def _unanswered(learned: CachedForecast) -> Household:

@@ -43,28 +43,28 @@ def sun_with(
     solar_kwh = _slot_means(weather.sun_w, starts) * slot_h / WH_PER_KWH
     _check(solar_kwh / slot_h, clear_kwh / slot_h)
     clouded_kwh = clear_kwh * (1 - 0.75 * np.clip(_at_middles(weather.cloud_share, starts), 0.0, 1.0) ** 3.4)
-    told_kwh = np.where(np.isnan(solar_kwh), clouded_kwh, np.maximum(solar_kwh, 0.0))
+    forecast_kwh = np.where(np.isnan(solar_kwh), clouded_kwh, np.maximum(solar_kwh, 0.0))
     own = OWN_MEMORY ** (np.maximum(np.array(starts) - seen_s, 0) / 3600)
-    return np.where(np.isnan(told_kwh), sun_kwh, own * sun_kwh + (1 - own) * told_kwh)
+    return np.where(np.isnan(forecast_kwh), sun_kwh, own * sun_kwh + (1 - own) * forecast_kwh)
 
 
 def outdoor_with(weather: Weather, outdoor_c: FloatArray | None, starts: range) -> FloatArray | None:
-    """Return how warm H slots will be; where the forecast is silent or implausible, as it was expected."""
+    """Return the outdoor temperature of H slots: by `weather` where it is plausible, else by `outdoor_c`."""
     low_c, high_c = OUTDOOR_C
-    told_c = _at_middles(tuple(each for each in weather.outdoor_c if low_c <= each[1] <= high_c), starts)
-    known = np.flatnonzero(~np.isnan(told_c))
+    forecast_c = _at_middles(tuple(each for each in weather.outdoor_c if low_c <= each[1] <= high_c), starts)
+    known = np.flatnonzero(~np.isnan(forecast_c))
     if outdoor_c is None:
-        return np.interp(np.arange(len(starts)), known, told_c[known]) if known.size else None
-    return np.where(np.isnan(told_c), outdoor_c, told_c)
+        return np.interp(np.arange(len(starts)), known, forecast_c[known]) if known.size else None
+    return np.where(np.isnan(forecast_c), outdoor_c, forecast_c)
 
 
 def _check(solar_kw: FloatArray, clear_kw: FloatArray) -> None:
     known = ~np.isnan(solar_kw)
-    told_kw, noon_kw = float(solar_kw.max(initial=0.0, where=known)), float(clear_kw.max())
-    is_too_low = 0 < told_kw < PLAUSIBLE[0] * clear_kw.max(initial=0.0, where=known)
-    if noon_kw >= CLEAR_ENOUGH_KW and (is_too_low or told_kw > PLAUSIBLE[1] * noon_kw):
+    peak_kw, noon_kw = float(solar_kw.max(initial=0.0, where=known)), float(clear_kw.max())
+    is_too_low = 0 < peak_kw < PLAUSIBLE[0] * clear_kw.max(initial=0.0, where=known)
+    if noon_kw >= CLEAR_ENOUGH_KW and (is_too_low or peak_kw > PLAUSIBLE[1] * noon_kw):
         raise DeviceError(
-            f"The solar forecast is left out: it peaks at {told_kw:.3g} kW, and the panels at {noon_kw:.3g} "
+            f"The solar forecast is left out: it peaks at {peak_kw:.3g} kW, and the panels at {noon_kw:.3g} "
             "kW on a clear day. Check its unit (W or kW), and that it is for this roof."
         )
 

@@ -15,7 +15,7 @@ from chaincode.services.records import GridEvent
 from market.agents.agent import Agent
 from market.agents.forecast.outlook import forecast_homes
 from market.agents.grid.promised_power import PromiseCandidate, weigh
-from market.agents.grid.promises import HomePromise, PromiseVerdict
+from market.agents.grid.promises import AgentPromise, PromiseVerdict
 from market.agents.grid.services import Services
 from market.agents.ledger import exchange_over
 from wattloom import DAY_S
@@ -32,12 +32,12 @@ WITHIN_S: Final = 20
 """Timeout of a call to ledger or utility, s. Set points must not expire meanwhile."""
 
 
-def known_promises(agent: Agent, at_s: int) -> list[HomePromise]:
+def known_promises(agent: Agent, at_s: int) -> list[AgentPromise]:
     """Return the promises in an agent's last plan whose events are not over."""
     return [] if agent.plan is None else [each for each in agent.plan.pledges if each.event.end_s > at_s]
 
 
-async def update_promises(agents: Sequence[Agent], start_s: int) -> list[list[HomePromise]]:
+async def update_promises(agents: Sequence[Agent], start_s: int) -> list[list[AgentPromise]]:
     """Return each agent's promises at the start of a slot, after updating those that are due."""
     found, services = [known_promises(each, start_s) for each in agents], agents[0].ledger.services
     if services is None:
@@ -79,7 +79,7 @@ async def update_promises(agents: Sequence[Agent], start_s: int) -> list[list[Ho
     return found
 
 
-def _is_due(promise: HomePromise, start_s: int) -> bool:
+def _is_due(promise: AgentPromise, start_s: int) -> bool:
     event = promise.event
     if promise.verdict is PromiseVerdict.SKIPPED:
         return False
@@ -93,7 +93,7 @@ def _is_due(promise: HomePromise, start_s: int) -> bool:
 
 async def _weigh(
     agents: Sequence[Agent], candidates: Sequence[PromiseCandidate], services: Services, start_s: int
-) -> list[HomePromise]:
+) -> list[AgentPromise]:
     """Return the weighed promises for one event. A home that cannot be weighed promises nothing."""
     event, ledger = candidates[0].promise.event, agents[0].ledger
     promises = await _with_baselines(agents, [each.promise for each in candidates], services, event)
@@ -118,8 +118,8 @@ async def _weigh(
 
 
 async def _with_baselines(
-    agents: Sequence[Agent], promises: Sequence[HomePromise], services: Services, event: GridEvent
-) -> list[HomePromise]:
+    agents: Sequence[Agent], promises: Sequence[AgentPromise], services: Services, event: GridEvent
+) -> list[AgentPromise]:
     """Return the promises with their baselines, where the utility provides them."""
     found, calendar = list(promises), agents[0].ledger.calendar
     if not (rows := [row for row, each in enumerate(promises) if not each.baseline_wh]):
@@ -143,7 +143,7 @@ def _can_steer(agent: Agent) -> bool:
     return agent.telemetry is not None and not agent.telemetry.by_hand and agent.answering().is_flexible
 
 
-async def _submit(services: Services, agent: Agent, promise: HomePromise) -> HomePromise:
+async def _submit(services: Services, agent: Agent, promise: AgentPromise) -> AgentPromise:
     """Put the weighed power on the ledger. If that fails, the old promise stands and is weighed again."""
     if promise.weighed_w == promise.power_w or promise.weighed_s >= promise.event.gate_s:
         return promise

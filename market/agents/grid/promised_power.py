@@ -15,7 +15,7 @@ from chaincode.services import delivery
 from market.agents.devices import DeviceState
 from market.agents.forecast.outlook import BatchForecast
 from market.agents.grid.envelopes import Envelopes
-from market.agents.grid.promises import MORE_USE, HomePromise, Obligation, PromiseVerdict, obligation_of
+from market.agents.grid.promises import MORE_USE, AgentPromise, Obligation, PromiseVerdict, obligation_of
 from market.agents.household import Household
 from market.agents.ledger import Exchange, Ledger
 from market.agents.plan.planning import SolvedPlan, plan_on
@@ -36,15 +36,15 @@ SAME_WH, SAME_K = 10, 0.02
 class PromiseCandidate(NamedTuple):
     """One home's promise for the event being weighed, and its promises for other events."""
 
-    promise: HomePromise
-    others: Sequence[HomePromise]
+    promise: AgentPromise
+    others: Sequence[AgentPromise]
 
 
 class _Trial(NamedTuple):
     """One power to try for the home in `row`, and the obligation from it and the home's other promises."""
 
     row: int
-    promise: HomePromise
+    promise: AgentPromise
     obligation: Obligation | None
 
 
@@ -54,7 +54,7 @@ def weigh(
     forecast: BatchForecast,
     exchange: Exchange,
     starts: range,
-) -> list[HomePromise]:
+) -> list[AgentPromise]:
     """Return the promises of N homes for one event, each with its best power as `weighed_w`.
 
     A promise that is already firm keeps its power, and only gets its battery reserve. Raises `TariffError`.
@@ -75,7 +75,7 @@ def weigh(
     plans = planner.solve(trials)
 
     # 3. Price the powers that are delivered without harm, and take each home's most profitable one.
-    options: list[list[HomePromise]] = [[] for _ in candidates]
+    options: list[list[AgentPromise]] = [[] for _ in candidates]
     for trial, planned in zip(trials, plans, strict=True):
         if (option := planner.priced(trial, planned, without[trial.row])) is not None:
             options[trial.row].append(option)
@@ -105,7 +105,7 @@ class _TrialPlanner:
         self._cautious_wh = WH_PER_KWH * (self._load_kwh - self._sun_kwh)
         self._usual_wh = WH_PER_KWH * (forecast.load_kwh - forecast.sun_kwh)
 
-    def trial(self, row: int, promise: HomePromise) -> _Trial:
+    def trial(self, row: int, promise: AgentPromise) -> _Trial:
         """Return the trial of a promise beside the home's other ones."""
         promises, battery = [*self._candidates[row].others, promise], self._forecast.homes[row].battery
         return _Trial(row, promise, obligation_of(promises, self._starts, battery, self._usual_wh[row]))
@@ -136,7 +136,7 @@ class _TrialPlanner:
             obligations=[each.obligation for each in trials],
         )
 
-    def priced(self, trial: _Trial, planned: SolvedPlan, without: SolvedPlan) -> HomePromise | None:
+    def priced(self, trial: _Trial, planned: SolvedPlan, without: SolvedPlan) -> AgentPromise | None:
         """Return a trial's promise with its earnings and costs; None if its plan fails or does harm."""
         row, promise, obligation = trial
         home, tariff, aims_wh = self._forecast.homes[row], self._tariffs[row], self._aims_wh[row]
@@ -155,8 +155,8 @@ class _TrialPlanner:
         return replace(promise, earns_nano=earns_nano, costs_nano=costs_nano)
 
     def with_battery_reserve(
-        self, row: int, promise: HomePromise, planned: SolvedPlan | None
-    ) -> tuple[HomePromise, bool]:
+        self, row: int, promise: AgentPromise, planned: SolvedPlan | None
+    ) -> tuple[AgentPromise, bool]:
         """Size the battery reserve for the cautious load, plus car and heat pump as `planned` runs them."""
         steered_wh = planned.steered_wh if planned else []
         need_wh = self._cautious_wh[row] + np.array(steered_wh or 0)
@@ -171,7 +171,7 @@ def _powers_w(least_w: int, most_w: int) -> list[int]:
     return sorted({least_w, most_w, *(each for each in between if least_w < each < most_w)})
 
 
-def _best(promise: HomePromise, options: Sequence[HomePromise]) -> HomePromise:
+def _best(promise: AgentPromise, options: Sequence[AgentPromise]) -> AgentPromise:
     """Return the most profitable option, with `power_w` as on the ledger. `options` ascend by power."""
     if not options:
         return promise.declined(PromiseVerdict.DEVICES_LIMIT)
@@ -185,7 +185,7 @@ def _best(promise: HomePromise, options: Sequence[HomePromise]) -> HomePromise:
 
 
 def _with_battery_reserve(
-    promise: HomePromise,
+    promise: AgentPromise,
     home: Household,
     state: DeviceState,
     starts: range,
@@ -193,7 +193,7 @@ def _with_battery_reserve(
     usual_wh: FloatArray,
     *,
     may_resell: bool,
-) -> tuple[HomePromise, bool]:
+) -> tuple[AgentPromise, bool]:
     """Return the promise with the battery energy that the worst calls need, and whether that is feasible.
 
     Parameters

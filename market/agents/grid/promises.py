@@ -49,7 +49,7 @@ class PromiseVerdict(StrEnum):
     """The promise became firm before the agent could change it."""
 
 
-class HomePromise(msgspec.Struct, frozen=True, kw_only=True):
+class AgentPromise(msgspec.Struct, frozen=True, kw_only=True):
     """A home's promise for an event, with its agent's evaluation. A stored `Plan` has these as `pledges`.
 
     Fields
@@ -90,13 +90,13 @@ class HomePromise(msgspec.Struct, frozen=True, kw_only=True):
         whole_s = event.end_s - event.start_s
         return min(whole_s, self._call_s + event.slot_s) if self.is_reserve else whole_s
 
-    def declined(self, verdict: PromiseVerdict) -> "HomePromise":
+    def declined(self, verdict: PromiseVerdict) -> "AgentPromise":
         """Return a copy whose weighed power is zero, for the reason `verdict`."""
         return replace(
             self, verdict=verdict, weighed_w=0, earns_nano=0, costs_nano=0, hold_wh=0, own_sun_wh=0
         )
 
-    def skipped(self) -> "HomePromise":
+    def skipped(self) -> "AgentPromise":
         """Return a copy for an event that the family has skipped."""
         return replace(self.declined(PromiseVerdict.SKIPPED), power_w=0)
 
@@ -158,7 +158,7 @@ Metered = Callable[[int], int | None]
 
 
 def obligation_of(
-    promises: Sequence[HomePromise],
+    promises: Sequence[AgentPromise],
     starts: range,
     battery: HomeBattery | None,
     net_wh: FloatArray,
@@ -201,7 +201,7 @@ def obligation_of(
 
 
 def _bounds_wh(
-    promise: HomePromise, call: Call, starts: range, net_wh: FloatArray, metered: Metered
+    promise: AgentPromise, call: Call, starts: range, net_wh: FloatArray, metered: Metered
 ) -> dict[int, float]:
     """Return the highest net import in each remaining slot of a call, making up for earlier shortfalls."""
     event, slots = promise.event, range(call.start_s, call.end_s, starts.step)
@@ -217,7 +217,7 @@ def _bounds_wh(
 
 
 def _held_wh(
-    promise: HomePromise, starts: range, battery: HomeBattery, net_wh: FloatArray
+    promise: AgentPromise, starts: range, battery: HomeBattery, net_wh: FloatArray
 ) -> tuple[FloatArray, FloatArray]:
     """Return the energy that a battery holds for a promise, and its own-sun part; less while it can fill."""
     ends_s = np.array(starts) + starts.step

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from chaincode.services.messages import HomeRef, HomeServices, SetPromise
 from chaincode.services.records import EventRef, GridEvent, Promise
-from market.agents.grid.promises import HomePromise
+from market.agents.grid.promises import AgentPromise
 from market.agents.household import Household
 from market.agents.store import Store
 from market.endpoint import LedgerClient
@@ -22,10 +22,10 @@ class EventInvitation(NamedTuple):
     event: GridEvent
     promise: Promise
 
-    def merged(self, known: Sequence[HomePromise]) -> HomePromise:
+    def merged(self, known: Sequence[AgentPromise]) -> AgentPromise:
         """Return the ledger's promise, merged with the agent's earlier evaluation if `known` has one."""
         event, on_ledger = self
-        promise = HomePromise(event=event, power_w=on_ledger.power_w, most_w=on_ledger.most_w)
+        promise = AgentPromise(event=event, power_w=on_ledger.power_w, most_w=on_ledger.most_w)
         for each in known:
             if (each.event.ref, each.event.announced_s) == (event.ref, event.announced_s):
                 promise = replace(each, event=event, power_w=on_ledger.power_w)

@@ -53,7 +53,7 @@ def open_by_admm(community: Community, *, slot_start_s: int) -> Opening:
 def plan_together(
     homes: Sequence[Home], community: Community, *, slot_start_s: int, inside_per_kwh: FloatArray
 ) -> Opening | None:
-    """Return what the homes would trade, leaving out those that would lose; None if fewer than two are left.
+    """Plan the homes' trades, leaving out homes that would lose; None if fewer than two are left.
 
     Parameters
     ----------

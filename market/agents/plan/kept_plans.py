@@ -56,7 +56,7 @@ def steers(home: Household, tariff: SlotTariff) -> bool:
 def bases_of(
     ahead: BatchForecast, tariffs: Sequence[SlotTariff], aims_wh: Ints, trades_wh: Ints, envelopes: Envelopes
 ) -> list[PlanBasis | None]:
-    """Return what each home's plan would assume now; None for one that must plan in every slot.
+    """Return the assumptions of each home's plan as of now; None for one that must plan in every slot.
 
     Orders, and a grid operator's limits on steered devices, leave no tolerance.
     """

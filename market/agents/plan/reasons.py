@@ -30,7 +30,8 @@ class ActionReason(StrEnum):
 
     SUN = "sun"
     NEIGHBOURS = "neighbours"
-    """It takes energy from neighbours, or the battery gives them some; by a trade, or by a plan to share."""
+    """The device takes energy from neighbours, or the battery gives them some; by a trade or a plan to share.
+    """
     PRICE = "price"
     COMFORT = "comfort"
     DEADLINE = "deadline"

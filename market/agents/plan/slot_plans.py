@@ -12,7 +12,7 @@ from market.agents.devices import DeviceState
 from market.agents.forecast.history import recent_days, seen_in
 from market.agents.forecast.outlook import BatchForecast, forecast_homes
 from market.agents.grid.envelopes import Envelopes
-from market.agents.grid.promises import HomePromise, Obligation, obligation_of
+from market.agents.grid.promises import AgentPromise, Obligation, obligation_of
 from market.agents.ledger import Exchange
 from market.agents.plan.kept_plans import bases_of, kept, steers
 from market.agents.plan.planning import SolvedPlan, plan_on
@@ -37,7 +37,7 @@ class PlanningInputs:
     tariffs: Sequence[SlotTariff]
     exchange: Exchange
     envelopes: Envelopes
-    promises: Sequence[list[HomePromise]]
+    promises: Sequence[list[AgentPromise]]
     faults: Sequence[AgentFault]
 
     def of(self, rows: list[int], *, slots: int | None = None) -> "PlanningInputs":

@@ -53,7 +53,10 @@ class Steering:
 
     @property
     def notes(self) -> list[str]:
-        """Why a device counts as changed by hand; a wrong `normal` in the settings looks the same."""
+        """Sentences on why the device counts as overridden.
+
+        A wrong `normal` in the settings looks the same.
+        """
         now, normal = self._shown(), self._control.normal if self.is_by_hand else {}
         return [
             f"{entity_id} shows {_text(now[entity_id])}, and {_text(value)} is normal"

@@ -81,7 +81,7 @@ class Follower:
         return self._problems
 
     def _read(self, documents: list[dict[str, Any]], *allowed: Payload) -> tuple[Events, bool]:
-        """Return what events ask for, and whether all could be read: else nothing may be taken back."""
+        """Return the events' requests, and whether all could be read. If not, nothing may be withdrawn."""
         found: Events = []
         before = len(self._problems)
         for document in documents:

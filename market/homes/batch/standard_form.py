@@ -90,7 +90,7 @@ def _minimum_degree(rows: IntArray, columns: IntArray, size: int) -> IntArray:
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Entries:
-    """Where a sparse matrix has entries: row and column of each, ordered by row and column."""
+    """The positions of a sparse matrix's entries: row and column of each, ordered by row and column."""
 
     row: IntArray
     column: IntArray

@@ -20,7 +20,7 @@ from chaincode.services.messages import (
     ProgrammeId,
 )
 from chaincode.services.records import Board, GridEvent, Phase, Promise, Terms
-from market.agents.grid.promises import HomePromise
+from market.agents.grid.promises import AgentPromise
 from market.agents.grid.services import EventInvitation, note_skipped
 from market.agents.household import Household
 from market.portal import signing
@@ -74,7 +74,7 @@ class GridServices(msgspec.Struct, frozen=True, kw_only=True):
     agent_is_elsewhere: bool
     suggested_w: int
     offers: list[OpenProgramme] = []
-    pledges: list[HomePromise] = []
+    pledges: list[AgentPromise] = []
     outcomes: list[EventResult] = []
     problem: str = ""
 

@@ -5,7 +5,7 @@ from flask import abort, request
 from chaincode.services.delivery import calls_of
 from chaincode.services.errors import EventTooLate
 from chaincode.services.records import GridEvent, Service, Terms
-from market.agents.grid.promises import HomePromise, PromiseVerdict
+from market.agents.grid.promises import AgentPromise, PromiseVerdict
 from market.portal.formats import clock, date_of, energy, money, power, weekday
 from market.portal.language import gettext
 from network.client import ClientError, Refused
@@ -28,7 +28,7 @@ def event_key(event: GridEvent) -> str:
     return f"{event.programme_id}/{event.start_s}"
 
 
-def named_pledge(pledges: list[HomePromise]) -> HomePromise:
+def named_pledge(pledges: list[AgentPromise]) -> AgentPromise:
     """Return the pledge whose event the request's form names, or else give a 404."""
     named = request.form.get("event")
     return next((each for each in pledges if event_key(each.event) == named), None) or abort(404)
@@ -43,7 +43,7 @@ def skip_problem(error: ClientError) -> str:
     return gettext("The market refuses this: %(code)s.", code=error.code)
 
 
-def pledge_because(pledge: HomePromise, at_s: int) -> str:
+def pledge_because(pledge: AgentPromise, at_s: int) -> str:
     """Say what a home has promised for an event, what decided that, and what its devices do for it."""
     if pledge.verdict is PromiseVerdict.SKIPPED:
         return gettext("You skip this event. That costs nothing.")
@@ -62,7 +62,7 @@ def pledge_because(pledge: HomePromise, at_s: int) -> str:
     return " ".join(filter(None, sentences))
 
 
-def _why_nothing(pledge: HomePromise) -> str:
+def _why_nothing(pledge: AgentPromise) -> str:
     sentences = {
         PromiseVerdict.NOT_WEIGHED: gettext(
             "Your agent has not weighed it. It does so within a day of the event."
@@ -86,7 +86,7 @@ def _why_nothing(pledge: HomePromise) -> str:
     return sentences.get(pledge.verdict, "") % values
 
 
-def _why_so_much(pledge: HomePromise) -> str:
+def _why_so_much(pledge: AgentPromise) -> str:
     if pledge.verdict is not PromiseVerdict.NOT_WEIGHED and pledge.weighed_w != pledge.power_w:
         return gettext("Your agent may be unable to deliver it.")
     sentences = {

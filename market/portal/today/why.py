@@ -5,7 +5,7 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from market.agents.grid.promises import HomePromise
+from market.agents.grid.promises import AgentPromise
 from market.agents.household import Household
 from market.agents.plan.reasons import Action, ActionReason, DeviceName
 from market.agents.store import Plan
@@ -36,7 +36,7 @@ class Why(msgspec.Struct, frozen=True, kw_only=True):
     unplanned: list[DeviceName]
     at_once_until_s: int | None
     faults: list[str]
-    pledges: list[HomePromise] = []
+    pledges: list[AgentPromise] = []
 
 
 def why_of(household: Household, plan: Plan | None, *, at_s: int, slot_s: int, is_heard: bool) -> Why:

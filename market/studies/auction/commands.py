@@ -25,7 +25,7 @@ BASE_USERS = 100
 
 
 class LedgerName(StrEnum):
-    """Where the contract runs: in memory, or on a solo ledger with signatures, blocks and a disk."""
+    """The ledger of the study: in memory, or a solo ledger with signatures, blocks and a disk."""
 
     MEMORY = "memory"
     SOLO = "solo"

@@ -26,7 +26,7 @@ START_S = (
 """Thursday 1 November 2012, 6:00 in Sydney; Unix seconds."""
 
 STORAGE_WH = 5_000
-"""Of every generating user; nothing from the grid is ever stored. Source: Wang et al. (2023), 4.1."""
+"""Storage of each generating user, never charged from the grid. Source: Wang et al. (2023), 4.1."""
 
 SHORTEST_MIN, LONGEST_MIN = 5, 60
 """Settlement intervals, minutes, each drawn anew. The paper says "random" and no more; assumed."""
@@ -39,7 +39,7 @@ MAX_OFFERS = 10
 
 
 class Form(StrEnum):
-    """Which of the contract's two forms is traded in."""
+    """The contract's two forms of trading."""
 
     REQUEST = "request"
     BOOK = "book"
@@ -95,7 +95,7 @@ class Population:
 
     Attributes
     ----------
-    pv_wh : zero for whoever does not generate
+    pv_wh : zero for users without generation
     generating : (N,)
     """
 

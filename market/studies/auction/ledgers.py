@@ -17,7 +17,7 @@ from chaincode.auction.records import Exposure
 from chaincode.metering.contract import metering
 from chaincode.registry.contract import registry
 from chaincode.registry.records import Home
-from chaincode.testing import LedgerCall as ContractCall
+from chaincode.testing import Call as ContractCall
 from chaincode.testing import MemoryLedger, caller
 from identity.certificates import Authority
 from identity.credentials import ClientIdentity

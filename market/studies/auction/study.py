@@ -72,7 +72,7 @@ MARKET_DESIGNS: Mapping[str, Mapping[str, object]] = {
         "strategy": StrategyName.LEARNING,
     },
 }
-"""By name, what each design changes of the default setting."""
+"""Each market design's changes to the default setting, by name."""
 
 
 class StudyPlan(msgspec.Struct, frozen=True, kw_only=True):

@@ -140,7 +140,7 @@ class NetworkLedger:
 
 
 class EngineName(StrEnum):
-    """Which engine orders the day's transactions."""
+    """The engine that orders the day's transactions."""
 
     SOLO = "solo"
     COMETBFT = "cometbft"

@@ -46,7 +46,10 @@ class HomeDayResult:
 
     @property
     def gain(self) -> float:
-        """By how much trading improved the objective, $; the home would not trade if this were below zero."""
+        """The objective's improvement through trading, $.
+
+        The home would not trade if this were below zero.
+        """
         return self.alone.objective - self.trading.objective - self.bill_nano / NANO
 
 

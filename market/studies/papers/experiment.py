@@ -27,7 +27,7 @@ from market.studies.reporting import ReportStep
 
 
 def sensitivities(homes: Sequence[Home]) -> Iterator[Sensitivity]:
-    """Yield what all save at the central optimum with one value changed for every home."""
+    """Yield the total saving at the central optimum, with one value changed for every home."""
     for what, change, factors in (
         ("peak price", with_peak_price, (3.0, 10.0)),
         ("renewable supply", with_renewables, (0.5, 2.0)),

@@ -4,7 +4,7 @@ import numpy as np
 
 from identity.certificates import Authority
 from market.coordination.masked_sums import Masker, unmask
-from market.coordination.roster import Roster, SessionKey, SessionName
+from market.coordination.roster import MaskingRoster, SessionKey, SessionName
 
 NOW_S = 1_800_000_000
 SESSION = SessionName("day-1", bytes(range(32)))
@@ -27,7 +27,7 @@ def signed_keys(identities=IDENTITIES, session=SESSION):
 
 
 def roster_of(entries, session=SESSION):
-    return Roster.verified(entries, session, ROOTS, at_s=NOW_S)
+    return MaskingRoster.verified(entries, session, ROOTS, at_s=NOW_S)
 
 
 def maskers(homes=4):

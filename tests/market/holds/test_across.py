@@ -11,7 +11,7 @@ from chaincode.api.records import encode
 from chaincode.escrow.exchange import EnergyOwed, EnergyOwedRef
 from chaincode.escrow.records import Deal
 from chaincode.escrow.statements import commitment_id, purse_id
-from chaincode.registry.records import PurseOwner as HomeOfLedger
+from chaincode.registry.records import Home as HomeOfLedger
 from identity.certificates import Authority
 from market.holds import holds_pb2 as wire
 from market.holds.across import STEP_WH, Agreements, SalesQuestion

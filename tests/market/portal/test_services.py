@@ -6,7 +6,7 @@ from chaincode.accounts.records import Amount, Party
 from chaincode.services.messages import Announce, FixBaselines, OpenProgramme, SetPromise
 from chaincode.services.records import Service, Terms
 from market.agents import pairing
-from market.agents.grid.promises import HomePromise, PromiseVerdict
+from market.agents.grid.promises import AgentPromise, PromiseVerdict
 from market.agents.store import Plan
 from market.grid.baselines import Baseline, DayProfile, digest_of
 from market.portal.people.accounts import Role
@@ -75,7 +75,7 @@ def test_a_family_opts_in_sees_why_skips_an_event_and_leaves(portal, sign_in, an
         "earns_nano": 15 * 10**8,
         "hold_wh": 3_200,
     }
-    pledge = msgspec.convert(told | weighed, HomePromise)
+    pledge = msgspec.convert(told | weighed, AgentPromise)
     announce.submit(
         portal.town.agent(HOME), "services:promise", SetPromise(event=pledge.event.ref, power_w=1_500)
     )

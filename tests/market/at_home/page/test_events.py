@@ -3,7 +3,7 @@ from functools import partial
 
 from msgspec import structs
 
-from market.agents.grid.promises import HomePromise, PromiseVerdict
+from market.agents.grid.promises import AgentPromise, PromiseVerdict
 from market.agents.grid.services import note_skipped
 from market.agents.store import Plan
 from market.at_home.page.app import create_page
@@ -16,7 +16,7 @@ from tests.market.at_home.page.family import Family, at
 def test_the_page_at_home_says_why_and_skips_an_event():
     family, event = Family(), grid_of(RESERVE, range(18, 20)).event
     event = structs.replace(event, start_s=at(18), end_s=at(20))
-    pledge = HomePromise(
+    pledge = AgentPromise(
         event=event, power_w=900, weighed_w=900, most_w=2_000, verdict=PromiseVerdict.COST_LIMIT
     )
     family.store.put_plans({"ours": Plan(from_s=at(12), net_wh=[], stored_wh=[], pledges=[pledge])})
