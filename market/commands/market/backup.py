@@ -229,7 +229,7 @@ def renew_keys(
         shown.show("certificates are renewed on the ledger")
         outcomes = asyncio.run(main())
     by = {kind: [name for name in outcomes if outcomes[name] is kind] for kind in renewal.RenewalResult}
-    in_browser, unknown = by[renewal.RenewalResult.IN_BROWSER], by[renewal.Outcome.UNKNOWN_KEY]
+    in_browser, unknown = by[renewal.RenewalResult.IN_BROWSER], by[renewal.RenewalResult.UNKNOWN_KEY]
     ends = describe(town.member("utility").certificate).not_after[:10]
     facts: dict[str, object] = {"keys_end": ends, "renewed": len(by[renewal.RenewalResult.RENEWED])}
     show_facts(
