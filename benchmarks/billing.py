@@ -30,8 +30,9 @@ from market.data.quality import Quality
 from market.local_time import Ints, day_start_s, time_zone
 from market.service.bills import bill_day
 from market.service.clock import ReplayClock
+from market.service.hosting import SilentHouses
 from market.service.ledger import running_ledger
-from market.service.market import Market, SilentHouses
+from market.service.market import Market
 from market.service.opening import prepare
 from market.service.settings import TEMPLATE
 from market.service.town import Town
