@@ -50,7 +50,7 @@ def hosted_costs(file: Path) -> HostedCosts:
     return HostedCosts(
         memory_mb=round(small["peak_mb"] - home_mb * small["homes"]),
         home_memory_mb=round(home_mb, 3),
-        ledger_bytes=tables_bytes["blocks"] + tables_bytes["state"] + PAYING_BYTES,
+        ledger_bytes=sum(tables_bytes.get(each, 0) for each in ("blocks", "state", "dropped")) + PAYING_BYTES,
         **{name: large[f"{name}_per_home_and_day"] for name in daily},
     )
 
