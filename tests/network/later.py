@@ -22,8 +22,8 @@ def widen_answers(monkeypatch, *functions):
     """Let the gateways of this process add a field to the answers of some queries, or of all."""
     admit = Engine.admit_query
 
-    def widened(engine, raw):
-        question = admit(engine, raw)
+    def widened(engine, raw, **options):
+        question = admit(engine, raw, **options)
 
         def run():
             data, height = question.run()

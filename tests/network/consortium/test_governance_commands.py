@@ -20,6 +20,7 @@ from network.consortium.governance import administrator_client
 from network.consortium.spec import NodeKind, parse_spec
 from network.consortium.status import network_status
 from network.proofs import verify_state
+from tests.network.community import Community
 from tests.network.consortium.conftest import until
 from tests.network.consortium.shell import assert_mistake, run
 from tests.network.waiting import wait_for
@@ -275,6 +276,15 @@ def test_validators_are_ready_for_the_rules_that_their_software_knows(five):
     assert {(node["rules_version"], *node["known_rules"], node["ready"]) for node in told["nodes"]} == {
         (NEWEST_RULES, *RULES, False)
     }
+
+
+def test_a_market_that_has_declared_itself_at_any_gateway_is_shown(five):
+    utility = Community(Authority.load(five.organisation_path("b"))).member("utility", role="utility")
+    with governance.gateway_client(five, [five.node("c-1")], identity=utility, patience_s=30) as client:
+        client.declare("service")
+    [market] = json.loads(run("readiness", five.path, "--json").stdout)["markets"]
+    assert (market["organisation"], market["newest_rules"], market["ready"]) == ("b", NEWEST_RULES, True)
+    assert "service of b is too old" in run("readiness", five.path, "--rules", NEWEST_RULES + 1).stderr
 
 
 @pytest.mark.usefixtures("impatient")
