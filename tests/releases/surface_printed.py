@@ -21,12 +21,14 @@ import structlog
 from typer.testing import CliRunner
 
 from tests.releases.surface_interfaces import Facts
+from tests.releases.surface_printed_operators import founding, practice, upkeep
 from wattloom.cli import app
 from wattloom.logs import configure
 from wattloom.ports import free_address, reserve_hundred
 
 PATIENCE_S = 120
 TYPES = {bool: "boolean", int: "number", float: "number", str: "string", list: "array", dict: "object"}
+DATA_IN_KEYS = re.compile(r"\d{4}[\d-]*|^\d+$")  # dates, and numbers of homes and invoices
 TARIFF = "--tariff de-energy-sharing-2026"
 
 
@@ -63,7 +65,7 @@ class Shell:
             return
         self.shapes[subject].add(f"gives {TYPES[type(value)]}")
         for key, each in value.items() if isinstance(value, dict) else ():
-            self._add(subject + "." + re.sub(r"\d{4}[\d-]*", "*", key), each)  # dates and numbers of homes
+            self._add(f"{subject}.{DATA_IN_KEYS.sub('*', key)}", each)
         for each in value if isinstance(value, list) else ():
             self._add(f"{subject}[]", each)
 
@@ -214,3 +216,4 @@ def studies(shell: Shell) -> None:
 
 
 SCENARIOS = {each.__name__: each for each in (files, ledger, trades, market, network, studies)}
+SCENARIOS |= {each.__name__: each for each in (practice, upkeep, founding)}

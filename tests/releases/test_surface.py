@@ -18,6 +18,7 @@ QUICK = ("files", "ledger")
 
 NOT_RUN = {
     "wattloom bill collect --json": "needs a billed day; tests/market/billing reads it with `bill received`",
+    "wattloom simulate linking --figures": "is the old name of `simulate linkability`, which is recorded",
 }
 """Commands that print JSON and are in no scenario."""
 
@@ -86,17 +87,20 @@ def test_all_that_a_release_offered_is_still_offered(release, name):
     ],
 )
 def test_printed_json_keeps_the_shape_of_each_release(scenario, request):
-    if scenario == "network":
+    if scenario in ("network", "founding"):
         request.getfixturevalue("engine_program")
     for release in RELEASES:
         require_promise(release, f"printed-{scenario}")
 
 
-def test_each_command_that_printed_json_has_its_shape_recorded():
-    release = Path(__file__).parent / "861bf0a"
+@pytest.mark.parametrize(
+    "release", [each for each in RELEASES if each.name != "a6a5cb2"], ids=lambda release: release.name
+)
+def test_each_command_that_printed_json_has_its_shape_recorded(release):
     flags = {each for each in read(release, "commands") if each.endswith((" --json", " --figures"))}
     lines = [line for name in surface_printed.SCENARIOS for line in read(release, f"printed-{name}")]
-    assert {flag for flag in flags if not any(line.startswith(flag) for line in lines)} == set(NOT_RUN)
+    unrecorded = {flag for flag in flags if not any(line.startswith(flag) for line in lines)}
+    assert unrecorded == flags & NOT_RUN.keys()
 
 
 def test_only_a6a5cb2_has_exceptions_and_the_manual_gives_each():
