@@ -1,11 +1,13 @@
 """A program written against a release keeps working: all that the release offered is still there."""
 
+import re
 from functools import cache
 from pathlib import Path
 
 import pytest
 import yaml
 
+from chaincode.api.versions import NEWEST_RULES
 from market.portal.today import page as today
 from tests.releases import surface, surface_names, surface_printed
 from tests.releases.surface import LISTS, RELEASES, breaks, read
@@ -21,6 +23,9 @@ NOT_RUN = {
     "wattloom simulate linking --figures": "is the old name of `simulate linkability`, which is recorded",
 }
 """Commands that print JSON and are in no scenario."""
+
+FOLLOW_NEWEST_RULES = {"chaincode.api:Block", "chaincode.testing:MemoryLedger"}
+"""Their default is the newest rules, as that of a new ledger."""
 
 NEW_NAMES: set[str] = {
     "network.client.errors:ReleaseTooOld",
@@ -42,6 +47,10 @@ def today_has(name):
 def found_breaks(release, name):
     old = read(release, name)
     if name == "python":
+        for each in old.keys() & FOLLOW_NEWEST_RULES:
+            old[each] = {
+                re.sub(r"(?<=rules_version has default )\d+", str(NEWEST_RULES), f) for f in old[each]
+            }
         return set(breaks(old, surface_names.describe(each for each in old if "." not in each.split(":")[1])))
     return set(breaks(with_new_names(old), today_has(name))) if old else set()
 
