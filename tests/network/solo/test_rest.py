@@ -188,10 +188,11 @@ def test_a_follower_of_events_wakes_the_ledger_only_until_its_start(ledger, clie
     start = ledger.height + 4
     with ThreadPoolExecutor() as pool, client:
         first = pool.submit(next, client.events(start))
-        ledger.follower.block_where(lambda block: block.height == start - 1)
-        for _ in range(50):  # many times as long as a stream waits
-            ledger.pass_time(1)
-        assert len([height for height in wakes if height >= start - 1]) <= 2  # those under way by then
+        next(client.blocks(start - 1, lets_rest=True))
+        woken = len(wakes)
+        with pytest.raises(TimeoutError):
+            first.result(0.5)  # ten times as long as a stream waits
+        assert len(wakes) <= woken + 1  # one may have waited for its turn
         done = submit(ledger.engine, ledger.note())
         assert first.result(30).height == done.height
 
