@@ -19,6 +19,7 @@ AT_TOWN = "--town town"
 def practice(shell):
     """Ten customers' April, and the money for it."""
     shell.serve(f"market practice town --customers 10 --address {free_address()}", ready="sign in as clerk")
+    shell.run("market advance town 2026-03-31")  # its first day: waits until others can learn port and time
     _customers(shell)
     _grid(shell)
     _invoices(shell)
