@@ -173,6 +173,41 @@
   time_zone: Europe/Berlin
   label: end
 
+# Norway
+- name: Elhub
+  header: [Fra, Til, Målena*n, Volum]
+  time_zone: Europe/Oslo
+  dates: day-first
+  columns:
+    Fra: start
+    Til: end
+    Målena*n: kind
+    Volum: energy
+    Enhet: unit
+    Eining: unit
+    Kvalitet: quality
+    Registreringstidspunkt: ignore, when the value was stored
+  rows:
+    KWH * Forbruk: use
+    KWH * Produksjon: generation
+    KVARH *: ignore, reactive energy
+  quality: &elhub_quality
+    Målt: measured
+    Beregnet: provisional
+    Berekna: provisional
+    Estimert: estimated
+    Midlertidig: estimated
+    Mellombels: estimated
+    Mangler: missing
+    Manglar: missing
+- name: Elhub, a column for each direction
+  header: [Fra, Til, KWH *]
+  time_zone: Europe/Oslo
+  dates: day-first
+  unit: kWh
+  columns: {Fra: start, Til: end, KWH * Forbruk: use, KWH * Produksjon: generation, Kvalitet: quality}
+  quality: *elhub_quality
+
 # United States
 - name: Ameren
   header: [Start Interval Date/Time, Meter Id, Usage, Units, Interval]
