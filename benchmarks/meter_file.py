@@ -5,7 +5,10 @@ import re
 import subprocess
 import sys
 import tempfile
-from datetime import datetime, timedelta
+from collections.abc import Callable
+from datetime import UTC, datetime, timedelta
+from functools import partial
+from itertools import pairwise, product
 from pathlib import Path
 from typing import Any
 
@@ -30,13 +33,37 @@ def write_month(file: Path, homes: int) -> None:
             out.write("".join(f"{time},h{home:03d},{draw(numbers)},{draw(numbers)}\n" for time in times))
 
 
+def write_mscons(file: Path, homes: int, *, days_per_message: int = 31) -> None:
+    """Write as many values as MSCONS, in one line, with a message for each meter, direction and period."""
+    first, size = FIRST.astimezone(UTC), 96 * days_per_message
+    edges = [f"{first + timedelta(minutes=15 * at):%Y%m%d%H%M}?+00:303'" for at in range(31 * 96 + 1)]
+    times = [f"'DTM+163:{start}DTM+164:{end}" for start, end in pairwise(edges)]
+    numbers, draw = [f"{wh / 1000:.3f}" for wh in range(900)], random.Random(1).choice  # noqa: S311 - test data
+    messages = list(product(range(0, len(times), size), range(homes), (1, 2)))
+    with file.open("w", encoding="latin-1") as out:
+        out.write("UNA:+.? 'UNB+UNOC:3+9900000000003:500+9900000000010:500+250801:0600+R1++TL'")
+        for number, (at, home, direction) in enumerate(messages, start=1):
+            out.write(
+                f"UNH+{number}+MSCONS:D:04B:UN:2.4c'BGM+7+D{number}+9'DTM+137:202508010600?+00:303'"
+                "RFF+Z13:13025'NAD+MS+9900000000003::293'NAD+MR+9900000000010::293'UNS+D'NAD+DP'"
+                f"LOC+172+DE{home:031d}'DTM+163:{edges[at]}DTM+164:{edges[at + size]}"
+                f"LIN+1'PIA+5+1-1?:{direction}.29.0:SRW'"
+            )
+            out.write("".join(f"QTY+220:{draw(numbers)}{time}" for time in times[at : at + size]))
+            out.write(f"UNT+{14 + 3 * size}+{number}'")
+        out.write(f"UNZ+{len(messages)}+R1'")
+
+
 def run() -> list[dict[str, Any]]:
-    """Return the figures of the whole process for each number of homes."""
+    """Return the figures of the whole process for each format and number of homes."""
     rows = []
+    cases: list[tuple[str, int, Callable[[Path, int], None]]] = [("CSV", each, write_month) for each in HOMES]
+    cases += [("MSCONS, monthly messages", 1_000, write_mscons)]
+    cases += [("MSCONS, daily messages", 1_000, partial(write_mscons, days_per_message=1))]
     with tempfile.TemporaryDirectory() as folder:
-        file = Path(folder) / "homes.csv"
-        for homes in HOMES:
-            write_month(file, homes)
+        file = Path(folder) / "homes.txt"
+        for name, homes, write in cases:
+            write(file, homes)
             command = [sys.executable, "-c", CHECK, "readings", "check", str(file)]
             said = subprocess.run(command, capture_output=True, text=True, check=True).stdout
             peak_kb = int(re.findall(r"VmHWM:\s*(\d+)", said)[0])
@@ -44,5 +71,7 @@ def run() -> list[dict[str, Any]]:
                 "CPU_s": round(float(said.split()[-1]), 1),
                 "peak_memory_MB": round(peak_kb * 1.024e-3),
             }
-            rows.append({"homes": homes, "file_MB": round(file.stat().st_size / 1e6), **figures})
+            rows.append(
+                {"format": name, "homes": homes, "file_MB": round(file.stat().st_size / 1e6), **figures}
+            )
     return rows

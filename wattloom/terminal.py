@@ -41,6 +41,7 @@ EXTRAS = {
             "numba",
             "numpy",
             "piqp",
+            "pydifact",
             "python_calamine",
             "scipy",
             "sepaxml",

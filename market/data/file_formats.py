@@ -1,9 +1,10 @@
-"""Each part of a file goes to the reader of its format: Green Button XML, NEM12, or a table."""
+"""Each part of a file goes to the reader of its format: Green Button XML, MSCONS, NEM12, or a table."""
 
 from collections.abc import Iterator
 from datetime import date
 from itertools import chain, islice
 from pathlib import Path
+from typing import NamedTuple
 
 from market.data.columns import Channel
 from market.data.curves.choice import choose_series
@@ -14,12 +15,25 @@ from market.data.meter_table.layouts import OPEN, ColumnRole, Meaning, read_mean
 from market.data.meter_table.part_names import PartName, other_medium, read_part_name
 from market.data.meter_table.reader import record_table
 from market.data.meter_table.words import NOT_ELECTRICITY, read_name
+from market.data.standards.edifact import decoder_for, signs_of
 from market.data.standards.green_button import record_green_button
+from market.data.standards.mscons import Mscons, first_date_s
 from market.data.standards.nem12 import Nem12, is_nem12
+from market.data.standards.other_formats import READABLE, name_by_start
 from market.data.tables.moments import Moment
 from market.data.tables.sources import FilePart, parts_of
-from market.data.tables.table import HEADER_WITHIN_LINES, NoReadings, lines_of, reading
+from market.data.tables.table import HEADER_WITHIN_LINES, DataError, NoReadings, lines_of, opener, reading
 from wattloom import DAY_S
+
+START_BYTES = 4_096
+"""How much of a file tells its format."""
+
+
+class _Readers(NamedTuple):
+    """The readers that all parts share, because a later part may revise an earlier one."""
+
+    nem12: list[Nem12]
+    mscons: Mscons
 
 
 def record_file(
@@ -50,6 +64,16 @@ def record_file(
     return recording
 
 
+def stated_date_s(file: Path) -> int:
+    """Return the date that an EDIFACT file gives itself, Unix seconds; 0 for any other file."""
+    try:
+        with reading(file), opener(file)() as stream:
+            start = stream.read(START_BYTES)
+    except DataError:  # reading it will tell why
+        return 0
+    return first_date_s(decoder_for(start).decode(start))
+
+
 def _draft_later_questions(recording: Recording) -> None:
     """Add the questions that would follow to the draft layout, so that the user can answer all at once."""
     series, draft = [each for each in recording.series.values() if each.name], recording.findings.draft
@@ -71,7 +95,7 @@ def _number(day: date) -> int:
 
 def _record_parts(recording: Recording, parts: Iterator[FilePart]) -> None:
     """Read all parts that have readings, which must share their time settings; report the other parts."""
-    chosen, nem12, findings = recording.given.part, list[Nem12](), recording.findings
+    chosen, readers, findings = recording.given.part, _Readers([], Mscons(recording)), recording.findings
     names, reasons, clocks = list[str](), list[NoReadings](), dict[object, str]()
     unwanted = list[str]()
     for part in parts:
@@ -82,7 +106,7 @@ def _record_parts(recording: Recording, parts: Iterator[FilePart]) -> None:
         elif why := _unwanted(recording, part, named.described):
             findings.ignored(f"part {part.name}", why)
             unwanted.append(f"{part.name}: {why}")
-        elif (reason := _record_alone(recording, part, named, nem12)) is not None:
+        elif (reason := _record_alone(recording, part, named, readers)) is not None:
             findings.ignored(f"part {part.name}", reason.problem[:100])
             reasons.append(reason)
         elif part.name:
@@ -93,7 +117,7 @@ def _record_parts(recording: Recording, parts: Iterator[FilePart]) -> None:
                 problem = f"has another layout of times than {next(iter(clocks.values()))}"
                 raise recording.ask(None, None, problem, "--part NAME")
     recording.part = ""
-    for reader in nem12:
+    for reader in (*readers.nem12, readers.mscons):
         reader.finish()
     if unwanted and not clocks:
         problem, remedy = f"holds no electric energy ({unwanted[0]})", "ask for readings of electricity"
@@ -108,7 +132,7 @@ def _record_parts(recording: Recording, parts: Iterator[FilePart]) -> None:
         )
         raise recording.fail(None, None, f"has no part {chosen}" if names else "is empty", remedy)
     for reason in reasons:
-        if reason.part.lower().endswith((".csv", ".xml", ".gz")):
+        if reason.part.lower().endswith((".csv", ".xml", ".gz", ".json")) or "EDIFACT" in reason.problem:
             findings.warn(f"{reason.part} does not count: {reason.problem}")
 
 
@@ -148,7 +172,7 @@ def _doubt_device(recording: Recording, part: FilePart, named: PartName) -> None
 
 
 def _record_alone(
-    recording: Recording, part: FilePart, named: PartName, nem12: list[Nem12]
+    recording: Recording, part: FilePart, named: PartName, readers: _Readers
 ) -> NoReadings | None:
     """Read a part independently of the others; if it has no readings, return the reason."""
     given, extent = recording.given, recording.extent
@@ -157,7 +181,7 @@ def _record_alone(
     recording.answers, recording.part, recording.default_home = given, part.name, part.home
     recording.extent = tuple[Moment, ...]()
     try:
-        _record_part(recording, part, named, nem12)
+        _record_part(recording, part, named, readers)
     except NoReadings as reason:
         (recording.zone, recording.label, recording.sums_repeated_hour), recording.extent = clock, extent
         return reason
@@ -170,8 +194,19 @@ def _record_alone(
     return None
 
 
-def _record_part(recording: Recording, part: FilePart, named: PartName, nem12: list[Nem12]) -> None:
-    """Record one part; all NEM12 files share one reader, because a later one may revise days."""
+def _record_part(recording: Recording, part: FilePart, named: PartName, readers: _Readers) -> None:
+    """Record one part; raise `NoReadings` if it has none, or is of a format that is not read."""
+    if part.source is not None:
+        with part.source() as stream:
+            start = stream.read(START_BYTES)
+        text = decoder_for(start).decode(start)
+        if signs := signs_of(text):
+            with part.source() as stream:
+                readers.mscons.read(stream, signs)
+            return
+        if name := name_by_start(text):
+            problem = f"is {name}, which is not read"
+            raise NoReadings(file=recording.file, part=part.name, problem=problem, remedy=READABLE)
     if isinstance(part.content, NoReadings):
         raise part.content
     if isinstance(part.content, str):
@@ -182,8 +217,8 @@ def _record_part(recording: Recording, part: FilePart, named: PartName, nem12: l
     blocks = chain(iter(first), part.content)
     del first  # lets go of the block once it is read
     if is_records:
-        nem12 += [] if nem12 else [Nem12(recording)]
-        nem12[0].read(lines_of(blocks))
+        readers.nem12.extend([] if readers.nem12 else [Nem12(recording)])
+        readers.nem12[0].read(lines_of(blocks))
     else:
         recording.default_home = named.home
         record_table(recording, blocks, sheet="" if named.described else part.sheet, named=named)

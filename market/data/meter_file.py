@@ -1,6 +1,6 @@
 """Read a meter file into each home's use and generation, with a one-line summary of its format."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import date, tzinfo
 from functools import cached_property
@@ -43,6 +43,7 @@ class MeterFile:
     """The homes of a meter file, ordered by ID, with its time zone and a one-line summary of its format.
 
     `faults` has the errors of skipped homes. `findings` has the meaning of each column, and the warnings.
+    `corrected_s` has each home from MSCONS, with the starts of the intervals that are marked as corrections.
     """
 
     file: Path
@@ -51,6 +52,7 @@ class MeterFile:
     understood: str
     faults: Mapping[str, DataError] = field(default_factory=dict)
     findings: FileFindings = field(default_factory=FileFindings)
+    corrected_s: Mapping[str, Collection[int]] = field(default_factory=dict)
 
     @cached_property
     def start_s(self) -> int:
@@ -121,7 +123,8 @@ def read_meter_file(
     if not homes:
         raise DataError(file=file, problem="holds no energy", remedy="name a column such as load_kwh")
     understood = _understood(recording, zone, homes, every)
-    return MeterFile(file, zone, tuple(homes), understood, recording.faults or {}, recording.findings)
+    faults = recording.faults or {}
+    return MeterFile(file, zone, tuple(homes), understood, faults, recording.findings, recording.corrected_s)
 
 
 def _energy_of(recording: Recording) -> dict[str, list[RawSeries]]:

@@ -26,6 +26,9 @@ LATE_DAYS: Final = 58
 
 FOR_EVER_S: Final = 2**40
 
+CORRECTION: Final = Quality.MEASURED + 1
+"""In place of a quality: a substitute that corrects even a measured value. It is stored as provisional."""
+
 METERS: Final = (Source.METER, Source.FEED_IN_METER)
 """The sources of meter readings, indexed by `MeterPeriod.feed_in`."""
 
@@ -235,10 +238,16 @@ def _split(reading: Reading, period: MeterPeriod, slots: range) -> tuple[Reading
 def _improve(rows: DayRows, owner: Owner, reading: Reading, *, replaces: bool = True) -> None:
     if any(reading.quality):
         known = rows.get(owner)
-        rows[owner] = (
-            reading
-            if known is None
-            else known.improved_by(reading)
-            if replaces
-            else reading.improved_by(known)
-        )
+        if known is None:
+            rows[owner] = _storable(reading)
+        elif replaces:
+            rows[owner] = _storable(known.improved_by(reading))
+        else:
+            rows[owner] = _storable(reading).improved_by(known)
+
+
+def _storable(reading: Reading) -> Reading:
+    if CORRECTION not in reading.quality:
+        return reading
+    marks = [Quality.PROVISIONAL.value if mark == CORRECTION else mark for mark in reading.quality]
+    return replace(reading, quality=marks)

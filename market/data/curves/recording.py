@@ -1,6 +1,6 @@
 """The raw content of a meter or weather file: each series as written, before its times are resolved.
 
-`meter_table` reads tables; `standards` reads NEM12 and Green Button.
+`meter_table` reads tables; `standards` reads NEM12, Green Button and MSCONS.
 """
 
 import shlex
@@ -152,6 +152,7 @@ class Recording:
     part : the sheet or the member of a zip file that is being read
     default_home : the home of values that name none
     specified : homes whose units and directions a specification fixes, so that nothing is guessed of them
+    corrected_s : of an MSCONS meter, the starts of the intervals that its sender marks as corrections
     """
 
     def __init__(
@@ -169,7 +170,7 @@ class Recording:
         self.notation = Notation(None)
         self.series: dict[tuple[str, Channel, str, int], RawSeries] = {}
         self.findings, self.part, self.default_home = FileFindings(), "", file.name.split(".")[0]
-        self.specified = set[str]()
+        self.specified, self.corrected_s = set[str](), dict[str, set[int]]()
         self.weather, self.questions, self.extent = weather, list[Unclear](), tuple[Moment, ...]()
         self.meanings, self.used_meanings = dict(map(self._meaning, answers.meanings)), set[str]()
         self.used_direction, self.states_connections = False, False

@@ -1,4 +1,4 @@
-"""Shared parts of the NEM12 and Green Button readers: energy in one direction, and how to record it."""
+"""Shared parts of the readers of standard formats: energy in one direction, and how to record it."""
 
 from collections.abc import Mapping
 from typing import NamedTuple

@@ -27,6 +27,7 @@ from market.data.standards.green_button_feed import (
     read_feed,
 )
 from market.data.standards.green_button_series import WH, Readings, TimeGrid, W, grown, readings_of
+from market.data.standards.other_formats import READABLE, known_xml
 from market.data.tables.moments import Moment
 from market.data.tables.table import DataError
 from wattloom import DAY_S
@@ -84,6 +85,8 @@ def record_green_button(recording: Recording, text: str) -> None:
     """
     resources, findings = read_feed(recording, text), recording.findings
     if not any(each.kind == BLOCK and each.cells for each in resources):
+        if name := known_xml(text):
+            raise recording.fail(None, None, f"is {name}, which is not read", READABLE)
         problem = "has no interval readings" if resources else "is XML, but not Green Button"
         raise recording.fail(None, None, problem, "download the interval data as Green Button XML or as CSV")
     findings.layout = findings.layout or NAME

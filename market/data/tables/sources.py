@@ -32,6 +32,7 @@ class FilePart(NamedTuple):
     sheet : the name of its sheet, if it is one
     beside_use : whether another part has the same name, but for a word for use
     content : its rows, its XML, or why it has neither
+    source : opens its bytes, for formats that are neither; None for a sheet
     """
 
     name: str
@@ -39,6 +40,7 @@ class FilePart(NamedTuple):
     content: Iterator[Block] | str | NoReadings
     sheet: str = ""
     beside_use: bool = False
+    source: Opener | None = None
 
 
 def parts_of(file: Path) -> Iterator[FilePart]:
@@ -65,25 +67,22 @@ def _parts(file: Path, content: Opener, name: str, home: str) -> Iterator[FilePa
             else:
                 yield from _members(file, archive)
     else:
+        part = partial(FilePart, name, home, source=content)
         try:
             text = open_text(file, content)
         except NoReadings as reason:
-            yield FilePart(
-                name, home, NoReadings(file=file, part=name, problem=reason.problem, remedy=reason.remedy)
-            )
+            yield part(NoReadings(file=file, part=name, problem=reason.problem, remedy=reason.remedy))
             return
         with text:
             head = list(islice(text, 5))
             start_text = "".join(head)
             if re.match(r"\s*<(!doctype )?html", start_text, re.IGNORECASE):
                 remedy = "download the readings as CSV or as a workbook"
-                yield FilePart(
-                    name, home, NoReadings(file=file, part=name, problem="is a web page", remedy=remedy)
-                )
+                yield part(NoReadings(file=file, part=name, problem="is a web page", remedy=remedy))
             elif start_text.lstrip().startswith("<"):
-                yield FilePart(name, home, start_text + text.read())
+                yield part(start_text + text.read())
             else:
-                yield FilePart(name, home, read_blocks(file, chain(head, text)))
+                yield part(read_blocks(file, chain(head, text)))
 
 
 def _members(file: Path, archive: zipfile.ZipFile) -> Iterator[FilePart]:

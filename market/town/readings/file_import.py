@@ -1,7 +1,7 @@
 """Import one meter file: read it, match its meters to homes, and store the readings."""
 
 import shlex
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -11,7 +11,7 @@ import numpy as np
 
 from identity import files
 from market.agents.household import Household
-from market.agents.store import Reading
+from market.agents.store import Reading, Source
 from market.data.curves.coverage import missing_intervals
 from market.data.curves.plausibility import BeyondConnection
 from market.data.curves.quality import Quality
@@ -20,9 +20,11 @@ from market.data.curves.series import MOST_BRIDGED_S
 from market.data.meter_days import days_of
 from market.data.meter_file import MeteredHome, MeterFile, read_meter_file
 from market.data.tables.table import DataError, Unclear
+from market.local_time import Ints
 from market.town.folder import SETTINGS, Town
-from market.town.periods import FOR_EVER_S, METERS, keep_readings, own_meters
+from market.town.periods import CORRECTION, FOR_EVER_S, METERS, keep_readings, own_meters
 from market.town.records import Records
+from market.town.records.changes import Owner
 from wattloom.errors import WattloomError
 from wattloom.logs import log
 
@@ -102,7 +104,10 @@ def take_file(
     for home in ours:
         try:
             for day in days_of(file, home, town.settings.zone, slot_s=town.settings.slot_s):
-                reading = Reading(net_wh=day.net_wh.tolist(), quality=np.minimum(day.quality, best).tolist())
+                marks = np.minimum(day.quality, best)
+                if corrected_s := found.corrected_s.get(home.home_id):
+                    marks = _with_corrections(marks, corrected_s, day.day_start_s, town.settings.slot_s)
+                reading = Reading(net_wh=day.net_wh.tolist(), quality=marks.tolist())
                 by_day.setdefault(day.day_start_s, {})[home.home_id] = reading
         except DataError as fault:
             imported.left_out.append(str(fault))
@@ -122,7 +127,17 @@ def take_file(
         if len(unknown) == len(meters):
             raise DataError(file=file, problem=problem, remedy=remedy)
         imported.left_out.append(f"{problem}; {remedy}")
-    imported.homes, imported.days = _keep(town, records, by_day, uploaded_by=uploaded_by, replaces=replaces)
+    one_way = {  # MSCONS may send each direction in a file of its own
+        home.home_id: 1 if home.pv is None else -1
+        for home in ours
+        if home.home_id in found.corrected_s and len(home.series) == 1
+    }
+    imported.homes, imported.days, halves = _keep(
+        town, records, by_day, one_way, uploaded_by=uploaded_by, replaces=replaces
+    )
+    if halves:
+        problem = f"has one direction of {_named(sorted(halves))}, and would erase the other on some days"
+        imported.left_out.append(f"{file}: {problem}; hand in the files of both directions in one zip file")
     if not imported.homes and not imported.left_out:
         remedy = f"see their first and last days: wattloom market homes {town.path}"
         imported.left_out.append(f"{file}: none of its homes takes part on its days; {remedy}")
@@ -151,16 +166,39 @@ def _has_gaps(town: Town, meter: MeteredHome, homes: Sequence[Household]) -> boo
     )
 
 
+def _with_corrections(marks: Ints, corrected_s: Collection[int], start_s: int, slot_s: int) -> Ints:
+    """Mark the provisional slots of a day that hold a correction."""
+    marks = marks.copy()
+    for slot in np.flatnonzero(marks == Quality.PROVISIONAL).tolist():
+        first_s = start_s + slot * slot_s
+        if any(at_s in corrected_s for at_s in range(first_s, first_s + slot_s, 60)):
+            marks[slot] = CORRECTION
+    return marks
+
+
+def _erases(known: Reading | None, reading: Reading, sign: int) -> bool:
+    """Tell whether a reading of one direction would replace stored energy of the other."""
+    return known is not None and any(
+        wh * sign < 0 and ours > Quality.ESTIMATED and theirs > Quality.ESTIMATED
+        for wh, ours, theirs in zip(known.net_wh, known.quality, reading.quality, strict=False)
+    )
+
+
 def _keep(
     town: Town,
     records: Records,
     by_day: Mapping[int, Mapping[str, Reading]],
+    one_way: Mapping[str, int],
     *,
     uploaded_by: str,
     replaces: bool,
-) -> tuple[set[str], set[int]]:
-    """Store readings, given by day and meter ID; return their homes, and the days that have changed."""
-    found, calendar = set[str](), town.settings.calendar
+) -> tuple[set[str], set[int], set[str]]:
+    """Store readings, given by day and meter ID; return their homes, changed days, and meters left out.
+
+    `one_way` has the sign of each meter that may lack its other direction. Only net energy is stored, so
+    such a meter is left out of a day on which the other direction shows.
+    """
+    found, halves, calendar = set[str](), set[str](), town.settings.calendar
     with records.transaction() as transaction:  # a move may have been entered while the file was read
         by_meter = homes_by_meter(
             each for each in transaction.households().values() if uploaded_by in ("", each.home)
@@ -170,10 +208,21 @@ def _keep(
             day = calendar.day(start_s)
             with transaction.day(start_s, list(homes), METERS) as rows:
                 slots = calendar.slots_of(day)
+                lacking = {
+                    meter
+                    for meter in meters.keys() & one_way.keys()
+                    for each in by_meter.get(meter, ())
+                    for period in each.meters_between(slots.start, slots.stop)
+                    if period.meter == meter
+                    and not period.feed_in
+                    and _erases(rows.get(Owner(Source.METER, each.home)), meters[meter], one_way[meter])
+                }
+                whole = {meter: reading for meter, reading in meters.items() if meter not in lacking}
+                halves |= lacking
                 found |= keep_readings(
-                    rows, meters, homes.values(), day, slots, sets_aside=not uploaded_by, replaces=replaces
+                    rows, whole, homes.values(), day, slots, sets_aside=not uploaded_by, replaces=replaces
                 )
-    return found, transaction.changed_days
+    return found, transaction.changed_days, halves
 
 
 def _named(meters: Sequence[str]) -> str:

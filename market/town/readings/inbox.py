@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from identity import files
+from market.data.file_formats import stated_date_s
 from market.data.tables.table import DataError
 from market.town.folder import Town
 from market.town.readings.file_import import UNKNOWN, ImportedFile, homes_by_meter, take_file
@@ -57,7 +58,7 @@ def take_inbox(town: Town, records: Records) -> list[str]:
             for file in folder.iterdir()
             if file.is_file() and not file.name.startswith((".", "~$")) and not file.name.endswith(UNFINISHED)
         ]
-        for file in sorted(waiting, key=lambda each: (each.stat().st_mtime_ns, each.name)):
+        for file in _oldest_first(waiting):
             name = _plain(file.name)
             try:
                 plain = file if name == file.name else file.rename(_free_place(file.parent, name))
@@ -67,6 +68,14 @@ def take_inbox(town: Town, records: Records) -> list[str]:
             if problem:
                 notes.append(f"{name} {problem}")
     return notes
+
+
+def _oldest_first(waiting: list[Path]) -> list[Path]:
+    """Sort files by their arrival; those that state a date, as MSCONS does, swap places to follow it."""
+    arrived = sorted(waiting, key=lambda each: (each.stat().st_mtime_ns, each.name))
+    dates_s = {file: date_s for file in arrived if (date_s := stated_date_s(file))}
+    dated = iter(sorted(dates_s, key=dates_s.__getitem__))
+    return [next(dated) if file in dates_s else file for file in arrived]
 
 
 def hand_in(town: Town, records: Records, name: str, content: bytes) -> ImportedFile:
@@ -96,7 +105,7 @@ def take_again(town: Town, records: Records, *, has_new_meters: bool = False) ->
             each for each in file_notes(town, sys.maxsize)[0] if _awaits(town, each, known, has_new_meters)
         ]
         waiting = [each.path.with_suffix("") for each in found]
-        for file in sorted(waiting, key=lambda each: (each.stat().st_mtime_ns, each.name), reverse=True):
+        for file in reversed(_oldest_first(waiting)):
             try:
                 _take_waiting(town, records, file, is_old=True)
             except OSError as fault:  # its note stays, and the next morning tries again

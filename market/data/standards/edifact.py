@@ -1,0 +1,106 @@
+"""The syntax of EDIFACT (ISO 9735): cut a stream into segments, and these into elements and components.
+
+pydifact parses segments at some 25 microseconds each, and a town's month has millions. Most of them are
+repeats, so the stream is cut in bulk, and a reader has each distinct segment parsed once.
+"""
+
+import codecs
+import re
+from collections.abc import Iterator
+from functools import lru_cache
+from typing import IO, NamedTuple
+
+from pydifact import Characters, Parser, Tokenizer
+
+from market.data.curves.recording import Recording
+from market.data.tables import table
+
+START = re.compile(r"\s*(?:UNA(?P<signs>[^\w\s]{2}.{4})\s*UN[BH]|UN[BH]\+)")
+DEFAULT_SIGNS = ":+.? '"
+"""Separators of components and elements, decimal mark, release character, a reserved one, terminator."""
+PADDING = " \t\0\x1a\ufeff\xef\xbb\xbf"
+"""What may stand between segments: blanks, marks of a file's end, byte order marks of joined files."""
+MAX_SEGMENT = 10_000
+"""Longest segment, in characters."""
+AGAIN = "ask the sender for the file again"
+
+
+class Segment(NamedTuple):
+    """The components of each element; the first element is the tag."""
+
+    elements: tuple[tuple[str, ...], ...]
+
+    def at(self, element: int, component: int = 0) -> str:
+        """Return a component; empty if it is left out."""
+        components = self.elements[element] if element < len(self.elements) else ()
+        return components[component] if component < len(components) else ""
+
+
+def decoder_for(start: bytes) -> codecs.IncrementalDecoder:
+    """Return a decoder for a file that begins so. Codes and numbers are ASCII, so Latin-1 reads them all."""
+    if start.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
+        name = "utf-16"
+    elif 0 in start[:2]:
+        name = "utf-16-le" if start[0] else "utf-16-be"
+    else:
+        name = "utf-8-sig" if start.startswith(codecs.BOM_UTF8) else "latin-1"
+    return codecs.getincrementaldecoder(name)(errors="replace")
+
+
+def signs_of(start: str) -> str | None:
+    """Return the service characters of a text that begins so; None if it is not EDIFACT."""
+    found = START.match(start)
+    return None if found is None else found["signs"] or DEFAULT_SIGNS
+
+
+def segment_texts(recording: Recording, stream: IO[bytes], signs: str) -> Iterator[tuple[int, list[str]]]:
+    """Yield a block of segments at a time, without terminators, and the number of its first; UNA is 1.
+
+    Raises
+    ------
+    DataError : the file or a segment is too long, or the last segment has no end
+    """
+    release, end = signs[3].strip(), signs[5]
+    data = stream.read(max(table.READ_BYTES, 4))
+    decoder, rest, number, size = decoder_for(data), "", 1, 0
+    while data:
+        if (size := size + len(data)) > table.MAX_BYTES:
+            raise table.too_long(recording.file, table.MAX_BYTES)
+        text = rest + decoder.decode(data)
+        for line_end in {"\r", "\n"} - {end}:  # some senders break lines at a fixed width, within segments
+            text = text.replace(line_end, "")
+        texts = text.split(end)
+        if release and release + end in text:
+            texts = _rejoined(texts, release, end)
+        rest = texts.pop()
+        yield number, texts
+        number += len(texts)
+        if len(rest) > MAX_SEGMENT:
+            raise recording.fail(number, None, f"has a segment of over {MAX_SEGMENT:,} characters", AGAIN)
+        data = stream.read(table.READ_BYTES)
+    if rest.strip(PADDING):
+        raise recording.fail(number, None, f"is cut off within the segment {rest[:20]!r}", AGAIN)
+
+
+def _rejoined(pieces: list[str], release: str, end: str) -> list[str]:
+    """Undo the cuts at released terminators, which are text."""
+    texts, parts = list[str](), list[str]()
+    for piece in pieces[:-1]:
+        parts.append(piece)
+        if (len(piece) - len(piece.rstrip(release))) % 2 == 0:
+            texts.append(end.join(parts))
+            parts.clear()
+    return [*texts, end.join([*parts, pieces[-1]])]
+
+
+@lru_cache(maxsize=4_096)
+def parse_segment(text: str, signs: str) -> Segment:
+    """Return the elements of one of `segment_texts`."""
+    text, characters = text.lstrip(PADDING), Characters.from_str(signs)
+    if signs[3] == " ":  # the sender uses no release character
+        characters = characters.with_control_character("escape_character", "\uffff")
+    if text.startswith("UNA"):
+        return Segment((("UNA",), (text[3:],)))
+    tokens = Tokenizer().get_tokens(text + signs[5], characters)
+    elements = next(Parser().convert_tokens_to_raw_segments(tokens), [])
+    return Segment(tuple(tuple(each) if isinstance(each, list) else (each or "",) for each in elements))

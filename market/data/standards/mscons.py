@@ -1,0 +1,322 @@
+"""MSCONS, the EDIFACT message of German and Austrian load curves: its envelopes, meters and line items.
+
+UNB ── UNH, BGM ── LOC (a meter) ── LIN, PIA (an OBIS code) ── QTY, DTM, STS (a value) ── UNT ── UNZ
+Sources: BDEW, EDI@Energy MSCONS 2.x (D.04B); UN/EDIFACT D.99A. A "line" is the number of a segment.
+"""
+
+import re
+from collections.abc import Iterator
+from typing import IO
+
+import numpy as np
+
+from market.data.columns import Channel
+from market.data.curves.recording import Recording
+from market.data.standards.edifact import AGAIN, MAX_SEGMENT, Segment, parse_segment, segment_texts, signs_of
+from market.data.standards.flows import MEANINGS, record_flows
+from market.data.standards.mscons_meters import Curve, Message, join_curves, register_of
+from market.data.standards.mscons_values import (
+    END,
+    LENGTH,
+    OTHER,
+    QUANTITY,
+    START,
+    TIMES,
+    UNITS,
+    Rows,
+    SegmentRows,
+    moment_s,
+    read_values,
+)
+from market.data.standards.other_formats import edifact_name
+from market.data.tables.table import DataError, NoReadings
+
+NAME = "MSCONS"
+METERING_POINT = "172"
+CANCELLATION, REPLACEMENTS = "1", ("4", "5")
+"""Functions of a message in BGM: cancellation; change and replace."""
+BETWEEN_MESSAGES = ("UNA", "UNB", "UNG", "UNE", "UNH", "UNZ")
+ENDS_ITEM = ("NAD", "LOC", "LIN", "PIA", "UNT")
+TAG = re.compile("[A-Z]{3}")
+LOAD_CURVES = "ask for load curves of electricity (Lastgang) as MSCONS"
+
+
+class Mscons:
+    """Reads one file or several, whose later messages may replace or cancel earlier ones."""
+
+    def __init__(self, recording: Recording) -> None:
+        self._recording, self._findings = recording, recording.findings
+        self._curves: dict[str, list[Curve]] = {}
+        self._messages: list[Message] = []
+        self._ignored: dict[str, str] = {}
+        self._rows: dict[str, SegmentRows] = {}
+        self._has_values = False
+
+    def read(self, stream: IO[bytes], signs: str) -> None:
+        """Take the messages of one file; raise `NoReadings` if none is MSCONS, or `DataError`."""
+        recording, kinds = self._recording, dict[str, None]()
+        rows = self._rows.setdefault(signs, SegmentRows(recording, signs))  # a zip file's members share times
+        for message, item in _Interchanges(recording, signs).items(stream, rows):
+            if item is not None:
+                self._take(message, item)
+            elif message.kind == NAME:
+                self._messages.append(message)
+            else:
+                self._findings.ignored(f"messages {message.kind}", "no load curves")
+            kinds[message.kind] = None
+        if NAME not in kinds:
+            problem = (
+                f"is {edifact_name(next(iter(kinds)))}, which is not read" if kinds else "has no message"
+            )
+            raise NoReadings(file=recording.file, part=recording.part, problem=problem, remedy=LOAD_CURVES)
+
+    def _take(self, message: Message, item: "_Item") -> None:
+        if message.kind != NAME or message.function == CANCELLATION:
+            return
+        recording, register = self._recording, register_of(item.product)
+        subject = f"register {item.product[:35] or 'without a name'}"
+        if item.location != METERING_POINT:
+            self._ignore(f"LOC+{item.location[:3]}", "a profile or a sum, no metering point")
+            return
+        if isinstance(register, str):
+            self._ignore(subject, register)
+            if register.startswith("no OBIS"):
+                self._findings.warn(f"{subject} of {item.meter} does not count: {register}", home=item.meter)
+            return
+        try:
+            if item.flaw is not None:
+                raise item.flaw
+            values = read_values(
+                recording, item.meter, *item.values(), item.period, is_power=register.is_power
+            )
+        except DataError as fault:
+            recording.leave_out(item.meter, fault)
+            return
+        if values is None:
+            self._ignore(f"totals of {register.code}", "energy of days or months, no load curve")
+            return
+        self._has_values = True
+        form = "mean power" if register.is_power else "energy per interval"
+        self._findings.understood(f"register {register.code}", f"{MEANINGS[register.channel]}, {form}")
+        values.corrected[:] |= message.function in REPLACEMENTS
+        if (wanted := recording.wanted(values.starts_s)) is not True:
+            values = values.where(np.asarray(wanted))
+        recording.count(values.starts_s.size)
+        if values.starts_s.size:
+            curve = Curve(message, item.version_s or message.made_s, register, values)
+            self._curves.setdefault(item.meter, []).append(curve)
+
+    def _ignore(self, subject: str, reason: str) -> None:
+        self._ignored[subject] = reason
+        self._findings.ignored(subject, reason)
+
+    def finish(self) -> None:
+        """Record all meters; raise `DataError`."""
+        recording, cancelled = self._recording, self._cancelled()
+        if not self._messages:
+            return
+        self._findings.layout = self._findings.layout or NAME
+        is_austrian = any(meter.startswith("AT") for meter in self._curves)
+        recording.zone = recording.zone or ("Europe/Vienna" if is_austrian else "Europe/Berlin")
+        for meter in list(self._curves):
+            curves = self._curves.pop(meter)
+            recording.count(-sum(each.values.starts_s.size for each in curves))  # counted again as series
+            if meter not in (recording.faults or {}):
+                self._record(meter, [each for each in curves if each.message not in cancelled])
+        recording.part = ""
+        if not (recording.series or recording.faults) and (cancelled or not self._has_values):
+            has = [f"{subject}: {reason}" for subject, reason in self._ignored.items()][:3] or ["no values"]
+            raise recording.fail(None, None, f"is MSCONS without load curves ({'; '.join(has)})", LOAD_CURVES)
+
+    def _cancelled(self) -> set[Message]:
+        """Return the messages that others cancel, by their sender and document number."""
+        documents, cancelled = dict[tuple[str, str], list[Message]](), set[Message]()
+        for message in self._messages:
+            if message.function != CANCELLATION:
+                documents.setdefault((message.sender, message.document), []).append(message)
+        for message in (each for each in self._messages if each.function == CANCELLATION):
+            for name in message.cancels or [message.document]:
+                named = documents.get((message.sender, name), [])
+                found = [each for each in named if each.made_s <= message.made_s]
+                cancelled.update(found)
+                stays = "cancelled, but not in this file; if it was imported, its values stay until replaced"
+                self._ignore(f"message {name}", "cancelled" if found else stays)
+                self._findings.warn(f"message {name} is {self._ignored[f'message {name}']}")
+        return cancelled
+
+    def _record(self, meter: str, curves: list[Curve]) -> None:
+        recording = self._recording
+        by_channel = dict[Channel, list[Curve]]()
+        for curve in curves:
+            by_channel.setdefault(curve.register.channel, []).append(curve)
+        try:
+            joined = {way: join_curves(recording, meter, each) for way, each in by_channel.items()}
+        except DataError as fault:
+            recording.leave_out(meter, fault)
+            return
+        for channel, (starts_s, step_s, flow, corrected_s) in joined.items():
+            record_flows(recording, meter, {channel: flow}, starts_s=starts_s, step_s=step_s, column="QTY")
+            recording.corrected_s.setdefault(meter, set()).update(corrected_s.tolist())
+
+
+class _Item:
+    """A line item while it is read, with what its meter's segments have said."""
+
+    def __init__(self) -> None:
+        self.location = self.meter = self.product = ""
+        self.period: dict[int, int] = {}
+        self.version_s = 0
+        self.flaw: DataError | None = None
+        self.blocks: list[tuple[int, Rows]] = []
+
+    def add(self, line: int, rows: Rows) -> None:
+        """Take segments; times before the first value are those of the whole period."""
+        head = 0
+        while not self.blocks and head < rows.size and (kind := int(rows["kind"][head])) != QUANTITY:
+            if kind in (START, END, LENGTH):
+                self.period[kind] = int(rows["number"][head])
+            head += 1
+        if head < rows.size:
+            self.blocks.append((line + head, rows[head:]))
+
+    def values(self) -> tuple[Rows, Rows]:
+        """Return the rows from the first value on, and their lines."""
+        lines = [np.arange(line, line + rows.size) for line, rows in self.blocks]
+        if len(lines) == 1:
+            return self.blocks[0][1], lines[0]
+        return np.concatenate([rows for _, rows in self.blocks]), np.concatenate(lines)
+
+
+class _Interchanges:
+    """Follows the segments of one file, and checks its envelopes."""
+
+    def __init__(self, recording: Recording, signs: str) -> None:
+        self._recording, self._signs = recording, signs
+        self._header: Segment | None = None
+        self._counts = {"UNH": 0, "UNG": 0}
+        self._message: Message | None = None
+        self._item = _Item()
+
+    def items(self, stream: IO[bytes], known: SegmentRows) -> Iterator[tuple[Message, _Item | None]]:
+        """Yield each line item that has values, and each message with None at its end; raise `DataError`."""
+        line = 0
+        for first, texts in segment_texts(self._recording, stream, self._signs):
+            rows, done = known.of(texts), 0
+            for place in [*np.flatnonzero(rows["kind"] == OTHER).tolist(), rows.size]:
+                if done < place:
+                    self._inside(first + done, "a value")
+                    self._item.add(first + done, rows[done:place])
+                line, done = first + place, place + 1
+                if place < rows.size:
+                    yield from self._segment(line, texts[place])
+        if self._message is not None or self._header is not None:
+            lacks = "UNZ" if self._message is None else "UNT"
+            raise self._recording.fail(line - 1, None, f"is cut off: the closing {lacks} is missing", AGAIN)
+
+    def _inside(self, line: int, what: str) -> Message:
+        if self._message is None:
+            raise self._recording.fail(line, None, f"{what} stands outside of any message", AGAIN)
+        return self._message
+
+    def _segment(self, line: int, text: str) -> Iterator[tuple[Message, _Item | None]]:
+        if len(text) > MAX_SEGMENT:
+            raise self._recording.fail(line, None, f"has a segment of over {MAX_SEGMENT:,} characters", AGAIN)
+        segment = parse_segment(text, self._signs)
+        if not TAG.fullmatch(tag := segment.at(0)):
+            raise self._recording.fail(line, None, f"{text[:20]!r} is no segment of EDIFACT", AGAIN)
+        if tag in BETWEEN_MESSAGES:
+            self._envelope(line, tag, segment)
+            return
+        message, item = self._inside(line, tag), self._item
+        if tag in ENDS_ITEM and (item.blocks or item.flaw):
+            if message.kind == NAME and not item.location:
+                raise self._recording.fail(line - 1, None, "no LOC names the meter of this value", AGAIN)
+            yield message, item
+            item.blocks, item.flaw, item.product = [], None, ""
+        if tag == "UNT":
+            self._check_count(line, segment, message)
+            self._message = None
+            yield message, None
+        elif message.kind == NAME:
+            self._detail(line, tag, segment, message)
+
+    def _envelope(self, line: int, tag: str, segment: Segment) -> None:
+        fail, header = self._recording.fail, self._header
+        if self._message is not None or (header is not None and tag == "UNB"):
+            lacks = "UNZ" if self._message is None else "UNT"
+            raise fail(line, tag, f"what stands before is cut off: the closing {lacks} is missing", AGAIN)
+        if tag == "UNA" and any(segment.at(1)[at : at + 1] != self._signs[at] for at in (0, 1, 3)):
+            raise fail(line, tag, "changes the separators", "give each interchange as a file of its own")
+        if tag == "UNB":
+            if segment.at(11) == "1":
+                raise fail(line, tag, "is marked as a test", "ask for real readings, without that mark")
+            self._header, self._counts = segment, {"UNH": 0, "UNG": 0}
+        elif tag == "UNZ":
+            self._header, count = None, self._counts["UNG"] or self._counts["UNH"]
+            if segment.at(1).lstrip("0") != str(count).lstrip("0"):
+                raise fail(line, tag, f"counts {segment.at(1)[:9]} messages, but there are {count}", AGAIN)
+        elif tag in self._counts:
+            self._counts[tag] += 1
+        if tag == "UNH":
+            sender, made_s = ("", 0) if header is None else (header.at(2), _prepared_s(header))
+            part, kind = self._recording.part, segment.at(2)[:6]
+            self._message, self._item = Message(line, part, segment.at(1), kind, sender, made_s), _Item()
+
+    def _check_count(self, line: int, trailer: Segment, message: Message) -> None:
+        """Leave out the meters of a message that has lost or gained segments."""
+        count = line - message.line + 1
+        if message.kind == NAME and trailer.at(1).lstrip("0") != str(count):
+            problem = f"counts {trailer.at(1)[:9]} segments, but message {message.reference} has {count}"
+            fault = self._recording.fail(line, "UNT", problem, AGAIN)
+            if not message.meters:
+                raise fault
+            for meter in message.meters:
+                self._recording.leave_out(meter, fault)
+
+    def _detail(self, line: int, tag: str, segment: Segment, message: Message) -> None:
+        item, qualifier, value, fail = self._item, segment.at(1), segment.at(1, 1), self._recording.fail
+        if tag == "BGM":
+            message.document, message.function = segment.at(2), segment.at(3)
+        elif tag == "RFF" and qualifier == "ACW":
+            message.cancels.append(value)
+        elif tag == "LOC":
+            self._item = item = _Item()
+            item.location, item.meter = qualifier, (segment.at(2) or segment.at(2, 3)).strip()
+            if qualifier == METERING_POINT and item.meter:
+                message.meters.append(item.meter)
+            elif qualifier == METERING_POINT:  # as in a cancellation
+                item.location = ""
+        elif tag == "LIN":
+            item.product = segment.at(3)
+        elif tag == "PIA" and qualifier == "5":
+            is_split = re.fullmatch(r"\d-\d+", segment.at(2))  # the sender did not release the code's colon
+            item.product = f"{segment.at(2)}:{segment.at(2, 1)}" if is_split else segment.at(2)
+        elif tag == "DTM" and qualifier == "137":
+            message.made_s = moment_s(segment, needs_offset=False) or message.made_s
+        elif tag == "DTM" and qualifier == "293":
+            item.version_s = moment_s(segment, needs_offset=False) or 0
+        elif tag == "DTM" and qualifier in TIMES and item.blocks:
+            problem = f"{value[:20]!r} is no time with an offset from UTC, such as 202605112200+00"
+            item.flaw = item.flaw or fail(line, tag, problem, "ask for times in format 303")
+        elif tag == "QTY":
+            unit = segment.at(1, 2)
+            problem = (
+                f"{value[:20]!r} is no number" if unit.upper() in UNITS else f"is in {unit[:9]!r}, not kWh"
+            )
+            item.flaw = item.flaw or fail(line, tag, problem, "ask for plain decimals in KWH")
+
+
+def first_date_s(start: str) -> int:
+    """Return the date of the first message in the start of a file, DTM+137; 0 if there is none."""
+    if (signs := signs_of(start)) is None:
+        return 0
+    inner, outer = map(re.escape, signs[:2])
+    found = re.search(rf"DTM{outer}137{inner}([0-9]{{12}})", start.replace("\r", "").replace("\n", ""))
+    return (found and moment_s(Segment((("DTM",), ("137", found[1]))), needs_offset=False)) or 0
+
+
+def _prepared_s(header: Segment) -> int:
+    """Return when an interchange was prepared, by its UNB and the sender's clock; 0 if it does not say."""
+    day = header.at(4)
+    time = Segment((("DTM",), ("137", f"{'20' * (len(day) == 6)}{day}{header.at(4, 1)}")))
+    return moment_s(time, needs_offset=False) or 0

@@ -1,0 +1,179 @@
+"""Which of a meter's MSCONS load curves count: OBIS codes, and later messages that replace earlier ones.
+
+Sources: IEC 62056-6-1 for OBIS codes; their suffixes such as G.01 are Austria's.
+"""
+
+import math
+import re
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from functools import lru_cache
+from typing import NamedTuple
+
+import numpy as np
+
+from market.data.columns import Channel
+from market.data.curves.clocks import Bools
+from market.data.curves.quality import Quality
+from market.data.curves.recording import Recording
+from market.data.curves.series import MOST_SPARSE
+from market.data.meter_table.words import NO_ENERGY, NOT_ELECTRICITY, REACTIVE, SHARE
+from market.data.standards.edifact import AGAIN
+from market.data.standards.flows import Flow
+from market.data.standards.mscons_values import Values
+from market.local_time import Ints
+
+OBIS = re.compile(
+    r"(?:(?P<medium>\d)-\d{1,3}:)?(?P<quantity>\d{1,3})\.(?P<kind>\d{1,3})\.(?P<tariff>\d{1,3})(?:\*\d+)?"
+    r"(?: ?(?P<letter>[A-Z])\.?(?P<suffix>\d\d\w?))?",
+    re.ASCII,
+)
+DIRECTIONS = {1: Channel.LOAD, 2: Channel.PV}
+ENERGY_KINDS, MEAN_POWER, COUNTER = (9, 10, 29), 5, 8
+
+
+class Register(NamedTuple):
+    """What an OBIS code measures. The lowest `rank` counts; different tariffs of one rank are added."""
+
+    code: str
+    channel: Channel
+    is_power: bool
+    rank: tuple[bool, ...]
+    tariff: int
+
+
+@lru_cache(maxsize=1_000)
+def register_of(product: str) -> Register | str:
+    """Return the meaning of a line item's product, or why it does not count."""
+    code = OBIS.match(product)
+    if code is None:
+        return "no OBIS code, so its direction is unknown"
+    quantity, kind, tariff = int(code["quantity"]), int(code["kind"]), int(code["tariff"])
+    if code["medium"] not in (None, "1"):
+        return NOT_ELECTRICITY
+    if quantity not in DIRECTIONS:
+        return REACTIVE.other if 3 <= quantity <= 10 else NO_ENERGY
+    if kind not in (*ENERGY_KINDS, MEAN_POWER):
+        return "readings of a counter (Zählerstand), no load curve" if kind == COUNTER else NO_ENERGY
+    if code["letter"] and code["letter"] + code["suffix"] not in ("G01", "P01"):
+        return SHARE.other
+    rank = code["letter"] == "P", tariff != 0, kind == MEAN_POWER  # beside G.01, P.01 is only the rest
+    return Register(code[0], DIRECTIONS[quantity], kind == MEAN_POWER, rank, tariff)
+
+
+@dataclass(slots=True, eq=False)
+class Message:
+    """The head of one message.
+
+    Attributes
+    ----------
+    line, part : where it begins
+    reference, document, function : of UNH and BGM; `cancels` has the references of RFF+ACW
+    made_s : its date, DTM+137, else that of the interchange
+    """
+
+    line: int
+    part: str
+    reference: str
+    kind: str
+    sender: str
+    made_s: int
+    document: str = ""
+    function: str = ""
+    cancels: list[str] = field(default_factory=list)
+    meters: list[str] = field(default_factory=list)
+
+
+class Curve(NamedTuple):
+    """The values of one line item; `version_s` is the time of their version, DTM+293, else the message's."""
+
+    message: Message
+    version_s: int
+    register: Register
+    values: Values
+
+
+class Joined(NamedTuple):
+    """A meter's energy in one direction, and the starts of the intervals that correct earlier ones."""
+
+    starts_s: Ints
+    step_s: int
+    flow: Flow
+    corrected_s: Ints
+
+
+def join_curves(recording: Recording, meter: str, curves: Sequence[Curve]) -> Joined:
+    """Return one curve for all of a direction, in the longest of their intervals; raise `DataError`."""
+    lengths_s = np.concatenate([each.values.lengths_s for each in curves])
+    starts_s = np.concatenate([each.values.starts_s for each in curves])
+    steps_s = np.flatnonzero(np.bincount(lengths_s)).tolist()
+    fine_s, step_s = math.gcd(*steps_s), math.lcm(*steps_s)
+    first_s, end_s = int(starts_s.min()) // step_s * step_s, (int(starts_s.max()) // step_s + 1) * step_s
+    if (end_s - first_s) // step_s > max(MOST_SPARSE * starts_s.size, 100_000):
+        line = int(np.concatenate([each.values.flow.lines for each in curves])[starts_s.argmax()])
+        raise recording.fail(line, "QTY", f"is far away from other values of {meter}", AGAIN)
+    grid, by_register = range(first_s, end_s, fine_s), dict[Register, list[Curve]]()
+    for curve in sorted(curves, key=lambda each: each.version_s):
+        by_register.setdefault(curve.register, []).append(curve)
+    whole, corrected = Flow.blank(len(grid)), np.zeros(len(grid), dtype=bool)
+    for rank in sorted({each.rank for each in by_register}):
+        tariffs = dict[int, Flow]()
+        for register in (each for each in by_register if each.rank == rank):
+            flow, marks = _latest(recording, meter, by_register[register], grid)
+            if (other := tariffs.get(register.tariff)) is not None:
+                if (rival := flow.known & other.known & (flow.kwh != other.kwh)).any():
+                    problem = f"{meter} has two curves for this time: {register.code} and one of another code"
+                    line = int(flow.lines[rival.argmax()])
+                    raise recording.fail(line, "QTY", problem, "ask for one load curve of each direction")
+                flow = flow.replaced(other.known, other)
+            tariffs[register.tariff], corrected = flow, corrected | marks
+        whole = _sum(list(tariffs.values())).replaced(whole.known, whole)
+    count, starts_s = step_s // fine_s, np.arange(first_s, end_s, step_s)
+    return Joined(starts_s, step_s, whole.joined(count), starts_s[corrected.reshape(-1, count).any(axis=1)])
+
+
+def _sum(tariffs: list[Flow]) -> Flow:
+    """Add tariffs, which may take turns; one that is stated as missing makes the sum missing."""
+    total = tariffs[0]
+    for flow in tariffs[1:]:
+        total = total.plus(flow).replaced(flow.lines == 0, total).replaced(total.lines == 0, flow)
+    return total
+
+
+def _latest(recording: Recording, meter: str, curves: Sequence[Curve], grid: range) -> tuple[Flow, Bools]:
+    """Lay a register's curves over each other, the oldest first; return also where values are corrections."""
+    flow, corrected = Flow.blank(len(grid)), np.zeros(len(grid), dtype=bool)
+    writers, numbers = np.full(len(grid), -1), dict[Message, int]()
+    for curve in curves:
+        places, new, marks = _on_grid(curve.values, grid)
+        number, recording.part = numbers.setdefault(curve.message, len(numbers)), curve.message.part
+        old = Flow(*(each[places] for each in flow))
+        differs = old.known & new.known & (old.kwh != new.kwh)
+        twice = differs & (writers[places] == number)
+        twice[1:] |= (np.diff(places) == 0) & ~np.isclose(new.kwh[1:], new.kwh[:-1], 0, 0, equal_nan=True)
+        if twice.any():
+            problem = f"repeats an interval of {meter} in one message, with another value"
+            raise recording.fail(int(new.lines[twice.argmax()]), "QTY", problem, AGAIN)
+        counts = new.qualities >= np.minimum(old.qualities, Quality.PROVISIONAL.value)
+        for chosen, verdict in ((counts, "replaces"), (~counts, "has only estimates, and does not replace")):
+            if count := (differs & chosen).sum():
+                name = curve.message.document or curve.message.reference
+                text = f"message {name} {verdict} {count} earlier values of {meter}"
+                recording.findings.warn(text, home=meter)
+        for column, theirs in zip(flow, new, strict=True):
+            column[places[counts]] = theirs[counts]
+        corrected[places[counts]] = (marks | (new.qualities < old.qualities))[counts]
+        writers[places] = number
+    return flow, corrected
+
+
+def _on_grid(values: Values, grid: range) -> tuple[Ints, Flow, Bools]:
+    """Return the places of values in rising order, and their energy and marks; longer ones are spread."""
+    places, shares = (values.starts_s - grid.start) // grid.step, values.lengths_s // grid.step
+    if shares.max() == 1 and (places[1:] > places[:-1]).all():
+        return places, values.flow, values.corrected
+    sources = np.repeat(np.arange(shares.size), shares)
+    places = places[sources] + np.arange(sources.size) - (np.cumsum(shares) - shares)[sources]
+    order = np.argsort(places, kind="stable")
+    flow, sources = values.flow._replace(kwh=values.flow.kwh / shares), sources[order]
+    return places[order], Flow(*(each[sources] for each in flow)), values.corrected[sources]

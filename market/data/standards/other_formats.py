@@ -1,0 +1,61 @@
+"""Formats that are known but not read, so that a refusal can name them."""
+
+import re
+
+READABLE = "ask for the readings as CSV, a workbook, MSCONS, NEM12 or Green Button XML"
+EDIFACT_MESSAGES = {
+    "APERAK": "an acknowledgement",
+    "CONTRL": "a syntax report",
+    "INVOIC": "an invoice",
+    "ORDERS": "an order",
+    "PRICAT": "a price list",
+    "REMADV": "a payment advice",
+    "UTILMD": "master data",
+    "UTILTS": "time series or formulas",
+}
+BY_START = {
+    r"%PDF-": "a PDF document",
+    r"\x89PNG|\xff\xd8\xff|GIF8[79]a": "a picture",
+    r"7z\xbc\xaf|Rar!\x1a|BZh[1-9]1AY|\xfd7zXZ|\x28\xb5\x2f\xfd": "an archive other than zip or gzip",
+    r"PAR1\x15": "a Parquet file",
+    r"SQLite format 3": "an SQLite database",
+    r"-----BEGIN (PGP MESSAGE|PKCS7|CMS)": "an encrypted message",
+    r"(?i:(Return-Path|Received|MIME-Version|Delivered-To): )": "an e-mail",
+    r'\s*(\[\s*)*\{\s*"': "JSON",
+    r"ISA\W00\W": "ANSI X12 EDI",
+    r"MEPMD0[12],": "CMEP, the California Metering Exchange Protocol",
+    r"ZHV\|\w*\|D0\d{3}": "a British DTC data flow",
+    r"\s*/[A-Za-z]{3}\d.*\s+\d-\d:\d+\.\d+\.\d+\(": "a meter's P1 telegram (DSMR)",
+    r"\s*:20:.*\s+:2[15]:": "a bank statement (MT940)",
+}
+BY_XML = {
+    r"^ConsumptionRecord ": "Austria's ConsumptionRecord (CR_MSG)",
+    r"^ESLBillingData": "Switzerland's ESL",
+    r"^ValidatedMeteredData|www\.strom\.ch": "Switzerland's SDAT",
+    r"ebutilities\.at": "a message of Austria's ebUtilities",
+    r"urn:no:elhub": "an XML message of Norway's Elhub",
+    r"^\w+_MarketDocument ": "an IEC 62325 market document (ENTSO-E, DataHub)",
+    r"^MeterReadings ": "IEC 61968-9 MeterReadings",
+    r"^aseXML ": "Australia's aseXML",
+    r"iso:20022": "a bank's file (ISO 20022)",
+    r"office:spreadsheet": "an Excel 2003 XML workbook",
+}
+"""By the name of the root element, and its attributes."""
+ROOT = re.compile(r"<(?:[\w.-]+:)?([A-Za-z_][\w.-]*)([^<>]*)")
+
+
+def edifact_name(kind: str) -> str:
+    """Return the name of an EDIFACT message type."""
+    return f"EDIFACT {kind}" + (f" ({EDIFACT_MESSAGES[kind]})" if kind in EDIFACT_MESSAGES else "")
+
+
+def name_by_start(start: str) -> str:
+    """Return the name of the format of a file that begins so, in Latin-1; empty if it is none of these."""
+    return next((name for pattern, name in BY_START.items() if re.match(pattern, start)), "")
+
+
+def known_xml(text: str) -> str:
+    """Return the name of an XML document's format; empty if it is none of these."""
+    root = ROOT.search(re.sub(r"<!--.*?-->", "", text[:10_000], flags=re.DOTALL))
+    tag = "" if root is None else f"{root[1]} {root[2]}"
+    return next((name for pattern, name in BY_XML.items() if re.search(pattern, tag)), "")
