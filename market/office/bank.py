@@ -1,4 +1,4 @@
-"""The clerk's work with the bank: statements, movements in doubt, arrears, second debits and refunds.
+"""The clerk's work with the bank: statements, unmatched payments, arrears, repeat debits and refunds.
 
 Each change holds the lock of the invoices, first asks the ledger what it has counted, then writes the
 journal, and last counts that on the ledger. After a crash, the next change or the service finishes it.
@@ -73,7 +73,7 @@ class Ordered(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class LaterOrders(msgspec.Struct, frozen=True, kw_only=True):
-    """A file in `invoices/bank` for second debits or for refunds."""
+    """A bank file of repeat debits or refunds in `invoices/bank`, or its preview."""
 
     is_written: bool
     file: str
@@ -101,7 +101,7 @@ class BankDesk:
         return self.town.invoices
 
     async def statement(self, files: list[tuple[str, bytes]], *, book: bool) -> BookingResult:
-        """Show or book the bank's files, given by name and content."""
+        """Match bank statements, given as (name, content), to invoices; book them if `book`, else preview."""
         async with self._books(will_write=book) as books:
             if not books.heads:
                 raise BillingError("there is no invoice yet that a statement could pay; write invoices first")
@@ -142,7 +142,7 @@ class BankDesk:
     async def order(
         self, numbers: Sequence[int], *, is_debit: bool, anyway: bool, write: bool
     ) -> LaterOrders:
-        """Show or write a bank file that collects invoices again, or refunds them."""
+        """Preview or write a bank file that debits invoices again (`is_debit`), or refunds them."""
         customers = customers_of(self.town, self.records)
         async with self._books(will_write=write) as books:
             file = follow_ups.plan_file(

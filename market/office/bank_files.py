@@ -61,7 +61,7 @@ class BankFilesState(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Renewed(msgspec.Struct, frozen=True, kw_only=True):
-    """A file with new dates; invoices that are paid, or in a later file, are `left_out`."""
+    """A bank file renewed with new dates; invoices that are paid, or in a later file, are `left_out`."""
 
     name: str
     is_written: bool
@@ -71,7 +71,7 @@ class Renewed(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def state_of(town: Town, records: Records, today: date) -> BankFilesState:
-    """Return the files and the waiting payments; this needs no ledger. Raises `BillingError`."""
+    """List the bank files, and the payments that are in none, without the ledger; raise `BillingError`."""
     folder = town.invoices
     plan = (
         preview(folder, today=today, customers=customers_of(town, records))
@@ -116,7 +116,7 @@ def release(town: Town, numbers: Iterable[int]) -> None:
 async def renew(
     town: Town, records: Records, client: LedgerClient, name: str, today: date, *, write: bool
 ) -> Renewed:
-    """Show or write a file that the bank never got, with new dates; it raises as `write_ready` does."""
+    """Preview or rewrite a bank file that was never sent, with new dates; raises as `write_ready`."""
     folder, customers = town.invoices, customers_of(town, records)
     with writing(folder, patience_s=PATIENCE_S):
         require_resumed(folder)

@@ -80,7 +80,7 @@ async def ask_ledger(
 
 
 def tables_of(export: Export, *, semicolons: bool = False) -> dict[str, bytes]:
-    """Return the CSV files by name; amounts are in the currency, with decimal commas beside semicolons."""
+    """Return an export's CSV files by name; `semicolons` selects ";" and decimal commas."""
     separator = ";" if semicolons else ","
     return {
         "invoices": _table(InvoiceRow, export.invoices, separator),

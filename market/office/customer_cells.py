@@ -1,4 +1,4 @@
-"""A customer from the cells of a row or the fields of a form, and back."""
+"""Convert between a `Customer` and the cells of a table row or the fields of a form."""
 
 import re
 from collections.abc import Callable
@@ -102,7 +102,7 @@ def _name(cells: Cells, before: str) -> str:
 
 
 def _address(cells: Cells, before: tuple[str, ...], country: str) -> tuple[str, ...]:
-    """Return the lines of one cell, split at line breaks or else at commas, and those of its parts."""
+    """Return the address lines: the cell `address` split at line breaks or commas, then street and town."""
     if "address" not in cells and "street" not in cells:
         return before
     whole, postcode = cells.get("address", ""), read_id(cells.get("postcode", ""), "postcode")

@@ -1,4 +1,4 @@
-"""A home from the cells of a row, and back. A blank cell leaves its field as it is."""
+"""Convert between a `Household` and the cells of a table row. A blank cell leaves its field as it is."""
 
 import re
 from collections.abc import Callable

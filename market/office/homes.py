@@ -31,7 +31,7 @@ class HomeState(StrEnum):
 
 
 class FoundHome(msgspec.Struct, frozen=True, kw_only=True):
-    """A row of the table.
+    """One home in a search result.
 
     Fields
     ------
@@ -49,7 +49,7 @@ class FoundHome(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class FoundHomes(msgspec.Struct, frozen=True):
-    """The rows by the homes' names, and why some of their columns are empty."""
+    """The search result, sorted by home, and the errors that left some of its columns empty."""
 
     homes: list[FoundHome]
     problems: list[str]

@@ -46,9 +46,9 @@ class Move(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class MeterChange(msgspec.Struct, frozen=True, kw_only=True):
-    """A meter that counts from `at` on; a time without an offset is by the market's clock.
+    """A reported meter change: `meter` counts from `at` on, which without an offset is local time.
 
-    A feed-in meter without an ID is none: the main meter then counts both directions.
+    With `feed_in` and an empty `meter`, the feed-in meter is removed: the main one counts both directions.
     """
 
     home: str
@@ -67,7 +67,7 @@ class MeterTime(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Tenancy(msgspec.Struct, frozen=True, kw_only=True):
-    """A home's days and meters; one whose move-in `is_taken_back` has no day."""
+    """A home's first day, last day and meters; `is_taken_back` if its move-in was cancelled."""
 
     home: str
     since: date | None
@@ -178,7 +178,7 @@ def tenancy_of(home: Household, calendar: SlotCalendar) -> Tenancy:
 
 
 def next_tenant(known: Mapping[str, Household], home: Household, calendar: SlotCalendar) -> Household | None:
-    """Return the home that has a home's meter after it."""
+    """Return the next tenant: the first home to take over `home`'s meter after it has left, or None."""
     later = [each for each in known.values() if _follows(home, each, calendar) and not _is_taken_back(each)]
     return min(later, key=lambda each: each.since or date.min, default=None)
 
@@ -233,7 +233,7 @@ def _moved(reported: Move, calendar: SlotCalendar, known: Mapping[str, Household
 
 
 def _with_later_meters(old: Household, new: Household, from_s: int) -> Household:
-    """Return a tenant who stays longer, with the changes that were entered for the next one alone."""
+    """Return `old`, who stays longer, with the meter changes entered for the next tenant from `from_s`."""
     if not (later := [each for each in new.former_meters if each.until_s >= from_s]):
         return old
     former = (*(each for each in old.former_meters if each.until_s < from_s), *later)
@@ -241,7 +241,7 @@ def _with_later_meters(old: Household, new: Household, from_s: int) -> Household
 
 
 def _with_meter(home: Household, meter: str, at_s: int, *, feed_in: bool) -> Household:
-    """Return a home with a meter from a time on."""
+    """Return a copy of a home whose main or feed-in meter is `meter` from `at_s` on."""
     former = [each for each in home.former_meters if each.feed_in == feed_in]
     meters = [*(each.meter for each in former), home.feed_in_meter if feed_in else home.meter]
     since = dict(zip([0, *(each.until_s for each in former)], meters, strict=True))

@@ -86,7 +86,7 @@ class ImportRoster:
         return found[0].home if found else ""
 
     def new_name(self) -> str:
-        """Return a pseudonym that nobody has."""
+        """Return the next unused pseudonym, such as home0007."""
         return next(self._free)
 
     def namesake(self, customer: Customer) -> str | None:
@@ -94,7 +94,7 @@ class ImportRoster:
         return self._by_person.get((customer.name, *customer.address)) if customer.address else None
 
     def problems_of_home(self, home: Household, before: Household | None) -> Iterator[CellProblem]:
-        """Yield why a new or changed home would rewrite the past, or take another's meter."""
+        """Yield a problem for each cell that would change billed days, or take another home's meter."""
         for column in METERS:
             meter = getattr(home, column)
             if meter in self._padded and meter not in self._by_meter:
@@ -128,7 +128,7 @@ class ImportRoster:
                 )
 
     def is_billed_afterwards(self, home: Household) -> bool:
-        """Tell whether a new home takes part on days of the market that are over."""
+        """Tell whether a new home's first day lies in the market's past, so that past days get bills."""
         return max(home.since or date.min, self._opened) < self._today
 
     def problems_of_mandate(self, name: str, customer: Customer) -> Iterator[CellProblem]:

@@ -33,10 +33,10 @@ class HostedServices:
         return list(found.values())
 
     async def baselines(self, homes: Sequence[Household], event: GridEvent, /) -> list[Baseline | None]:
-        """Return each home's baseline that an event names."""
+        """Return each home's baseline for a grid event; None for a home without one."""
         found = self.records.baselines(event.baselines.digest)
         return [found.get(each.home) for each in homes]
 
     async def promise(self, home: Household, request: SetPromise, /) -> None:
-        """Change a home's promise."""
+        """Submit a home's promise for a grid event to the ledger, signed by its agent."""
         await self.agent(home.home).submit("services:promise", request, Promise)

@@ -45,7 +45,7 @@ class SimulatedHouses(Houses, Protocol):
 
     @property
     def ends_s(self) -> int:
-        """When their measurements end, Unix seconds."""
+        """The end of the measured data that the simulation runs on, Unix seconds."""
         ...
 
     async def counted_wh(self, homes: Sequence[Household], start_s: int, /) -> Mapping[str, int]:
@@ -57,11 +57,11 @@ class SilentHouses:
     """Homes without a link to devices: their agents plan from meter readings, and control nothing."""
 
     def devices(self, _home: Household, _state: DeviceState, _at_s: int, /) -> None:
-        """Open nothing."""
+        """Return None, because these homes have no device link."""
 
 
 class Hosting:
-    """The agents of hosted homes, which share a ledger and a store, and follow the live balance."""
+    """Runs the agents of hosted homes: links them to their devices, steers those, and replans each slot."""
 
     def __init__(
         self, ledger: Ledger, store: Records, houses: Houses, clock: Clock, tasks: Supervisor | None = None
@@ -76,7 +76,7 @@ class Hosting:
         self._ticks = Stopwatch(self._tasks, judge_ticks, rounds=TICKS_JUDGED)
 
     def agents_of(self, homes: Sequence[Household]) -> list[Agent]:
-        """Return the agents of homes, in their order."""
+        """Return one agent for each home, in the same order; create those that do not exist yet."""
         for home in homes:
             if home.home not in self._agents:
                 self._agents[home.home] = Agent(home, self._ledger, self._store)
@@ -151,7 +151,7 @@ class Hosting:
             self._keep_counted(await houses.counted_wh(homes, start_s), start_s)
 
     def _keep_counted(self, counted_wh: Mapping[str, int], start_s: int) -> None:
-        """Add a slot to the day of each simulated meter; earlier slots that it did not count are missing."""
+        """Store each simulated meter's reading of one slot; earlier slots without one are marked missing."""
         midnight, place = self._ledger.calendar.place(start_s)
         measured, missing = int(Quality.MEASURED), int(Quality.MISSING)
         for some in in_chunks(list(counted_wh)):
@@ -169,7 +169,7 @@ class Hosting:
         return self._linked_as.get(agent.household.home) != agent.household
 
     def _link(self, agents: Sequence[Agent], at_s: int) -> None:
-        """Link agents to their devices anew, as far as their homes consent."""
+        """Close the agents' device links, and reopen those of homes that consent to device access."""
         for agent in agents:
             agent.stop()
             self._linked_as[agent.household.home] = agent.household

@@ -41,7 +41,7 @@ def open_transformer(settings: MarketSettings, folder: Path) -> Devices | None:
 
 
 class LiveBalance:
-    """Makes the community's signal in each tick of the hosted agents.
+    """Computes the community's power balance in each tick, as the signal that agents follow.
 
     Attributes
     ----------
@@ -55,7 +55,7 @@ class LiveBalance:
         self._may_have_rows, self._tasks = True, tasks or Supervisor()
 
     def expect(self, homes: Sequence[Household]) -> None:
-        """Take note of the homes that take part now; those with their own agent may report."""
+        """Set the homes whose reports are accepted: those of `homes` that run their own agent."""
         self._at_home = {each.home: each for each in homes if not each.is_hosted}
 
     def signal(self, agents: Sequence[Agent], at_s: int) -> Signal | None:

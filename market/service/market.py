@@ -121,7 +121,7 @@ class Market:
         return self.settings.calendar.place(at_s)
 
     def tariffs(self, starts: range) -> list[SlotTariff]:
-        """Return what energy costs each home in slots to come."""
+        """Return each home's tariff for the slots that begin at `starts`."""
         return tariffs_of(self.tariff, self.homes, starts)
 
     async def trades(self, day: date, homes: Sequence[Household] | None = None) -> Ints:
@@ -191,12 +191,12 @@ class HostedLedger:
 
     @property
     def services(self) -> HostedServices:
-        """The grid operator's events."""
+        """The hosted homes' access to grid events, baselines and promises."""
         market = self._market
         return HostedServices(market.town, market.records, market.reader, market.agent)
 
     def tariffs(self, homes: Sequence[Household], starts: range, /) -> list[SlotTariff]:
-        """Return what energy costs each home in slots."""
+        """Return each home's tariff for the slots that begin at `starts`."""
         return tariffs_of(self._market.tariff, homes, starts)
 
     async def trades(self, homes: Sequence[Household], day: date, /) -> Ints:
@@ -208,7 +208,7 @@ class HostedLedger:
         return await self._market.plans(day, homes)
 
     async def shared_prices(self, day: date, /) -> FloatArray | None:
-        """Return the price between neighbours where they balance, (T,) per kWh."""
+        """Return a day's price between neighbours for slots in which supply meets demand, (T,) per kWh."""
         if self._prices[0] != day:  # a day's session ends before it begins
             prices = shared_prices_of(await self._market.period(day))
             self._prices = None if prices is None else day, prices

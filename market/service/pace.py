@@ -56,7 +56,7 @@ def judge_ticks(taken_s: Collection[float]) -> Check:
 
 
 class Stopwatch:
-    """Times work that recurs, and keeps the check that `judge` makes of its last `rounds`."""
+    """Times recurring work, and reports the check that `judge` makes of the last `rounds` durations."""
 
     def __init__(
         self,

@@ -175,7 +175,7 @@ class KeyRenewal:
         return outcome
 
     async def _move(self, name: str, home: Household | None, pending: Path, *, keeps_others: bool) -> None:
-        """Bind a party to a pending certificate, bring its agents along, and put the file in place."""
+        """Bind a party to its pending certificate, authorise its agents again, and install the file."""
         new = ClientIdentity(self._town.member(name).key, load_pem(pending))
         binding = Binding(party_id=self._town.party(name), client_id=new.client_id)
         await submit_once(self.registrar, "registry:replace_client", binding)
@@ -208,7 +208,7 @@ class KeyRenewal:
                 await client.submit("registry:authorise_agent", again)
 
     async def _bound_to(self, name: str, new: ClientIdentity) -> str | None:
-        """Return the certificate through which a party acts; None if it has never acted."""
+        """Return the ID of the certificate that the ledger binds a party to; None if it has never acted."""
         asked = Binding(party_id=self._town.party(name), client_id=new.client_id)
         try:
             await self.registrar.acting_as(new).evaluate("registry:read_standing", asked, CertificateStanding)

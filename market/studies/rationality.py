@@ -62,13 +62,13 @@ class GainReport(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def settle_fixed(operating: FloatArray, trade_kwh: FloatArray, price_per_kwh: npt.ArrayLike) -> Settlement:
-    """Return all net trades (N, T) billed at a fixed price, one number or (T,), $/kWh."""
+    """Return each home's costs if its net trades (N, T) are billed at a fixed price, scalar or (T,) $/kWh."""
     prices = np.broadcast_to(np.asarray(price_per_kwh, dtype=np.float64), trade_kwh.shape[1:])
     return Settlement(operating, trade_kwh @ prices)
 
 
 def settle_clearing(operating: FloatArray, trade_kwh: FloatArray, mu_per_kwh: FloatArray) -> Settlement:
-    """Return all net trades (N, T) billed at the dual price of each slot, (T,), $/kWh."""
+    """Return each home's costs if its net trades (N, T) are billed at each slot's dual price, (T,) $/kWh."""
     return Settlement(operating, trade_kwh @ mu_per_kwh)
 
 

@@ -93,7 +93,7 @@ class ReplayClock:
         self._engine: SoloEngine | None = None
 
     async def drive(self, engine: SoloEngine) -> None:
-        """Make a ledger follow each jump; after a restart, skip ahead to the ledger's time."""
+        """Attach a solo ledger that follows each jump; after a restart, skip ahead to its time."""
         self._engine = engine
         self._now_ns = max(self._now_ns, engine.resumed_at_s * NS)
         await self.wait_until(engine.resumed_at_s)
@@ -103,7 +103,7 @@ class ReplayClock:
         return 0 if self._engine is None else self._engine.latest()[0]
 
     def ns(self) -> int:
-        """Return Unix nanoseconds, for a ledger."""
+        """Return the simulated time in Unix nanoseconds, as the solo engine reads it."""
         return self._now_ns
 
     def seconds(self) -> float:
@@ -115,7 +115,7 @@ class ReplayClock:
         return time_s
 
     async def wait_until(self, time_s: int) -> None:
-        """Move to `time_s`, never back, and wait for the ledger's timers up to then."""
+        """Advance the clock to `time_s`, never back, and wait until the ledger has run its due timers."""
         ahead_s = time_s - self.seconds()
         if ahead_s > 0:
             if self._speed and time_s > self._slow_from_s:

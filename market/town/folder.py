@@ -92,7 +92,7 @@ class Town:
 
     @classmethod
     def create(cls, path: Path, settings: str, *, now_s: int, membership: Membership | None = None) -> "Town":
-        """Make a new folder with the text of its settings, keys and an empty ledger.
+        """Create a market folder with keys and an empty ledger; `settings` is the text of `market.toml`.
 
         A `membership` puts it on a network instead, under the organisation's own authority.
 
@@ -183,17 +183,17 @@ class Town:
 
     @property
     def records_url(self) -> str:
-        """Where the utility's records are."""
+        """The database URL of the utility's records."""
         return self.settings.databases.records or f"sqlite:///{self.path.resolve() / 'records.db'}"
 
     @property
     def views_url(self) -> str:
-        """Where the read model is."""
+        """The database URL of the read model."""
         return self.settings.databases.views or f"sqlite:///{self.path.resolve() / 'views.db'}"
 
     @property
     def accounts_url(self) -> str:
-        """Where the portal's accounts are; keep and back them up like the records."""
+        """The database URL of the portal's accounts; back them up like the records."""
         return self.settings.databases.accounts or f"sqlite:///{self.path.resolve() / 'accounts.db'}"
 
     @property
@@ -219,7 +219,7 @@ class Town:
         return found
 
     def sharing_key(self) -> SharingKey:
-        """Read how the community shares on days to come; raise `BillingError`."""
+        """Read the sharing key for days not yet opened, or the default key; raise `BillingError`."""
         return read_key(self.path / self.settings.sharing) if self.settings.sharing else SharingKey()
 
     def party(self, name: str) -> str:
@@ -237,7 +237,7 @@ class Town:
         return f"{name}-{self.secret_of(name)[:8]}"
 
     def member(self, name: str) -> ClientIdentity:
-        """Return the identity of an officer or a home."""
+        """Load the key and certificate of an officer or a home."""
         return ClientIdentity.load(self.keys / name)
 
     def grid_operator(self) -> ClientIdentity:

@@ -52,7 +52,7 @@ class Heartbeat(msgspec.Struct, kw_only=True):
 
 
 def file_of(town: Town, name: str) -> Path:
-    """Return where a heartbeat, or the last list of checks, is kept."""
+    """Return the path `run/NAME.json` of a heartbeat, or of the last list of checks."""
     return town.path / "run" / f"{name}.json"
 
 
@@ -92,7 +92,7 @@ def _make_folder(folder: Path) -> None:
 
 @contextmanager
 def beating(town: Town, process: Process, tasks: Supervisor) -> Iterator[Heartbeat]:
-    """Write a process's heartbeat while the context lasts; the caller fills in what it learns of the ledger.
+    """Write a process's heartbeat while the context lasts; the caller may set its gateways and clock.
 
     A thread writes it, because planning many homes blocks the event loop for minutes.
     """

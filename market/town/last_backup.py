@@ -48,7 +48,7 @@ def note_backup(town: Town, *, made_at_s: int, last_invoice: int) -> None:
 
 
 def check_backup(town: Town, *, now_s: int) -> Iterator[Check]:
-    """Yield the age of the last backup, and whether invoices are held since a restore."""
+    """Yield the check of the last backup's age, and a warning if a restore still holds invoices back."""
     yield BACKUP.judge(lambda: _age(town, now_s))
     if (since_s := read_gap(town.invoices).held_since_s) is not None:
         yield RESTORE.warning("invoices are held since the restore", since_s=min(since_s, now_s))

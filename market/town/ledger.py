@@ -60,7 +60,7 @@ def extend_certificate(town: Town) -> None:
 
 
 def endpoint_of(town: Town) -> Endpoint:
-    """Return how to reach the ledger of a market that runs in another process, also of a simulation."""
+    """Return the endpoint of the ledger of a market or simulation that runs in another process."""
     settings, own = town.settings.ledger, town.ledger().tls_path / "tls-ca.pem"
     roots = load_roots(town.path / settings.gateway_ca if settings.gateways else own)
     beat = read_heartbeat(town, "service") if town.is_simulated else None

@@ -60,14 +60,14 @@ def earliest_day(today: date) -> date:
 
 
 def named(known: Mapping[str, Household], name: str) -> Household:
-    """Return a home; raise `ChangeRefused` if there is none of this name."""
+    """Look up a home by name; raise `ChangeRefused` if there is none."""
     if name not in known:
         raise ChangeRefused(RefusalReason.NO_HOME, home=name)
     return known[name]
 
 
 def with_days(home: Household, *, until: date | None, since: date | None = None) -> Household:
-    """Return a home with another last day, and first day if one is given; raise `ChangeRefused`."""
+    """Return a copy of a home with a new last day, and first day if given; raise `ChangeRefused`."""
     since = since or home.since
     if since and until and (since - until).days > 1:
         raise ChangeRefused(RefusalReason.ENDS_BEFORE, home=home.home, until=until, since=since)
@@ -152,7 +152,7 @@ def reassign(
 
 
 def _release(rows: DayRows, home: str, periods: Sequence[MeterPeriod], slots: range) -> None:
-    """Set all of a home's readings aside; estimates are made anew."""
+    """Detach a day's readings from a home, and keep them as unassigned; its estimates are deleted."""
     for source in (Source.ESTIMATE, Source.FEED_IN_ESTIMATE):
         rows.pop(Owner(source, home), None)
     for source in DEVICES:  # they are never another home's
@@ -216,7 +216,7 @@ def keep_readings(
 def _give(
     rows: DayRows, home: str, period: MeterPeriod, reading: Reading, slots: range, *, replaces: bool = True
 ) -> Reading:
-    """Give a home the slots of a meter's period, and return the others."""
+    """Store the slots of a reading that lie in a meter's period for a home; return the other slots."""
     own, rest = _split(reading, period, slots)
     if period.feed_in:  # files may label feed-in as consumption
         own = Reading(net_wh=[-abs(wh) for wh in own.net_wh], quality=own.quality)
@@ -225,7 +225,7 @@ def _give(
 
 
 def _split(reading: Reading, period: MeterPeriod, slots: range) -> tuple[Reading, Reading]:
-    """Return a reading's slots within a period, and those outside; each lacks the other's."""
+    """Split a reading into the slots within a period and those outside; the gaps are marked missing."""
     first, end = ((at_s - slots.start) // slots.step for at_s in (period.start_s, period.end_s))
     rows = reading.net_wh, reading.quality or [Quality.ESTIMATED] * len(reading.net_wh)
     inside, outside = [], []

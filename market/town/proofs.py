@@ -43,7 +43,7 @@ LINEAGE_KEPT: Final = Task(
 
 
 def sealed_tariff(town: Town, day: date, spot: SpotPrices | None) -> str:
-    """Return the tariff under which a day was opened, sealed; with its final spot prices, if it has any."""
+    """Return a day's tariff, with any `spot` prices, as the text whose hash the ledger keeps."""
     return seal((town.tariffs.of_day(day) or town.stated_tariff()).with_spot(spot), day)
 
 
@@ -117,7 +117,7 @@ async def update_lineage(town: Town, client: AsyncClient) -> None:
 
 
 async def keep_lineage(town: Town, client: AsyncClient, tasks: Supervisor) -> None:
-    """Follow a network's validators without end; those of a solo ledger never change."""
+    """Keep the stored history of a network's validators up to date; a solo ledger returns at once."""
 
     async def look() -> None:
         while (await client.describe()).height < FIRST_PROVABLE:  # a new network has nothing to prove yet

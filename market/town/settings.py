@@ -47,7 +47,7 @@ class _Section(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
 
 
 class LedgerSettings(_Section, frozen=True, kw_only=True):
-    """The ledger: one inside the service, or with `gateways` that of a network.
+    """The `[ledger]` section: a ledger inside the service, or with `gateways` that of a network.
 
     Fields
     ------
@@ -74,7 +74,7 @@ class DatabaseSettings(_Section, frozen=True, kw_only=True):
 
 
 class DaySettings(_Section, frozen=True, kw_only=True):
-    """When a day's duties are due.
+    """The `[day]` section: when the session, bills and invoices are due.
 
     Fields
     ------
@@ -92,7 +92,7 @@ class DaySettings(_Section, frozen=True, kw_only=True):
 
 
 class TradingSettings(_Section, frozen=True, kw_only=True):
-    """How homes trade.
+    """The `[trading]` section: how homes plan, trade and are settled.
 
     Fields
     ------
@@ -204,7 +204,7 @@ class MarketSettings(_Section, frozen=True, kw_only=True):
 
     @property
     def market_id(self) -> str:
-        """The market in whose order books the homes trade; a utility's own has its name."""
+        """The ID of the market whose order books the homes use; by default the organisation's name."""
         return self.trading.market or self.organisation
 
     @property

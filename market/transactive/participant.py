@@ -77,7 +77,7 @@ class Group(Protocol):
 
 
 class Standing(StrEnum):
-    """The result of a day's session for one participant."""
+    """Whether a day's session gave a participant a plan, or why not."""
 
     PLANNED = "planned"
     TOO_FEW = "too-few"

@@ -56,7 +56,7 @@ class Office:
 
     @property
     def today(self) -> date:
-        """The market's day."""
+        """The market's local date at `now_s`."""
         return self.town.settings.calendar.day(self.now_s)
 
 
@@ -68,7 +68,7 @@ class MorePrices:
     fetched: dict[date, DayPrices] = field(default_factory=dict)
 
     def of_day(self, day: date, /) -> Ints | None:
-        """Return the prices that a day is billed by."""
+        """Return a day's spot prices, nano per Wh, fetched or stored; None if it has none."""
         return self.fetched[day].nano_per_wh if day in self.fetched else self.kept.of_day(day)
 
     expected = of_day

@@ -1,4 +1,4 @@
-"""The invoices that a run would write, over all months that it looks at; nothing here stores anything."""
+"""Compute the invoices and corrections that a run would write; nothing here stores anything."""
 
 import asyncio
 from collections.abc import Callable, Iterator, Sequence
@@ -168,7 +168,7 @@ def _left_out(office: Office, issuer: Issuer, found: TownMonth, *, is_by_hand: b
 
 
 def _unpaid(issuer: Issuer, customers: Customers, through: date) -> Iterator[Pending]:
-    """Yield the earnings that homes which have left still have in their accounts."""
+    """Yield the credit that is still to be paid out to each home that has left."""
     for home, sent in sorted(issuer.sent.items()):
         until = customers.homes[home].until if home in customers.homes else None
         if sent and until and until < months_later(through, 1) and sent[-1].payment.credit_cents > 0:

@@ -109,7 +109,7 @@ class Invoicing:
 
     @property
     def is_busy(self) -> bool:
-        """Whether work has begun and not ended."""
+        """Whether an invoice task is running or queued."""
         return bool(self._tasks)
 
     def begin(self, work: Callable[[], Awaitable[None]]) -> None:
@@ -127,7 +127,7 @@ class Invoicing:
         task.add_done_callback(self._tasks.discard)
 
     async def ended(self) -> None:
-        """Return once all work has ended."""
+        """Wait until all invoice tasks have ended."""
         while self._tasks:
             await asyncio.wait(self._tasks)
 

@@ -128,7 +128,7 @@ class RunReport(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def last_run(town: Town) -> RunReport | None:
-    """Return the last run that has written, or begun to; raise `BillingError` if its file is damaged."""
+    """Return the report of the last run, finished or not, or None; raise `BillingError` if it is damaged."""
     file = town.invoices / LAST_RUN
     try:
         return msgspec.json.decode(file.read_bytes(), type=RunReport)
@@ -161,7 +161,7 @@ def note_change(town: Town, records: Records, day: date) -> None:
 
 
 def last_change(town: Town) -> bytes | None:
-    """Return a mark of the newest change that no run has seen; None if there is none."""
+    """Return the token that `note_change` last wrote; None if a run has handled it since."""
     try:
         return (town.invoices / CHANGED).read_bytes()
     except FileNotFoundError:

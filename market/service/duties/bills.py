@@ -133,7 +133,7 @@ async def _absent_but_billed(
 
 
 def _some(names: Sequence[str]) -> str:
-    """Return the first of many names, and how many others there are."""
+    """Join the first `MOST_NAMED` names with commas, and add the count of the rest."""
     more = len(names) - MOST_NAMED
     return ", ".join(names[:MOST_NAMED]) + (f" and {more:,} more" if more > 0 else "")
 

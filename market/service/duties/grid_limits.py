@@ -17,7 +17,7 @@ LIMITS: Final = Concern(
 
 
 async def check_limits(market: Market, at_s: int) -> list[str]:
-    """Bring the check up to date for the rest of a day and the next; return the next day's problems."""
+    """Check plans against grid limits from `at_s` to the end of tomorrow; return tomorrow's problems."""
     today, problems, latest = market.day(at_s), [], []
     for day in (today, today + timedelta(days=1)):
         slots = market.slots_of(day)

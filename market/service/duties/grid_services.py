@@ -41,7 +41,7 @@ KEPT_S: Final = 400 * DAY_S
 
 
 async def keep_baselines(market: Market) -> None:
-    """Fix baselines if a programme lacks recent ones; a ledger failure is only logged."""
+    """Compute new baselines if a grid programme lacks recent ones; a ledger failure is only logged."""
     try:
         board = await read_board(market.reader, market.settings.organisation)
         is_stale = board.baselines is None or board.baselines.fixed_s < market.clock.seconds() - STALE_S
@@ -52,7 +52,7 @@ async def keep_baselines(market: Market) -> None:
 
 
 async def serve_grid(market: Market) -> list[DutyResult]:
-    """Prove the events that are over, and fix new baselines; return a result for each event."""
+    """Prove delivery for the grid events of past days, and renew baselines; return each event's result."""
     board = await read_board(market.utility, market.settings.organisation)
     now_s = market.clock.seconds()
     over = [each for each in board.events if market.slots_of(market.day(each.start_s)).stop <= now_s]
@@ -111,7 +111,7 @@ def _make_baselines(
 async def proof_of(
     client: LedgerClient, records: Records, settings: MarketSettings, event: GridEvent
 ) -> Prove:
-    """Return an event's proof by the baselines that it names and the readings that the ledger has billed.
+    """Build the proof of each home's delivery in a grid event, from its baseline and its billed readings.
 
     The client is the utility's, or an auditor's.
 

@@ -51,7 +51,7 @@ class Morning:
 
     @property
     def yesterday(self) -> date:
-        """The day that is billed for the first time."""
+        """The day before `today`, which this morning bills for the first time."""
         return self.market.day(self.event.subject_s)
 
 
@@ -87,7 +87,7 @@ async def _estimate_savings(morning: Morning) -> None:
 
 
 async def _mark_private_trades_due(morning: Morning) -> None:
-    """Read the declared private trades, and mark the days for billing whose bills do not match them."""
+    """Read the declared private trades, and mark each day whose bills differ from them for billing again."""
     market = morning.market
     with declared_trades(market.town) as declared:
         morning.private_trades = declared.list_complete() if declared else []

@@ -117,7 +117,7 @@ async def _stated_tariff(market: Market) -> Tariff:
 
 
 async def _open_day(market: Market, day: date, stated: Tariff | None) -> bool:
-    """Open a day under the stated tariff if that has begun, else the last; tell whether it changed."""
+    """Open a day under `stated` if that is valid by then, else the last tariff; tell whether it changed."""
     town, settings = market.town, market.settings
     kept = town.tariffs.newest()
     tariff = stated if stated and stated.valid_from <= day else kept or town.stated_tariff()
@@ -154,7 +154,10 @@ async def _open_day(market: Market, day: date, stated: Tariff | None) -> bool:
 
 
 async def set_book_prices(market: Market, day: date, tariff: Tariff) -> None:
-    """Open a day's order books, if the utility has its own; under rules 1 not at a negative price."""
+    """Open a day's order books at the tariff's prices, if the utility runs its own books.
+
+    Under rules 1, a day with a negative feed-in price gets none.
+    """
     slots = market.slots_of(day)
     prices = tariff.prices(slots)
     if market.settings.market_id != market.settings.organisation:
@@ -185,7 +188,7 @@ def _book(market: Market) -> OpenMarket:
 
 
 def _present(market: Market, households: Sequence[Household]) -> dict[str, float]:
-    """Return the homes that belong on the ledger, with their kW; one stays until its last day is billed."""
+    """Return the connection limit, kW, of each home that is to be registered; a leaver stays one more day."""
     yesterday = market.day(int(market.clock.seconds())) - timedelta(days=1)
     return {
         each.home: each.connection_kw for each in households if each.until is None or each.until >= yesterday
@@ -193,7 +196,7 @@ def _present(market: Market, households: Sequence[Household]) -> dict[str, float
 
 
 async def _match_homes(market: Market) -> None:
-    """Bring the ledger in line with the records: register, update and close homes."""
+    """Register, update and close homes on the ledger, so that its registry matches the records."""
     registrar = market.member("registrar")
     asked = PageOfHomes(organisation=market.settings.organisation, limit=1_000)
     listed = list_all_async(registrar, "registry:list_homes", asked, Home)
@@ -227,10 +230,12 @@ def _limit_wh(household: Household) -> int:
 
 
 def usual_mandate(household: Household, tariff: Tariff, *, now_s: int) -> Mandate:
-    """Return a new agent's limits: the grid connection limit, at up to ten times the utility's price.
+    """Return a new agent's default mandate: up to the grid connection limit, at a capped price.
 
-    Where feeding in can cost money, the agent may pay as much to sell. Spot prices are not known ahead, so
-    they count as at least `SPOT_NANO_PER_WH`.
+    The cap is ten times the tariff's price for buying from the utility at `now_s`; if the coming week has a
+    price of zero or less, ten times the week's largest absolute price. Spot prices are not known ahead, so
+    they count as at least `SPOT_NANO_PER_WH`. Where feeding in can cost money, the agent may pay up to the
+    cap to sell.
     """
     week = tariff.prices_at(tariff.with_spot(None).nearest(range(now_s, now_s + AHEAD * DAY_S, 3_600)))
     price = int(week.utility[0] if week.utility.min() > 0 else np.abs(week.utility).max())

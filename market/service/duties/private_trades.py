@@ -32,7 +32,7 @@ def declared_trades(town: Town) -> Iterator[DeclaredTrades | None]:
 
 
 def trades_of_day(market: Market, trades: Sequence[PrivateTrade], day: date) -> list[PrivateTrade]:
-    """Return the private trades that count on a day, without those whose seller here is not billed.
+    """Return a day's private trades, except those sold by a home that this utility does not bill that day.
 
     Else a home that has left could sell to a neighbour what the utility delivers, and nobody would pay.
     """

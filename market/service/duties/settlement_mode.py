@@ -12,12 +12,12 @@ from market.town.settings import TradingSettings
 
 
 def plans_only(trading: TradingSettings, period: Period) -> bool:
-    """Tell whether a day's session only plans; one that was opened under rules 1 trades firmly."""
+    """Tell whether a day's session makes plans instead of firm trades; never for a day under rules 1."""
     return trading.settlement == "metered" and bool(period.by_meter)
 
 
 async def with_community_price(market: Market, period: OpenPeriod) -> OpenPeriod:
-    """Return a new day with the community price, where the settings and the ledger's rules give one.
+    """Return the request to open a day with the community price switched on, if settings and rules allow.
 
     A market that only shares keeps its even split, and a key with a fixed price keeps that.
     """
@@ -37,7 +37,7 @@ async def change_over(market: Market, day: date) -> list[str]:
 
 
 def describe_days(trading: TradingSettings, periods: Mapping[date, Period | None]) -> list[str]:
-    """Say how the first open day is settled, and from which days on that changes."""
+    """Return a sentence on how the first open day is settled, and one for each later change of mode."""
     days = [(day, _describe(trading, period)) for day, period in periods.items() if period is not None]
     changes = [f"from {day} on {after}" for (_, before), (day, after) in pairwise(days) if after != before]
     return [days[0][1], *changes] if days else []

@@ -62,7 +62,10 @@ async def set_prices(market: Market) -> list[str]:
 
 
 async def await_prices(market: Market, day: date) -> list[str]:
-    """Say which spot prices a day has, if any; raise `PricesAwaited` while its session must wait for them."""
+    """Set a day's spot prices if they are due, and return notes on their source for the journal.
+
+    Raises `PricesAwaited` while the day's session must wait for them.
+    """
     kept = market.town.spot_prices
     notes = await _set_day(market, day) if day in kept.waiting_days() else []
     found = kept.read(day)

@@ -1,4 +1,4 @@
-"""Duties as programs see them: the entries of `DUTIES` and `write_invoices` return a note as a string.
+"""Convert between `DutyResult` and the strings that `DUTIES` and `write_invoices` return to programs.
 
 Only this border uses strings. Behind it, duties return a `DutyResult`.
 """
@@ -24,14 +24,14 @@ def as_text(result: DutyResult) -> str:
 
 
 def result_of(note: str | None) -> DutyResult:
-    """Return the result behind a note; a program's own duty that returns a plain string or None is done."""
+    """Return the `DutyResult` that `as_text` put in a note; a plain string or None counts as done."""
     return note.result if isinstance(note, _Note) else DutyResult(note or "")
 
 
 def returning_text(
     duty: Callable[[Market, Event], Awaitable[DutyResult]],
 ) -> Callable[[Market, Event], Awaitable[str]]:
-    """Return a duty in the form that `DUTIES` holds."""
+    """Wrap a duty so that it returns its note as a string, as the entries of `DUTIES` do."""
 
     async def perform(market: Market, event: Event) -> str:
         return as_text(await duty(market, event))

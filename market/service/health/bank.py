@@ -22,7 +22,7 @@ STATEMENTS: Final = Concern(
 
 
 def check_bank(moment: CheckMoment) -> Iterator[Check]:
-    """Yield whether statements are overdue; nothing before the first bank files."""
+    """Yield the check for overdue bank statements; nothing before the first bank files."""
     folder = moment.town.invoices
     if (folder / BANK).is_dir() and (moment.last or not moment.town.is_simulated):  # else no day is known
         parts = (folder / name for name in (BANK, ISSUED, COUNTED))

@@ -56,7 +56,7 @@ METER_FILES: Final = Concern(
 
 
 def check_files(moment: CheckMoment) -> Iterator[Check]:
-    """Yield the checks that need no database and no ledger."""
+    """Yield the checks of disks, certificates, backup, tariff, spot prices and refused meter files."""
     town = moment.town
     folders = (town.path, town.path / "ledger", town.invoices, town.inbox)
     yield check_disks(Part.MARKET, filter(Path.is_dir, folders))  # each may be a disk of its own

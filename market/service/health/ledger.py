@@ -160,7 +160,7 @@ def _certificate_ends_s(gateway: str) -> int | None:
 
 
 def _lag_s(found: Description) -> float:
-    """Return how far the ledger's time is behind this machine's clock; it goes on at rest."""
+    """Return how far the ledger's time, which advances even at rest, is behind this machine's clock, s."""
     clock = found.market_clock
     return time.time() - (found.block_time_s if clock is None else clock.machine_s(found.block_time_s))
 
@@ -226,7 +226,7 @@ def _gone_on(client: Client, before: Description) -> Description | None:
 
 
 def _locked_out(utility: Client) -> Iterator[Check]:
-    """Tell if the ledger no longer takes this folder's certificates, as after a restore elsewhere."""
+    """Yield a failing check if the ledger refuses this folder's certificates as replaced or revoked."""
     try:
         utility.evaluate("governance:read_validators", None, Validators)
     except Refused as refused:

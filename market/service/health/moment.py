@@ -32,7 +32,7 @@ class CheckMoment:
 
     @property
     def market_s(self) -> int:
-        """The market's own time: a simulation stands at its last duty, and a test ledger has its clock."""
+        """The market's time, Unix seconds: a simulation's last duty, a test ledger's clock, or `now_s`."""
         if self.town.is_simulated and self.last is not None:
             return self.last.at_s
         clock = None if self.service is None else self.service.clock
@@ -48,11 +48,11 @@ class CheckMoment:
         return local_time(at_s, self.town.settings.zone).date()
 
     def shown(self, at_s: int) -> str:
-        """Return a time as the market's clock shows it."""
+        """Format a time as YYYY-MM-DD HH:MM in the market's time zone."""
         return f"{local_time(at_s, self.town.settings.zone):%Y-%m-%d %H:%M}"
 
 
 def some_of(names: Sequence[object]) -> str:
-    """Name the first few, and count the others."""
+    """Join the first `NAMED` names with commas, and add the count of the rest."""
     more = len(names) - NAMED
     return ", ".join(map(str, names[:NAMED])) + (f" and {more} more" if more > 0 else "")

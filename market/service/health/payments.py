@@ -25,7 +25,7 @@ PAYMENTS: Final = Concern(
 
 
 def check_payments(moment: CheckMoment, records: Records) -> Iterator[Check]:
-    """Yield which payments wait, and why; nothing before the first bank files."""
+    """Yield the check for payments that are in no bank file yet; nothing before the first bank files."""
     folder = moment.town.invoices
 
     def probe() -> Check:

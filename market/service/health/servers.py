@@ -45,7 +45,7 @@ HOLDS: Final = Concern(
 
 
 def check_service(moment: CheckMoment) -> Iterator[Check]:
-    """Yield whether the service runs, and if so how its tasks stand."""
+    """Yield the check that the service runs, and if it does, the checks of its tasks."""
     beat = moment.service
     if moment.is_served:
         if beat is None or beat.has_ended:
@@ -66,7 +66,7 @@ def check_service(moment: CheckMoment) -> Iterator[Check]:
 
 
 def check_portal(moment: CheckMoment) -> Iterator[Check]:
-    """Yield whether the portal runs, and if so how its tasks stand; a market need not have one."""
+    """Yield the check that the portal runs, and the checks of its tasks; nothing if it has never run."""
     beat = read_heartbeat(moment.town, "portal")
     if beat is not None and beat.is_fresh(moment.now_s):
         yield from (PORTAL.ok("runs"), *beat.checks)

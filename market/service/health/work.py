@@ -85,7 +85,7 @@ def failing_duties(town: Town, records: Records) -> list[FailingDuty]:
 
 
 def check_journal(moment: CheckMoment, records: Records) -> Iterator[Check]:
-    """Yield whether duties are done on time, and whether invoices are held back."""
+    """Yield the checks for late or failing duties, and for invoices that are held back."""
     if moment.last is None:
         return
     yield _duties(moment, moment.last, failing_duties(moment.town, records))
@@ -129,7 +129,7 @@ def _duties(moment: CheckMoment, last: Entry, failing: Sequence[FailingDuty]) ->
 def check_days(
     moment: CheckMoment, records: Records, views: Views, homes: Sequence[Household]
 ) -> Iterator[Check]:
-    """Yield whether days were opened, and whether each home has its readings and its bill."""
+    """Yield the checks for days that were not opened, for missing readings, and for missing bills."""
     settings, today = moment.town.settings, moment.today
     first, end = today - timedelta(days=OPEN_DAYS - 1), today + timedelta(days=2)
     totals = views.totals(settings.slots_of(first).start, settings.slots_of(end).start)

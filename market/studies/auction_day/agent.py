@@ -278,14 +278,17 @@ class AuctionAgent:
         self._quoter.learn(served=filled_wh == abs(expected_wh))
 
     async def request(self, slot: int) -> str | None:
-        """Request what the order has not bought; return the request's id, or None if nothing is missing."""
+        """Ask neighbours for offers for the energy that the slot's order left unbought.
+
+        Returns the request's id, or None if no request is made.
+        """
         if self.expected_wh[slot] <= 0 or not self._terms.is_traded(slot):
             return None
         missing_wh = int(self.expected_wh[slot]) - (await self._exposure(slot)).buying_wh
         return await self._requests.request(slot, missing_wh) if missing_wh > 0 else None
 
     async def offer(self, slot: int) -> None:
-        """Offer what the order has not sold to the open requests."""
+        """Answer neighbours' open requests with the energy that the slot's order left unsold."""
         if self.expected_wh[slot] >= 0:
             return
         left_wh = -int(self.expected_wh[slot]) - (await self._exposure(slot)).selling_wh
@@ -297,7 +300,7 @@ class AuctionAgent:
         await self._requests.read_results(slot)
 
     async def check_bill(self, statement: Statement) -> None:
-        """Recompute what the utility has billed for the delivered day, and note what the home pays."""
+        """Check the utility's bill of the delivered day, and record its errors and its cost in `trades`."""
         check = await check_bill(self._client, statement)
         self.trades.missed += [f"bill: {sentence}" for sentence in check.wrong]
         self.trades.deviation_nano = sum(check.costs_nano)

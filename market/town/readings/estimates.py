@@ -27,20 +27,23 @@ MOST_DAYS: Final = 4
 SATURDAY: Final = 5
 
 FLAT_W: Final = 300
-"""About 2,600 kWh in a year."""
+"""The constant load assumed for a home without any data, W; about 2,600 kWh in a year."""
 
 LEAST_NEIGHBOURS: Final = 3
-"""The median of fewer homes would show one of them to the home that is estimated."""
+"""Fewest homes whose median is used as an estimate; fewer would reveal one home's readings."""
 
 
 def estimated_on(settings: MarketSettings, day: date) -> date:
-    """Return the morning on which a day's silent meters are estimated: after the wait, or before invoices."""
+    """Return the day on which a day's missing readings are estimated: after the wait, or on invoice day."""
     invoiced = (day.replace(day=1) + timedelta(days=31)).replace(day=settings.day.invoices_on)
     return min(day + timedelta(days=1 + settings.readings.estimate_after_days), invoiced)
 
 
 def estimate_day(town: Town, records: Records, day: date, *, but: Container[str] = ()) -> list[str]:
-    """Estimate the homes that lack readings on a day, and mark it for billing; return their names."""
+    """Estimate a day's missing readings, except of the homes in `but`; return the homes estimated.
+
+    If there are any, the day is marked for billing.
+    """
     calendar, (known, missing) = town.settings.calendar, readings_of(town, records, day)
     silent, slots = [each for each in missing if each.home not in but], calendar.slots_of(day)
     if not silent:

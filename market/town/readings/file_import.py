@@ -35,7 +35,7 @@ MOST_NAMED: Final = 50
 """Largest number of meters that a note lists; a whole city's file may have many that are not ours."""
 
 UNKNOWN: Final = "no home has the meter"
-"""Never reword this: the inbox finds unknown meters by it in stored notes, also of earlier releases."""
+"""The words that mark an unknown meter in stored notes; the inbox searches for them, so never reword."""
 
 
 @dataclass(slots=True)

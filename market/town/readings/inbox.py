@@ -79,7 +79,7 @@ def _oldest_first(waiting: list[Path]) -> list[Path]:
 
 
 def hand_in(town: Town, records: Records, name: str, content: bytes) -> ImportedFile:
-    """Import an uploaded file at once; a refused one is kept only if it has a meter that is still unknown.
+    """Import an uploaded meter file at once; keep a refused one only if it has an unknown meter.
 
     Its sender has the file and sees the refusal. A copy would be a warning that no page can clear.
     """
@@ -146,7 +146,7 @@ def _plain(name: str) -> str:
 def _take_waiting(
     town: Town, records: Records, file: Path, *, is_old: bool = False, keeps_faulty: bool = True
 ) -> ImportedFile:
-    """Import a file, and move it to `done/` or `refused/` with its note."""
+    """Import a meter file, and move it to `done/` or `refused/` with its note."""
     origin = town.inbox if is_old else file.parent
     try:
         uploaded_by = "" if origin == town.inbox else origin.name

@@ -1,4 +1,4 @@
-"""Silent meters: on which days their homes lack readings, and which of these are estimated."""
+"""Find the homes whose meters sent no readings, with their missing and their estimated days."""
 
 from collections.abc import Iterator
 from datetime import date, timedelta

@@ -40,13 +40,13 @@ class Records(BillRecords, PlanRecords, JournalRecords):
         self._database.close()
 
     def households(self) -> list[Household]:
-        """Return all homes, by name."""
+        """Return all homes, sorted by name."""
         with self._database.reading() as connection:
             return read_households(connection)
 
     @contextmanager
     def transaction(self) -> Iterator[Transaction]:
-        """Change homes and readings together; an exception undoes all of it."""
+        """Open a transaction for changing homes and readings together; an exception rolls it back."""
         with self._database.writing() as connection:
             yield Transaction(connection)
 
@@ -63,7 +63,7 @@ class Records(BillRecords, PlanRecords, JournalRecords):
     def put_households(
         self, homes: Iterable[Household], *, customers: Mapping[str, Customer] | None = None
     ) -> None:
-        """Add homes, or change them; and customers in the same transaction."""
+        """Insert or replace homes, and their customers, in one transaction."""
         with self._database.writing() as connection:
             put_homes(connection, homes, customers or {})
 

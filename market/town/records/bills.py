@@ -152,7 +152,10 @@ class BillRecords(RecordsPart):
             connection.execute(delete(baselines).where(*old))
 
     def archived(self, slot_start_s: int, homes: Sequence[str] | None = None) -> PeriodCopy | None:
-        """Return a closed period's copy with the leaves of a few homes, or of all; None if there is none."""
+        """Return the stored copy of an archived period, with the Merkle leaves of `homes` or of all homes.
+
+        Returns None if there is no copy.
+        """
         asked = select(archived_leaves).where(archived_leaves.c.slot_start_s == slot_start_s)
         with self._database.reading() as connection:
             hashes = connection.scalar(
@@ -167,12 +170,12 @@ class BillRecords(RecordsPart):
         return PeriodCopy([hashes[at : at + HASH_BYTES] for at in range(0, len(hashes), HASH_BYTES)], leaves)
 
     def archived_roots(self) -> dict[int, str]:
-        """Return the root of each period's copy, by the period's start."""
+        """Return the Merkle root of each archived period, by the period's start."""
         rows = self._database.rows(select(archives.c.slot_start_s, archives.c.root))
         return {row.slot_start_s: row.root for row in rows}
 
     def archived_of_home(self, home: str) -> list[Leaf]:
-        """Return a home's leaves in all copies, the oldest first."""
+        """Return a home's Merkle leaves in all archived periods, the oldest first."""
         asked = (
             select(archived_leaves)
             .where(archived_leaves.c.home == home)
@@ -181,7 +184,7 @@ class BillRecords(RecordsPart):
         return [each for row in self._database.rows(asked) for each in decode(row.leaves, list[Leaf])]
 
     def put_archived(self, slot_start_s: int, copy: PeriodCopy) -> None:
-        """Store a period's copy, replacing an earlier one; call this before its root goes to the ledger."""
+        """Store or replace the copy of an archived period; call this before its root goes to the ledger."""
         whole = {"slot_start_s": slot_start_s, "root": copy.root, "hashes": b"".join(copy.hashes)}
         rows = [
             {"home": home, "slot_start_s": slot_start_s, "leaves": encode(own)}

@@ -39,7 +39,7 @@ FEW_HOMES: Final = 100
 
 
 class Transaction:
-    """Homes and their readings, changed together while no other process writes."""
+    """A write transaction on homes and their readings; no other process writes meanwhile."""
 
     def __init__(self, connection: Connection) -> None:
         self._connection = connection

@@ -49,7 +49,7 @@ class JournalRecords(RecordsPart):
             return [Entry(row.at_s, Duty(row.duty), *row[2:]) for row in connection.execute(found)]
 
     def note(self, event: Event, outcome: str, note: str = "") -> None:
-        """Record the result of an event."""
+        """Write an event's result to the journal, replacing an earlier one; long notes are cut."""
         row = {
             "at_s": event.at_s,
             "duty": int(event.duty),

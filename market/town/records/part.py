@@ -22,7 +22,7 @@ class RecordsPart:
     def _rows_of(
         self, homes: Collection[str], asked: Executable, values: Mapping[str, object]
     ) -> Iterable[Sequence[Any]]:
-        """Yield the rows of a statement that names homes."""
+        """Run an SQL query for `homes` in batches of `NAMES_AT_ONCE`, and yield its rows."""
         names = iter(homes)
         while some := list(islice(names, NAMES_AT_ONCE)):
             yield from self._database.rows(asked, homes=some, **values)

@@ -29,7 +29,7 @@ _DAY_PLANS: Final = select(day_plans).where(day_plans.c.day_start_s == bindparam
 
 
 class PlanRecords(RecordsPart):
-    """The part of `Records` by which devices are steered.
+    """The part of `Records` that holds hosted agents' plans, session state and the live balance.
 
     Attributes
     ----------
@@ -106,12 +106,12 @@ class PlanRecords(RecordsPart):
             return {row.home: (row.at_s, msgspec.json.decode(row.report, type=BalanceReport)) for row in rows}
 
     def signal(self) -> Signal | None:
-        """Return the community's newest signal."""
+        """Return the newest live-balance signal; None if none is stored."""
         rows = self._database.rows(select(live_signal))
         return msgspec.json.decode(rows[0].signal, type=Signal) if rows else None
 
     def put_signal(self, signal: Signal | None) -> None:
-        """Replace the community's signal; None deletes it."""
+        """Replace the stored live-balance signal; None deletes it."""
         with self._database.writing() as connection:
             connection.execute(delete(live_signal))
             if signal is not None:
