@@ -66,7 +66,7 @@ class Arrears(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def line_of(movement: Movement, decision: Decision) -> MovementLine:
-    """Return a movement with its decision."""
+    """Combine a bank movement and its assignment to invoices into a line for the clerk."""
     return MovementLine(
         movement_id=movement.movement_id,
         day=movement.day,
@@ -84,7 +84,7 @@ def line_of(movement: Movement, decision: Decision) -> MovementLine:
 
 
 def lines_of(books: Receivables) -> list[MovementLine]:
-    """Return all movements of the journal, by day."""
+    """Return the journal's bank movements with their assignments to invoices, sorted by day."""
     journal = books.journal
     lines = (line_of(each, journal.decisions[name]) for name, each in journal.movements.items())
     return sorted(lines, key=lambda each: each.day)

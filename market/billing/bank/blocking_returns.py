@@ -14,7 +14,7 @@ from market.billing.bank.pain import Instruction
 from market.billing.bank.reasons import ENDS_ACCOUNT, ENDS_MANDATE, reason_in_words
 
 FIELDS: Final = ("iban.returned", "mandate.returned")
-"""The fields of the faults that the clerk may override."""
+"""Field names of the faults that a return causes; the clerk may override these faults."""
 
 
 class BlockingReturns:

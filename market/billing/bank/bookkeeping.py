@@ -94,7 +94,7 @@ class OnLedger(NamedTuple):
 
 
 class Export(msgspec.Struct, frozen=True, kw_only=True):
-    """A month, such as 2026-05; `problems` is empty if all controls agree."""
+    """The accounting export of one month, such as 2026-05; `problems` is empty if all controls agree."""
 
     month: str
     invoices: list[InvoiceRow]
@@ -194,7 +194,7 @@ def _kind(movement: Movement, decision: Decision) -> str:
 
 
 def _invoice_sums(rows: Sequence[InvoiceRow], written: Sequence[IssuedInvoice]) -> Iterator[Sum]:
-    """Compare the parts of the rows with what the documents ask the bank to move."""
+    """Yield the control sum of invoices: net, VAT, income and credit against the total due."""
     items = []
     for rate in sorted({each.vat_percent for each in rows}):
         chosen = [each for each in rows if each.vat_percent == rate]
@@ -210,7 +210,7 @@ def _invoice_sums(rows: Sequence[InvoiceRow], written: Sequence[IssuedInvoice]) 
 
 
 def _bank_sums(rows: Sequence[BankRow], moved: Sequence[Movement]) -> Iterator[Sum]:
-    """Compare what was booked for invoices with the amounts in the bank's statements."""
+    """Yield the bank's control sum: payments, fees and unassigned amounts against the statements."""
     banked = [each for each in rows if each.kind != "by hand"]
     items = {
         "for invoices": sum(each.paid_cents for each in banked),
@@ -223,7 +223,7 @@ def _bank_sums(rows: Sequence[BankRow], moved: Sequence[Movement]) -> Iterator[S
 def _open_sums(
     month: str, issued: Sequence[IssuedInvoice], rows: Sequence[BankRow], books: Receivables
 ) -> list[Sum]:
-    """Compare invoices less payments, through the month and up to today, with the open items."""
+    """Return the control sum of open items: invoices less payments against the amount open today."""
 
     def item_of(day: date, within: str, later: str) -> str:
         return "open at the start" if f"{day:%Y-%m}" < month else later if f"{day:%Y-%m}" > month else within
@@ -251,7 +251,7 @@ def _open_sums(
 
 
 def _ledger_sums(ledger: OnLedger) -> Iterator[Sum]:
-    """Compare the ledger's part of all payments so far with what it has counted."""
+    """Yield the ledger's control sum: payments less payouts against the total that it has recorded."""
     wanted_nano = ledger.received_nano - ledger.paid_out_nano
     paid_out_cents = to_cents(ledger.paid_out_nano)
     items = {"received": to_cents(wanted_nano) + paid_out_cents, "paid out": -paid_out_cents}

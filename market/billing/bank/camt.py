@@ -46,7 +46,7 @@ class Delivery:
 
 
 def read_statements(files: list[tuple[str, bytes]], *, ibans: Container[str], currency: str) -> Delivery:
-    """Read files, given by name and content.
+    """Parse camt files, given as (name, content), and return the statements of the accounts in `ibans`.
 
     Raises
     ------
@@ -92,7 +92,7 @@ def _currency(statement: Element) -> str:
 
 
 def _text(element: Element, *paths: str) -> str:
-    """Return the text of the first path that exists."""
+    """Return the first non-empty text at any of the XML paths, as one printable line."""
     return next(filter(None, (printable(element.findtext(path, "")[:LONGEST_TEXT]) for path in paths)), "")
 
 

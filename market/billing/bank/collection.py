@@ -43,7 +43,7 @@ async def record_received(client: LedgerClient, collected: Collection) -> list[s
 
 
 async def take_out(client: LedgerClient, invoices: Iterable[IssuedInvoice]) -> list[IssuedInvoice]:
-    """Debit invoice payouts from the homes' ledger accounts, once; return the invoices that were covered.
+    """Debit invoice payouts from the homes' ledger accounts, once; return all invoices not refused.
 
     Do this before the bank pays, so that no home spends the money meanwhile.
     """

@@ -85,7 +85,7 @@ class Repeats:
         return twin
 
     def take_lump(self, movement: Movement) -> Movement | None:
-        """Return the known lump of which a movement is a detail; once for each entry."""
+        """Find the known lump sum that contains a movement, and mark it as paired; once per bank entry."""
         entry = (movement.source, movement.day, movement.entry_ref, movement.entry_cents)
         if movement.is_lump or entry in self._detailed:
             return None

@@ -107,7 +107,7 @@ def _write_owed(folder: Path, span: str, invoices: Sequence[IssuedInvoice], wait
 
 
 def _draw(ready: Sequence[Instruction], checker: Checker) -> list[tuple[str, list[int], bytes]]:
-    """Return the file of debits and that of payouts, each with its kind and its invoices' numbers."""
+    """Build the XML files of debits and of payouts; return (kind, invoice numbers, content) for each."""
     drawn = []
     for kind, sign in (("debits", 1), ("payouts", -1)):
         if chosen := [each for each in ready if each.cents * sign > 0]:
@@ -119,7 +119,7 @@ def _draw(ready: Sequence[Instruction], checker: Checker) -> list[tuple[str, lis
 
 
 def _put(folder: Path, kind: str, numbers: list[int], new: Sequence[IssuedInvoice], content: bytes) -> Path:
-    """Write a file durably, under a name that no other has."""
+    """Write a bank file durably, named by its kind and range of invoices; never overwrite another."""
     is_first = bool(new) and numbers[0] >= new[0].number
     span = f"{new[0].number if is_first else numbers[0]}-{new[-1].number if new else numbers[-1]}"
     names = (f"{kind}-{span}-{turn}" if turn > 1 else f"{kind}-{span}" for turn in count(2 - is_first))

@@ -36,7 +36,7 @@ class State(StrEnum):
 
 
 class OpenItem(msgspec.Struct, frozen=True, kw_only=True):
-    """An invoice's payment; positive cents are the home's to pay.
+    """The payment status and open amount of an invoice; positive cents are owed by the home.
 
     Fields
     ------

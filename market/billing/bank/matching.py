@@ -22,7 +22,7 @@ MOST_FEE_CENTS: Final = 3_000
 _WORD = r"(?:invoices?|inv|rechnung(?:en|s)?|rechn|rg|re)"
 _SIGN = r"(?:[\s.:#-]*(?:number|nummer|nr|no))?[\s.:#-]*"
 _NUMBER = r"[0-9]{1,9}(?![0-9a-z]|[-./,][0-9])"
-"""Not the beginning of a date, an amount or another kind of number."""
+"""Matches an invoice number, but not the start of a date, an amount or another kind of number."""
 NAMED: Final = re.compile(rf"(?<![a-z]){_WORD}{_SIGN}({_NUMBER}(?:\s*(?:,|\+|&|and|und)\s*{_NUMBER})*)")
 
 MOST_SUGGESTED: Final = 5
@@ -116,7 +116,7 @@ def share_out(movement: Movement, claims: Sequence[Claim]) -> Decision:
 
 
 def _for_order(movement: Movement, order: Order) -> Decision | None:
-    """Return a movement as an order or its return, less the bank's fee; None if the amount does not fit."""
+    """Assign a movement to a payment order, as its execution or return; None if the amounts differ."""
     is_return = movement.cents * order.cents < 0
     cents = -order.cents if is_return else order.cents
     fee_cents = cents - movement.cents

@@ -46,7 +46,7 @@ class Collected(NamedTuple):
 
 
 Earlier = Mapping[str, Collected]
-"""By the mandate's reference in capitals."""
+"""The last direct debit under each mandate, by the mandate's reference in capitals."""
 
 
 class _Debit(Protocol):
@@ -59,13 +59,13 @@ class _Debit(Protocol):
 
 
 def last_collections(orders: Iterable[_Debit]) -> dict[str, Collected]:
-    """Return the last of the orders under each mandate."""
+    """Return the day and IBAN of the last direct debit under each mandate, by upper-case reference."""
     by_day = sorted(orders, key=lambda each: each.day)
     return {each.mandate.upper(): Collected(each.day, each.iban) for each in by_day if each.mandate}
 
 
 def faults_of(utility: Utility, it: Instruction, *, today: date, earlier: Earlier) -> list[FieldFault]:
-    """Return why a file of today cannot hold a payment."""
+    """Return the faults that keep a payment out of a bank file written today."""
     customer, is_debit = it.customer, it.cents > 0
     faults = checks.check_utility(utility, is_debit=is_debit) + checks.check_account(customer, utility)
     if not customer.iban:
@@ -95,7 +95,7 @@ def checked_file(
     earlier: Earlier | None = None,
     message_id: str = "",
 ) -> bytes:
-    """Return a file of debits, or one of payouts; raise `BillingError`, which names each fault.
+    """Validate payments and return their SEPA XML file; raise `BillingError`, which names each fault.
 
     Parameters
     ----------
@@ -120,7 +120,7 @@ def draw_file(
     earlier: Earlier,
     message_id: str = "",
 ) -> bytes:
-    """Return the file of payments in which `faults_of` finds nothing, valid under ISO's schema."""
+    """Build the SEPA XML file of payments that passed `faults_of`, and validate it against the schema."""
     if len({each.cents > 0 for each in instructions}) != 1:
         raise BillingError("a bank file holds either debits or payouts, and at least one")
     if len({each.reference for each in instructions}) != len(instructions):

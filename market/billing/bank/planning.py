@@ -87,7 +87,10 @@ class Checker:
         return Instruction(invoice, customer, cents, reference, max(day, first))
 
     def faults(self, it: Instruction) -> list[FieldFault]:
-        """Return why a payment cannot go into a file; a mandate belongs to the account that has used it."""
+        """Return the faults that keep a payment out of a bank file.
+
+        If two homes have the same mandate reference, only the account last debited under it may use it.
+        """
         found = faults_of(self.customers.utility, it, today=self.today, earlier=self.earlier)
         if it.cents > 0 and it.customer.mandate is not None and it.invoice.home in self._shared:
             last = self.earlier.get(it.customer.mandate.reference.upper())
@@ -109,7 +112,7 @@ class Checker:
 def preview(
     folder: Path, *, today: date, customers: Customers, new: Sequence[IssuedInvoice] = ()
 ) -> PaymentPlan:
-    """Return what the next bank files would hold, also of `new` invoices that are not written yet."""
+    """Return the payment plan of the next bank files, including `new` invoices that are not stored yet."""
     invoices = [*unbanked(folder), *new]
     return make_plan(folder, invoices, Checker(folder, customers, today)) if invoices else PaymentPlan()
 
@@ -149,7 +152,7 @@ def make_plan(folder: Path, invoices: Iterable[IssuedInvoice], checker: Checker)
 
 
 def read_invoices(folder: Path, numbers: Iterable[int]) -> list[IssuedInvoice]:
-    """Return some invoices, by number; raise `BillingError`."""
+    """Read the invoices with these numbers, in ascending order; raise `BillingError`."""
     found = []
     for file in (folder / ISSUED / f"{number}.json" for number in sorted(numbers)):
         try:

@@ -77,7 +77,7 @@ class Debt:
 
     @property
     def is_returning(self) -> bool:
-        """Whether the ledger may still have to take back a return."""
+        """Whether the reversal of a returned payment may still have to be posted to the ledger."""
         return (self.is_due or self.tally.is_taken_back) and any(each.returned for each in self.claims)
 
     def next_payment(self, *, is_back: bool) -> PaymentRef:
@@ -87,7 +87,7 @@ class Debt:
         return PaymentRef(party_id=self.party_id, reference=prefix + self.reference)
 
     def note(self, amount_nano: int) -> None:
-        """Note one more payment on the ledger."""
+        """Add a payment that the ledger has recorded to the tally; a negative amount is a reversal."""
         self.tally.payments += 1
         self.tally.counted_nano += amount_nano
         self.tally.is_taken_back = amount_nano < 0
@@ -223,7 +223,7 @@ def _received(debt: Debt) -> Iterator[Received]:
 
 
 def _received_beside(books: Receivables, debts: Sequence[Debt], received: set[int]) -> Iterator[Received]:
-    """Yield the invoices of a collected run that leave no trace on the ledger, such as fixed charges alone.
+    """Yield receipts for collected invoices that post nothing to the ledger, such as fixed charges alone.
 
     A direct debit counts with the others of its file, and a transfer only if the whole run was received.
     """

@@ -101,7 +101,7 @@ def is_announced(debit: Order, invoice: IssuedInvoice) -> bool:
 
 
 def plan_renewal(folder: Path, name: str, *, today: date, customers: Customers) -> RedatedFile:
-    """Return a file as it would be with today's dates and bank data.
+    """Rebuild a bank file in memory, with today's dates and bank details.
 
     Raises
     ------

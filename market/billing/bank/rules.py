@@ -70,7 +70,7 @@ def earliest_day(today: date, *, is_debit: bool = False) -> date:
 
 
 def hand_in_by(day: date, *, is_debit: bool) -> date:
-    """Return the last day on which the bank can get a file that is to be paid on a day."""
+    """Return the last day to submit a file to the bank for payment on `day`."""
     last = day
     while earliest_day(last, is_debit=is_debit) > banking_day(day):
         last -= timedelta(days=1)

@@ -37,7 +37,7 @@ class WaitingList(Record, frozen=True, kw_only=True):
 
 
 def read_waiting(folder: Path) -> WaitingList:
-    """Return the list of a folder of invoices; raise `BillingError` if it is damaged."""
+    """Read the list of invoices whose payments wait; raise `BillingError` if it is damaged."""
     file = folder / BANK / WAITING
     try:
         return decode(file.read_bytes(), WaitingList)

@@ -99,7 +99,7 @@ def _home_of(row: Row) -> str:
 
 
 def prove_leaves(slot_start_s: int, hashes: Sequence[bytes], leaves: Sequence[Leaf]) -> list[ProvenRow]:
-    """Return some leaves of a period with their paths."""
+    """Return the rows of some leaves of a period, each with its Merkle path."""
     paths = merkle.prove_some(hashes, [each.index for each in leaves])
     return [
         ProvenRow(slot_start_s=slot_start_s, row=each.row, path=path.encode())
@@ -108,7 +108,7 @@ def prove_leaves(slot_start_s: int, hashes: Sequence[bytes], leaves: Sequence[Le
 
 
 def not_copied(refusal: Refused) -> Refused:
-    """Return the ledger's refusal of a dropped period, for a utility that lacks the copy."""
+    """Reword the ledger's refusal of a dropped period to say that the utility's copy is missing too."""
     sentence = (
         f"the ledger has dropped the period at {refusal.details['slot_start_s']}, and the market's records "
         "lack its copy: they were restored from a backup that is too old"

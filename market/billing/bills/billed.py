@@ -51,7 +51,7 @@ class BilledPeriod:
 
 
 async def read_billed(client: LedgerClient, statements: Iterable[Statement]) -> list[BilledPeriod]:
-    """Return the ledger's records for statements; those that it has not billed are left out.
+    """Join statements with the ledger's period, sums, trades and bill; skip those without a bill.
 
     Of several statements of a home's period, the one that was billed counts. The caller is the homes'
     utility, or an auditor.
@@ -67,7 +67,7 @@ async def read_billed(client: LedgerClient, statements: Iterable[Statement]) -> 
 
 
 async def read_traded(client: LedgerClient, ref: PeriodRef, slots: int) -> dict[str, Trades]:
-    """Return the firm trades of a period by party id, for plans; homes that have none may be left out.
+    """Return a period's firm trades by party id, for planning; homes without trades may be missing.
 
     Under rules 1, so are homes that have moved out. Raises `Refused` if there is no such period.
     """

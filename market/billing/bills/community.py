@@ -16,7 +16,7 @@ NO_TRADE = Trade(0, 0)
 
 
 def share(terms: OpenPeriod, homes: Sequence[str], metered_wh: Ints) -> list[Delivered]:
-    """Return the energy that each home got from neighbours and from its utility, for its invoice.
+    """Share the homes' surplus by a period's terms; return each home's energy from neighbours and utility.
 
     Parameters
     ----------
@@ -58,7 +58,7 @@ def _delivered(terms: OpenPeriod, metered_wh: Ints, shared: Sequence[int], insid
 
 
 def whole_wh(shared_nano_kwh: Sequence[int]) -> Ints:
-    """Return whole Wh in each slot; what was bought, and what was sold, add up to the period's energy."""
+    """Round shared energy to whole Wh per slot, preserving the period's totals bought and sold."""
     bought, sold = ([max(sign * each, 0) for each in shared_nano_kwh] for sign in (1, -1))
     return _counted(bought) - _counted(sold)
 

@@ -28,7 +28,7 @@ def read_billable(
     connections_kw: Mapping[str, float],
     leave_out_gaps: bool = False,
 ) -> MeasuredDays:
-    """Return the homes that can be billed; print the reader's warnings, and why others are left out.
+    """Read the meter data of the homes that can be billed; print warnings, and why others are left out.
 
     Raises
     ------

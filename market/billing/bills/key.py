@@ -120,7 +120,7 @@ def make_period(
 
 
 def _packed(prices: Ints) -> Int64Array:
-    """Return one price where all slots have the same: a month of quarter hours is large."""
+    """Pack prices per slot into an array; equal prices become one value, to keep the record small."""
     return Int64Array(prices[:1].tolist() if (prices == prices[0]).all() else prices.tolist())
 
 

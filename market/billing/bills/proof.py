@@ -103,7 +103,7 @@ class Invoiced(Record, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class BillProof(Record, frozen=True, kw_only=True):
-    """The file. `total_nano` and `invoice` are what the home was shown; None where it was shown nothing.
+    """The content of a proof file; `total_nano` and `invoice` are the amounts shown to the home, if any.
 
     Only a file with `archived` rows has format 2, so that earlier releases check all others.
     """
@@ -161,7 +161,7 @@ def make_proof(
     known: Lineage | None = None,
     copies: Copies | None = None,
 ) -> BillProof:
-    """Return the proof of a home's periods, in their order; `tariff_of` gives each one's sealed tariff.
+    """Build the proof of a home's bills from its ordered statements; `tariff_of` gives each sealed tariff.
 
     Periods that the ledger has dropped need the utility's `copies`.
 
@@ -332,7 +332,7 @@ def check_proof(proof: BillProof, genesis_hash: bytes) -> ProofResult:
 
 @dataclass(slots=True)
 class _Findings:
-    """The periods that have been checked against proven values, which `state` has by key."""
+    """Checks the periods of a proof and collects the results; `state` has the proven values by key."""
 
     state: dict[str, str]
     billed: list[BilledPeriod] = field(default_factory=list)
@@ -356,7 +356,7 @@ class _Findings:
             self.state[each.row.key] = each.row.value
 
     def add(self, proven: ProvenPeriod) -> None:
-        """Check one more period."""
+        """Check a period's statement and tariff against its proven bill, and record the findings."""
         billed, statement = self._billed(proven.statement), proven.statement
         period, bill = billed.period, billed.bill
         if period.tariff_digest and period.tariff_digest != digest_of(proven.tariff):
@@ -381,7 +381,7 @@ class _Findings:
         )
 
     def month(self, first: date, last: date) -> HomeMonth:
-        """Return figures and invoice of the periods that begin on some days."""
+        """Recompute the figures and invoice of the periods that begin from `first` to `last`."""
         chosen = [at for at, bill in enumerate(self.bills) if first <= bill.day <= last]
         if not chosen:
             raise ProofInvalid("it has no bill for the days of its invoice")

@@ -30,7 +30,7 @@ def moves_money(promise: Promise) -> bool:
 
 
 async def read_served(client: LedgerClient, ref: PeriodRef) -> dict[str, list[ServicePayment]]:
-    """Return what the events of a period have paid or charged, by party id; as the utility, or an auditor."""
+    """Return the grid service payments and penalties of a period, by party id; as utility or auditor."""
     found: dict[str, list[ServicePayment]] = defaultdict(list)
     async for event in list_events(client, ref.organisation, from_s=ref.slot_start_s):
         if event.period_start_s != ref.slot_start_s:

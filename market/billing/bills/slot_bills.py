@@ -65,7 +65,7 @@ class SlotBills:
 
     @classmethod
     def joined(cls, periods: "list[SlotBills]") -> "SlotBills":
-        """Return the slots of periods, one after the other."""
+        """Concatenate the slot bills of several periods."""
         return cls(*(np.concatenate([getattr(each, row.name) for each in periods]) for row in fields(cls)))
 
 

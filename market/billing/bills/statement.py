@@ -173,7 +173,7 @@ def compare(
 
 
 async def compute_sums(client: LedgerClient, period: Period, homes: Sequence[HomeEnergy]) -> Sums:
-    """Return the community's sums, with what other organisations have stated as missed until now."""
+    """Compute the community's sums, including the traded energy that other organisations have missed."""
     sums = await asyncio.to_thread(sums_of, period, homes)
     if not sums.across:
         return sums

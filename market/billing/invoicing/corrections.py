@@ -57,7 +57,7 @@ class InvoicedMonth:
 
 
 def standing_of(sent: Sequence[IssuedInvoice], month: date) -> InvoicedMonth | None:
-    """Return a month's state after one home's invoices, given in order; None if it has no invoice."""
+    """Return a month's latest invoice and carried differences from a home's ordered invoices, or None."""
     latest = next((each for each in reversed(sent) if each.first.replace(day=1) == month), None)
     if latest is None:
         return None

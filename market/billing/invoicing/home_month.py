@@ -54,7 +54,7 @@ class Reconciliation(Record, frozen=True, kw_only=True, omit_defaults=True):
 
     @property
     def ledger_nano(self) -> int:
-        """All that the ledger has billed."""
+        """The sum of the ledger's amounts for trades, bills and grid services."""
         return self.trades_nano + self.bills_nano + self.services_nano
 
 
@@ -81,7 +81,7 @@ class DayFigures(Record, frozen=True, kw_only=True):
 
 @dataclass(frozen=True, slots=True, eq=False)
 class HomeMonth:
-    """A home's month.
+    """A home's energy, costs and invoice for one month.
 
     Attributes
     ----------
@@ -110,7 +110,7 @@ class HomeMonth:
 
 
 def bill_month(tariff: Tariff, billed: Sequence[BilledPeriod]) -> HomeMonth:
-    """Return a home's month from its periods.
+    """Compute a home's energy, costs and invoice for a month from its billed periods.
 
     They are in order, have slots of one length, and fit their statements; see `BilledPeriod.mismatch`.
 

@@ -94,7 +94,7 @@ class IssuedInvoice(Record, frozen=True, kw_only=True):
 
     @property
     def month(self) -> str:
-        """Such as 2026-03."""
+        """The invoiced month, such as 2026-03."""
         return f"{self.first:%Y-%m}"
 
     @property

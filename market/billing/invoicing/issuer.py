@@ -52,7 +52,7 @@ class NewInvoice:
 
     @property
     def figures(self) -> HomeMonth:
-        """A new copy of the figures."""
+        """The month's figures, unpacked anew on each access."""
         return self._figures.unpack()
 
 

@@ -21,7 +21,7 @@ class MeterUse(Record, frozen=True, kw_only=True):
 
 
 class Metered(Record, frozen=True, kw_only=True):
-    """A home's meters in an invoice's time, and the sums of the slots in which it drew and fed in."""
+    """A home's meters during an invoice's period, and its total energy drawn and fed in."""
 
     meters: tuple[MeterUse, ...]
     drawn_wh: int

@@ -68,7 +68,7 @@ def bill_home(
     periods: Sequence[BilledPeriod],
     before: InvoicedMonth | None,
 ) -> HomeMonth | list[str]:
-    """Return a home's month from its ordered periods, or the reasons why not (empty if none is due).
+    """Compute a home's month from its ordered periods, or return the obstacles (empty if nothing is due).
 
     Raises
     ------

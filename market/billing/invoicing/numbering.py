@@ -28,7 +28,7 @@ LOST: Final = "invoices that were sent are lost, so the market writes no more fo
 
 
 class InvoicesHeld(BillingError):
-    """A restored market does not know yet which invoices were sent."""
+    """Invoicing is on hold after a restore, until the operator names the last invoice sent."""
 
     def __init__(self, folder: Path) -> None:
         super().__init__(
@@ -45,7 +45,7 @@ class InvoicesBusy(BillingError):
 
 
 class Gap(Record, frozen=True, kw_only=True):
-    """The uncertainty that restores have left in a folder of invoices; months are such as 2026-03.
+    """The record of invoices and payouts that a restore may have lost; months are such as 2026-03.
 
     Fields
     ------
@@ -92,14 +92,14 @@ def writing(folder: Path, *, patience_s: float = 0) -> Iterator[None]:
 
 
 def state_format(folder: Path) -> None:
-    """State this release's format in a folder of invoices, before anything of that format is written."""
+    """Write the current format version into a folder of invoices; call it before writing in that format."""
     files.make_folder(folder)
     if INVOICES_FOLDER.require(folder).get("format") != INVOICES_FOLDER.version:
         INVOICES_FOLDER.write(folder)
 
 
 def read_gap(folder: Path) -> Gap:
-    """Return the folder's `Gap`; raise `BillingError` if its file is damaged."""
+    """Read the record of invoices that a restore may have lost; raise `BillingError` if it is damaged."""
     try:
         return decode((folder / GAP).read_bytes(), Gap)
     except FileNotFoundError:
@@ -109,7 +109,7 @@ def read_gap(folder: Path) -> Gap:
 
 
 def write_gap(folder: Path, gap: Gap) -> None:
-    """Write the folder's `Gap` durably."""
+    """Durably write the record of invoices that a restore may have lost."""
     state_format(folder)
     files.replace(folder / GAP, encode(gap), mode=files.PRIVATE)
     files.sync_folder(folder)
@@ -129,7 +129,7 @@ def issued_numbers(folder: Path) -> set[int]:
 
 
 def last_number(folder: Path) -> int:
-    """Return the highest number that is taken; 0 if none is."""
+    """Return the highest invoice number in use, including those lost in a restore; 0 if there is none."""
     return max([read_gap(folder).last_number, *issued_numbers(folder)])
 
 

@@ -49,7 +49,7 @@ def is_withdrawn(billed: BilledPeriod) -> bool:
 
 
 def no_days(tariff: Tariff, party_id: str, slot_s: int) -> HomeMonth:
-    """Return a month in which the ledger has billed none of a home's days."""
+    """Return an empty `HomeMonth`, for a home of which the ledger has billed no day."""
     nothing = np.zeros(0, dtype=np.int64)
     delivered = Delivered.alone(0, slot_s, nothing)
     invoice = make_invoice(tariff, delivered)

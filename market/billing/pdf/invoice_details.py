@@ -28,7 +28,7 @@ RECONCILED: Final = {
     "income_vat_nano": later("VAT on your supplies"),
     "rounding_nano": later("Rounding to cents"),
 }
-"""The fields of `Reconciliation`."""
+"""The invoice's label for each field of `Reconciliation`."""
 
 
 def draw_details(paper: PdfDocument, issued: IssuedInvoice, words: Wording, table: str) -> None:
@@ -114,7 +114,7 @@ class _Details:
             self._total(words.say("To pay") if due_cents >= 0 else words.say("You get"), abs(due_cents))
 
     def ledger(self) -> None:
-        """Write how the ledger's amounts make the total."""
+        """Write the reconciliation of the ledger's amounts with the invoice total."""
         paper, words = self.paper, self.words
         amounts = {name: getattr(self.issued.reconciliation, field) for field, name in RECONCILED.items()}
         paper.heading(words.say("How this fits the ledger"), room=16 + 5.4 * sum(map(bool, amounts.values())))

@@ -28,10 +28,10 @@ FLOWS: Final = (
     ("to_neighbours_wh", later("To neighbours"), SOLD),
     ("to_utility_wh", later("To us"), FED_IN),
 )
-"""Field of `DayFigures`, name and colour; the first two come in."""
+"""The chart's energy flows: field of `DayFigures`, label and colour; the first two are incoming."""
 
 CHART_END, LOWEST_CHART = 262, 30
-"""In mm. A page that has less room left goes without the chart."""
+"""The chart's bottom edge and least height, mm; a page with less room has no chart."""
 
 
 def draw_invoice(issued: IssuedInvoice, table: str) -> bytes:
@@ -136,7 +136,7 @@ class _Invoice(PdfDocument):
         self.ln(2)
 
     def flows(self) -> None:
-        """Write the month's energy, from and to whom."""
+        """Write the month's energy totals: from and to neighbours, from and to the utility."""
         self.make_room(14)
         top, step = self.y, WIDTH / len(FLOWS)
         for number, (flow, name, colour) in enumerate(FLOWS):

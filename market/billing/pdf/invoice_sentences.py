@@ -48,7 +48,7 @@ def payment_sentences(issued: IssuedInvoice, words: Wording) -> list[str]:
 
 
 def rebate_sentences(issued: IssuedInvoice, words: Wording) -> list[str]:
-    """Return the exact rebate, and the tariff's price of the same energy, whether that is more or less."""
+    """Return the sentences on the rebate, earnings from grid services, and the cost at the tariff alone."""
     sentences = []
     if rebate_cents := to_cents(issued.rebate_nano or 0):
         rebate = words.money(rebate_cents)
