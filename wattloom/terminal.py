@@ -40,6 +40,7 @@ EXTRAS = {
             "matplotlib",
             "numba",
             "numpy",
+            "openpyxl",
             "piqp",
             "pydifact",
             "python_calamine",

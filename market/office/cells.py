@@ -12,7 +12,7 @@ from datetime import date, timedelta
 from typing import Final
 
 from market.data.meter_table.words import fold
-from market.data.tables.moments import NotAMoment, UnknownOrder, is_day_number, read_moment
+from market.data.tables.moments import DateOrder, NotAMoment, UnknownOrder, is_day_number, read_moment
 from market.data.tables.numbers import GAPS
 from wattloom import DAY_S
 from wattloom.errors import WattloomError
@@ -26,6 +26,9 @@ Say = Callable[..., str]
 SCIENTIFIC: Final = re.compile(r"\d(?:[.,]\d+[eE][+-]?|[eE][+-])\d+")
 FORMATTED: Final = re.compile(r"[1-9]\d?([.,' ]\d{3})+|\d{3}([.,]\d{3})+|\d+[.,]0+")
 """A whole number with groups of thousands, or with decimals."""
+SHORT_YEAR: Final = re.compile(r"(\d\d?(?:[./ ]\d\d?[./ ]|[-./ ]?[A-Za-z]{3}[-./ ]?))(\d\d)((?:[ T,].*)?)")
+UNCLEAR_YEARS: Final = range(50, 70)
+"""Years of two digits below these are of this century, those above of the last."""
 YES: Final = frozenset({"yes", "y", "true", "1", "x", "ja", "j", "wahr"})
 NO: Final = frozenset({"no", "n", "false", "0", "", "nein", "falsch"})
 JOINERS: Final = "\N{ZERO WIDTH NON-JOINER}\N{ZERO WIDTH JOINER}"
@@ -119,9 +122,15 @@ def read_day(cell: str, column: str) -> date | None:
         r"31.12.[29]999|[29]999-12-31( .*)?", text
     ):
         return None
+    if (short := SHORT_YEAR.fullmatch(text)) and (
+        int(short[2]) in UNCLEAR_YEARS or (column == "until" and int(short[2]) >= UNCLEAR_YEARS.start)
+    ):  # 31.12.99 may mean "no end"
+        raise CellProblem(
+            "%(text)s has an unclear century; write the year with four digits", column, text=text
+        )
     try:
         if not text.isdecimal() or is_day_number(text):
-            return date(1970, 1, 1) + timedelta(days=read_moment(text, None).clock_s // DAY_S)
+            return day_of(text, None)
     except UnknownOrder:
         raise CellProblem(
             "%(text)s may begin with the day or with the month; write it as 2026-05-04", column, text=text
@@ -131,6 +140,15 @@ def read_day(cell: str, column: str) -> date | None:
     raise CellProblem(
         "%(text)s is no day from 1990 to 2100; write it as 2026-05-04 or 4.5.2026", column, text=text
     )
+
+
+def day_of(text: str, order: DateOrder | None) -> date:
+    """Return the day that a text names, 1.7.98 as one of 1998; raise `NotAMoment`."""
+    if (short := SHORT_YEAR.fullmatch(text)) and int(short[2]) >= UNCLEAR_YEARS.start:
+        if int(short[2]) in UNCLEAR_YEARS:
+            raise NotAMoment(f"{text!r} has an unclear century")
+        text = f"{short[1]}19{short[2]}{short[3]}"
+    return date(1970, 1, 1) + timedelta(days=read_moment(text, order).clock_s // DAY_S)
 
 
 def read_yes(cell: str, column: str) -> bool:

@@ -96,6 +96,7 @@ def _name(cells: Cells, before: str) -> str:
     parts = [cells[column] for column in ("first_name", "name", "last_name") if column in cells]
     if before and parts in ([], [before]):
         return before
+    parts = [_part(cells, column) for column in ("first_name", "name", "last_name")]
     if not (name := read_text(" ".join(parts), "name", longest=LONGEST_LINE)):
         raise CellProblem("is blank; write the name that stands on invoices", "name")
     return name
@@ -111,14 +112,19 @@ def _address(cells: Cells, before: tuple[str, ...], country: str) -> tuple[str, 
             "%(text)s has lost its leading zero; format the column as text", "postcode", text=postcode
         )
     lines = whole.splitlines() if "\n" in whole else whole.split(", ")
-    lines.append(f"{cells.get('street', '')} {cells.get('house_number', '')}")
-    lines.append(f"{postcode} {cells.get('town', '')}")
+    street, number, town = (_part(cells, column) for column in ("street", "house_number", "town"))
+    lines += [f"{street} {number}", f"{postcode} {town}"]
     found = tuple(filter(None, (read_text(line, "address", longest=LONGEST_LINE) for line in lines)))
     if "\n" not in whole and ", ".join(found) == " ".join(", ".join(before).split()):
         return before  # its only line may have a comma
     if len(found) > MOST_LINES:
         raise CellProblem("has more than %(most)s lines; join some", "address", most=MOST_LINES)
     return found
+
+
+def _part(cells: Cells, column: str) -> str:
+    """Return a part of a name or address; joined to others, a formula's error in it would pass."""
+    return read_text(cells.get(column, ""), column, longest=LONGEST_LINE)
 
 
 def _language(cell: str) -> Language | None:

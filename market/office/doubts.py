@@ -6,12 +6,16 @@ from collections.abc import Iterator, Sequence
 from datetime import date
 from typing import Final
 
+import stdnum.ean
 import stdnum.iban
 
 from market.billing.bank.checks import check_account, check_customer
 from market.billing.customers import Customer
-from market.office.cells import CellProblem
+from market.office.cells import CellProblem, Cells
+from market.office.damage import KEPT_DIGITS
 from market.office.home_table import Row
+
+LONG_IDS: Final = ("meter", "feed_in_meter", "mandate_reference")
 
 _BANK_FAULTS: Final = {
     "iban": CellProblem("is outside SEPA, so payments wait; name an account in SEPA, or none", "iban"),
@@ -77,16 +81,39 @@ def short_numbers(rows: Sequence[Row]) -> dict[int, list[CellProblem]]:
     return found
 
 
-def rounded_columns(rows: Sequence[Row]) -> set[str]:
-    """Return the columns whose long numbers all look rounded: a spreadsheet keeps 15 digits of a number."""
-    found = set()
-    for column in ("meter", "feed_in_meter", "mandate_reference"):
+def rounded_ids(rows: Sequence[Row]) -> set[tuple[str, str]]:
+    """Return column and text of the long IDs that are rounded: a spreadsheet keeps 15 digits of a number.
+
+    They look rounded, and either all of their column do, or they lack the check digit that the others have.
+    """
+    found: set[tuple[str, str]] = set()
+    for column in LONG_IDS:
         numbers = [cell for row in rows if is_long_number(cell := row.cells.get(column, ""))]
-        if numbers and all(
-            not each[15:].strip("0") or int(float(each)) == int(each) >= 2**53 for each in numbers
-        ):
-            found.add(column)
+        suspects = {
+            each for each in numbers if _ends_in_zeros(each) or int(float(each)) == int(each) >= 2**53
+        }
+        others = [each for each in numbers if each not in suspects]
+        if all(map(_has_check_digit, others)):
+            found |= {(column, each) for each in suspects if not others or not _has_check_digit(each)}
     return found
+
+
+def maybe_rounded(cells: Cells) -> Iterator[CellProblem]:
+    """Yield warnings about long IDs that end as rounded ones do; some whole IDs do so too."""
+    for column in LONG_IDS:
+        if is_long_number(cell := cells.get(column, "")) and _ends_in_zeros(cell):
+            yield CellProblem(
+                "%(text)s may have been rounded by a spreadsheet; check its last digits", column, text=cell
+            )
+
+
+def _ends_in_zeros(number: str) -> bool:
+    return not number[KEPT_DIGITS:].strip("0")
+
+
+def _has_check_digit(number: str) -> bool:
+    """Tell whether a number ends in its GS1 check digit, as metering points of 18 digits do."""
+    return bool(stdnum.ean.calc_check_digit(number[:-1]) == number[-1])
 
 
 def is_long_number(cell: str) -> bool:

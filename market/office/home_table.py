@@ -6,18 +6,19 @@ import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from datetime import date, timedelta
+from datetime import date
 from decimal import Decimal
 from itertools import islice
 from pathlib import Path
 from typing import Final, NamedTuple
 
 from market.data.meter_table.words import fold
-from market.data.tables.moments import DateOrder, NotAMoment, read_moment
+from market.data.tables.moments import DateOrder, NotAMoment
 from market.data.tables.sources import parts_of
-from market.data.tables.table import HEADER_WITHIN_LINES, Line, NoReadings, lines_of, reading
-from market.office.cells import CellProblem, printable
-from wattloom import DAY_S
+from market.data.tables.table import HEADER_WITHIN_LINES, Block, Line, NoReadings, clean, reading
+from market.data.tables.workbooks import TypedCell
+from market.office.cells import CellProblem, day_of, printable
+from market.office.damage import as_seen, damage_of, doubts_of_cells
 
 MOST_ROWS: Final = 20_000
 
@@ -56,10 +57,15 @@ HEADINGS: Final = {
 
 DAYS: Final = ("since", "until", "mandate_signed_on", "mandate_last_used_on", "vat_since")
 IDS: Final = ("home", "meter", "feed_in_meter", "mandate_reference", "vat_id")
+VALUES: Final = (*DAYS, "connection_kw", "owes_vat")
+"""The columns in which a cell's value counts; in all others, the text that it shows."""
 
+_DIRECTION: Final = frozenset({"energierichtung", "richtung", "energydirection", "direction"})
+_FEEDS_IN: Final = re.compile(r"generat|produ[ck]|erzeug|einspeis|feed|export", re.IGNORECASE)
 _FORMULA: Final = r"""(?=[ "']*[=+\-@])"""
 _CELL_START: Final = r"(^|[;,\n])"
 """Where a spreadsheet may begin a cell, whichever separator it expects. Source: OWASP, CSV Injection."""
+_GUARD: Final = re.compile(f"{_CELL_START}'{_FORMULA}")
 
 
 def _key(heading: str) -> str:
@@ -74,11 +80,20 @@ _COLUMNS: Final = {
 
 
 class Row(NamedTuple):
-    """A row's line number, its cells by column, and the problem if it cannot be split into cells."""
+    """A row's line number, and its cells by column.
+
+    Attributes
+    ----------
+    problem : why it cannot be a home, whatever its cells hold
+    damage : the cells that a spreadsheet has changed
+    doubts : warnings about cells that it may have changed
+    """
 
     line: int
     cells: dict[str, str]
     problem: CellProblem | None = None
+    damage: Sequence[CellProblem] = ()
+    doubts: Sequence[CellProblem] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -98,12 +113,13 @@ def read_home_table(file: Path) -> HomeTable:
     DataError : the file cannot be read
     CellProblem : it has no table of homes, or more than one
     """
-    found = {}
+    table, found = None, []
     with reading(file):
-        for part in parts_of(file):
-            if not isinstance(part.content, str | NoReadings) and (table := _table(lines_of(part.content))):
-                found[part.name] = table
-    if not found:
+        for part in parts_of(file, as_shown=True):
+            if not isinstance(part.content, str | NoReadings) and (each := _table(_lines(part.content))):
+                found += [part.name] if each.rows else []
+                table = each if each.rows or table is None else table
+    if table is None:
         raise CellProblem(
             "is no table of homes; give a CSV file or a workbook with the columns meter and name"
         )
@@ -111,10 +127,17 @@ def read_home_table(file: Path) -> HomeTable:
         raise CellProblem(
             "has homes in several sheets (%(names)s); import one at a time", names=", ".join(found)
         )
-    [table] = found.values()
     if not table.rows:
         raise CellProblem("has no rows below its heading; add a row for each home")
     return table
+
+
+def _lines(blocks: Iterable[Block]) -> Iterator[Line]:
+    """Yield number and clean cells of every line that is not blank; a `TypedCell` stays one."""
+    for block in blocks:
+        for line, row in zip(*block, strict=True):
+            if any(cells := [cell if isinstance(cell, TypedCell) else clean(cell) for cell in row]):
+                yield line, cells
 
 
 def _table(lines: Iterator[Line]) -> HomeTable | None:
@@ -124,6 +147,15 @@ def _table(lines: Iterator[Line]) -> HomeTable | None:
             break
     else:
         return None
+    keys = [_key(cell[:100]) for cell in header]
+    direction = next((at for at, key in enumerate(keys) if key in _DIRECTION), None)
+    rows = [
+        _row(line, cells, columns, direction)
+        for line, cells in islice(lines, MOST_ROWS + 1)
+        if cells != header
+    ]
+    if not rows:
+        return HomeTable([], {}, [])
     headings: dict[str, str] = {}
     for column, heading in zip(columns, map(printable, header), strict=True):
         if column in headings:
@@ -134,7 +166,6 @@ def _table(lines: Iterator[Line]) -> HomeTable | None:
             headings[column] = heading
     if {"house_number", "postcode", "town"} & set(columns) and not {"address", "street"} & set(columns):
         raise CellProblem("has parts of addresses without their streets; call that column street")
-    rows = [_row(line, cells, columns) for line, cells in islice(lines, MOST_ROWS + 1) if cells != header]
     if len(rows) > MOST_ROWS or next(lines, None):
         raise CellProblem("has more than %(most)s rows; split it", most=MOST_ROWS)
     _settle_day_order(rows)
@@ -142,7 +173,7 @@ def _table(lines: Iterator[Line]) -> HomeTable | None:
     return HomeTable(rows, headings, list(filter(None, ignored)))
 
 
-def _row(line: int, cells: list[str], columns: Sequence[str]) -> Row:
+def _row(line: int, cells: list[str], columns: Sequence[str], direction: int | None) -> Row:
     if any("\n" in cell and max(map(cell.count, ",;\t")) >= len(columns) for cell in cells):
         return Row(line, {}, CellProblem("a quotation mark is not closed, and hides other rows; remove it"))
     if any(cells[len(columns) :]):
@@ -151,8 +182,22 @@ def _row(line: int, cells: list[str], columns: Sequence[str]) -> Row:
         )
     if any(columns[len(cells) :]):
         return Row(line, {}, CellProblem("has fewer cells than the heading; check that the file is whole"))
-    texts = (re.sub(f"{_CELL_START}'{_FORMULA}", r"\1", cell) for cell in cells)
-    return Row(line, {column: text for column, text in zip(columns, texts, strict=False) if column})
+    if direction is not None and any(map(_FEEDS_IN.match, cells[direction : direction + 1])):
+        sentence = CellProblem(
+            "is a feed-in meter; write its ID into the column feed_in_meter of its home's row, or empty "
+            "its direction if it is a home of its own",
+            "meter",
+        )
+        return Row(line, {}, sentence)
+    named = {column: cell for column, cell in zip(columns, cells, strict=False) if column}
+    damage = [
+        found for column, cell in named.items() if column not in VALUES and (found := damage_of(cell, column))
+    ]
+    texts = {
+        column: _GUARD.sub(r"\1", str(cell) if column in VALUES else as_seen(cell))
+        for column, cell in named.items()
+    }
+    return Row(line, texts, None, damage, list(doubts_of_cells(named)))
 
 
 def _settle_day_order(rows: Sequence[Row]) -> None:
@@ -169,7 +214,7 @@ def _readings(text: str) -> dict[DateOrder, date]:
     found = {}
     for order in DateOrder:
         with suppress(NotAMoment):
-            found[order] = date(1970, 1, 1) + timedelta(days=read_moment(text, order).clock_s // DAY_S)
+            found[order] = day_of(text, order)
     return found
 
 

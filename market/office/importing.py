@@ -18,7 +18,8 @@ from market.billing.customers import Customer
 from market.office.cells import BadCells, CellProblem, Cells, Say, in_english, noting, rounded
 from market.office.customer_cells import cells_of, customer_from
 from market.office.customers import CUSTOMERS, homes_customers
-from market.office.doubts import doubts_of_customer, is_long_number, rounded_columns, short_numbers
+from market.office.damage import PADDED
+from market.office.doubts import LONG_IDS, doubts_of_customer, maybe_rounded, rounded_ids, short_numbers
 from market.office.home_cells import home_cells, household_from
 from market.office.home_table import HomeTable, Row, write_table
 from market.office.roster import ImportRoster
@@ -168,13 +169,15 @@ class _ImportPlan:
         self._roster = ImportRoster(
             town, records, today, named={row.cells.get("home", "") for row in table.rows}
         )
-        self._rounded, self._lines = rounded_columns(table.rows), dict[str, int]()
-        short = short_numbers(table.rows)
-        for row in sorted(table.rows, key=lambda row: not row.cells.get("until")):  # move-outs free meters
+        rows = [row._replace(cells=self._roster.with_meters_as_stored(row.cells)) for row in table.rows]
+        self._rounded, self._lines = rounded_ids(rows), dict[str, int]()
+        self._doubted: set[str] = set()
+        short = short_numbers(rows)
+        for row in sorted(rows, key=lambda row: not row.cells.get("until")):  # move-outs free meters
             problems = [row.problem] if row.problem else []
             if not problems:
                 with noting(problems):
-                    self._keep(row.line, self._take(row), short.get(row.line, []))
+                    self._keep(row, self._take(row), short.get(row.line, []))
             self.result.faults += self._remarks(row.line, problems)
         self.result.warnings += self._remarks(0, list(self._doubts_of_file(town)))
         for each in (self.result.new, self.result.changed, self.result.faults, self.result.warnings):
@@ -201,9 +204,13 @@ class _ImportPlan:
             )
         before, customer_before = roster.homes.get(name), roster.customers.get(name)
         known = (home_cells(before) if before else {}) | cells_of(customer_before)
-        for column in sorted(self._rounded):
-            if is_long_number(cell := row.cells[column]) and cell != known.get(column):
-                problems.append(rounded(cell, column))
+        damage = {
+            each: rounded(row.cells[each], each)
+            for each in LONG_IDS
+            if (each, row.cells.get(each)) in self._rounded
+        }
+        damage |= {each.column: each for each in row.damage}
+        problems += [each for column, each in damage.items() if row.cells[column] != known.get(column)]
         home, customer = before, customer_before
         with noting(problems):
             home = household_from(row.cells, name, before, today=self._today)
@@ -217,13 +224,17 @@ class _ImportPlan:
         home = replace(home, home=name or roster.new_name())
         return _GoodRow(home, customer, before, customer_before)
 
-    def _keep(self, line: int, row: _GoodRow, short: Sequence[CellProblem]) -> None:
-        home, customer, name = row.home, row.customer, row.home.home
+    def _keep(self, source: Row, row: _GoodRow, short: Sequence[CellProblem]) -> None:
+        line, home, customer, name = source.line, row.home, row.customer, row.home.home
         self._lines[name] = line
         if not (fields := row.fields()):
             self.result.unchanged.append(name)
             return
-        self.result.warnings += self._remarks(line, [*short, *self._doubts(row)])
+        # An xls file has the same doubt in every row of a column; its first row stands for all.
+        doubts = [each for each in source.doubts if each.column not in self._doubted]
+        self._doubted |= {each.column for each in doubts if each.column in PADDED}
+        doubts += maybe_rounded({each.column: each.after for each in fields})
+        self.result.warnings += self._remarks(line, [*short, *doubts, *self._doubts(row)])
         self._roster.put(home, customer)
         change = HomeChange(line=line, home=name, name=customer.name if customer else "", fields=fields)
         (self.result.changed if row.before else self.result.new).append(change)

@@ -10,6 +10,7 @@ from typing import Final
 from market.agents.household import Household
 from market.billing.bank.checks import shared_mandates
 from market.billing.customers import Customer
+from market.data.meter_ids import ByMeter, ungrouped
 from market.office.cells import CellProblem, Cells, lost_zeros, read_day, read_id
 from market.office.customers import homes_customers
 from market.town.folder import Town
@@ -34,6 +35,7 @@ class ImportRoster:
         for home in list(self.homes.values()):
             self.put(home, self.customers.get(home.home))
         self._padded = {each.lstrip("0"): each for each in self._by_meter if re.fullmatch(r"0\d+", each)}
+        self._stored = ByMeter(dict.fromkeys(self._by_meter))
         used = named | self.homes.keys() | self.customers.keys()
         names = (f"home{number:04d}" for number in count(1))
         self._free: Iterator[str] = (each for each in names if each not in used and town.is_free_name(each))
@@ -48,6 +50,13 @@ class ImportRoster:
             self._by_person.setdefault((customer.name, *customer.address), home.home)
             if customer.mandate:
                 self._by_mandate[customer.mandate.reference.upper()].add(home.home)
+
+    def with_meters_as_stored(self, cells: Cells) -> dict[str, str]:
+        """Return cells whose meter IDs are spelled as the market has them; new ones lose their groups."""
+        meters = {column: self._stored.spelling(cells[column]) for column in METERS if column in cells}
+        return {**cells} | {
+            column: meter if meter in self._stored else ungrouped(meter) for column, meter in meters.items()
+        }
 
     def home_of(self, cells: Cells) -> str:
         """Return the home that a row names, or else the one with its meter on its days; empty for none.
@@ -67,6 +76,13 @@ class ImportRoster:
                 raise CellProblem("%(text)s is taken, or was erased; choose another name", "home", text=name)
             return name
         meter = read_id(cells.get("meter", ""), "meter")
+        if re.fullmatch(r"0\d+", meter) and meter not in self._stored and meter.lstrip("0") in self._stored:
+            raise CellProblem(
+                "%(homes)s has this meter without its leading zeros; write the ID as the meter files have "
+                "it, and name the home in the column home",
+                "meter",
+                homes=", ".join(sorted(self._by_meter[self._stored.spelling(meter.lstrip("0"))])),
+            )
         first, last = (read_day(cells.get(column, ""), column) for column in ("since", "until"))
         found = [self.homes[name] for name in sorted(self._by_meter.get(meter, ()))]
         found = [

@@ -19,6 +19,7 @@ from market.data.curves.recording import Answers
 from market.data.curves.series import MOST_BRIDGED_S
 from market.data.meter_days import days_of
 from market.data.meter_file import MeteredHome, MeterFile, read_meter_file
+from market.data.meter_ids import ByMeter
 from market.data.tables.table import DataError, Unclear
 from market.local_time import Ints
 from market.town.folder import SETTINGS, Town
@@ -84,7 +85,7 @@ def take_file(
     by_meter = homes_by_meter(each for each in records.households() if uploaded_by in ("", each.home))
     connections_kw = {meter: max(each.connection_kw for each in homes) for meter, homes in by_meter.items()}
     try:
-        found = _read(town, file, layouts, connections_kw)
+        found = _read(town, file, layouts, ByMeter(connections_kw))
     except DataError as fault:
         raise _advised(town, fault, by_meter) from None
     imported, by_day = ImportedFile(found.understood), dict[int, dict[str, Reading]]()
@@ -95,20 +96,20 @@ def take_file(
         if not each.home or (each.home in by_meter and each.home not in found.faults)
     ]
     ours = [each for each in found.homes if each.home_id in by_meter]
-    if gaps := [each.home_id for each in ours if _has_gaps(town, each, by_meter[each.home_id])]:
+    if gaps := [each.home_id for each in ours if _has_gaps(town, each, by_meter)]:
         filled = (
             f"gaps of up to {MOST_BRIDGED_S // 3600} hours are estimated, longer ones wait for a later file"
         )
         imported.warnings.append(f"{file}: values are missing of {_named(gaps)}; {filled}")
     best = Quality.ESTIMATED if uploaded_by else Quality.MEASURED
-    for home in ours:
+    for home in sorted(ours, key=lambda each: each.home_id == by_meter.spelling(each.home_id)):  # exact last
         try:
             for day in days_of(file, home, town.settings.zone, slot_s=town.settings.slot_s):
                 marks = np.minimum(day.quality, best)
                 if corrected_s := found.corrected_s.get(home.home_id):
                     marks = _with_corrections(marks, corrected_s, day.day_start_s, town.settings.slot_s)
                 reading = Reading(net_wh=day.net_wh.tolist(), quality=marks.tolist())
-                by_day.setdefault(day.day_start_s, {})[home.home_id] = reading
+                by_day.setdefault(day.day_start_s, {})[by_meter.spelling(home.home_id)] = reading
         except DataError as fault:
             imported.left_out.append(str(fault))
     imported.left_out += [
@@ -128,7 +129,7 @@ def take_file(
             raise DataError(file=file, problem=problem, remedy=remedy)
         imported.left_out.append(f"{problem}; {remedy}")
     one_way = {  # MSCONS may send each direction in a file of its own
-        home.home_id: 1 if home.pv is None else -1
+        by_meter.spelling(home.home_id): 1 if home.pv is None else -1
         for home in ours
         if home.home_id in found.corrected_s and len(home.series) == 1
     }
@@ -144,17 +145,18 @@ def take_file(
     return imported
 
 
-def homes_by_meter(homes: Iterable[Household]) -> dict[str, list[Household]]:
+def homes_by_meter(homes: Iterable[Household]) -> ByMeter[list[Household]]:
     """Return the homes that have or have had each meter."""
     found: dict[str, list[Household]] = {}
     for each in homes:
         for meter in {period.meter for period in each.meters_between(0, FOR_EVER_S)}:
             found.setdefault(meter, []).append(each)
-    return found
+    return ByMeter(found)
 
 
-def _has_gaps(town: Town, meter: MeteredHome, homes: Sequence[Household]) -> bool:
+def _has_gaps(town: Town, meter: MeteredHome, by_meter: ByMeter[list[Household]]) -> bool:
     """Tell whether values are missing while a meter is installed; a changed one leaves blank cells."""
+    homes, stored = by_meter[meter.home_id], by_meter.spelling(meter.home_id)
     if not any(each.former_meters for each in homes):
         return bool(missing_intervals(meter))
     return any(
@@ -162,7 +164,7 @@ def _has_gaps(town: Town, meter: MeteredHome, homes: Sequence[Household]) -> boo
         for series in meter.series
         for each in homes
         for period in own_meters(each, town.settings.calendar, series.start_s, series.end_s)
-        if period.meter == meter.home_id
+        if period.meter == stored
     )
 
 

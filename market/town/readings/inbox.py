@@ -99,7 +99,7 @@ def take_again(town: Town, records: Records, *, has_new_meters: bool = False) ->
 
     A note names only some of many meters: such a file is imported again if `has_new_meters` is set.
     """
-    known, names = homes_by_meter(records.households()).keys(), []
+    known, names = homes_by_meter(records.households()), []
     with _sorting(town):
         found = [
             each for each in file_notes(town, sys.maxsize)[0] if _awaits(town, each, known, has_new_meters)

@@ -1,0 +1,104 @@
+"""The sheets of a workbook (xlsx, xlsb, xls, ods) as rows of text."""
+
+import pickle
+import subprocess
+import sys
+import tempfile
+from collections.abc import Iterable, Iterator
+from datetime import date, datetime, time, timedelta
+from itertools import groupby
+from operator import itemgetter
+from pathlib import Path
+from typing import IO, Any, NamedTuple
+
+from market.data.tables import table, workbook_process
+from market.data.tables.numbers import EITHER
+from market.data.tables.table import Block, DataError
+
+MEGABYTE = 1 << 20
+LEAST_MEMORY_BYTES, MOST_MEMORY_BYTES = 512 * MEGABYTE, 4_096 * MEGABYTE
+MEMORY_PER_BYTE = 100
+"""Bytes of memory for each byte of a workbook, beyond the least."""
+LEAST_CPU_S, CPU_S_PER_MEGABYTE = 60, 20
+
+
+class TypedCell(str):
+    """A cell that holds a number, a date or a time; as a string it is its value, whatever its format.
+
+    Attributes
+    ----------
+    shown : a number as the sheet shows it, such as with leading zeros; None if that is unknown
+    """
+
+    __slots__ = ("shown", "value")
+    value: object
+    shown: str | None
+
+
+class Sheet(NamedTuple):
+    """A sheet's name, the names of all sheets, and its rows."""
+
+    name: str
+    names: list[str]
+    blocks: Iterator[Block]
+
+
+def sheets_of(file: Path, part: str, data: bytes, *, most_cells: int, as_shown: bool) -> Iterator[Sheet]:
+    """Yield the sheets; each can be read until the next is asked for. Raise `DataError`.
+
+    With `as_shown`, a cell that holds no text is a `TypedCell`.
+    """
+    memory_bytes = min(LEAST_MEMORY_BYTES + MEMORY_PER_BYTE * len(data), MOST_MEMORY_BYTES)
+    cpu_s = LEAST_CPU_S + CPU_S_PER_MEGABYTE * len(data) // MEGABYTE
+    limits = (memory_bytes, cpu_s, min(table.MAX_BYTES, memory_bytes // 8), most_cells, int(as_shown))
+    command = [sys.executable, "-P", workbook_process.__file__, *map(str, limits)]
+    with tempfile.TemporaryFile() as output:
+        ended = subprocess.run(command, input=data, stdout=output, stderr=subprocess.PIPE, check=False)  # noqa: S603
+        if ended.returncode:
+            remedy = "delete stray cells far from the table, or save the sheet as CSV"
+            problem = "is a workbook that is damaged, or needs too much memory or time for its size"
+            if ended.returncode == workbook_process.TOO_MANY_CELLS:
+                problem = f"has a sheet of more than {most_cells:,} cells"
+            elif ended.returncode == workbook_process.REFUSED:
+                problem = f"is a workbook that cannot be read: {ended.stderr.decode(errors='replace')[:200]}"
+                remedy = "save it as xlsx without a password, or as CSV"
+            raise DataError(file=file, part=part, problem=problem, remedy=remedy)
+        output.seek(0)
+        records = _records(output)
+        names = next(records)
+        for name, blocks in groupby(records, itemgetter(0)):
+            yield Sheet(name, names, _blocks(map(itemgetter(1), blocks)))
+
+
+def _records(output: IO[bytes]) -> Iterator[Any]:
+    while True:
+        try:
+            yield pickle.load(output)  # noqa: S301 - written by our own process
+        except EOFError:
+            return
+
+
+def _blocks(blocks: Iterable[list[list[object]]]) -> Iterator[Block]:
+    first = 1
+    for rows in filter(None, blocks):
+        yield Block(range(first, first + len(rows)), [list(map(_text, cells)) for cells in rows])
+        first += len(rows)
+
+
+def _text(cell: object) -> str:
+    """Return a cell as a text file would have it."""
+    if isinstance(cell, float):
+        text = str(int(cell)) if cell.is_integer() else f"{cell:.15g}"
+        return f"{text}e0" if EITHER.fullmatch(text) else text  # 1.234 is no thousand here
+    if isinstance(cell, tuple):
+        typed = TypedCell(_text(cell[0]))
+        typed.value, typed.shown = cell
+        return typed
+    if isinstance(cell, time):
+        cell = datetime.combine(date.min, cell) - datetime.min  # noqa: DTZ901 - a length of time
+    if isinstance(cell, timedelta):
+        minutes, seconds = divmod(round(cell.total_seconds()), 60)
+        return f"{minutes // 60:02d}:{minutes % 60:02d}:{seconds:02d}"
+    if isinstance(cell, datetime) and cell.year < date.max.year:
+        return f"{cell + timedelta(seconds=0.5):%Y-%m-%d %H:%M:%S}"  # fractions of days are not exact
+    return str(cell)
