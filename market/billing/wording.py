@@ -44,7 +44,7 @@ NAMES: Final = frozenset(
 """The built-in names of lines and units, marked for translation."""
 
 PLAINER: Final = {"Trades not kept": "Traded, not used or delivered"}
-"""Stored names of lines that customers read in other words."""
+"""Maps stored names of invoice lines to the plainer names that are printed."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,7 +77,7 @@ class Wording:
         return self.say("%(first)s to %(last)s", first=start, last=self.day(last))
 
     def days(self, days: Iterable[date]) -> str:
-        """Return days in order; those that follow each other as one span."""
+        """Format days as a sorted list, with consecutive days joined into ranges."""
         spans: list[list[date]] = []
         for day in sorted(days):
             if spans and spans[-1][1] + timedelta(days=1) == day:
@@ -87,7 +87,7 @@ class Wording:
         return ", ".join(self.span(first, last) for first, last in spans)
 
     def moment(self, at: datetime) -> str:
-        """Return a time such as 4 Mar 2026, 11:00, by its own clock."""
+        """Format a time such as 4 Mar 2026, 11:00, in its own time zone."""
         day = format_date(at.date(), "medium", locale=self._locale)
         return f"{day}, {format_time(at.time(), 'short', locale=self._locale)}"
 
@@ -112,7 +112,7 @@ class Wording:
         return self.number(value, max(-int(value.normalize().as_tuple().exponent), least_digits))
 
     def number(self, value: Decimal, digits: int) -> str:
-        """Return a number with the language's marks."""
+        """Format a number with `digits` decimals and the language's separators."""
         return str(format_decimal(value, f"#,##0.{'0' * digits}".rstrip("."), locale=self._locale))
 
     @property

@@ -54,7 +54,7 @@ class BlockTransaction(NamedTuple):
         return "" if self.signed is None or self.refusal in UNSIGNED else self.signed.creator.hex()
 
     def introduced(self) -> str:
-        """Return the signer's party, if the signer's own certificate is enclosed; else nothing."""
+        """Return the signer's party id, if the signer's own certificate is enclosed; else an empty string."""
         chain = self.signed.certificates if self.signed else ()
         if not chain or digests.client_id(chain[0]) != self.client_id:  # a known key may enclose any
             return ""
@@ -95,7 +95,7 @@ class Reader:
         self.client.close()
 
     def client_of(self, addresses: Sequence[str]) -> Client:
-        """Return another client, of some gateways alone."""
+        """Return a new client that connects only to the gateways at `addresses`."""
         return Client(
             addresses,
             ca_certificate=self._endpoint.ca_certificate,
@@ -147,7 +147,7 @@ def _read(client: Client, ledger: Description, first: int, last: int) -> list[Re
 
 
 def read_block(stored: LedgerBlock, events: Iterable[Event], time_s: int) -> ReadBlock:
-    """Take a block apart, and give each transaction its events."""
+    """Decode a stored block, and attach the events to their transactions or to the block's timers."""
     block = Block.from_message(cometbft_pb2.Block.FromString(stored.block))
     emitted = defaultdict[str, list[Event]](list)
     for event in events:

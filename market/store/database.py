@@ -36,11 +36,11 @@ class Packed(TypeDecorator[tuple[int, ...]]):
     cache_ok = True
 
     def process_bind_param(self, value: Sequence[int] | None, _: Dialect) -> bytes | None:
-        """Write the integers."""
+        """Pack and compress integers for the database."""
         return None if value is None else zlib.compress(struct.pack(f"<{len(value)}q", *value), 1)
 
     def process_result_value(self, value: bytes | None, _: Dialect) -> tuple[int, ...] | None:
-        """Read the integers."""
+        """Decompress and unpack integers from the database."""
         if value is None:
             return None
         packed = zlib.decompress(value)
@@ -53,7 +53,7 @@ Party, Hash, Name = String(130), String(64), String(64)
 
 
 def _fact(name: str, *, nullable: bool = False) -> tuple[Column[int], Column[int], Column[str]]:
-    """Return the columns of a `records.Fact`."""
+    """Return the columns for a ledger position (`records.Fact`): height, time and transaction id."""
     return (
         Column(f"{name}_height", BigInteger, nullable=nullable),
         Column(f"{name}_s", BigInteger, nullable=nullable),

@@ -24,7 +24,7 @@ FORBIDDEN: Final = "FORBIDDEN"
 
 
 async def book_results(client: AsyncClient, settled: Event) -> list[HomeResult]:
-    """Return what homes have traded in a book; nothing if it is of another utility's market."""
+    """Return each home's energy and payment in a settled order book; none for another utility's market."""
     book = settled.read(BookSettled)
     page = PageOfSlot(market_id=book.market_id, slot_start_s=book.slot_start_s, limit=PAGE)
     try:

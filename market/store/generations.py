@@ -37,7 +37,7 @@ def unfinished(connection: Connection, ledger: str) -> list[int]:
 
 
 def begin(connection: Connection, ledger: str) -> int:
-    """Begin a generation at the first block, and return its number; the first one is served at once."""
+    """Create a generation of rows at height 0, and return its number; the first one is served at once."""
     latest = connection.execute(select(func.max(generations.c.number))).scalar_one()
     number = (latest or 0) + 1
     row = {

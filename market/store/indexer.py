@@ -71,7 +71,7 @@ class Indexer:
         return True
 
     def write(self, ledger: str, blocks: Sequence[ReadBlock], *, after: int) -> None:
-        """Add blocks to an index that has reached a height; do nothing if another indexer was faster."""
+        """Index blocks if the index is still at height `after`; do nothing if another indexer was faster."""
         new = {key: party for block in blocks for key, party in introduced_in(block)}
         used = {call.client_id for block in blocks for call in block.calls}
         known = Search(self._database).signers(used | new.keys())
@@ -104,7 +104,7 @@ class Indexer:
 
 
 def introduced_in(block: ReadBlock) -> Iterator[tuple[str, str]]:
-    """Yield the keys whose party a block reveals: by a certificate, or as a home's agent."""
+    """Yield (client id, party id) for each key that a block names in a certificate or authorises as agent."""
     for call in block.calls:
         if party_id := call.introduced():
             yield call.client_id, party_id
@@ -115,7 +115,7 @@ def introduced_in(block: ReadBlock) -> Iterator[tuple[str, str]]:
 
 
 def entry_of(block: ReadBlock, call: BlockTransaction, signers: Mapping[str, str]) -> IndexEntry:
-    """Return a transaction's line in lists."""
+    """Build the index entry of a transaction; `signers` maps client ids to party ids."""
     function = call.signed.function if call.signed else ""
     return IndexEntry(
         height=block.height,
@@ -174,7 +174,7 @@ def _listed(block: ReadBlock, signers: Mapping[str, str]) -> Iterator[tuple[Inde
 
 
 def _parties(records: Iterable[bytes], events: Iterable[Event]) -> set[str]:
-    """Return the parties that records and events name; purses are used once, and nobody knows their names."""
+    """Return the party ids in records and events, except purses, which nobody would search for."""
     found = {each.decode() for each in PARTY.findall(b"".join((*records, *(e.payload for e in events))))}
     return {each for each in found if not is_bearer(each)}
 

@@ -11,7 +11,7 @@ from chaincode.metering.records import Period, Sums
 
 
 class Fact(Record, frozen=True, kw_only=True):
-    """A position on the ledger; `tx_id` is empty if a timer acted."""
+    """The block height, time and transaction at which something happened; a timer has an empty `tx_id`."""
 
     height: int
     at_s: int

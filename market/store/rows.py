@@ -55,6 +55,6 @@ class Rows:
         self._connection.execute(delete(table).where(table.c.generation == self._generation, *where))
 
     def find(self, table: Table, *where: Any) -> Sequence[Row[Any]]:  # noqa: ANN401 - a condition of SQLAlchemy
-        """Return rows in the order of their keys."""
+        """Return this generation's rows of a table that meet the conditions, ordered by primary key."""
         found = select(table).where(table.c.generation == self._generation, *where)
         return self._connection.execute(found.order_by(*table.primary_key)).all()

@@ -67,7 +67,7 @@ def position_of(height: int, place: int | None) -> int:
 
 
 def head_of(tx_id: bytes) -> int:
-    """Return the part of an id that is indexed."""
+    """Return the first four bytes of a transaction id as an integer: the part that is indexed."""
     return int.from_bytes(tx_id[:HEAD_BYTES], signed=True)
 
 
@@ -121,7 +121,7 @@ class Search:
         self._database = database
 
     def indexed(self) -> Indexed | None:
-        """Return how far the index is; None before its first block."""
+        """Return the range of blocks that the index covers; None before its first block."""
         rows = self._database.rows(select(explorer_state))
         return next(
             (Indexed(first_height=r.first_height, height=r.height, time_s=r.time_s) for r in rows), None
@@ -165,7 +165,7 @@ class Search:
         return bool(self._database.rows(_NUMBER, name=party_id))
 
     def signers(self, client_ids: Collection[str]) -> dict[str, str]:
-        """Return the party of each key that the index has seen introduced."""
+        """Return the party id for each of these client ids that the index knows."""
         found, ids = dict[str, str](), iter(client_ids)
         while some := list(islice(ids, _AT_ONCE)):
             found |= {row.client_id: row.party_id for row in self._database.rows(_SIGNERS, ids=some)}

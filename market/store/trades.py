@@ -26,7 +26,7 @@ class HomeTrade(NamedTuple):
 
 
 def of_session(bills: Iterable[Bill]) -> Iterator[HomeTrade]:
-    """Yield what homes have traded in a session."""
+    """Yield each home's traded energy and payments per slot, from the bills of a session."""
     for bill in bills:
         end_s = bill.slot_start_s + bill.slot_s * len(bill.trades_wh)
         slots = range(bill.slot_start_s, end_s, bill.slot_s)
@@ -40,7 +40,7 @@ def of_book(slot: range, homes: Iterable[HomeResult]) -> Iterator[HomeTrade]:
 
 
 def of_request(asked: Request, offers: Iterable[Offer]) -> Iterator[HomeTrade]:
-    """Yield what a home has bought at its request, from the grid too, and what neighbours have sold to it."""
+    """Yield the trades of a closed request: the buyer's purchase, grid energy included, and each sale."""
     bought_wh = asked.neighbours_wh + asked.grid_wh
     yield HomeTrade(asked.party_id, asked.flow, [bought_wh], [asked.amount_nano])
     for offer in offers:
@@ -76,7 +76,7 @@ class NewTrades:
                     quarters[at] += share
 
     def write(self, rows: Rows) -> None:
-        """Add them to the rows."""
+        """Add the buffered trades to the stored rows of their day, source and home."""
         table = tables.trades
         for (day, source), homes in self._added.items():
             for row in rows.find(table, table.c.day == day, table.c.source == source.value):

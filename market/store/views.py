@@ -125,7 +125,7 @@ def _fact(row: Values, name: str) -> Values | None:
 
 @lru_cache(64)
 def _basis(period: bytes, sums: bytes) -> BillBasis | None:
-    """Read a day's records, which are the same for all homes; no bill is computed from a part of them."""
+    """Decompress and decode a period and its sums; None if they have fields of a later release."""
     try:
         return BillBasis(
             read_result(zlib.decompress(period), whole(Period)),
@@ -218,7 +218,7 @@ class Views:
         return self._all(BillRecord, _BILLS, party_id=party_id, from_s=slot_start_s, until_s=slot_start_s + 1)
 
     def basis(self, bill: BillRecord) -> BillBasis | None:
-        """Return what a bill was computed from; None during a rebuild, or if this release is too old."""
+        """Return the period and sums behind a bill; None during a rebuild, or if this release is too old."""
         found = self._ask(_BASIS, slot_start_s=bill.slot_start_s, version=bill.sums)
         return _basis(*(row["record"] for row in found)) if len(found) == 2 else None
 

@@ -270,7 +270,7 @@ def _periods_changed(writer: Writer, batch: Sequence[EventWithRecords]) -> None:
 
 
 def _put_basis(writer: Writer, slot_start_s: int, version: int, record: bytes) -> None:
-    """Keep what bills are computed from as the ledger has it, unknown fields too; see `Views.basis`."""
+    """Store a period (version 0) or its sums as the ledger's bytes, compressed; see `Views.basis`."""
     row = {"slot_start_s": slot_start_s, "version": version, "record": zlib.compress(record)}
     writer.rows.put(tables.bases, [row])
 

@@ -12,7 +12,7 @@ import msgspec
 from market.billing.invoicing.issued import IssuedInvoice
 
 MOST_NAMED: Final = 5
-"""Homes or letters that a warning names."""
+"""Most homes or letters that one warning lists."""
 
 
 def missing_particulars(invoices: Sequence[IssuedInvoice]) -> list[str]:
@@ -41,7 +41,7 @@ def text_of(issued: IssuedInvoice) -> str:
 
 
 def missing_fonts(invoices: Sequence[IssuedInvoice]) -> str:
-    """Return which letters of these invoices no font has, with the remedy; empty if all can be printed."""
+    """Return a warning on the letters of these invoices that no font has; empty if all can be printed."""
     texts = [(each.home, text) for each in invoices if not (text := text_of(each)).isascii()]
     if not texts:
         return ""

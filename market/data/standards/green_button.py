@@ -276,7 +276,10 @@ def _too_long(length_s: int) -> str:
 
 
 def _counting(recording: Recording, home: str, series: Sequence[_Series]) -> list[_Series]:
-    """Drop series that duplicate the energy of a better one; raise `DataError`."""
+    """Return the wanted days of series that no better one overlaps, with totals turned into intervals.
+
+    Raises `DataError` if a running total is read less often than hourly.
+    """
     kept = []
     for each in series:
         first_s, last_s = each.readings.start_s.min(), each.readings.start_s.max()
