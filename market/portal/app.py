@@ -83,7 +83,7 @@ SESSION_DAYS: Final = 30
 
 
 def create_app(portal: Portal, *, url: str = "") -> Flask:
-    """Return the application of one town.
+    """Build the portal's Flask application for one town.
 
     Parameters
     ----------

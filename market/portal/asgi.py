@@ -37,7 +37,7 @@ async def show_page(
 
 
 def _answer(app: Flask, scope: Message, form: bytes) -> tuple[Message, Message]:
-    """Return the whole response: streaming it would switch threads for each part."""
+    """Run the Flask application and return its buffered response as ASGI start and body messages."""
     environ = build_environ(cast("Any", scope), cast("Any", BytesIO(form)))
     parts, status, headers = run_wsgi_app(app, dict(environ), buffered=True)
     lines = [(name.lower().encode("latin-1"), value.encode("latin-1")) for name, value in headers]

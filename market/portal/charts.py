@@ -12,7 +12,7 @@ HEIGHT: Final = 240
 
 
 def top_of(*rows: Sequence[int], least: int = 1) -> int:
-    """Return a round upper bound of the values: 1, 2 or 5 times a power of ten."""
+    """Return a round upper bound of the values: 1 to 6, 8 or 10 times a power of ten."""
     highest = max([least, *(max(row) for row in rows if row)])
     unit = int("1" + "0" * (len(str(highest)) - 1))
     return next(factor * unit for factor in (1, 2, 3, 4, 5, 6, 8, 10) if factor * unit >= highest)
@@ -35,7 +35,7 @@ class Bars(NamedTuple):
 
 
 def bars(row: Sequence[int], *, least: int = 1) -> Bars:
-    """Return a bar for each value, on one scale that spans at least `least`."""
+    """Return the SVG paths of a bar chart of the values; an axis above zero reaches at least `least`."""
     bottom = bottom_of(row)
     top = top_of(row, least=least) if max(row) > 0 or not bottom else 0
     zero, width = _y(-bottom, top - bottom), WIDTH / len(row)
@@ -50,7 +50,7 @@ def bars(row: Sequence[int], *, least: int = 1) -> Bars:
 def steps(
     row: Sequence[int], *, slots: int, top: int, bottom: int = 0, first: int = 0, without: Sequence[int] = ()
 ) -> str:
-    """Return the path of a line that is level within each slot; `first` is the slot of the first value."""
+    """Return the SVG path of a step curve; `first` is the first value's slot, `without` are gaps."""
     points = []
     for place, value in enumerate(row, start=first):
         if place not in without:

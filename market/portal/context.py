@@ -65,7 +65,7 @@ class Portal:
         return lru_cache(64)(self.tariff.prices)
 
     def tariff_name(self) -> str:
-        """Return what today's tariff is called; `tariff` has the next one's name a week early."""
+        """Return the name of today's tariff; `tariff` has the next one's name a week early."""
         tomorrow = self.today() + timedelta(days=1)
         will_change = any(first >= tomorrow for first in self.town.tariffs.first_days())
         return (self.town.tariff(before=tomorrow) if will_change else self.tariff).name

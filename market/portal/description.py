@@ -26,7 +26,7 @@ def openapi() -> Response:
 
 
 def describe(app: Flask) -> dict[str, Any]:
-    """Return the description; msgspec gives the schemas of all records."""
+    """Build the OpenAPI 3.1 document of the application's JSON routes."""
     rules = list(_rules_with_figures(app))
     schemas, shared = msgspec.json.schema_components(
         [record for _, _, record in rules], ref_template="#/components/schemas/{name}"

@@ -33,7 +33,7 @@ class Locality(Protocol):
 
 
 def the_place() -> Locality:
-    """Return the place of the request."""
+    """Return the site (portal or home) that serves the request, for its time zone and currency."""
     return cast("Locality", current_app.extensions[EXTENSION])
 
 
@@ -53,7 +53,7 @@ def is_income(nano: int) -> bool:
 
 
 def price(nano_per_wh: int) -> str:
-    """Return the price of a kWh."""
+    """Format a price in nano per Wh as money per kWh, rounded to cents."""
     return money(nano_per_wh * WH_PER_KWH)
 
 
@@ -85,7 +85,7 @@ def degrees(celsius: float) -> str:
 
 
 def percent(part: int, whole: int) -> str:
-    """Return how much a part is, in whole percent."""
+    """Format `part / whole` as a whole percentage."""
     return _percent(round(part / whole, 2), locale())
 
 
@@ -95,12 +95,12 @@ def clock(at_s: int) -> str:
 
 
 def number(value: float) -> str:
-    """Return a number of a device, as people may type it."""
+    """Format a device setting for a form field, with at most two decimals."""
     return str(format_decimal(value, "0.##", locale=locale()))
 
 
 def time_field(at_s: int) -> str:
-    """Return the time of day as a form's field holds it."""
+    """Format the local time of day as HH:MM, for a form field."""
     return f"{local_time(at_s, the_place().zone):%H:%M}"
 
 
@@ -110,7 +110,7 @@ def date_of(at_s: int) -> date:
 
 
 def day_of(at_s: int) -> str:
-    """Return the date of a time."""
+    """Format the local date of Unix seconds in full, such as 4 May 2026."""
     return str(format_date(date_of(at_s), "long", locale=locale()))
 
 

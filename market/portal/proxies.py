@@ -58,7 +58,7 @@ def proxy_network(text: str) -> str:
 
 
 def pin_origin(app: Flask, origin: str) -> None:
-    """Let each request count as one for the origin, whatever scheme and port a proxy has used.
+    """Set each request's scheme and host to the public origin, whatever a proxy has used.
 
     Probes and proxies may ask by IP address. Other names stay as they are, and `TRUSTED_HOSTS` refuses them:
     a name is what another site could point at this server.

@@ -75,7 +75,7 @@ class PortalServer:
             await show_page(self._app, threads, scope, receive, send, upload_bytes=upload_bytes)
 
     async def _may_upload(self, scope: Message) -> bool:
-        """Tell whether staff send a form to the office; nobody else may fill the memory with a long one."""
+        """Tell whether a request is a staff member's POST to the office, which may carry a large upload."""
         if scope["method"] != "POST" or not scope["path"].startswith(OFFICE_PAGES):
             return False
         account = await asyncio.to_thread(self._account, scope["headers"])
@@ -161,7 +161,7 @@ class _Uvicorn(uvicorn.Server):
 def serve(
     app: Flask, news: Callable[[], int], *, host: str, port: int, proxies: Sequence[str] = THIS_MACHINE
 ) -> uvicorn.Server:
-    """Return a server that is ready to `run`.
+    """Build the Uvicorn server of the portal, ready to `run`.
 
     Parameters
     ----------

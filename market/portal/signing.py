@@ -62,7 +62,10 @@ class BrowserKey:
 
 
 class Ticket(NamedTuple):
-    """The data with which a page confirms a call; a browser with `public_key` signs `body`. Hexadecimal."""
+    """The nonce and expiry that fix a transaction for its confirmation form; bytes are hexadecimal.
+
+    If a browser holds the home's key, it signs `body` with the key that `public_key` names.
+    """
 
     nonce: str
     valid_until_s: int
@@ -89,13 +92,13 @@ def submit(call: ContractCall, signer: Signer) -> None:
 
 
 def send(transaction: SignedTransaction) -> None:
-    """Wait for a transaction's block; raise `ClientError`."""
+    """Send a signed transaction to the ledger, and wait for its block; raise `ClientError`."""
     with client_of() as client:
         client.send(transaction.raw)
 
 
 def ticket_for(call: ContractCall, key: BrowserKey | None) -> Ticket:
-    """Return a new ticket; with a key, one that its browser can sign."""
+    """Choose a call's nonce and expiry; with a browser's key, also build the bytes that it must sign."""
     nonce, until_s = secrets.token_bytes(NONCE_BYTES), int(the_portal().ledger().clock()) + CONFIRM_WITHIN_S
     if key is None:
         return Ticket(nonce.hex(), until_s)
@@ -106,13 +109,13 @@ def ticket_for(call: ContractCall, key: BrowserKey | None) -> Ticket:
 def ask_to_confirm(
     call: ContractCall, key: BrowserKey | None, title: str, sentences: Sequence[str], /, **fields: str
 ) -> str:
-    """Return a page that sends `fields` back with the key's signature; without a key, with the password."""
+    """Render the confirmation form of a call, which asks for the key's signature or else the password."""
     ticket = ticket_for(call, key)
     return render_template("confirm.html", ticket=ticket, title=title, sentences=sentences, fields=fields)
 
 
 def signed_by_portal(call: ContractCall, signer: Signer) -> SignedTransaction:
-    """Return the transaction of the form's ticket; raise `FormRefused` if that is wrong or too old."""
+    """Sign a call with the form's nonce and expiry; raise `FormRefused` if they are invalid or too old."""
     nonce = request.form.get("nonce", b"", type=bytes.fromhex)
     until_s, now_s = request.form.get("valid_until_s", 0, type=int), the_portal().ledger().clock()
     if len(nonce) != NONCE_BYTES or not now_s + PATIENCE_S < until_s <= now_s + MAX_VALIDITY_S:

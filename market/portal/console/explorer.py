@@ -130,7 +130,7 @@ def _typed() -> Query:
 
 
 def _understood(typed: Query) -> Query:
-    """Classify the search text; a home's name takes precedence over a height or ID that looks the same."""
+    """Parse the search text as a home, party, day, height or ID; a home's name takes precedence."""
     portal, text = the_portal(), typed.text.lower()
     query = replace(typed, day=day_of_text(request.args.get("day", "")))
     if not text:

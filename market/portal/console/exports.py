@@ -16,7 +16,7 @@ FORMULA: Final = ("=", "+", "-", "@")
 
 
 def table(name: str, columns: Sequence[str], rows: Iterable[Sequence[str | int | None]]) -> Response:
-    """Return a CSV file."""
+    """Return rows as the download `name.csv`, with text escaped against spreadsheet formulas."""
     text = io.StringIO()
     writer = csv.writer(text, quoting=csv.QUOTE_NONNUMERIC)
     writer.writerow(columns)
@@ -25,7 +25,7 @@ def table(name: str, columns: Sequence[str], rows: Iterable[Sequence[str | int |
 
 
 def iso(at_s: int) -> str:
-    """Return a time in the community's time zone, with its offset."""
+    """Format Unix seconds as ISO 8601 in the community's time zone."""
     return the_portal().local(at_s).isoformat()
 
 

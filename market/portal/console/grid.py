@@ -183,5 +183,5 @@ def limit() -> ResponseReturnValue:
 
 @bp.app_template_global()
 def event_start(start_s: int) -> str:
-    """Write an event's start as forms send it back."""
+    """Format an event's start time for a form field, in the community's time zone."""
     return parsing.time_text(start_s, the_portal().town.settings.zone)

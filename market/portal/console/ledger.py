@@ -25,7 +25,7 @@ INDEXING: Final = Task(
 
 
 def read_ledger(portal: Portal | None = None) -> Reader:
-    """Return a reader for one request."""
+    """Return a ledger reader with the auditor's key, for use in a `with` block."""
     portal = portal or the_portal()
     return Reader(portal.ledger(), portal.town.member("auditor"), patience_s=signing.PATIENCE_S)
 

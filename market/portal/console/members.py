@@ -104,7 +104,7 @@ def _proposed(client: Client) -> Iterable[str]:
 
 
 def _debts(client: Client) -> list[Debt]:
-    """Return each debt from the side that owes, the largest first."""
+    """Return the debts between organisations with positive amounts, the largest first."""
     debts = [
         each
         if each.amount_nano > 0

@@ -173,7 +173,7 @@ def _chain(client: Client) -> Chain:
 
 
 def validator_rows(client: Client, seats: list[Seat], height: int) -> list[ValidatorRow]:
-    """Count votes as the chain records them: each block holds those for the one before."""
+    """Return each validator's counts of missed and proposed blocks, over the last `BLOCKS` blocks."""
     signers: dict[int, set[bytes]] = {}
     proposed = Counter[bytes]()
     for stored in _last_blocks(client, height):

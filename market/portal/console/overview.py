@@ -104,7 +104,7 @@ def day_as_csv() -> Response:
 
 
 def log_chart(primal: Sequence[int], dual: Sequence[int], tolerances: tuple[int, int]) -> LogChart:
-    """Draw both residuals on one scale; what lies below a hundredth of its tolerance is drawn there."""
+    """Return the SVG paths of both residuals on a log scale, cut off at a hundredth of the tolerance."""
     rows = [
         [max(-2.0, log10(max(value, 1) / max(tolerance, 1))) for value in row]
         for row, tolerance in zip((primal, dual), tolerances, strict=True)

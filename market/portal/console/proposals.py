@@ -178,7 +178,7 @@ def _changes(client: Client, action: actions.Action) -> list[Change]:
 
 
 def effect_of(action: actions.Action) -> str:
-    """Describe the effect of an action."""
+    """Describe in the user's language what a governance action does if its proposal passes."""
     fields = {name: getattr(action, name) for name in action.__struct_fields__}
     sentences: dict[type, str] = {
         actions.AddOrganisation: gettext("%(organisation)s becomes a member, and can read the ledger."),

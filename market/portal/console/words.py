@@ -34,7 +34,7 @@ class ConsoleError(Exception):
 
 
 def day_of_text(text: str) -> date | None:
-    """Return a day as somebody has typed it, None for no text; raise `ConsoleError`."""
+    """Parse a typed ISO date; return None for empty text, and raise `ConsoleError` for an invalid one."""
     with suppress(ValueError):
         if not text or (day := date.fromisoformat(text)).year in YEARS:
             return day if text else None
@@ -83,7 +83,7 @@ def field_text(name: str, value: object) -> str:
 
 
 def plain(text: str) -> str:
-    """Strip from a member's text the characters that hide or reorder the text around them."""
+    """Replace unprintable characters in a member's text, which could hide or reorder the text around them."""
     return "".join(
         each if each.isprintable() else " " if each.isspace() else "\N{REPLACEMENT CHARACTER}"
         for each in text
@@ -96,13 +96,13 @@ def is_party(value: object) -> bool:
 
 
 def cents(nano: int) -> str:
-    """Return an amount, rounded to cents."""
+    """Format an amount in nano with its currency, rounded to cents."""
     rounded = Decimal(nano).scaleb(-9).quantize(Decimal("0.01")) + 0
     return f"{format_decimal(rounded, '#,##0.00', locale=locale())} {_currency()}".strip()
 
 
 def per_kwh(nano_per_wh: int) -> str:
-    """Return a price with four decimals."""
+    """Format a price per kWh with four decimals and its currency."""
     price = format_decimal(Decimal(nano_per_wh).scaleb(-6), "#,##0.0000", locale=locale())
     return f"{price} {_currency()}".strip()
 
@@ -113,12 +113,12 @@ def count(value: int) -> str:
 
 
 def size(in_bytes: int) -> str:
-    """Return a size on disk."""
+    """Format a number of bytes in GB."""
     return f"{format_decimal(in_bytes / 1e9, '#,##0.0', locale=locale())} GB"
 
 
 def moment(at_s: int) -> str:
-    """Return a time in the community's time zone, to the second."""
+    """Format Unix seconds as date and time in the community's time zone."""
     return f"{the_portal().local(at_s):%Y-%m-%d %H:%M:%S}"
 
 

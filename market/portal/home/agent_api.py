@@ -170,7 +170,7 @@ def balance() -> Response:
 
 @bp.errorhandler(ClientError)
 def explain(error: ClientError) -> Response:
-    """Say that the ledger is away, or what it refuses."""
+    """Answer a ledger error with status 503 and its reason as JSON."""
     return answer(PortalProblem(error=f"the ledger has not done it ({error}); try again in a minute"), 503)
 
 

@@ -85,7 +85,7 @@ def move_back() -> ResponseReturnValue:
 @bp.errorhandler(ClientError)
 @bp.errorhandler(FormRefused)
 def refuse(error: ClientError | FormRefused) -> ResponseReturnValue:
-    """Show the error."""
+    """Show the agent's page with the reason why its form or the ledger call failed."""
     return render_template("agent.html", figures=_place(), problem=signing.problem_of(error)), 422
 
 

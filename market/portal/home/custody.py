@@ -104,13 +104,13 @@ def browser_key(portal: Portal, home: str, client_id: str) -> BrowserKey | None:
 
 
 def bind(portal: Portal, home: str, key: Signer) -> None:
-    """Let the home act through this key alone; raise `ClientError`."""
+    """Make `key` the only key with which the home acts on the ledger; raise `ClientError`."""
     binding = Binding(party_id=portal.town.party(home), client_id=key.client_id)
     submit(ContractCall("registry:replace_client", binding), portal.town.member("registrar"))
 
 
 def hand_back(portal: Portal, home: str, custody: Custody) -> None:
-    """Let the utility's key act again, with the agent as it is; raise `ClientError`."""
+    """Return custody of a home's key to the utility, and authorise its agent again; raise `ClientError`."""
     member = portal.town.member(home)
     bind(portal, home, member)
     for file in _certificates(portal, home):
@@ -120,7 +120,10 @@ def hand_back(portal: Portal, home: str, custody: Custody) -> None:
 
 
 def authorisation(portal: Portal, home: str, mandate: Mandate, *, public_key: bytes = b"") -> ContractCall:
-    """Return the call that lets a key trade for a home, by default its agent's; it is the same all day."""
+    """Build the call that authorises a key, by default the agent's, to trade for a home.
+
+    The call is the same throughout a UTC day, so it can be rebuilt after a browser has signed it.
+    """
     until_s = (int(portal.now_s()) // DAY_S + KEY_DAYS) * DAY_S
     public_key = public_key or agent_key(portal, _household(portal, home))
     return ContractCall(

@@ -65,7 +65,7 @@ def change(name: str) -> ResponseReturnValue:
 
 @bp.context_processor
 def _usual() -> dict[str, object]:
-    """Fill the forms of devices that a home may add."""
+    """Give templates the default values for the forms that add a battery, car or heat pump."""
     return {"usual": {"battery": USUAL_BATTERY, "car": HomeCar(), "heat_pump": HeatPump()}}
 
 

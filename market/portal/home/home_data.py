@@ -130,7 +130,7 @@ def _of_home(portal: Portal, household: Household) -> dict[str, object]:
 
 
 def _day_plans(portal: Portal, name: str) -> dict[date, list[int]]:
-    """Return what a hosted home has planned to get from neighbours, on the days that are still kept."""
+    """Return a hosted home's planned energy from neighbours by day, for the days still stored."""
     days = (portal.today() + timedelta(days=number) for number in range(-DAY_PLANS_KEPT_S // DAY_S - 1, 2))
     found = {day: portal.records.day_plans(portal.slots_of(day).start).get(name) for day in days}
     return {day: plan for day, plan in found.items() if plan is not None}

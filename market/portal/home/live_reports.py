@@ -16,7 +16,10 @@ WRITES_PER_S: Final = 4
 
 
 class LiveReports:
-    """Safe to use from several threads. A report that a stop or a fault loses is replaced by the next."""
+    """A thread-safe buffer that writes agents' balance reports in batches.
+
+    A report lost in a stop or a fault is replaced by the agent's next one.
+    """
 
     def __init__(self, records: Records) -> None:
         self._records, self._writes = records, Throttle(most=WRITES_PER_S, within_s=1)

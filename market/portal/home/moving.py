@@ -90,7 +90,7 @@ def end(portal: Portal, home: str) -> None:
 
 
 def mandate_for(portal: Portal, household: Household, found: custody.Custody, own_agent: str) -> ContractCall:
-    """Return the call that gives the agent's limits to a key at home; with "", to the utility's key."""
+    """Build the call that gives the agent's mandate to the key `own_agent`; if empty, to the hosted key."""
     mandate = (found.agent and found.agent.mandate) or usual_mandate(
         household, portal.tariff, now_s=int(portal.now_s())
     )
@@ -107,7 +107,7 @@ def record_move(portal: Portal, home: str, own_agent: str, model: HomeEquipment)
 
 
 def keys_to_end(portal: Portal, before: Household, after: Household, found: custody.Custody) -> list[str]:
-    """Return the keys that still trade for a home, though its agent has moved away from them."""
+    """Return the client ids of the agent keys that must be revoked after the agent has moved."""
     party_id, hosted = portal.town.party(before.home), replace(before, own_agent="")
     old, own, new = (agent_id(party_id, custody.agent_key(portal, each)) for each in (before, hosted, after))
     return [each.client_id for each in found.agents if each.client_id in {old, own} - {new}]
@@ -116,7 +116,10 @@ def keys_to_end(portal: Portal, before: Household, after: Household, found: cust
 def move(
     portal: Portal, household: Household, found: custody.Custody, own_agent: str, model: HomeEquipment
 ) -> None:
-    """Do all steps under the home's key, which the utility must keep; raise `ClientError`."""
+    """Move an agent: authorise its new key, revoke the old one, record the move; raise `ClientError`.
+
+    The utility must hold the home's key. An empty `own_agent` moves the agent back to the utility.
+    """
     member, after = portal.town.member(household.home), replace(household, own_agent=own_agent)
     signing.submit(mandate_for(portal, household, found, own_agent), member)
     for client_id in keys_to_end(portal, household, after, found):

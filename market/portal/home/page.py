@@ -28,7 +28,7 @@ class MyHomePage(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def is_away(self) -> bool:
-        """Whether its agent pauses."""
+        """Whether the home is away, so that its agent does not trade yet."""
         return (self.household.trades_from or self.today) > self.today
 
 
@@ -69,7 +69,7 @@ def long_day(day: date) -> str:
 
 @bp.app_template_global()
 def tariff_name() -> str:
-    """Return what the utility's tariff is called."""
+    """Return the name of the utility's current tariff."""
     return the_portal().tariff_name()
 
 

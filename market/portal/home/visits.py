@@ -45,7 +45,7 @@ def visits() -> PageResponse[VisitsPage]:
 
 @bp.app_template_global()
 def visits_to(home: str, most: int) -> list[SeenVisit]:
-    """Return the last visits to a home, as the home may see them."""
+    """Return the latest staff and auditor visits to a home's pages, without the visitors' names."""
     found = the_portal().accounts.visits.newest(home=home, most=most)
     return [SeenVisit(at_s=each.at_s, role=each.role, part=each.part) for each in found]
 

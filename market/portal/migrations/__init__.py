@@ -1,1 +1,1 @@
-"""Steps that bring a utility's records up to date."""
+"""Migrations of the database of portal accounts."""

@@ -127,7 +127,7 @@ def _period(portal: Portal, household: Household, name: str, until: str) -> Peri
 def _devices(
     portal: Portal, household: Household, bills: Sequence[DayBill]
 ) -> tuple[int | None, int | None, list[int]]:
-    """Return use and sun of a mean day, and the mean use in each hour, from days that are known whole."""
+    """Return mean daily use and solar energy (Wh) and mean use by hour (W), from complete telemetry days."""
     if not bills:
         return None, None, []
     first, last = (portal.slots_of(bill.day) for bill in (bills[0], bills[-1]))

@@ -214,7 +214,7 @@ def with_rebate(portal: Portal, household: Household, month: MonthBill) -> Month
 
 
 def slot_figures(portal: Portal, home: str, bill: BillRecord) -> SlotBills | None:
-    """Return a bill slot by slot; None while it is being corrected."""
+    """Recompute a bill's energy and money per slot; None while it is being corrected."""
     try:
         return _figures(portal, home, bill)[0]
     except _NotKnown:

@@ -239,7 +239,7 @@ def line_name(line: BillLine) -> str:
 
 @bp.app_template_global()
 def by_hour(slots: Sequence[BillSlot]) -> list[tuple[int, int, list[BillSlot]]]:
-    """Return when each hour with energy begins, what it cost, and its slots."""
+    """Group a bill's slots by hour; return (start, cost in nano, slots) for each hour that has lines."""
     hours = [list(hour) for _, hour in groupby(slots, key=lambda slot: slot.start_s // 3600)]
     return [
         (hour[0].start_s, sum(line.amount_nano for slot in hour for line in slot.lines), hour)
@@ -283,7 +283,7 @@ def payment_name(payment: AccountMovement) -> str:
 
 @bp.app_template_global()
 def payment_nano(payment: AccountMovement) -> int:
-    """Return a payment as pages show it: positive unless the home gets it from somebody else."""
+    """Return a payment's amount for display: unsigned for deposits and payouts, else negative if received."""
     is_own_money = payment.kind in {
         MovementKind.PAID_IN,
         MovementKind.PAID_OUT,
@@ -307,7 +307,7 @@ def _day(day: str) -> DayBill:
 
 
 def _agreed_in(day: date) -> list[tuple[int | None, Fact]]:
-    """Return where the home's trades of a day became firm: the session, and each book with its slot."""
+    """Return the ledger positions of the home's trades of a day: (None, session) and (slot, order book)."""
     portal = the_portal()
     slots = portal.slots_of(day)
     trades = portal.views.trades(portal.town.party(own_household().home), slots)

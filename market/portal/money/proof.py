@@ -33,7 +33,7 @@ class Checked(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def period(self) -> str:
-        """Such as 2026-05, or 2026-05-04."""
+        """The checked month or day as text, such as 2026-05 or 2026-05-04."""
         return f"{self.first:%Y-%m}" if self.is_month else str(self.first)
 
 

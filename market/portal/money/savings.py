@@ -67,7 +67,7 @@ class _BeingCorrected(Exception):
 
 
 def savings_of(portal: Portal, household: Household, first_s: int, end_s: int) -> Savings | None:
-    """Return the saving of the days that begin within a time.
+    """Return a home's estimated savings by day and month, for the billed days that begin in a time range.
 
     None without a bill, and for a home with its own agent: the utility does not know its devices.
     """

@@ -91,7 +91,7 @@ def _invoices(portal: Portal, home: str, now_s: int) -> Iterator[MailNotice]:
 
 
 def _silence(portal: Portal, home: str, now_s: int) -> Iterator[MailNotice]:
-    """Yield one notice for each time that devices, or the meter, fall silent."""
+    """Yield one notice per outage of a home's device telemetry or meter readings."""
     plan, household = portal.records.plans(home).get(home), portal.records.household(home)
     if plan is None or household is None or not household.takes_part(portal.local(now_s).date()):
         return

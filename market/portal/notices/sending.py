@@ -28,7 +28,7 @@ NOTICES: Final = Task(
 
 
 def keep_sending(app: Flask, portal: Portal, mail: MailSettings, url: str) -> None:
-    """Begin to send notices, for as long as the process lives."""
+    """Start a background thread that sends due notices every `PAUSE_S` until the process ends."""
 
     def send_round() -> None:
         with connected(mail, portal.town.path):  # so a server that is away shows before a notice needs it
@@ -39,7 +39,7 @@ def keep_sending(app: Flask, portal: Portal, mail: MailSettings, url: str) -> No
 
 
 def send_due(app: Flask, portal: Portal, mail: MailSettings, url: str) -> None:
-    """Send all that is due now, with links to the portal at `url`; raise `NoMailServer`."""
+    """E-mail all due notices to confirmed subscribers, with links to `url`; raise `NoMailServer`."""
     now_s = int(portal.now_s())
     portal.accounts.notices.forget_sent(before_s=now_s - 2 * FRESH_S)
     for wish in portal.accounts.notices.confirmed():

@@ -47,7 +47,7 @@ class Subscriptions:
         return next(iter(self._list(subscriptions.c.account == account)), None)
 
     def confirmed(self) -> list[Subscription]:
-        """Return all whose address is confirmed."""
+        """Return the subscriptions whose e-mail address is confirmed."""
         return self._list(subscriptions.c.digest.is_(None))
 
     def choose(self, chosen: Subscription, *, code: str | None, now_s: int) -> None:
@@ -66,12 +66,12 @@ class Subscriptions:
             return bool(connection.execute(asked).rowcount)
 
     def stop(self, account: str) -> None:
-        """Forget somebody's address and choice."""
+        """Delete an account's subscription, including its e-mail address."""
         with self._database.writing() as connection:
             connection.execute(delete(subscriptions).where(subscriptions.c.account == account))
 
     def sent(self, account: str) -> list[str]:
-        """Return the keys of the notices that somebody has got lately."""
+        """Return the keys of the notices recently sent to an account."""
         asked = select(sent_notices.c.notice).where(sent_notices.c.account == account)
         with self._database.reading() as connection:
             return sorted(connection.execute(asked).scalars())

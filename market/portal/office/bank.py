@@ -113,7 +113,7 @@ def refund() -> ResponseReturnValue:
 
 @bp.app_template_global()
 def in_cents(cents: int) -> str:
-    """Return an amount of whole cents with its sign and currency."""
+    """Format an amount given in cents as money, with its sign and currency."""
     return money(cents * NANO_PER_CENT)
 
 
@@ -153,7 +153,7 @@ def _order(*, is_debit: bool) -> ResponseReturnValue:
 
 
 def _refused(error: BillingError) -> ResponseReturnValue:
-    """Show the page again with what was chosen on it."""
+    """Show the Bank page again with the error's lines and status 422."""
     refusal = str(error).replace(" (--anyway)", "").splitlines()
     return render_template("bank.html", figures=_figures(), ages=AGES, shown=SHOWN, refusal=refusal), 422
 

@@ -75,7 +75,7 @@ def change(name: str) -> ResponseReturnValue:
 
 
 def _opened(name: str) -> Household:
-    """Return a home, once the visit is logged."""
+    """Return the household of a home's name, and log the staff visit; answer 404 if it is unknown."""
     household = the_portal().records.household(name) if name.isprintable() else None
     if household is None:
         abort(404)

@@ -143,7 +143,7 @@ def _left_of(run: RunReport) -> tuple[list[str], int]:
 
 
 def _reason(reason: str) -> str:
-    """Return why a home is held, in the reader's language where the reason is a usual one."""
+    """Translate the reason why a home's invoice is held; an unknown reason stays as it is."""
     days, _, what = reason.rpartition(": ")
     usual = {
         NO_BILL: gettext("There is no bill yet. Import the readings; the next morning bills them."),

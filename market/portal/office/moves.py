@@ -89,7 +89,7 @@ def enter_meter(name: str) -> ResponseReturnValue:
 
 
 def _answer(template: str, name: str, enter: Callable[[bool], ChangeResult]) -> ResponseReturnValue:
-    """Return the outcome, or the form with what was typed and what is wrong with it."""
+    """Preview or save a move or meter change; render its result, or the form with its error."""
     figures, typed = _figures(name), request.form
     try:
         outcome = enter("save" in typed)

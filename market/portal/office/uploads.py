@@ -29,7 +29,7 @@ class Upload:
 
     @contextmanager
     def as_file(self) -> Iterator[Path]:
-        """Give the file under its name in a private folder, for readers that take a path."""
+        """Yield the path of a temporary private copy of the upload, for readers that take a path."""
         with tempfile.TemporaryDirectory(prefix="wattloom-") as folder:
             (file := Path(folder) / self.name).write_bytes(self.data)
             yield file

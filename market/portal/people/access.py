@@ -32,13 +32,13 @@ def guests_too(view: View) -> View:
 
 
 def protect(app: Flask) -> None:
-    """Check each request before its view, and add headers to each answer."""
+    """Install the cross-site check, the sign-in and role check, and security headers on the application."""
     keep_other_sites_out(app)
     app.before_request(_require_account)
 
 
 def start_session(account: Account) -> None:
-    """Let the browser act for an account from now on."""
+    """Sign the browser in to an account: start its session, and set its device cookie."""
     clear_session()
     session.permanent = True
     session["account"], session["number"] = account.name, account.sessions
@@ -52,13 +52,13 @@ def require_office() -> None:
 
 
 def require_staff() -> None:
-    """Keep auditors from a page with customers' names, addresses or bank accounts."""
+    """Refuse all but staff with a 403; for pages with customers' names, addresses or bank accounts."""
     if the_account().role is not Role.STAFF:
         abort(403)
 
 
 def first_page(account: Account) -> str:
-    """Return the address of the page on which somebody begins."""
+    """Return the URL of an account's start page: the console for staff and auditors, else Today."""
     return url_for("console.overview.show" if account.role in OFFICE else "today.show")
 
 

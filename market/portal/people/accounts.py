@@ -76,7 +76,7 @@ class AccountInvitation(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Accounts:
-    """The database; `url` is as in `wattloom.databases`."""
+    """The database of portal accounts and invitations; `url` is as in `wattloom.databases`."""
 
     def __init__(self, url: str) -> None:
         self._database = databases.Database(url, migrations=MIGRATIONS)
@@ -91,7 +91,9 @@ class Accounts:
         self._database.close()
 
     def invite(self, role: Role, home: str, *, now_s: int, account: str = "") -> str:
-        """Return a new code, which lets one person make an account within two weeks.
+        """Create an invitation, and return its code, with which one person makes an account within two weeks.
+
+        With `account`, the code resets that account's password instead.
 
         With `account` it lets its owner in again, who has lost password or phone.
         """
@@ -115,7 +117,7 @@ class Accounts:
             return _invite(connection, AccountInvitation(role=Role.HOME, home=home), now_s)
 
     def withdraw_invitation(self, code: str) -> None:
-        """Forget an invitation that has reached nobody."""
+        """Delete the invitation with this code, as when its e-mail could not be sent."""
         with self._database.writing() as connection:
             connection.execute(delete(invitations).where(invitations.c.digest == _digest(code)))
 
@@ -125,7 +127,7 @@ class Accounts:
         return {row.home: row.until_s - INVITED_S for row in rows}
 
     def homes_with_accounts(self) -> set[str]:
-        """Return the homes for which somebody may sign in and change things."""
+        """Return the homes that have an account with the role `HOME`; guests do not count."""
         return {row.home for row in self._database.rows(_HOMES_WITH_ACCOUNTS)}
 
     def invitation(self, code: str, *, now_s: int) -> AccountInvitation | None:
@@ -201,7 +203,7 @@ class Accounts:
             return [_account(row) for row in rows.mappings()]
 
     def remove_guest(self, home: str, name: str) -> None:
-        """Remove somebody who may look at a home, which ends all sessions; do nothing if there is none."""
+        """Delete a home's guest account with its passkeys and reset links; do nothing if there is none."""
         guest = accounts.c.name == name, accounts.c.home == home, accounts.c.role == Role.GUEST.value
         with self._database.writing() as connection:
             if connection.execute(delete(accounts).where(*guest)).rowcount:
@@ -294,7 +296,7 @@ def _plain(name: str) -> str:
 
 
 def _checked(name: str, password: str) -> str:
-    """Return the name as it is stored, or raise `AccountError`."""
+    """Validate an account's name and password; return the normalised name, or raise `AccountError`."""
     plain = _plain(name)
     if not plain or not plain.isprintable():
         raise AccountError("Choose a name, such as your e-mail address.")

@@ -17,7 +17,7 @@ OFF: Final = 1
 
 
 def new_key() -> bytes:
-    """Return a secret that portal and phone share."""
+    """Return a new random TOTP secret for an authenticator app."""
     return secrets.token_bytes(KEY_BYTES)
 
 

@@ -51,7 +51,7 @@ class Mailed(msgspec.Struct, frozen=True):
 
 
 class Inviting:
-    """The homes that have not left, by the way in which each is invited now.
+    """Invites homes to the portal by e-mail or letter; `ways` groups the current homes by method.
 
     Parameters
     ----------

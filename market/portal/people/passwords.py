@@ -52,7 +52,7 @@ def remember_device(name: str) -> None:
 
 
 def count_guess() -> str:
-    """Count a password typed within a session, and return the count's key; answer 429 to too many.
+    """Count a password attempt within a session, and return its rate limit key; answer 429 to too many.
 
     Signing out on all devices starts a new count, so a thief cannot keep the owner from changing it.
     """

@@ -144,7 +144,7 @@ def _waiting() -> str | None:
 
 
 def _next() -> str:
-    """Return the page that somebody wanted to see before signing in, if it is one of ours."""
+    """Return the URL to open after sign-in: `next` if it is a local path, else the start page."""
     wanted = request.args.get("next", "")
     is_plain = wanted.isprintable() and "\\" not in wanted  # browsers drop tabs, and turn \ into /
     ours = is_plain and wanted.startswith("/") and not wanted.startswith("//")

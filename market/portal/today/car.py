@@ -43,7 +43,7 @@ class Car(msgspec.Struct, frozen=True, kw_only=True):
 def car_of(
     household: Household, calendar: SlotCalendar, days: Mapping[int, Reading], *, at_s: int, car_w: int
 ) -> Car | None:
-    """Return a home's car, from the readings of its last days by their midnight."""
+    """Return the state of a home's electric car, or None; `days` has its telemetry by each day's start."""
     if (car := household.car) is None:
         return None
     taken_wh = 0
@@ -62,7 +62,7 @@ def car_of(
 
 
 def read_wish(car: Car, calendar: SlotCalendar, at_s: int) -> CarWish | None:
-    """Return the wish of the request's form, None if it withdraws one; raise `FormError` if it is wrong."""
+    """Parse the form's charging request: now, ready by a time, or None to cancel; raise `FormError`."""
     asked = request.form.get("wish")
     if asked == "none":
         return None

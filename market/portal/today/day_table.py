@@ -21,7 +21,7 @@ class Hour(NamedTuple):
 
 
 def day_table(figures: TodayPage) -> list[Hour]:
-    """Return each hour of the day: as measured, and as expected from then on."""
+    """Return the Today curves as formatted hourly rows: measured so far, forecast for the rest of the day."""
     curve, capacity_wh = figures.curve, figures.battery.capacity_wh if figures.battery else 0
     per_hour = 3600 // curve.slot_s
     sun, use = (

@@ -52,7 +52,7 @@ def home_day(
     price_nano_per_wh: list[int],
     saving: Saving | None,
 ) -> TodayPage:
-    """Return the figures of a home, of which `days` are the `live_days`."""
+    """Build the data of a home's Today page; `days` is its telemetry from `live_days`."""
     day = calendar.day(at_s)
     slots = calendar.slots_of(day)
     today = days.get(slots.start, Reading(net_wh=[]))
@@ -80,7 +80,7 @@ def home_day(
 
 
 def car_and_heat_pump(household: Household, rows: Reading | Plan) -> tuple[list[int], list[int]]:
-    """Return what each of the two takes in the slots of a reading or plan, Wh; rows may end early."""
+    """Split a reading's or plan's controlled load into car and heat pump, Wh per slot; rows may end early."""
     if household.car is None:
         return [], rows.steered_wh
     both = zip_longest(rows.steered_wh, rows.heat_pump_wh, fillvalue=0)
@@ -100,7 +100,7 @@ def _battery(household: Household, now: PowerNow) -> BatteryNow | None:
 
 
 def _levels_wh(household: Household, plan: Plan, today: Reading, first: int, slot_s: int) -> list[int]:
-    """Return the planned levels. Those of a kept plan are joined to the real level."""
+    """Return the planned battery levels; those of a reused plan start from the measured level."""
     if plan.basis is None or plan.basis.made_s == plan.from_s or household.battery is None:
         return plan.stored_wh
     if not 0 < first <= len(today.stored_wh):
@@ -163,7 +163,7 @@ def _curve(
 
 
 def _with_gap(today: Reading, slots: int, *, stored_wh: int) -> Reading:
-    """Return a day in which the slots until a new plan are missing, as they are for an agent that starts."""
+    """Pad today's telemetry with missing slots up to `slots`, as needed after an agent has started late."""
     gap = slots - len(today.net_wh)
     return replace(
         today,

@@ -9,7 +9,7 @@ from market.portal.today.saving import saving_of
 
 
 def hosted_day(portal: Portal, household: Household) -> TodayPage:
-    """Return the figures of a home at the market's time."""
+    """Build the data of a home's Today page from the utility's records, at the market's time."""
     at_s, calendar = int(portal.now_s()), portal.town.settings.calendar
     day, days = calendar.day(at_s), live_days(household, portal.records, calendar, at_s)
     heard_s = heard_until(days, calendar.slot_s)

@@ -53,7 +53,7 @@ def wish() -> ResponseReturnValue:
 
 @bp.after_app_request
 def show_changes(response: Response) -> Response:
-    """Let a home see at once what it has changed."""
+    """Drop a home's cached pages after a form is sent, so that it sees its change at once."""
     if request.method not in READING and g.get("account"):
         the_portal().pages.forget(the_account().home)
     return response

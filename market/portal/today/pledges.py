@@ -44,7 +44,7 @@ def skip_problem(error: ClientError) -> str:
 
 
 def pledge_because(pledge: AgentPromise, at_s: int) -> str:
-    """Say what a home has promised for an event, what decided that, and what its devices do for it."""
+    """Explain a home's promise for a grid event: its power, the reason, and what its devices do for it."""
     if pledge.verdict is PromiseVerdict.SKIPPED:
         return gettext("You skip this event. That costs nothing.")
     if not pledge.power_w:

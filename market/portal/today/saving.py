@@ -21,7 +21,7 @@ LATEST_BILL_DAYS: Final = 7
 
 
 def saving_of(portal: Portal, household: Household, today: date) -> Saving | None:
-    """Return the figures of the newest billed day."""
+    """Return the cost, rebate and saving of a home's last billed day; None if it is over a week old."""
     party = portal.town.party(household.home)
     first, end = (portal.slots_of(today - timedelta(days=days)).start for days in (LATEST_BILL_DAYS, 0))
     bill = portal.views.last_bill(party, first, end)

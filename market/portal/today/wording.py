@@ -26,7 +26,7 @@ CHEAP: Final = 0.25
 
 
 def speak(app: Flask) -> None:
-    """Make these functions available to templates, in the browser's language."""
+    """Register the formatting, chart and translation functions as the application's template globals."""
     sentences = (
         battery_does,
         action_because,
@@ -43,7 +43,7 @@ def speak(app: Flask) -> None:
 
 
 def silence(figures: TodayPage) -> str:
-    """Say since when nothing has come from a home; empty while all is well."""
+    """Return a warning if a home has sent no readings for `SILENT_S`; else an empty string."""
     if figures.heard_s is None or figures.at_s - figures.heard_s < SILENT_S:
         return ""
     return gettext(
@@ -95,7 +95,7 @@ def battery_does(battery: BatteryNow) -> str:
 
 
 def cheap_hours(figures: TodayPage) -> list[tuple[int, int, int]]:
-    """Return the rest of the day's cheap times: beginning, end, and price; none where all cost the same."""
+    """Return (start, end, price) of today's remaining cheap periods; none if all prices are equal."""
     curve = figures.curve
     low, high = min(curve.price_nano_per_wh), max(curve.price_nano_per_wh)
     found: list[tuple[int, int, int]] = []

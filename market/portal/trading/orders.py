@@ -99,7 +99,7 @@ def withdraw() -> ResponseReturnValue:
 
 @bp.app_template_global()
 def order_name(terms: OrderTerms | Draft | Placed) -> str:
-    """Say what an order is for."""
+    """Return an order's label, such as "You buy 0.50 kWh"."""
     energy = exact_energy(terms.energy_wh)
     if terms.side is Side.BUY:
         return gettext("You buy %(energy)s", energy=energy)
@@ -141,7 +141,7 @@ def _refuse(problem: str) -> ResponseReturnValue:
 
 
 def _read_draft(portal: Portal, household: Household) -> Draft:
-    """Return the form's order; raise `FormRefused` for what the ledger is known to refuse."""
+    """Parse and validate the form's order; raise `FormRefused` if the ledger would refuse it."""
     slot, side = request.form.get("slot", ""), request.form.get("side", "")
     energy, price = read_number("energy_kwh", KWH), read_price("price")
     if side not in list(Side) or slot not in map(str, open_slots(portal, household)):

@@ -64,7 +64,7 @@ def private_trades() -> PageResponse[PrivateTrades]:
 
 
 def declared_by(portal: Portal, home: str) -> list[DeclaredTrade]:
-    """Return a home's trades, the latest first; raise `HoldNodeUnusable`."""
+    """Return the private trades that a home has declared, the latest first; raise `HoldNodeUnusable`."""
     with declared_trades(portal.town) as declared:
         found = declared.list_of(portal.town.party(home)) if declared else []
     return [

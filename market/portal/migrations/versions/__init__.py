@@ -1,1 +1,1 @@
-"""The steps, in order."""
+"""The migration steps of the database of portal accounts, in order."""
