@@ -158,7 +158,7 @@ class Agent:
             self._read_fault = self._steer_fault = ""
 
     def answering(self) -> Household:
-        """Return the household with only the devices that report their state now."""
+        """Return a copy of the household without the devices that send no telemetry now."""
         home, seen = self.household, self.telemetry
         return replace(
             home,
@@ -184,13 +184,13 @@ class Agent:
     def circumstances(self, start_s: int) -> tuple[object, ...]:
         """Return the values whose change calls for a new plan.
 
-        Slot, settings, wishes, and answering devices.
+        They are the slot, the household with its answering devices, and whether telemetry and car are there.
         """
         seen = self.telemetry
         return start_s, self.answering(), seen is None, seen and seen.car_is_plugged_in
 
     def _ask_weather(self, at_s: int) -> None:
-        """Ask for the home's forecast once a slot."""
+        """Fetch the solar and weather forecast from the device link, at most once a slot."""
         start_s = self.ledger.calendar.start_of(at_s)
         if self._weather_s == start_s:
             return
@@ -220,9 +220,9 @@ class Agent:
         return not car.expected_departures(outlook, DeviceState(), self.household.car_wish)[0]
 
     def _at_once_w(self, targets: SlotTargets, seen: Telemetry, at_s: int) -> float | None:
-        """Return the highest power that charger and connection allow while "charge now" is open.
+        """Return the highest power that charger and connection allow during a "charge now" request, W.
 
-        Else None.
+        Returns None without such a request, or if the plan has no charging in this slot.
         """
         car, wish = self.household.car, self.household.car_wish
         if car is None or wish is None or not (wish.at_once and wish.holds(at_s)):

@@ -121,7 +121,7 @@ def observe(agents: Sequence[Agent], at_s: int) -> None:
 def steer(
     agents: Sequence[Agent], at_s: int, *, until_s: int | None = None, signal_of: SignalOf | None = None
 ) -> None:
-    """Let each agent give its devices set points, by its newest telemetry and the community's signal."""
+    """Let each agent send set points to its devices, from its newest telemetry and the live balance."""
     signal = None if signal_of is None else signal_of(agents, at_s)
     for agent in agents:
         with agent.busy:
@@ -205,7 +205,7 @@ def plan_slot(
     promises: Sequence[list[AgentPromise]] = (),
     are_shown: bool = True,
 ) -> None:
-    """Plan a day from the slot that begins at `start_s`, and store the plans; raise `TariffError`.
+    """Plan 24 hours from the slot that begins at `start_s`, and store the plans; raise `TariffError`.
 
     A home whose problem has no solution gets no targets, so its devices stay in their normal mode.
 

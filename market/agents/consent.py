@@ -35,10 +35,10 @@ class Consent(msgspec.Struct, frozen=True, kw_only=True):
 ON_JOINING: Final = tuple(
     Consent(purpose=each) for each in (Purpose.DEVICES, Purpose.TRADING, Purpose.SUPPORT)
 )
-"""A purpose that a home's consents do not name is refused."""
+"""The consents that a home gives by joining; a purpose that is not listed counts as refused."""
 
 WITH_BALANCE: Final = (*ON_JOINING, Consent(purpose=Purpose.BALANCE))
-"""For simulated homes alone: a family gives this consent itself."""
+"""`ON_JOINING` plus the live balance, for simulated homes; a real family must opt in itself."""
 
 
 def chosen(consents: tuple[Consent, ...], given: Collection[str], *, at_s: int) -> tuple[Consent, ...]:

@@ -37,7 +37,7 @@ class Outlook:
 
 
 class DeviceState(msgspec.Struct, frozen=True, kw_only=True):
-    """A home's devices between two slots.
+    """The state of a home's battery, car and rooms at the boundary between two slots.
 
     Fields
     ------
@@ -125,7 +125,10 @@ class HomeCar(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=T
         free_kwh: FloatArray,
         dearest_per_kwh: float,
     ) -> "Charger":
-        """Return its part of the home's problem; `free_kwh` (T,) is what the connection has left for it."""
+        """Return the car's device model for the home's optimisation problem.
+
+        `free_kwh` (T,) is the energy that the grid connection has left for charging.
+        """
         starts, slot_s, taken_kwh = outlook.starts, outlook.starts.step, state.car_wh / WH_PER_KWH
         leaves_s = self.expected_departures(outlook, state, wish)
         is_home, next_ends_s = leaves_s > 0, np.array(starts) + 2 * slot_s
@@ -164,7 +167,7 @@ class HeatPump(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
     power_kw: Annotated[float, Meta(gt=0, le=100)] = 2.0
 
     def over(self, outdoor_c: FloatArray, *, indoor_c: float | None, dearest_per_kwh: float) -> Hvac:
-        """Return its part of the home's problem; to leave the band costs more than any energy saves."""
+        """Return the heat pump's device model; leaving the comfort band costs more than any energy saves."""
         return Hvac(
             outdoor_c=outdoor_c,
             reference_c=self.low_c,
@@ -206,14 +209,14 @@ class Charger:
         checks.length("most_kwh", self.most_kwh, setting.slots)
 
     def data(self, setting: HomeSetting, /) -> Data:
-        """Return its numbers; what it has taken before arrives in the first slot."""
+        """Return the model's parameters; energy charged earlier enters the first slot as `brought_kwh`."""
         names = ("most_kwh", "stays", "due_kwh", "need_kwh", "penalty_per_kwh")
         brought_kwh = np.r_[self.stays[0] * self.start_kwh, np.zeros(setting.slots - 1)]
         return {name: getattr(self, name) for name in names} | {"brought_kwh": brought_kwh}
 
     @staticmethod
     def state(setting: HomeSetting, data: Data, /) -> DeviceModel:
-        """Return charging, its limits, and the cost of leaving with too little."""
+        """Build the cvxpy model: charging, its limits, and the penalty for leaving with too little energy."""
         charge, level, short = (cp.Variable(setting.slots) for _ in range(3))
         return DeviceModel(
             net_demand_kwh=charge,
@@ -230,5 +233,5 @@ class Charger:
         )
 
     def carried(self, steps: int, planned: Series, forecast: "Charger", /) -> "Charger":
-        """Return the forecast's car, with what the plan has given it."""
+        """Return `forecast`, starting from the energy that the plan has charged after `steps` slots."""
         return replace(forecast, start_kwh=float(planned["level_kwh"][steps - 1]))

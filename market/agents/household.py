@@ -43,11 +43,11 @@ class Boldness(StrEnum):
 
     @property
     def share(self) -> float:
-        """The part of an expected surplus or need that it counts on."""
+        """The fraction of a forecast surplus or shortfall that the agent counts on when it trades."""
         return {"careful": 0.5, "balanced": 0.75, "bold": 1.0}[self]
 
     def counted_on(self, load_kwh: FloatArray, sun_kwh: FloatArray) -> tuple[FloatArray, FloatArray]:
-        """Return load and sun (T,) with only that part of their difference."""
+        """Return load and sun (T,), with the larger one reduced so that only `share` of their gap remains."""
         doubted_kwh = (1.0 - self.share) * (load_kwh - sun_kwh)
         return load_kwh - np.maximum(doubted_kwh, 0.0), sun_kwh + np.minimum(doubted_kwh, 0.0)
 
@@ -108,7 +108,7 @@ class Household(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
 
     @property
     def is_hosted(self) -> bool:
-        """Whether its utility plans and trades for it."""
+        """Whether the utility runs the home's agent, rather than the home itself."""
         return not self.own_agent
 
     def allows(self, purpose: Purpose) -> bool:
@@ -119,11 +119,11 @@ class Household(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
         return False
 
     def takes_part(self, day: date) -> bool:
-        """Tell whether it is planned for, traded for, read and billed on a day."""
+        """Tell whether a day lies between the home's first and last day in the market, inclusive."""
         return (self.since or day) <= day <= (self.until or day)
 
     def trades_on(self, day: date) -> bool:
-        """Tell whether its agent agrees on trades for a day."""
+        """Tell whether the home's agent may trade for a day: the home takes part, has begun and consents."""
         return self.takes_part(day) and (self.trades_from or day) <= day and self.allows(Purpose.TRADING)
 
     @property
@@ -132,7 +132,7 @@ class Household(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
         return tuple(filter(None, (self.meter, self.feed_in_meter)))
 
     def meters_between(self, start_s: int, end_s: int) -> list[MeterPeriod]:
-        """Return its meters within a time, whether it takes part then or not; feed-in meters come last."""
+        """Return the meter periods in a time span, even outside the home's days; feed-in meters last."""
         found = []
         for feed_in, newest in ((False, self.meter), (True, self.feed_in_meter)):
             former = [(each.meter, each.until_s) for each in self.former_meters if each.feed_in == feed_in]
@@ -145,7 +145,7 @@ class Household(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
 
     @property
     def is_flexible(self) -> bool:
-        """Whether there is anything to plan."""
+        """Whether the home has a battery, car or heat pump to steer."""
         return bool(self.battery or self.car or self.heat_pump)
 
 
@@ -260,6 +260,6 @@ def _bounds(
 def beyond_trades(
     load_kwh: FloatArray, sun_kwh: FloatArray, trades_wh: Ints
 ) -> tuple[FloatArray, FloatArray]:
-    """Return load and sun beyond firm trades: bought energy covers load, and the rest of it is spare."""
+    """Return load and sun (T,) net of firm trades: a purchase covers load, and any excess counts as sun."""
     left_kwh = load_kwh - trades_wh / WH_PER_KWH
     return np.maximum(left_kwh, 0.0), sun_kwh + np.maximum(-left_kwh, 0.0)

@@ -37,7 +37,7 @@ class Ledger(Protocol):
 
     @property
     def services(self) -> Services | None:
-        """The grid operator's events; None where agents take part in none."""
+        """The port to grid events, baselines and promises; None where agents take part in none."""
         ...
 
     def tariffs(self, homes: Sequence[Household], starts: range, /) -> list[SlotTariff]:
@@ -56,11 +56,11 @@ class Ledger(Protocol):
         ...
 
     async def shared_prices(self, day: date, /) -> FloatArray | None:
-        """Return the price between neighbours where they balance, (T,) per kWh; None if it is unknown."""
+        """Return a day's price between neighbours if supply meets demand, (T,) per kWh; None if unknown."""
         ...
 
     async def envelopes(self, homes: Sequence[Household], day: date, /, *, ask: bool = True) -> Envelopes:
-        """Return each home's share of the grid's limits on a day; without `ask`, by those last heard of."""
+        """Return each home's share of the grid's limits on a day; `ask=False` uses the cached limits."""
         ...
 
 
@@ -78,7 +78,7 @@ class Exchange(NamedTuple):
 
     @property
     def aims_wh(self) -> Ints:
-        """The exchange that devices aim at; an order makes a part of the plan firm."""
+        """The exchange to steer for, (N, H) Wh: the firm trade, or a larger plan in the same direction."""
         trades_wh, planned_wh = self.trades_wh, self.planned_wh
         is_larger = (trades_wh * planned_wh >= 0) & (np.abs(planned_wh) > np.abs(trades_wh))
         return np.where(is_larger, planned_wh, trades_wh)
@@ -96,7 +96,7 @@ async def exchange_over(ledger: Ledger, homes: Sequence[Household], starts: rang
 
 
 async def planned_over(ledger: Ledger, homes: Sequence[Household], starts: range) -> Exchange:
-    """Return the sessions' plans and the last limits, which are known while the ledger is away."""
+    """Return an `Exchange` without asking the ledger: stored plans, cached limits, and no firm trades."""
     planned_wh = await _over(ledger, homes, starts, ledger.plans)
     envelopes = await _envelopes_over(ledger, homes, starts, ask=False)
     return Exchange(np.zeros_like(planned_wh), planned_wh, envelopes=envelopes)
@@ -120,7 +120,7 @@ async def _envelopes_over(
 
 
 def _days_of(calendar: SlotCalendar, starts: range) -> tuple[list[date], slice]:
-    """Return the days of some slots, and where those stand among the slots of these days."""
+    """Return the days that `starts` touches, and the slice of these days' slots that it covers."""
     first, last = (calendar.day(starts[at]) for at in (0, -1))  # a day of 23 hours fits between them
     place = calendar.place(starts[0])[1]
     days = [first + timedelta(days=more) for more in range((last - first).days + 1)]
@@ -153,7 +153,7 @@ def tariffs_of(tariff: Tariff, homes: Sequence[Household], starts: range) -> lis
 
 @dataclass(slots=True)
 class Alone:
-    """A `Ledger` that knows a tariff, and no community."""
+    """A `Ledger` port for a home without a community: a tariff, but no trades, plans or limits."""
 
     calendar: SlotCalendar
     tariff: Tariff
@@ -219,7 +219,7 @@ class OwnLedger:
         return self._row(self.planned(day), day)
 
     async def shared_prices(self, day: date, /) -> FloatArray | None:
-        """Return the price between neighbours where they balance, (T,) per kWh; raise `ClientError`."""
+        """Return the price between neighbours if supply meets demand, (T,) per kWh; raise `ClientError`."""
         organisation, start_s = self.party_id.partition(".")[0], self.calendar.slots_of(day).start
         asked = PeriodRef(organisation=organisation, slot_start_s=start_s)
         try:

@@ -27,7 +27,7 @@ BASELINE: Final = "/agent/baseline"
 HOME_HEADER, TIME_HEADER, SIGNATURE_HEADER = "Wattloom-Home", "Wattloom-Time", "Wattloom-Signature"
 
 MOST_SKEW_S: Final = 60
-"""A clock that is further off than this is wrong."""
+"""Largest accepted difference between the clocks of agent and portal, s."""
 
 BILLED_DAYS: Final = 62
 """Number of recent days whose bills an agent keeps up to date. Older corrections stay in the portal."""
@@ -72,13 +72,13 @@ class Nothing(msgspec.Struct, frozen=True):
 
 
 class AskBaseline(msgspec.Struct, frozen=True, kw_only=True):
-    """Names the baselines of an event by their hash."""
+    """An agent's request for its home's baseline; `digest` is the hash of an event's set of baselines."""
 
     digest: Annotated[str, Meta(pattern="^[0-9a-f]{64}$")]
 
 
 class OwnBaseline(msgspec.Struct, frozen=True, kw_only=True):
-    """The home's baseline among them; None if it has none."""
+    """The portal's answer to `AskBaseline`; None if the home has no baseline in that set."""
 
     baseline: Baseline | None
 
@@ -150,7 +150,7 @@ class MarketFacts(msgspec.Struct, frozen=True, kw_only=True):
         return f"{self.organisation}.{self.member.home}"
 
     def of_day(self, day: date, /) -> Ints | None:
-        """Return a day's spot prices, as `SpotPrices` do."""
+        """Return a day's spot prices, nano per Wh for each quarter hour; None if they are unknown."""
         prices = self.spot_nano_per_wh.get(day)
         return None if prices is None else np.array(prices, dtype=np.int64)
 
@@ -173,7 +173,7 @@ class Welcome(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Started(msgspec.Struct, frozen=True, kw_only=True):
-    """Whether the key has its mandate; if not, the browser that keeps the home's key has yet to confirm."""
+    """The portal's answer to `START`: whether the agent's key has a mandate, or a browser must confirm it."""
 
     has_mandate: bool
 
@@ -200,12 +200,12 @@ class SettledDay(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class KnownBills(msgspec.Struct, frozen=True, kw_only=True):
-    """The marks of the bills that an agent has."""
+    """An agent's request for bills: the `SettledDay.mark` of each day that it already has."""
 
     marks: dict[date, str] = {}
 
 
 class NewBills(msgspec.Struct, frozen=True, kw_only=True):
-    """The bills that are new or corrected."""
+    """The portal's answer to `KnownBills`: the bills that are new or corrected."""
 
     days: list[SettledDay]

@@ -45,7 +45,7 @@ class Telemetry(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def load_w(self) -> float:
-        """The use that no agent steers."""
+        """The household load without battery, car and heat pump, W."""
         steered_w = (self.battery_w or 0.0) + (self.car_w or 0.0) + (self.heat_pump_w or 0.0)
         return max(self.grid_w + self.sun_w - steered_w, 0.0)
 
@@ -103,7 +103,7 @@ class Weather(msgspec.Struct, frozen=True, kw_only=True):
 
 @runtime_checkable
 class Forecasting(Protocol):
-    """Devices that may also have a forecast."""
+    """A device link that can also supply a solar and weather forecast."""
 
     def weather(self, at_s: int) -> Weather | None:
         """Return the newest forecast, or None if the home has none; raise `DeviceError`."""

@@ -55,12 +55,12 @@ class Reading(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def unsteered_wh(self) -> list[int]:
-        """The use that forecasts are made of: without car and heat pump."""
+        """The load of each slot without car and heat pump, Wh; load forecasts are made from it."""
         return [*map(sub, self.load_wh, self.steered_wh), *self.load_wh[len(self.steered_wh) :]]
 
     @property
     def missing(self) -> list[int]:
-        """The slots of which nothing is known; their numbers only keep the place."""
+        """The indices of the slots without data; their values are only placeholders."""
         return [place for place, mark in enumerate(self.quality) if mark == Quality.MISSING]
 
     @property
@@ -69,7 +69,10 @@ class Reading(msgspec.Struct, frozen=True, kw_only=True):
         return Quality.ESTIMATED in self.quality
 
     def improved_by(self, other: "Reading") -> "Reading":
-        """Return a meter's reading with those slots of another that are as good or better."""
+        """Merge two readings slot by slot, taking `other` where its quality is equal or better.
+
+        If their lengths differ, `other` is returned.
+        """
         if len(other.net_wh) != len(self.net_wh):
             return other
         slots = zip(self.quality, self.net_wh, other.quality, other.net_wh, strict=True)
@@ -135,7 +138,7 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
     basis: PlanBasis | None = None
 
     def state_at(self, at_s: int, slot_s: int) -> DeviceState:
-        """Return the home's devices at the end of a slot; beyond the plan nothing is known of them."""
+        """Return the devices' planned state at the end of a slot, `at_s`; defaults outside the plan."""
         place = (at_s - self.from_s) // slot_s - 1
         if not 0 <= place < len(self.stored_wh):
             return DeviceState()
@@ -150,7 +153,7 @@ class Store(Protocol):
     """The persistent state of agents. Hosted agents share one store, so each call takes many homes."""
 
     def household(self, home: str) -> Household | None:
-        """Return a home with its people's wishes; None if there is none of this name."""
+        """Return a home's settings and wishes; None if there is no home of this name."""
         ...
 
     def households_of(self, homes: Collection[str]) -> dict[str, Household]:
@@ -235,7 +238,7 @@ class MemoryStore:
 def metered(
     household: Household, drawn: Mapping[str, Reading], fed_in: Mapping[str, Reading], slots: range
 ) -> Reading:
-    """Return the sum of a home's one or two meters, out of a day's readings by home."""
+    """Return a home's net reading of a day: its main meter, plus its feed-in meter while it has one."""
     first = whole_day(drawn.get(household.home), len(slots))
     periods = [each for each in household.meters_between(slots.start, slots.stop) if each.feed_in]
     if not periods:
@@ -248,7 +251,10 @@ def metered(
 
 
 def whole_day(reading: Reading | None, slots: int) -> Reading:
-    """Return a reading of all slots with their quality. Telemetry counts as an estimate."""
+    """Return a reading with a quality for every slot; all are missing if it is None or of another length.
+
+    Telemetry, which states no quality, counts as an estimate.
+    """
     if reading is None or len(reading.net_wh) != slots:
         return Reading(net_wh=[0] * slots, quality=[Quality.MISSING] * slots)
     return Reading(net_wh=reading.net_wh, quality=reading.quality or [Quality.ESTIMATED] * slots)

@@ -106,7 +106,7 @@ class _Participation:
     async def join(
         self, coordinator: CoordinatorEndpoint, home: Signer, *, party_id: str, session_id: str
     ) -> Masker:
-        """Show a signed key, check the roster, and return a masker for it."""
+        """Send a signed session key, verify the roster of homes, and return a masker for it."""
         session = session_from_wire((await self._next("session")).session)
         if session.session_id != session_id:
             raise UnexpectedMessage(f"the coordinator runs session {session.session_id[:80]!a}")

@@ -122,7 +122,7 @@ class Conversation:
         return sums
 
     def start(self) -> Generator[Question, Totals, Parts]:
-        """Start the homes, at higher prices each time.
+        """Send the `START` question, with a higher starting price at each restart; return the sums.
 
         At the same prices, the difference to earlier sums would be the answer of the home that left.
         """
@@ -198,9 +198,9 @@ INTERIOR_FLOOR, CHECK_FLOOR = 1e-13, 1e-9
 LEAST_CENTRING, LEAST_CENTRING_LATE, MOST_CENTRING = 1e-3, 1e-6, 0.5
 """Bounds on the next barrier, as a share of the current one."""
 NEARLY_ZERO = 1e-6
-"""Below this barrier, $, the path is nearly straight, and `LEAST_CENTRING_LATE` applies."""
+"""Below this barrier parameter, $, the central path is nearly straight: use `LEAST_CENTRING_LATE`."""
 NEARLY_CLEARED_KWH, LOST_KWH = 1e-2, 1.0
-"""No check begins above the first imbalance; a check that exceeds the second one has failed."""
+"""Largest imbalance at which an ADMM check begins, and the one above which it has failed, kWh."""
 
 Found = TypeVar("Found")
 Steps = Generator[Question, Totals, Found]
@@ -250,7 +250,7 @@ def _follow_the_path(conversation: Conversation) -> Steps[CoordinationResult | N
 
 
 def _step(conversation: Conversation, sums: Parts, barrier: float) -> Steps[Parts]:
-    """Take an interior round; it centres more if the homes could take less of the last step."""
+    """Do one interior-point Newton step; the shorter the homes' last step, the more it centres."""
     short = 1.0 - float(sums["length"][0]) / conversation.homes
     least = LEAST_CENTRING if barrier > NEARLY_ZERO else LEAST_CENTRING_LATE
     target = barrier * float(np.clip(short, least, MOST_CENTRING))

@@ -104,11 +104,11 @@ class InteriorPoint:
         return np.asarray(step.u[:, self._kkt.trade])
 
     def centring(self) -> FloatArray:
-        """Return how a step's trades grow with its target, (N, T)."""
+        """Return the derivative of a step's trades with respect to its target barrier, (N, T)."""
         return np.asarray(self._kkt.solve(-self._pushed(1.0 / self.s))[:, self._kkt.trade])
 
     def reach(self, step: NewtonStep) -> FloatArray:
-        """Return how many times each home can take the step before some s or y is zero, (N, 1)."""
+        """Return each home's largest step length that keeps s and y non-negative, (N, 1)."""
         shrink = np.maximum((-step.s / self.s).max(axis=1), (-step.y / self.y).max(axis=1))
         return np.asarray(1.0 / np.maximum(shrink, 1e-9))[:, None]
 
@@ -124,7 +124,7 @@ class InteriorPoint:
 
 
 MOST_CENTRING = 80
-"""The most Newton steps that a home takes."""
+"""Largest number of Newton steps in `move_to_central_path`."""
 CENTRED, FEASIBLE = 0.5, 1e-8
 """Largest relative distance of s y from the barrier, and largest residual, of a centred home."""
 HELPFUL = 0.95

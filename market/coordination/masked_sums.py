@@ -217,7 +217,7 @@ def check_size(party_id: str, answer: MaskedAnswer, *, addends: int, vetoes: int
 def unmask(
     answers: Mapping[str, MaskedAnswer], roster: frozenset[str], *, addends: int, vetoes: int
 ) -> UnmaskedSums:
-    """Add the answers up.
+    """Sum the masked answers of all homes on the roster, so that their masks cancel.
 
     Raises
     ------

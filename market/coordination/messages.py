@@ -105,12 +105,12 @@ MAX_CERTIFICATES = 2
 
 
 def session_to_wire(session: SessionName) -> wire.Session:
-    """Return the coordinator's first message."""
+    """Return a session's ID and nonce as protobuf; it is the coordinator's first message."""
     return wire.Session(session_id=session.session_id, nonce=session.nonce)
 
 
 def session_from_wire(message: wire.Session) -> SessionName:
-    """Read it; raise `UnexpectedMessage` unless its nonce has the right length."""
+    """Parse a session message; raise `UnexpectedMessage` unless its nonce has the right length."""
     if len(message.nonce) != NONCE_BYTES:
         raise UnexpectedMessage(
             f"the session's nonce has {len(message.nonce)} bytes, must have {NONCE_BYTES}"
@@ -124,7 +124,7 @@ def key_to_wire(key: SignedKey) -> wire.SignedKey:
 
 
 def key_from_wire(message: wire.SignedKey) -> SignedKey:
-    """Read it without checking its signature; raise `Malformed` if it has the wrong size."""
+    """Parse a signed key without checking its signature; raise `Malformed` if it has the wrong size."""
     if not 1 <= len(message.chain) <= MAX_CERTIFICATES or len(message.public_key) != KEY_BYTES:
         raise Malformed(
             f"a signed key must have {KEY_BYTES} bytes and 1 or {MAX_CERTIFICATES} certificates, "

@@ -68,7 +68,7 @@ class SignedKey:
         return digest(b"wattloom masking entry v1", self.public_key, *self.chain)
 
     def verify(self, session: SessionName, roots: Roots, *, at_s: int) -> str:
-        """Return the party id of the home that signed this key; raise `RosterRefused` unless all hold."""
+        """Verify certificate, role and signature, and return the home's party id; raise `RosterRefused`."""
         try:
             organisation = unsafe_organisation(self.chain[0]) if self.chain else ""
             if organisation in roots:
@@ -91,7 +91,7 @@ def _verified(key: SignedKey, session: SessionName, root: bytes, *, at_s: int) -
 
 
 class SessionKey:
-    """The private side: new, or the `private_key` that a home has kept to go on after a stop."""
+    """A home's X25519 key for one session: a new one, or `private_key` to resume after a restart."""
 
     __slots__ = ("_key", "_session", "public_key")
 
@@ -126,7 +126,7 @@ def _signed(session: SessionName, public_key: bytes) -> bytes:
 
 
 MIN_HOMES: Final = 3
-"""With only two homes, each could compute the other's number from the sum."""
+"""Fewest homes in a masked sum; of two, each could compute the other's number."""
 
 MAX_HOMES: Final = 2**16
 
@@ -151,7 +151,7 @@ class MaskingRoster:
     def verified(
         cls, entries: Sequence[SignedKey], session: SessionName, roots: Roots, *, at_s: int
     ) -> "MaskingRoster":
-        """Return the roster of these keys.
+        """Verify each signed key, and return the roster of their homes.
 
         Raises
         ------

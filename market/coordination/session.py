@@ -41,7 +41,7 @@ class HomesDroppedOut(Exception):
 
 
 class HomesPoll:
-    """The homes of one session; `exchanges` counts the questions that all of them answered."""
+    """Sends questions to a session's homes and sums their answers; `exchanges` counts complete rounds."""
 
     def __init__(
         self,

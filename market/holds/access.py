@@ -16,7 +16,7 @@ from wattloom.yaml_form import as_record, read_yaml
 
 
 class LedgerAccess(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
-    """A ledger and a member of it; relative paths begin at the folder that holds this.
+    """Settings for connecting to a ledger as a member; paths are relative to the settings file.
 
     Attributes
     ----------
@@ -58,7 +58,7 @@ def read_access(path: Path, kind: type[Access]) -> Access:
 
 
 def write_access(path: Path, access: LedgerAccess) -> None:
-    """Write a new file of settings; raise `InvalidRequest` unless the chain's id is one."""
+    """Write a new settings file; raise `InvalidRequest` if its `chain_id` is not valid."""
     check_chain_id(access.chain_id)
     text = yaml.safe_dump(msgspec.to_builtins(access), sort_keys=False)
     files.write_new(path, text.encode(), mode=files.PRIVATE)

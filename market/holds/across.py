@@ -47,7 +47,7 @@ HOUR_S: Final = 3_600
 
 
 class SalesQuestion(Record, frozen=True, kw_only=True):
-    """Asks which commitments of a term have paid for sales of the other organisation's homes.
+    """A buyer's hold node asks the seller's which of these commitments were declared there as sales.
 
     `signature` is the asking hold node's.
     """
@@ -59,7 +59,7 @@ class SalesQuestion(Record, frozen=True, kw_only=True):
 
 
 class Agreements:
-    """One node's agreements with those of other organisations; each step can be repeated."""
+    """Reconciles private trades with other organisations' hold nodes; each step is safe to repeat."""
 
     def __init__(
         self,
@@ -95,7 +95,10 @@ class Agreements:
             )
 
     async def ask(self) -> None:
-        """Ask other organisations about what this one's homes have bought there; raise `ClientError`."""
+        """Ask sellers' hold nodes to confirm our homes' purchases, and mark the confirmed ones as agreed.
+
+        Raises `ClientError` if the ledger does not answer.
+        """
         since_s = int(time.time()) - ASKED_S
         waiting = await asyncio.to_thread(self._trades.list_unagreed, self._organisation, since_s)
         bought = defaultdict[tuple[int, str], list[str]](list)
@@ -135,7 +138,9 @@ class Agreements:
         await asyncio.to_thread(self._trades.agree, bought)
 
     async def confirm(self, question: SalesQuestion) -> list[str]:
-        """Return which trades homes have declared as sales, once the buyer's organisation is owed for them.
+        """Return the asked commitment IDs that our homes have declared as sales.
+
+        Before it answers, it records on the ledger that this organisation owes the buyer's that energy.
 
         Raises
         ------

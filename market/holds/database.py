@@ -162,7 +162,7 @@ class DeclaredTrades:
         self._database = database
 
     def add(self, trade: PrivateTrade) -> None:
-        """Keep a trade; raise `DeclarationRefused` if another home has declared it."""
+        """Store a declared trade; raise `DeclarationRefused` if another home has declared it."""
         with self._database.writing() as connection:
             mine = trades.c.commitment_id == trade.commitment_id, trades.c.purse == trade.purse
             known = connection.execute(select(trades.c.party_id).where(*mine)).scalar_one_or_none()
@@ -172,7 +172,7 @@ class DeclaredTrades:
                 raise DeclarationRefused("another home has declared this trade")
 
     def sold_during_wh(self, trade: PrivateTrade) -> int:
-        """Return what a home has sold by its other trades while this one lasted; energy flows evenly."""
+        """Return the Wh that the home's other sales deliver during `trade`, assuming an even flow."""
         others = trades.c.party_id == trade.party_id, trades.c.commitment_id != trade.commitment_id
         overlap = trades.c.starts_at_s < trade.ends_at_s, trades.c.ends_at_s > trade.starts_at_s
         return sum(
@@ -183,7 +183,7 @@ class DeclaredTrades:
         )
 
     def sold_by(self, purse: str) -> set[str]:
-        """Return the commitments that a home has declared to be paid by, into a purse."""
+        """Return the IDs of the commitments that were declared as sales paid into `purse`."""
         with self._database.reading() as connection:
             found = select(trades.c.commitment_id).where(trades.c.purse == purse, trades.c.energy_wh <= 0)
             return set(connection.execute(found).scalars())
@@ -207,7 +207,7 @@ class DeclaredTrades:
             connection.execute(update(trades).where(trades.c.party_id == party_id).values(party_id=""))
 
     def list_unagreed(self, organisation: str, since_s: int) -> list[PrivateTrade]:
-        """Return what homes have bought from other organisations' homes since a time, and not agreed on.
+        """Return the purchases from other organisations that their nodes have not confirmed, since a time.
 
         `organisation` is the one whose homes declare here.
         """
@@ -224,9 +224,9 @@ class DeclaredTrades:
     def trades_with(
         self, side: TradeSide, partner: str, term: int, commitment_ids: Collection[str]
     ) -> tuple[set[str], int]:
-        """Return which commitments have paid for trades with an organisation, as homes have declared.
+        """Return those of `commitment_ids` that were declared as trades with `partner`, and a total in Wh.
 
-        With them comes their energy in Wh, and that of all trades of this side and term which were agreed on.
+        The total is their energy, plus that of all agreed trades of the same side, partner and term.
         """
         energy_wh = trades.c.energy_wh if side is TradeSide.BOUGHT else -trades.c.energy_wh
         named = trades.c.commitment_id.in_(commitment_ids)
@@ -237,7 +237,7 @@ class DeclaredTrades:
             return set(found), int(connection.execute(total).scalar_one() or 0)
 
     def agree(self, commitment_ids: Collection[str]) -> None:
-        """Note that another organisation has agreed on trades with its homes."""
+        """Mark trades as confirmed between this organisation and their partner's."""
         with self._database.writing() as connection:
             named = trades.c.commitment_id.in_(commitment_ids)
             connection.execute(update(trades).where(named).values(agreed=True))

@@ -40,7 +40,7 @@ RETRY_S: Final = 5.0
 EVERY_S: Final = 60.0
 SIGNED_AT_ONCE: Final = 32
 IN_TIME_S: Final = SIGN_S // 2
-"""An order is signed in the first half of its time, so its payer can never take back the money as well."""
+"""Oldest order that is still signed, s: half its time, so its payer cannot also cancel it."""
 
 DUTIES: Final = Task(
     Part.HOLDS,
@@ -83,7 +83,7 @@ class Duties:
             await asyncio.wait([self._task])
 
     def report(self, evidence: ReportConflict) -> None:
-        """Have a purse frozen; any thread may call this."""
+        """Report a double-signed commitment to the ledger, which freezes the purse; thread-safe."""
         asyncio.run_coroutine_threadsafe(self._submit("escrow:report_conflict", evidence), self._loop)
 
     async def _run(self) -> None:
@@ -155,7 +155,7 @@ class Duties:
             raise
 
     async def _begin_term(self, term: Term) -> None:
-        """Open the organisation's series, and forget the terms that are over: all but this and the last."""
+        """Publish the keys that sign this term's purses, and delete commitments older than the last term."""
         await asyncio.to_thread(self._tree.forget, first_term=term.number - 1)
         for amount_nano in self._amounts:
             key = await asyncio.to_thread(self._folder.make_series_key, term.number, amount_nano)
@@ -188,7 +188,7 @@ class Duties:
             await asyncio.gather(*map(self._sign, waiting))
 
     async def _sign(self, ordered: Ordered) -> None:
-        """Sign an order of this organisation, if it waits and is young enough."""
+        """Blind-sign an order of purses, unless it is signed, too old, or paid from undeclared sales."""
         order = ordered.order
         if ordered.signatures or order.organisation != self._organisation:
             return
@@ -211,7 +211,7 @@ class Duties:
         await self._submit("escrow:sign_order", signing)
 
     async def _record_holds(self) -> None:
-        """Keep the root of what is held on the ledger."""
+        """Every `record_s`, put the Merkle root of the certified commitments on the ledger, if it is new."""
         recorded = await read_root(self._client, self._organisation)
         while True:
             if recorded is not None:
@@ -223,13 +223,13 @@ class Duties:
             await asyncio.sleep(self._folder.settings.record_s)
 
     async def _agree_on_trades(self) -> None:
-        """Agree with other organisations on what this one's homes have bought there."""
+        """Every `record_s`, ask other organisations' nodes to confirm our homes' purchases."""
         while True:
             await self._agreements.ask()
             await asyncio.sleep(self._folder.settings.record_s)
 
     async def _submit(self, function: str, argument: Record | None) -> None:
-        """Submit what others may have done before; raise `ClientError` if the ledger does not answer."""
+        """Submit a transaction, and only log a refusal; raise `ClientError` if the ledger does not answer."""
         try:
             await self._client.submit(function, argument)
         except Refused as refusal:

@@ -77,7 +77,7 @@ class HoldFolder:
         return OpenSslSigner(OpenSslSigner.read_scalar(pem, self._password))
 
     def tls_key(self) -> SigningKey:
-        """Return the same key, which also vouches for the node's TLS."""
+        """Return the node's vote key as a `SigningKey`, to certify its TLS key."""
         return SigningKey.load(self.path / KEY_FILE, password=self._password)
 
     def member(self) -> ClientIdentity:
@@ -116,7 +116,7 @@ class HoldFolder:
         return WitnessKey.load(self._series_path(term, amount_nano), password=self._password)
 
     def make_series_key(self, term: int, amount_nano: int) -> WitnessKey:
-        """Return the same key, made and stored on first use."""
+        """Return the key that signs purses of an amount in a term; create and store it if it is missing."""
         path = self._series_path(term, amount_nano)
         if not path.exists():
             WitnessKey.generate().save(path, password=self._password)

@@ -47,7 +47,7 @@ from market.holds.wallet import KeptPurse, Wallet
 from network.client import AsyncClient
 
 WITHDRAW_S: Final = 3_600
-"""How long a commitment to oneself lasts, and a request to take back what a purse has left."""
+"""Validity of a withdrawal's commitment, and of a request to reclaim a purse's balance, s."""
 
 
 class Payment(Record, frozen=True, kw_only=True):
@@ -58,7 +58,7 @@ class Payment(Record, frozen=True, kw_only=True):
 
 
 class PurseOwner:
-    """One home, on one event loop: `async with PurseOwner(wallet, client, ...) as home`.
+    """A home's client for its purses: `async with PurseOwner(wallet, client, ...) as home`.
 
     Parameters
     ----------
@@ -149,7 +149,7 @@ class PurseOwner:
         self.compared.add(purse.name)
 
     async def _choose(self, amount_nano: int, until_s: int) -> KeptPurse:
-        """Return the purse with the least that covers an amount, after a look at the ledger if need be.
+        """Return the purse with the smallest free balance that covers an amount; refresh balances if none.
 
         One that has traded is the last choice: a purse shows that all its trades are one home's.
         """
@@ -177,7 +177,7 @@ class PurseOwner:
         return purse.opening is None or bool(self.wallet.promises(purse.name))
 
     async def look(self, name: str) -> KeptPurse:
-        """Return a purse as the ledger has it now."""
+        """Refresh a purse's balance from the ledger, through a hold node, and return the purse."""
         purse = self.wallet.purse(name)
         nodes = await self.nodes(purse.place.term)
         reference = PurseRef(purse=name, term=purse.place.term)
@@ -185,9 +185,9 @@ class PurseOwner:
         return self.wallet.purse(name)
 
     async def settle(self, payment: Payment, receipt: Spend) -> Paid:
-        """Have the payee paid for what the payer's meter has received; either may do this, and again.
+        """Settle a payment on the ledger for the energy in the payer's meter receipt; safe to repeat.
 
-        If the deal names an offer, the payee alone may.
+        Payer or payee may call this; if the deal names an offer, only the payee.
         """
         held, deal = payment.held, payment.deal
         request = Settle(held=held, deal=deal, receipt=receipt, agreed=self._agree(payment))
@@ -230,13 +230,13 @@ class PurseOwner:
         return await self.leave(self.wallet.purse(purse), Exit(party_id=self._party_id), amount_nano)
 
     async def leave(self, purse: KeptPurse, way: Exit, amount_nano: int) -> Paid:
-        """Commit money to an exit, and have it paid."""
+        """Pay money out of a purse to `way`: the home's account, or an order of new purses."""
         nodes = await self.nodes(purse.place.term)
         until_s = min(int(time.time()) + WITHDRAW_S, nodes.term.ends_at_s)
         return await self.exit(await self._commit(purse, way, amount_nano, until_s), way)
 
     async def exit(self, held: Held, way: Exit) -> Paid:
-        """Have a commitment to oneself paid; once, however often it is tried."""
+        """Submit a certified withdrawal to the ledger; a repeat pays nothing twice."""
         nodes, commitment = await self.nodes(held.commitment.term), held.commitment
         try:
             return await nodes.relay("withdraw", Withdraw(held=held, exit=way), Paid)
@@ -258,7 +258,7 @@ class PurseOwner:
         await self.reclaim_to(self.wallet.purse(purse), Exit(party_id=self._party_id))
 
     async def reclaim_to(self, purse: KeptPurse, way: Exit) -> None:
-        """Have what is left in a purse, whose term is over, paid to an exit."""
+        """Pay the balance of a purse whose term is over to `way`: an account, or an order of new purses."""
         key = self.wallet.signer(purse)
         until_s = int(time.time()) + WITHDRAW_S
         statement = reclaim_statement(

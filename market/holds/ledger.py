@@ -31,7 +31,7 @@ Fact = TypeVar("Fact")
 
 
 class LedgerViews:
-    """Terms and series, which never change, and purses as the ledger has shown them, at whatever time."""
+    """A hold node's cache of the ledger: terms and series, which never change, and purses as last read."""
 
     def __init__(self, chain_id: str, client: AsyncClient) -> None:
         self.client: Final = client
@@ -71,7 +71,7 @@ class LedgerViews:
         return replace(view, balance_nano=view.balance_nano + opening.amount_nano)
 
     async def ask(self, purse: str, term: int) -> PurseView:
-        """Return what the ledger says of a purse now, and remember it."""
+        """Read a purse's current state from the ledger, and cache it."""
         view = await self.client.evaluate(
             "escrow:read_purse", PurseRef(purse=purse, term=term), whole(PurseView)
         )

@@ -238,7 +238,7 @@ class HoldNodes:
         await own.call("Declare", wire.DeclareRequest(declaration=encode(said)))
 
     async def relay(self, function: str, argument: Record, result: type[Result]) -> Result:
-        """Have a payment submitted by any node, chosen by chance; raise `NodeRefused` or `NodeSilent`."""
+        """Call an escrow function through a random hold node; raise `NodeRefused` or `NodeSilent`."""
         nodes = secrets.SystemRandom().sample(self._nodes, len(self._nodes))
         for node in nodes[:-1]:
             try:

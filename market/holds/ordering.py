@@ -30,7 +30,7 @@ async def order_purses(home: PurseOwner, amount_nano: int, count: int = 1) -> st
 
 
 async def fill_purses(home: PurseOwner) -> list[str]:
-    """Fill the purses whose signatures have come; return the orders that still wait.
+    """Activate the ordered purses that the organisation has signed; return the IDs of the other orders.
 
     An order that the ledger does not know was never sent, and is placed now. One that nobody has signed
     in time is cancelled, and its money comes back.

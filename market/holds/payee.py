@@ -16,11 +16,11 @@ from market.holds.home import Payment, PurseOwner
 from market.holds.ledger import read_root
 
 SETTLE_S: Final = 3_600
-"""Time that a payee wants between the end of delivery and the expiry of what is committed for it."""
+"""Least time between the end of delivery and a commitment's expiry that a payee accepts, s."""
 
 
 async def check_payment(home: PurseOwner, payment: Payment) -> str:
-    """Return what the payer's meter must sign, its receipt's subject; then energy may be delivered.
+    """Verify that a payment is held for this home; return the commitment ID for the meter's receipt.
 
     Raises
     ------

@@ -23,7 +23,7 @@ _SPARE_BYTES: Final = 16
 class PursePlace(NamedTuple):
     """A purse's index in its wallet.
 
-    Term, amount, size of its order, number of that order, position in it.
+    The fields are its term, its amount, the size and serial number of its order, and its position in that.
     """
 
     term: int
@@ -54,14 +54,14 @@ class PurseKeys:
         return purse_id(self._organisation, self.signer(place).spki, term=place.term)
 
     def blind(self, place: PursePlace, series: Series) -> Blinded:
-        """Return what the organisation signs, and what unblinds its signature."""
+        """Return a purse's blinded message for the organisation to sign, with the factor that unblinds."""
         n = modulus(series.blind_key)
         salt = self._draw(place, b"salt", PSS_SALT_BYTES)
         r = int.from_bytes(self._draw(place, series.blind_key, MODULUS_BYTES + _SPARE_BYTES), "big") % n
         return blinding.blind(n, self._message(place), salt=salt, r=r)
 
     def open(self, place: PursePlace, series: Series, blind_signature: bytes) -> Opening:
-        """Return what fills a purse; raise `IdentityRejected` unless the organisation has signed it."""
+        """Unblind the organisation's signature into the purse's `Opening`; raise `IdentityRejected`."""
         inverse = self.blind(place, series).inverse
         signature = blinding.finalize(
             modulus(series.blind_key), self._message(place), blind_signature, inverse
@@ -72,7 +72,7 @@ class PurseKeys:
         return purse_statement(self._chain_id, purse=self.name(place), amount_nano=place.amount_nano)
 
     def _draw(self, place: PursePlace, what: bytes, size: int) -> bytes:
-        """Return bytes that nobody without the secret can tell from random ones."""
+        """Derive `size` pseudorandom bytes from the wallet's secret, for one purse and the use `what`."""
         names = (self._chain_id.encode(), self._organisation.encode())
         numbers = (number.to_bytes(8, "big") for number in place)
         return shake_256(with_lengths(self._secret, _LABEL, what, *names, *numbers)).digest(size)

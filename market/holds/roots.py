@@ -46,7 +46,7 @@ class HoldTree:
         self._recorded = 0
 
     def grow(self) -> HoldRoot | None:
-        """Take in what was certified since; return the root, unless the ledger has it."""
+        """Add newly certified commitments to the tree; return its root, or None if the ledger has it."""
         while self._number_leaves():
             pass
         with self._lock:
@@ -57,7 +57,7 @@ class HoldTree:
             return HoldRoot(root=self._tree.root(size).hex(), commitments=size)
 
     def mark_recorded(self, root: HoldRoot) -> None:
-        """Prove by this root from now on, if it is this tree's; else read the tree anew."""
+        """Use `root`, which is on the ledger, for later proofs; rebuild the tree if it does not match."""
         with self._lock:
             self._catch_up()
             size = root.commitments
@@ -84,7 +84,7 @@ class HoldTree:
             return index, self._recorded, self._tree.inclusion_path(index, self._recorded)
 
     def _number_leaves(self) -> int:
-        """Give new certificates their places; return how many."""
+        """Assign leaf indices to a batch of newly certified commitments; return how many."""
         with self._database.writing() as connection:
             new = connection.execute(_NEW).all()
             if new:

@@ -94,7 +94,7 @@ class Conflict(Exception):
 
 
 class Holder:
-    """One node's decisions.
+    """Decides which commitments a hold node signs, and records them in its book.
 
     Parameters
     ----------
@@ -154,7 +154,7 @@ class Holder:
         return self._sign(hold_statement(name))
 
     def learn(self, certificate: Held, term: Term) -> None:
-        """Keep a certificate; raise `ProofRefused` or `TooFewVotes` unless it is one."""
+        """Verify a commitment's quorum of votes, and store it; raise `ProofRefused` or `TooFewVotes`."""
         purse = certificate.commitment.purse
         self._check_certificate(certificate, purse, term)
         with self._books.writing() as book:
@@ -210,7 +210,7 @@ def require_cover(known: Iterable[BookEntry], wanted: Commitment, view: PurseVie
 
 
 def free_nano(known: Iterable[BookEntry | Commitment], view: PurseView) -> int:
-    """Return what a purse has beside the commitments that may still be paid."""
+    """Return a purse's balance minus its unpaid, unexpired commitments, nano."""
     return view.balance_nano - sum(each.amount_nano for each in known if _counts(each, view))
 
 

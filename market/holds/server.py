@@ -1,4 +1,4 @@
-"""A hold node as a server: from its folder to an orderly end."""
+"""The gRPC server of a hold node: start-up, health checks and shutdown."""
 
 import asyncio
 import signal
@@ -105,7 +105,7 @@ class HoldServer:
         return self._rpc.address
 
     async def start(self) -> None:
-        """Listen; raise `ServerNotStarted` where that cannot be."""
+        """Start listening, and start the background tasks; raise `ServerNotStarted`."""
         await self._rpc.start()
         self.duties.start()
         log.info("hold node started", address=self.address)

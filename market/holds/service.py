@@ -105,7 +105,7 @@ class HoldService:
             return wire.HoldResponse(conflict=encode(first))
 
     async def _hold(self, wanted: Held, before: list[Held]) -> bytes:
-        """Decide by what the ledger has said before, and only if that is not enough, ask it again."""
+        """Sign against the cached view of the purse; if that lacks funds, read the ledger and try again."""
         commitment = wanted.commitment
         term = await self._ledger.term(commitment.term)
         view = await self._ledger.purse(commitment, wanted.opening)
@@ -152,7 +152,7 @@ class HoldService:
         return wire.ProveHoldResponse(index=index, commitments=commitments, path=path)
 
     async def Declare(self, request: wire.DeclareRequest) -> wire.DeclareResponse:  # noqa: N802
-        """Keep what a home has traded in private."""
+        """Verify a home's declaration of a private trade, and store it for billing."""
         self._limiter.require()
         said = decode(request.declaration, Declaration)
         reference = PaidRef(

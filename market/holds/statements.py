@@ -24,6 +24,6 @@ def verify_recovery(chain_id: str, purse: str, term: int, *, public_key: bytes, 
 def sales_statement(
     chain_id: str, *, buyer: str, seller: str, term: int, commitment_ids: Iterable[str]
 ) -> bytes:
-    """Return what a hold node signs to ask another organisation's which commitments have paid for sales."""
+    """Return the bytes that a buyer's hold node signs in a `SalesQuestion`."""
     parties = chain_id.encode(), buyer.encode(), seller.encode(), term.to_bytes(8, "big")
     return with_lengths(_SALES, *parties, *map(bytes.fromhex, commitment_ids))

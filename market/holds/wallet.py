@@ -75,9 +75,9 @@ class KeptPurse(NamedTuple):
 
 
 class Promise(NamedTuple):
-    """A commitment of this wallet, with votes once a quorum holds it, and what it is for.
+    """A commitment of this wallet, with votes once a quorum holds it, and its deal or withdrawal.
 
-    The purpose is unknown (None) if hold nodes have reminded the wallet of it.
+    `purpose` is None for a commitment that was recovered from the hold nodes.
     """
 
     held: Held
@@ -130,14 +130,14 @@ class Wallet:
         self.close()
 
     def order(self, series: Series, count: int, *, paid_by: str | None = None) -> Order:
-        """Return an order of new purses, which is stored; a purse may pay for it."""
+        """Create and store an order of `count` new purses; `paid_by` names a purse that pays for it."""
         places = self._next_places(series.term, series.amount_nano, count)
         order = self._order(series, places)
         self._add(places, purpose_of(order), paid_by)
         return order
 
     def order_again(self, series: Series, order_id: str) -> Order:
-        """Return an order that was made before."""
+        """Rebuild a stored, unsigned order, so that it can be sent again."""
         return self._order(series, [purse.place for purse in self.unsigned(order_id)[order_id]])
 
     def _order(self, series: Series, places: Sequence[PursePlace]) -> Order:
@@ -149,7 +149,7 @@ class Wallet:
         )
 
     def open_for_payments(self, term: int) -> str:
-        """Return the name of a new purse for others to pay into."""
+        """Create an empty purse for receiving payments, and return its name."""
         places = self._next_places(term, 0, 1)
         self._add(places, None)
         return self._keys.name(places[0])
@@ -166,7 +166,7 @@ class Wallet:
         return waiting
 
     def fill(self, series: Series, order_id: str, signatures: Sequence[bytes]) -> None:
-        """Fill an order's purses; raise `IdentityRejected` unless their organisation has signed each."""
+        """Unblind and store the signatures of an order's purses; raise `IdentityRejected` for a wrong one."""
         filled = []
         for purse, signature in zip(self.unsigned(order_id).get(order_id, []), signatures, strict=False):
             opening = self._keys.open(purse.place, series, signature)
@@ -199,7 +199,7 @@ class Wallet:
         return self._keys.signer(purse.place)
 
     def see(self, view: PurseView) -> None:
-        """Note what the ledger says of a purse."""
+        """Store the ledger's view of a purse, adding the amount of an opening that is not credited yet."""
         purse = self.purse(view.purse.purse)
         if purse.opening is not None and not view.purse.filled:
             view = replace(view, balance_nano=view.balance_nano + purse.opening.amount_nano)
@@ -216,7 +216,7 @@ class Wallet:
         ]
 
     def free_nano(self, purse: KeptPurse) -> int:
-        """Return what a purse has beside its open commitments."""
+        """Return a purse's balance minus its open commitments, nano."""
         return free_nano((held.commitment for held, _ in self.promises(purse.name)), purse.view)
 
     def commit(self, name: str, purpose: Deal | Exit, amount_nano: int, *, expires_at_s: int) -> Held:
@@ -255,7 +255,7 @@ class Wallet:
         return held
 
     def keep(self, held: Held) -> None:
-        """Keep a commitment with its votes, or one that this wallet has forgotten.
+        """Store a commitment's votes, or a commitment that was recovered from the hold nodes.
 
         This write is not synced: after a power failure the wallet recovers it from the hold nodes.
         """

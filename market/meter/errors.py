@@ -30,7 +30,7 @@ class NoKeyLeft(MeterError):
 
 
 class NotReceived(MeterError):
-    """Receipts together never pass what the meter has received."""
+    """A receipt would cover more energy than the meter has received and not yet signed for."""
 
     def __init__(self, *, left_wh: int) -> None:
         super().__init__(

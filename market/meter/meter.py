@@ -156,7 +156,7 @@ class Meter:
 
     @property
     def chain_id(self) -> str:
-        """The ledger that it signs for."""
+        """The chain ID of the ledger that the meter signs for."""
         return str(self._store.chain_id)
 
     @property
@@ -165,7 +165,7 @@ class Meter:
         return self._store.discarded
 
     def ask(self, epoch: int, trees: int) -> RequestTrees:
-        """Return a signed request for `trees` trees."""
+        """Return a signed request to have `trees` trees of one-time keys certified in an epoch."""
         signed = receipts.request_statement(self.chain_id, epoch=epoch, lfdi=self.lfdi, trees=trees)
         return RequestTrees(epoch=epoch, lfdi=self.lfdi, trees=trees, signature=self._own.sign(signed))
 
@@ -188,7 +188,7 @@ class Meter:
         return Enlist(lfdi=self.lfdi, version=version, blind_key=blind_key, signature=signature)
 
     def read(self, *, slot_start_s: int, slot_s: int, net_wh: Iterable[int]) -> SignedMeterReading:
-        """Return a signed reading of consecutive slots, under a new salt; receipts sign for no more.
+        """Store and sign a reading of consecutive slots; receipts can cover only energy read this way.
 
         Raises
         ------
@@ -205,7 +205,7 @@ class Meter:
         )
 
     def questions(self, epoch: Epoch, trees: int) -> Iterator[BlindQuestion]:
-        """Make the epoch's trees if they are missing, and yield the questions that need an answer.
+        """Create the epoch's missing key trees, and yield the unanswered requests for blind signatures.
 
         Once the signers are chosen, nobody else needs to answer.
         """
@@ -249,9 +249,11 @@ class Meter:
     def receipt(
         self, *, epoch: int, subject: bytes, energy_wh: int, received: range, contract: str = EXISTENCE
     ) -> Spend:
-        """Return the receipt for a subject (SHA-256), always the same one; only `contract` takes it.
+        """Sign an anonymous receipt for energy with a one-time key; a repeat returns the same receipt.
 
-        `received` is the time (seconds) in which the meter has received the energy, by its own readings.
+        `subject` is a SHA-256, and only `contract` accepts the receipt.
+
+        `received` is the time span, Unix seconds, in which the meter's own readings show the energy.
 
         Raises
         ------

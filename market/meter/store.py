@@ -100,7 +100,7 @@ class WitnessQuestion(NamedTuple):
 
 
 class Use(NamedTuple):
-    """The only key that signs for a subject."""
+    """The one-time key that is reserved for a receipt's subject: its tree, and its leaf index."""
 
     tree: KeptTree
     place: int
@@ -191,7 +191,7 @@ class MeterStore:
         )
 
     def keep_reading(self, starts_at_s: int, slot_s: int, net_wh: Sequence[int]) -> None:
-        """Store what flowed in consecutive slots; raise `AlreadyRead` if that would change a reading."""
+        """Store the net energy of consecutive slots; raise `AlreadyRead` if that would change a reading."""
         rows = [
             (at_s, at_s + slot_s, wh, max(wh, 0))
             for at_s, wh in zip(count(starts_at_s, slot_s), net_wh, strict=False)
@@ -206,7 +206,7 @@ class MeterStore:
             self._db.executemany("INSERT OR IGNORE INTO slot VALUES (?, ?, ?, ?)", rows)
 
     def use_key(self, epoch: int, subject: bytes, energy_wh: int, contract: str, *, received: range) -> Use:
-        """Return the key that signs for a subject: always the same one, and for no other subject.
+        """Reserve a one-time key for a receipt's subject, or return the one that it already has.
 
         Its energy comes out of the slots that lie in `received` (seconds), and is not receipted again. Trees
         and places are drawn at random, so that an observer learns nothing from their order.

@@ -55,7 +55,7 @@ def read_epoch(client: Client, number: int) -> Epoch:
 
 
 def read_requested_trees(client: Client, number: int, lfdi: str) -> TreeRequestView:
-    """Return what a meter has asked for in an epoch; raise `Refused` where it has not."""
+    """Return a meter's request for key trees in an epoch; raise `Refused` if it has made none."""
     return client.evaluate(
         "existence:read_tree_request", TreeRequestRef(epoch=number, lfdi=lfdi), TreeRequestView
     )
@@ -106,7 +106,7 @@ def _found_or_none(read: Callable[[], R]) -> R | None:
 def ask_witnesses(
     meter: Meter, questions: Iterable[BlindQuestion], service: IdentityClient
 ) -> tuple[int, list[str]]:
-    """Ask every question and take the answers that are there; return how many are awaited, and refusals.
+    """Request the witnesses' blind signatures, and store those ready; return the count missing, and refusals.
 
     The service refuses a question about another tree than before: the meter was restored since it asked.
     """
@@ -140,7 +140,7 @@ def report_silence(meter: Meter, epoch: Epoch, asked: TreeRequestView, client: C
 def answer_questions(
     identity: MeterIdentity, sign: Callable[[BlindQuestion], bytes], service: IdentityClient
 ) -> tuple[int, list[str]]:
-    """Answer all that a witness is asked; return how many trees it signed, and why it did not sign others."""
+    """Blind-sign all requests that wait for this witness; return how many it signed, and its refusals."""
     signed, refused = 0, []
     asked = _fetch(identity, [], service)
     while asked:
@@ -218,7 +218,7 @@ class WitnessMeter:
         self._db.execute("PRAGMA synchronous = FULL")
 
     def close(self) -> None:
-        """Close the file."""
+        """Close the witness's database."""
         self._db.close()
 
     def new_key(self) -> WitnessKey:
@@ -254,7 +254,7 @@ class WitnessMeter:
         return positions[0] if positions else None
 
     def answer(self, question: BlindQuestion, asked: TreeRequestView, epoch: Epoch) -> bytes:
-        """Return the blind signature.
+        """Check another meter's request against the ledger's records, and blind-sign its key tree.
 
         Parameters
         ----------

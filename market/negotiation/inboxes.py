@@ -108,7 +108,7 @@ class Inboxes:
             inbox.tell()
 
     def find(self, place: bytes) -> Inbox:
-        """Return a key's inbox; raise `NotRegistered`."""
+        """Return the inbox at `place`, a key's SHA-256; raise `NotRegistered` if there is none."""
         inbox = self._by_place.get(place)
         if inbox is None or inbox.registration.expires_at_s <= self._clock():
             raise NotRegistered

@@ -32,7 +32,7 @@ PAUSE_S: Final = 1.0
 
 
 class Mailbox:
-    """`async with Mailbox(backbone, key) as mailbox: await mailbox.send(place, content)`.
+    """A key's connection to the backbone: `async with Mailbox(backbone, key) as mailbox`.
 
     Parameters
     ----------
@@ -81,7 +81,7 @@ class Mailbox:
             await channel.close()
 
     async def find(self, place: bytes) -> Registration:
-        """Return a place's registration, as its key has signed it; raise as `send` does."""
+        """Fetch and verify the registration of the key whose SHA-256 is `place`; raise as `send` does."""
         found = self._found.get(place)
         if found is None or found.expires_at_s <= time.time():
             answer = await self._call("Find", wire.FindRequest(place=place))
@@ -91,7 +91,7 @@ class Mailbox:
         return found
 
     async def send(self, place: bytes, content: bytes) -> None:
-        """Seal a message for a place's key, and leave it with the recipient's server.
+        """Encrypt a message for the key whose SHA-256 is `place`, and deliver it to that key's inbox.
 
         The same content is sealed once, so that a server that has it already keeps no second one.
 
@@ -108,7 +108,7 @@ class Mailbox:
 
     @asynccontextmanager
     async def next_content(self) -> AsyncIterator[bytes]:
-        """Give the content of the next message; some come twice.
+        """Wait for the next message, and yield its decrypted content; a message may arrive twice.
 
         A message waits at its server until the context is left. After an error it is the next one again.
         """

@@ -23,7 +23,7 @@ from market.negotiation.terms import Agreement, Message, MessageKind, Side, Sign
 
 MAX_MESSAGES: Final = 32
 MAX_AHEAD_S: Final = 8 * 86_400
-"""Nobody agrees on energy of more than about a week ahead."""
+"""Longest time from now to a trade's expiry, s: about a week."""
 _LAST_WORDS: Final = (MessageKind.ACCEPT, MessageKind.DECLINE)
 
 
@@ -46,7 +46,7 @@ class Negotiation:
 
     @property
     def terms(self) -> Terms:
-        """The terms on the table."""
+        """The terms of the newest message."""
         return self.last.terms
 
     @property
@@ -72,7 +72,7 @@ class Negotiation:
         return not self.ended and self.last.sender is self.side and at_s < self.terms.starts_at_s
 
     def gives_way_to(self, offer: Message) -> bool:
-        """Tell whether two first offers have crossed, and the other one, with the lower id, counts."""
+        """Tell whether both sides sent a first offer at once, and `offer` wins by its lower ID."""
         crossed = len(self.messages) == 1 and {self.last.kind, offer.kind} == {MessageKind.OFFER}
         return (
             crossed
@@ -81,7 +81,7 @@ class Negotiation:
         )
 
     def is_over(self, at_s: int) -> bool:
-        """Tell whether each of its messages would come too late, so that none can be played back."""
+        """Tell whether delivery has begun under all messages' terms, so that none can be replayed."""
         return all(signed.message.terms.starts_at_s <= at_s for signed in self.messages)
 
     @property
@@ -92,7 +92,7 @@ class Negotiation:
         return Agreement(proposal=self.messages[-2], acceptance=self.messages[-1])
 
     def draft(self, kind: MessageKind, terms: Terms | None = None) -> Message:
-        """Return this side's answer to the last message; without terms it repeats those."""
+        """Build this side's unsigned reply to the last message; `terms` default to that message's."""
         return Message(
             kind=kind,
             sender=self.side,

@@ -79,7 +79,7 @@ class Negotiations:
         return Side.SELLER if message.seller == self._key.public_key else Side.BUYER
 
     def _make_room(self, at_s: int) -> None:
-        """Forget what is over, or else the oldest offer that this side has not answered.
+        """Delete negotiations that expired without agreement, or else the oldest unanswered offer.
 
         So strangers' offers push out each other alone. Raise `TooManyNegotiations` if there is none.
         """
@@ -101,7 +101,7 @@ class Negotiations:
 
 
 class Negotiator:
-    """`async with Negotiator(backbone, key) as home: await home.offer(peer, Side.BUYER, terms)`.
+    """Negotiates trades under one key: `async with Negotiator(backbone, key) as home`.
 
     Parameters
     ----------
@@ -152,7 +152,7 @@ class Negotiator:
         await self._say(self.negotiations[peer].draft(MessageKind.COUNTER, terms))
 
     async def accept(self, peer: str) -> Agreement:
-        """Accept the terms on the table; raise as `offer` does."""
+        """Accept the peer's latest terms, and return the signed agreement; raise as `offer` does."""
         await self._say(self.negotiations[peer].draft(MessageKind.ACCEPT))
         agreement = self.negotiations[peer].agreement
         assert agreement is not None  # noqa: S101 - it has just been accepted
@@ -163,13 +163,13 @@ class Negotiator:
         await self._say(self.negotiations[peer].draft(MessageKind.DECLINE))
 
     async def resend(self, peer: str) -> None:
-        """Send this side's last message again, if it was the last; raise `BackboneError`."""
+        """Send the newest message to a peer again, if it is this side's; raise `BackboneError`."""
         last = self.negotiations[peer].messages[-1]
         if last.message.sender is self.negotiations[peer].side:
             await self._mailbox.send(read_place(peer), encode(last))
 
     async def next_message(self) -> str:
-        """Return the address of the peer whose message comes next, once it is stored.
+        """Wait for the next valid message, store it, and return its sender's address.
 
         An agent keeps calling this even after its last message, which is sent again if it was lost.
         """

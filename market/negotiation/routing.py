@@ -71,12 +71,12 @@ class Backbone:
 
 
 def place_of(public_key: bytes) -> bytes:
-    """Return a key's place."""
+    """Return a key's address on the backbone: the SHA-256 of its DER public key."""
     return sha256(public_key).digest()
 
 
 def read_place(text: str) -> bytes:
-    """Return the place that people write as 64 hexadecimal digits; raise `BadAddress`."""
+    """Parse a backbone address of 64 hexadecimal digits; raise `BadAddress`."""
     try:
         place = bytes.fromhex(text)
     except ValueError:

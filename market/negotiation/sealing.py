@@ -61,7 +61,7 @@ class Registration:
 
     @property
     def place(self) -> bytes:
-        """The key's place."""
+        """The key's address on the backbone: the SHA-256 of `public_key`."""
         return place_of(self.public_key)
 
     @property
@@ -75,7 +75,7 @@ class Registration:
         VerifyingKey(self.public_key).verify(self.signature, self.statement)
 
     def seal(self, content: bytes) -> bytes:
-        """Return a message that this key's holder alone can read.
+        """Pad `content`, and encrypt it with HPKE for the holder of this key.
 
         Raises
         ------
@@ -94,14 +94,14 @@ class Registration:
 
 @dataclass(frozen=True, slots=True)
 class NegotiationKey:
-    """A key under which a home negotiates. `name` is what others write to reach it."""
+    """A home's signing and decryption keys for negotiating; others reach it at `place`."""
 
     signing: SigningKey = field(repr=False)
     sealing: X25519PrivateKey = field(repr=False)
 
     @classmethod
     def generate(cls) -> "NegotiationKey":
-        """Make a new one."""
+        """Generate a new signing key and a new decryption key."""
         return cls(SigningKey.generate(), X25519PrivateKey.generate())
 
     @property
@@ -111,7 +111,7 @@ class NegotiationKey:
 
     @property
     def place(self) -> bytes:
-        """The key's place on the backbone."""
+        """The key's address on the backbone: the SHA-256 of `public_key`."""
         return place_of(self.public_key)
 
     def register(self, expires_at_s: int) -> Registration:
@@ -138,7 +138,7 @@ class NegotiationKey:
 
     @classmethod
     def load(cls, folder: Path) -> "NegotiationKey":
-        """Read what `save` wrote; raise `KeyFileError`."""
+        """Load both keys from a folder; raise `KeyFileError`."""
         NEGOTIATOR_FOLDER.require(folder)
         path = folder / "sealing.key"
         try:
@@ -151,12 +151,12 @@ class NegotiationKey:
 
 
 def inbox_statement(server: str) -> bytes:
-    """Return what a key signs to read its inbox at a server, which alone sees the signature."""
+    """Return the bytes that a key signs to read its inbox at one server."""
     return with_lengths(_LABEL.format("inbox").encode(), server.encode())
 
 
 def check_registration(registration: Registration, place: bytes, *, at_s: int) -> None:
-    """Raise `RegistrationRefused` unless what a server hands out is the place's own and holds."""
+    """Raise `RegistrationRefused` unless a registration is validly signed, for `place`, and not expired."""
     try:
         registration.verify()
     except IdentityRejected as error:

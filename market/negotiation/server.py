@@ -95,7 +95,7 @@ class BackboneServer:
         return self._rpc.address
 
     async def start(self) -> None:
-        """Listen; raise `ServerNotStarted` where that cannot be."""
+        """Open channels to the other servers, and start listening; raise `ServerNotStarted`."""
         credentials = grpc.ssl_channel_credentials(self._backbone.ca_certificate)
         self._channels = {
             name: grpc.aio.secure_channel(address, credentials, options=OPTIONS)
@@ -112,7 +112,7 @@ class BackboneServer:
             await channel.close()
 
     async def Register(self, request: wire.RegisterRequest) -> wire.RegisterResponse:  # noqa: N802 - the method's name
-        """Take or renew a key that is near this server."""
+        """Register or renew a key, if this is one of the servers responsible for it."""
         self._limiter.require()
         registration = registration_from_wire(request.registration)
         nearest = self._backbone.nearest(registration.place)
@@ -142,7 +142,7 @@ class BackboneServer:
         return await self._answer("Deliver", request, keep)
 
     async def ReadInbox(self, requests: Receive, send: Send) -> None:  # noqa: N802
-        """Hand out one key's messages, and delete those that it has taken."""
+        """Stream a key's messages to its holder, and delete those that it acknowledges."""
         opening = await anext(aiter(requests), None)
         if opening is None:
             return
@@ -200,7 +200,7 @@ class BackboneServer:
 
 
 def _refusal_of(error: grpc.aio.AioRpcError) -> CallRefusal:
-    """Return what another server's answer means to the caller."""
+    """Map another server's gRPC error to the refusal for our caller; `Unreachable` by default."""
     known = {refusal.code: refusal for refusal in (NotRegistered, InboxFull)}
     return known.get(reason_of(error), Unreachable)()
 

@@ -82,7 +82,7 @@ class Message(Record, frozen=True, kw_only=True):
         return self.seller if side is Side.SELLER else self.buyer
 
     def sign(self, key: SigningKey) -> "SignedMessage":
-        """Return it with its sender's signature."""
+        """Sign this message with its sender's key."""
         return SignedMessage(message=self, signature=key.sign(_statement(self)))
 
 

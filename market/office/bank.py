@@ -207,7 +207,9 @@ class BankDesk:
 async def catch_up(
     folder: Path, client: LedgerClient, today: date, *, count: bool = True
 ) -> Receivables | None:
-    """Bring journal and ledger in step; None without bank files, and while a restore holds the invoices.
+    """Reconcile the bank journal with the ledger's payments, and return the receivables.
+
+    Returns None without bank files, and while a restore holds the invoices.
 
     Raises
     ------

@@ -36,7 +36,7 @@ DECISION_ERROR_KWH = 1e-6
 
 
 def plan_to_keep(solver: HomeSolver, trade_kwh: Array, *, decided_kwh: Array) -> Schedule:
-    """Return the plan that keeps a trade (T,).
+    """Return the home's best schedule that delivers a fixed trade, (T,) kWh.
 
     A home without any flexible device cannot use a watt-hour more than its load, and rounding may sell it
     one. Such a home leaves unused what its own decision (T,) had no use for, as far as rounding moves trades.
@@ -115,7 +115,7 @@ class HomeAgent:
         return view
 
     async def read(self) -> SessionView:
-        """Return the session with this home's own part."""
+        """Read the session's state from the ledger, including this home's own decisions and anchors."""
         return await self._client.evaluate("transactive:read_session", self._session, SessionView)
 
     async def act(self, view: SessionView) -> None:
@@ -152,7 +152,7 @@ class HomeAgent:
         await self._client.submit("transactive:submit_decision", decision)
 
     def _best_trade(self, view: SessionView) -> Array:
-        """Return what the home decides, (T,) or (N-1, T), kWh.
+        """Return the trade that the home submits in this iteration, (T,) or (N-1, T), kWh.
 
         That is its answer to the iteration's prices and anchors. If the home may be held to it and would pay
         more than alone, it decides from no trade instead, which is never a loss.
@@ -264,7 +264,7 @@ class HomeAgent:
 
 
 def may_bill(view: SessionView) -> bool:
-    """Tell whether homes may have to pay an iteration's prices though they do not agree yet."""
+    """Tell whether this may be the last iteration, whose prices are then billed without convergence."""
     terms, progress = view.session.terms, view.progress
     latest_s = progress.deadline_s + terms.round_s + terms.confirm_s
     ends = progress.iteration == terms.max_iterations or terms.slot_start_s <= latest_s

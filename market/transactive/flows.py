@@ -22,11 +22,14 @@ class GroupFlows:
         self.solver, self._inside = solver, inside
 
     def charges(self, price_pico_per_kwh: Sequence[int]) -> Array:
-        """Return what each home's flow costs in its plan: the sum of its groups' prices, (n, T), $/kWh."""
+        """Return each home's congestion price: the sum of its groups' prices, (n, T), $/kWh."""
         return np.asarray(self._inside.T @ from_pico(price_pico_per_kwh).reshape(len(self._inside), -1))
 
     def rows(self, view: MaskedView, flow_kwh: Array) -> Array:
-        """Return the rows that follow the trades in an answer: each group's sum, then that of plans alone."""
+        """Return each group's summed flow, (G, T) kWh, for the masked answer.
+
+        Under the peak rule, the first iteration adds G rows with the sums of the stand-alone flows.
+        """
         rows = self._inside @ flow_kwh
         if view.masking.keeps_peak and view.progress.iteration <= 1:
             return np.concatenate([rows, self._inside @ self.solver.alone_kwh])

@@ -1,4 +1,4 @@
-"""The hosted homes' own joint plan, under the same limits as their session; they start that from it."""
+"""Solve the hosted homes' joint plan off the ledger, as a warm start for their masked session."""
 
 import asyncio
 from collections.abc import Sequence
@@ -53,7 +53,7 @@ class HostedPlan(NamedTuple):
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Beginning:
-    """The terms and first congestion prices of a session, and the starts that `Participant.run` takes."""
+    """A session's warm start: terms, first congestion prices, and start plans for `Participant.run`."""
 
     terms: Terms
     congestion_pico_per_kwh: dict[str, Int64Array] = field(default_factory=dict)
@@ -97,7 +97,7 @@ def plan_hosted(
     *,
     keeps_peak: bool,
 ) -> HostedPlan | None:
-    """Return the plan of a session that only these homes join; None if no solver finds it."""
+    """Solve the joint plan of these homes under the grid's limits; None if the solver fails."""
     groups = congestion.among(stated, parties)
     keeps_peak = keeps_peak and not groups
     groups = [congestion.everybody(parties, terms.slots)] if keeps_peak else groups

@@ -53,7 +53,7 @@ class Masks:
             raise RosterRefused("the session's participants have changed")
 
     def cover(self, numbers: Sequence[int], view: MaskedView) -> Int64Array:
-        """Return numbers under the masks of the open round.
+        """Add the open round's pairwise masks to `numbers`, modulo 2^64.
 
         Masks depend on the round and its prices, so they cancel only among those who were asked the same.
         They depend on the pair's names too: else a copy of a neighbour's key would make two masks cancel.
@@ -70,7 +70,7 @@ class Masks:
 
 
 def roster_hash(view: MaskedView) -> bytes:
-    """Return the hash of all that must not change from the first round on."""
+    """Return the hash of a session's terms, participants and keys, which are fixed from the first round."""
     return digest(b"wattloom ledger roster v1", encode(_fixed(view)))
 
 

@@ -55,11 +55,11 @@ class Memory(Protocol):
     """Durable private storage for one value of a participant; it holds the key of the running session."""
 
     def load(self) -> bytes | None:
-        """Return what was saved last."""
+        """Return the state that was saved last; None if there is none."""
         ...
 
     def save(self, state: bytes) -> None:
-        """Replace it, durably."""
+        """Replace the saved state, durably."""
         ...
 
 
@@ -72,7 +72,7 @@ class Group(Protocol):
         ...
 
     def solve_exchange(self, prices_per_kwh: Array, anchors_kwh: Array, rho: float) -> Array:
-        """Return each home's answer (n, T) to prices (T,) and anchors (n, T)."""
+        """Return each home's best trade (n, T), kWh, in an ADMM step with prices (T,) and anchors (n, T)."""
         ...
 
 
@@ -88,7 +88,7 @@ class Standing(StrEnum):
 
     @property
     def sentence(self) -> str:
-        """The standing as a sentence for the family."""
+        """The explanation of this result for the family, in plain words."""
         return _SENTENCES[self]
 
 
@@ -166,7 +166,7 @@ class _State(msgspec.Struct, frozen=True, kw_only=True):
     charged_pico_per_kwh: list[int] = []
 
     def rows(self, packed: bytes, group: Group, width: int) -> Array:
-        """Return kept rows in the group's order; a home that came to it during a stop begins at zero."""
+        """Unpack stored rows in the order of `group.homes`; a home that was added since gets zeros."""
         kept = np.zeros((len(self.homes) + 1, width))
         if self.homes:
             kept[:-1] = np.frombuffer(packed, dtype="<f4").reshape(len(self.homes), -1)[:, :width]
@@ -280,7 +280,7 @@ class Participant:
         return self._masks
 
     def _decide(self, view: MaskedView, group: Group, start: Array) -> _State:
-        """Move the anchors by the last sum, and answer the new prices."""
+        """Do one ADMM step: update the anchors from the last sum, and solve the trades at the new prices."""
         state, anchors, terms = self._state, start, view.session.terms
         slots, flows = terms.slots, self._flows
         decided = state.rows(state.decided_kwh, group, slots if flows is None else 2 * slots)

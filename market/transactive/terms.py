@@ -1,4 +1,4 @@
-"""The terms that a coordinator offers a community, what a home takes, and what rounding can cost it."""
+"""Session terms: a coordinator's offer, a home's check of it, and the bound on the cost of rounding."""
 
 import numpy as np
 
@@ -12,7 +12,7 @@ RHO_PER_HOME_PAIR = 0.1
 """$/kWh^2 that an exchange session iterates with; a pairwise one uses (N - 1) times as much."""
 
 TOLERANCE = 1e-6
-"""Both residuals, kWh and $."""
+"""Convergence tolerance of the primal residual, kWh, and of the dual residual, $/kWh."""
 
 REPAIR_LIMIT_WH = 1_000
 """How far homes are asked to move, in a slot, where others leave; they may refuse."""
@@ -21,7 +21,7 @@ SAVING_LIMIT_NANO = 100 * NANO
 """The most that a home may declare to save by a session that is billed by bargaining: $100."""
 
 ROUNDING_KWH = 2 / WH_PER_KWH
-"""Rounding moves a slot's trade by less: to the whole watt-hour, and one more to balance the slot."""
+"""Upper bound on the rounding of a slot's trade, kWh: 1 Wh to make it whole, and 1 Wh to balance."""
 
 MASKED_RHO_PER_KW, MASKED_FIFTHS, MASKED_ITERATIONS = 0.15, 7, 100
 """A masked session: rho, $/kWh for each kW; its over-relaxation; the most iterations."""
@@ -84,7 +84,7 @@ def offered_terms(
     round_s: int = 60,
     start_price_per_kwh: Array | None = None,
 ) -> Terms:
-    """Return terms under which no home is held back by the price cap or by its collateral.
+    """Return the terms of a firm-trade session, with a price cap that restricts none of the homes.
 
     `slot_start_s` is when delivery begins. The first price is `start_price_per_kwh` (T,), found off the
     ledger, or the middle of the community's energy prices.

@@ -46,7 +46,7 @@ async def await_session(client: AsyncClient, party_id: str, slot_start_s: int) -
 
 
 async def read_masked(client: AsyncClient, session_id: str) -> MaskedView:
-    """Return a masked session as it stands."""
+    """Read a masked session's current state from the ledger."""
     return await client.evaluate(
         "transactive:read_masked", SessionId(session_id=session_id), whole(MaskedView)
     )
@@ -107,7 +107,7 @@ async def _listen(client: AsyncClient, session_id: str, height: int, woken: asyn
 async def until_ended(
     client: AsyncClient, session_id: str, *, pass_deadline: Deadline | None = None
 ) -> MaskedView:
-    """Return a masked session once it is settled or void."""
+    """Wait until a masked session is settled or void, and return its final state."""
     view = await read_masked(client, session_id)
     if view.progress.phase in ENDED:
         return view
@@ -117,5 +117,5 @@ async def until_ended(
 def _events(
     client: AsyncClient, height: int, *, contract: str, name: str = ""
 ) -> aclosing[AsyncGenerator[Event]]:
-    """Return a stream that is closed when its reader leaves: a member may have only a few."""
+    """Return an event stream that closes with its context; a member may have only a few open."""
     return aclosing(cast("AsyncGenerator[Event]", client.events(height, contract=contract, name=name)))

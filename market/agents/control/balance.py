@@ -18,13 +18,13 @@ FRESH_S: Final = 180
 """Maximum age of a report, a meter reading or a signal, s."""
 
 FEWEST_HOMES: Final = 3
-"""With fewer reports there is no signal, since it would show a home its neighbour's power."""
+"""Fewest reports for a signal; with fewer it would show a home its neighbour's power."""
 
 METER_LAG_S: Final = 480
 """Time constant with which a meter corrects the reports. A shorter one overshoots when messages are late."""
 
 MOST_W: Final = 2e6
-"""Twice the largest grid connection."""
+"""Upper bound of any power in a report, W: twice the largest grid connection."""
 
 
 Power = Annotated[float, Meta(ge=-MOST_W, le=MOST_W)]
@@ -134,7 +134,7 @@ class BalanceAggregator:
             self._metered_s = at_s
 
     def signal(self, at_s: int) -> Signal | None:
-        """Return the share of all offers that balances the community; None if too few homes report."""
+        """Return the signal: the share of all offers that balances the community; None if too few report."""
         with self._lock:
             sums = self._sums(at_s)
             is_metered = self._metered_s is not None and abs(at_s - self._metered_s) <= FRESH_S
@@ -160,7 +160,7 @@ class BalanceAggregator:
 
 
 def _relief(reports: Sequence[BalanceReport], share: float) -> dict[int, float]:
-    """Return the relief that brings each pool within its summed envelopes, if enough of its homes report."""
+    """Return `Signal.relief`: how far each pool of homes must shift power to keep its summed envelopes."""
     pools: dict[int, list[tuple[float, Room]]] = {}
     for report in reports:
         if report.room is not None:

@@ -18,7 +18,7 @@ class Reach(NamedTuple):
 
 
 class Steered(NamedTuple):
-    """A home's battery and car; a device that is not steered has no reach.
+    """The power ranges of a home's battery and car; both bounds are zero for one that is not steered.
 
     Attributes
     ----------
@@ -48,7 +48,7 @@ class Steered(NamedTuple):
     def within(
         self, bounds: PowerBounds, battery_w: float, car_w: float, relief: float | None
     ) -> tuple[float, float]:
-        """Return the set points nearest to the wanted ones that keep the envelope.
+        """Return the battery and car powers, W, nearest to the wanted ones that keep the envelope.
 
         With a `relief` the home pools its envelope with its neighbours', which takes the place of its own.
         """

@@ -15,7 +15,7 @@ Number = TypeVar("Number")
 
 
 def whole_wh(energy_wh: float) -> int:
-    """Return whole Wh; sums that differ only by the order of their terms round the same way."""
+    """Round to whole Wh, so that sums which differ only by floating-point error give the same result."""
     nearest_wh = round(energy_wh)  # rounding to decimals is slow, and matters only next to a half
     return nearest_wh if abs(energy_wh - nearest_wh) < 0.499 else round(round(energy_wh, 6))
 
@@ -70,7 +70,7 @@ def with_value(row: list[Number], place: int, new: Number | None, gap: Number) -
 
 
 def with_slot(day: Reading, place: int, energy: SlotEnergy, before: DeviceState, *, slot_s: int) -> Reading:
-    """Return the day's reading up to a finished slot. Earlier slots without telemetry are marked missing."""
+    """Return the day's reading with a finished slot put at index `place`; gaps are marked missing."""
     last, is_known = energy.last, energy.heard_s >= LEAST_HEARD * slot_s
     scale = slot_s / energy.heard_s if is_known else 0.0
     has_car, has_pump = last.car_w is not None, last.heat_pump_w is not None

@@ -65,7 +65,7 @@ class ForecastProfile:
         return replace(self, **{name: each[rows] for name in names if np.ndim(each := getattr(self, name))})
 
     def at(self, starts: range) -> tuple[FloatArray, FloatArray]:
-        """Return load and sun (N, H) of the slots that begin at these Unix seconds."""
+        """Return the forecast load and generation, (N, H) kWh each, of the slots that begin at `starts`."""
         by_clock, by_sun, is_weekend = _times_of_day(starts, self.zone)
         weekend_kwh = self.load_kwh if self.weekend_kwh is None else self.weekend_kwh
         load_kwh = np.where(is_weekend, weekend_kwh[:, by_clock], self.load_kwh[:, by_clock])
@@ -73,7 +73,7 @@ class ForecastProfile:
         return load_kwh, np.maximum(self.sun_kwh[:, by_sun] + self.unusual * left * self.clear(starts), 0.0)
 
     def clear(self, starts: range) -> FloatArray:
-        """Return the sun (N, H) of the same slots under a clear sky."""
+        """Return the clear-sky generation, (N, H) kWh, of the slots that begin at `starts`."""
         clear_kwh = self.sun_kwh if self.clear_kwh is None else self.clear_kwh
         return clear_kwh[:, _times_of_day(starts, self.zone)[1]]
 
@@ -83,7 +83,7 @@ SUN_MEMORY: Final = 0.8
 """Share of the last slot's solar forecast error that remains after an hour."""
 
 NO_SUN_KWH: Final = 0.05
-"""Less than this in a slot tells nothing about clouds."""
+"""Expected generation in a slot up to which its measured value says nothing about clouds, kWh."""
 
 MOST_SUN: Final = 2.0
 """Upper bound on the ratio of measured to usual sun."""
@@ -94,7 +94,7 @@ def with_surprise(
 ) -> tuple[FloatArray, FloatArray]:
     """Return forecasts (N, H) corrected by the measured values (N,) of their first slot.
 
-    Use goes back to the usual one, and sun to the usual part of it.
+    The correction fades by the hour: added for load (`LOAD_MEMORY`), as a factor for sun (`SUN_MEMORY`).
     """
     hours = slot_h * np.arange(load_kwh.shape[1])
     used, shone = seen
@@ -139,7 +139,7 @@ def profile_of(days: Mapping[range, tuple[FloatArray, FloatArray]], zone: tzinfo
 
 @lru_cache(128)
 def _times_of_day(starts: range, zone: tzinfo) -> tuple[Ints, Ints, npt.NDArray[np.bool_]]:
-    """Return which slot of 24 hours each one is, by the clock and by UTC, and if at a weekend; (H,)."""
+    """Return each slot's index in the day by local time and by UTC, and whether it is at a weekend; (H,)."""
     shown = [local_time(start_s, zone) for start_s in starts]
     clock_s = np.array([3_600 * each.hour + 60 * each.minute for each in shown])
     is_weekend = np.array([each.weekday() >= SATURDAY for each in shown])

@@ -36,7 +36,7 @@ Days = dict[int, Reading]
 
 
 def in_chunks(homes: Sequence[T]) -> Iterator[Sequence[T]]:
-    """Yield `CHUNK_HOMES` at a time."""
+    """Split a sequence into chunks of at most `CHUNK_HOMES` items."""
     return (homes[first : first + CHUNK_HOMES] for first in range(0, len(homes), CHUNK_HOMES))
 
 
@@ -50,7 +50,10 @@ def recent_days(calendar: SlotCalendar, store: Store, homes: Sequence[Household]
 
 
 def last_days(calendar: SlotCalendar, store: Store, homes: Sequence[Household], at_s: int) -> list[Days]:
-    """Return as `recent_days` does, but the day before only of homes whose own day has no slot before."""
+    """Return each home's live readings of the day of `at_s`; add the day before only if needed.
+
+    It is needed in a day's first slot, and for a home without a device state of that day.
+    """
     midnight, place = calendar.place(at_s)
     by_home = store.readings(midnight, midnight + 1, source=Source.LIVE, homes=_names(homes)).get(
         midnight, {}
@@ -64,7 +67,7 @@ def last_days(calendar: SlotCalendar, store: Store, homes: Sequence[Household], 
 def state_before(
     days: Mapping[int, Reading], slot_start_s: int, slot_s: int, battery: HomeBattery | None = None
 ) -> DeviceState:
-    """Return a home's devices as a slot begins, from its last days by their midnight.
+    """Return the state of a home's devices at the start of a slot, from its readings by midnight.
 
     Over a gap a battery keeps its energy, and over a short one the car; of the rooms nothing is known then.
     """
@@ -99,7 +102,7 @@ def _own_sun_wh(days: Mapping[int, Reading], until_s: int, slot_s: int, battery:
 
 
 def seen_in(days: Mapping[int, Reading], midnight: int, place: int) -> tuple[int, int] | None:
-    """Return the use that nobody steered and the sun of a slot, Wh; None if it is missing."""
+    """Return a slot's measured load, without car and heat pump, and its generation, Wh; None if missing."""
     day = days.get(midnight)
     if day is None or place >= len(day.load_wh) or day.quality[place : place + 1] == [Quality.MISSING]:
         return None
@@ -107,9 +110,9 @@ def seen_in(days: Mapping[int, Reading], midnight: int, place: int) -> tuple[int
 
 
 def outdoor_over(days: Mapping[int, Reading], starts: range, *, now_c: float | None) -> FloatArray | None:
-    """Return the outdoor temperature of slots, (T,).
+    """Forecast the outdoor temperature in each slot, (T,) °C; None if none was ever measured.
 
-    As last seen at that time of day, or else as it is now.
+    A slot gets the last value measured at its time of day, or else the current one.
     """
     by_time = {
         (midnight + place * starts.step) % DAY_S: outdoor_c
@@ -167,7 +170,7 @@ def profile_from(
 def counted_days(
     calendar: SlotCalendar, store: Store, homes: Sequence[Household], day: date
 ) -> dict[int, dict[str, Reading]]:
-    """Return the week before a day as the homes' meters have counted it, by midnight and home."""
+    """Return the meter readings of the week before `day` as load and generation, by midnight and home."""
     if not homes:
         return {}
     week = _midnight(calendar, day, LOAD_DAYS), _midnight(calendar, day, 0)
@@ -210,7 +213,7 @@ def _as_use_and_sun(counted: Reading, *, limit_wh: int) -> Reading:
 def _energy(
     homes: Sequence[Household], readings: Mapping[str, Reading], slots: int
 ) -> tuple[FloatArray, FloatArray]:
-    """Return the use that nobody steered, and sun, (N, T) kWh; not-a-number where nothing is known."""
+    """Return load without car and heat pump, and generation, (N, T) kWh each; NaN where unknown."""
     load, sun = np.full((2, len(homes), slots), np.nan)
     for row, home in enumerate(homes):
         if (reading := readings.get(home.home)) is not None:

@@ -68,7 +68,7 @@ def forecast_homes(agents: Sequence[Agent], starts: range) -> BatchForecast:
 
 
 def day_problems(agents: Sequence[Agent], slots: range, *, at_s: int) -> list[Home]:
-    """Return each home's problem for the session of a day, which it begins as its last plan leaves it.
+    """Return each home's optimisation problem for a day's session, starting from its last plan's state.
 
     Returns nothing while no day is known of any home. Raises `TariffError`.
     """
@@ -130,7 +130,7 @@ def _usual(learned: Sequence[CachedForecast], starts: range) -> tuple[FloatArray
 def _sun(
     agent: Agent, learned: CachedForecast, sun_kwh: FloatArray, starts: range, *, seen_s: int
 ) -> FloatArray:
-    """Return a home's sun (H,) by its own forecast, if it has one; a meter's history has the sun in it."""
+    """Return a home's generation (H,), kWh, blended with its solar forecast if it has one and telemetry."""
     profile, silent = learned.expected
     if agent.weather is None or profile is None or agent.household.home in silent:
         return sun_kwh
@@ -145,7 +145,7 @@ def _sun(
 
 
 def _unanswered(learned: CachedForecast) -> Household:
-    """Return a home as it is planned while its devices do not answer.
+    """Return a home without car and heat pump, and without battery if long silent, to plan it blind.
 
     A car that never tells what it has taken would be bought for again in each slot.
     """

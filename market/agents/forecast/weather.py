@@ -26,7 +26,7 @@ OUTDOOR_C: Final = (-60.0, 60.0)
 def sun_with(
     weather: Weather, sun_kwh: FloatArray, clear_kwh: FloatArray, starts: range, *, seen_s: int
 ) -> FloatArray:
-    """Return the sun of H slots, kWh: by the solar forecast, else by clouds, else as it was expected.
+    """Forecast generation in H slots, kWh, from the solar forecast, else cloud cover, else `sun_kwh`.
 
     Clouds dim the clear day by 0.75 c^3.4 (Kasten and Czeplak 1980).
 

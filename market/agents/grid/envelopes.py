@@ -32,7 +32,7 @@ class Envelopes(NamedTuple):
 
     @classmethod
     def wide(cls, homes: int, slots: int) -> "Envelopes":
-        """Return envelopes that bound nothing."""
+        """Return envelopes without any limit, for `homes` homes and `slots` slots."""
         shape = homes, slots
         return cls(np.full(shape, -np.inf), np.full(shape, np.inf), np.zeros(shape, dtype=np.int64))
 

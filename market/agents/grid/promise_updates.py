@@ -1,6 +1,6 @@
 """Before each plan, agents read the events that invite their homes, and update their promises.
 
-An event is weighed once it is within a day, every few hours after that, and in the last slots before its gate
+An event is weighed (its best power is chosen) a day ahead, every few hours, and just before its gate
 closes. While the ledger is away, agents keep the promises that their last plan knows.
 """
 
@@ -94,7 +94,7 @@ def _is_due(promise: AgentPromise, start_s: int) -> bool:
 async def _weigh(
     agents: Sequence[Agent], candidates: Sequence[PromiseCandidate], services: Services, start_s: int
 ) -> list[AgentPromise]:
-    """Return the weighed promises for one event. A home that cannot be weighed promises nothing."""
+    """Choose each home's best power for one event; a home without baseline or devices promises nothing."""
     event, ledger = candidates[0].promise.event, agents[0].ledger
     promises = await _with_baselines(agents, [each.promise for each in candidates], services, event)
     found = [

@@ -75,12 +75,12 @@ class AgentPromise(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def is_reserve(self) -> bool:
-        """Whether the home stands ready, and delivers only when it is called."""
+        """Whether the event is for reserve: the home stands by, and delivers only when it is called."""
         return self.event.terms.service is Service.RESERVE
 
     @property
     def slot_wh(self) -> float:
-        """How far the meter is to stay below its reference in each slot of a call."""
+        """The reduction below the reference that each slot of a call needs, Wh, with a safety margin."""
         return (self.power_w * (1 + SPARE_SHARE) + SPARE_W) * self.event.slot_s / 3600
 
     @property
@@ -101,7 +101,7 @@ class AgentPromise(msgspec.Struct, frozen=True, kw_only=True):
         return replace(self.declined(PromiseVerdict.SKIPPED), power_w=0)
 
     def ahead_s(self, at_s: int) -> int:
-        """Return for how long the home may still have to deliver after a time."""
+        """Return the longest time, s, for which the home may still have to deliver after `at_s`."""
         event = self.event
         left_s = max(event.end_s - max(at_s, event.start_s), 0)
         if not self.is_reserve or not event.calls:
@@ -140,13 +140,13 @@ class Obligation(NamedTuple):
     def aims_wh(self, aims_wh: Ints, net_wh: FloatArray) -> Ints:
         """Return the exchange to plan with, adjusted for calls and standby.
 
-        A battery exports only towards it.
+        A battery exports no more than this exchange asks for.
         """
         kept_wh = np.where(self.is_ready, np.maximum(aims_wh, np.minimum(net_wh, 0.0)), aims_wh)
         return np.floor(np.minimum(kept_wh, self.most_wh)).astype(np.int64)
 
     def within(self, envelope: Envelopes) -> Envelopes:
-        """Return a home's envelope with the bounds of its calls."""
+        """Return a home's envelope, with the upper bound tightened to `most_wh` in the slots of calls."""
         is_called = np.isfinite(self.most_wh)
         firm_wh = np.minimum(np.where(envelope.groups, envelope.upper_wh, np.inf), self.most_wh)
         upper_wh = np.where(is_called, firm_wh, envelope.upper_wh)

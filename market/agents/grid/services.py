@@ -17,7 +17,7 @@ from market.grid.operator import read_board
 
 
 class EventInvitation(NamedTuple):
-    """An event, and a home's part in it."""
+    """A grid event that invites a home, and the home's promise for it on the ledger."""
 
     event: GridEvent
     promise: Promise
@@ -43,15 +43,15 @@ class Services(Protocol):
     """The part of an agent's `Ledger` port that is about events. Calls raise `WattloomError`."""
 
     async def invitations(self, homes: Sequence[Household], at_s: int, /) -> list[list[EventInvitation]]:
-        """Return each home's parts in events that are not over at a time, in order of time."""
+        """Return each home's invitations to the grid events that have not ended at `at_s`, earliest first."""
         ...
 
     async def baselines(self, homes: Sequence[Household], event: GridEvent, /) -> list[Baseline | None]:
-        """Return each home's baseline that an event names; None if it has none."""
+        """Return each home's baseline for a grid event; None for a home without one."""
         ...
 
     async def promise(self, home: Household, request: SetPromise, /) -> None:
-        """Change a home's promise."""
+        """Submit the power that a home promises for a grid event to the ledger."""
         ...
 
 
@@ -69,7 +69,7 @@ class OwnServices:
     baseline: Callable[[str], Awaitable[Baseline | None]]
 
     async def invitations(self, _homes: Sequence[Household], at_s: int, /) -> list[list[EventInvitation]]:
-        """Return the home's parts in events that are not over at a time."""
+        """Return the home's invitations to the grid events that have not ended at `at_s`, as one row."""
         board = await read_board(self.client, self.party_id.partition(".")[0])
         if not (events := [each for each in board.events if each.end_s > at_s]):
             return [[]]
@@ -84,9 +84,9 @@ class OwnServices:
         ]
 
     async def baselines(self, _homes: Sequence[Household], event: GridEvent, /) -> list[Baseline | None]:
-        """Return the home's baseline that an event names."""
+        """Fetch the home's baseline for a grid event from the utility, as a list of one."""
         return [await self.baseline(event.baselines.digest)]
 
     async def promise(self, _home: Household, request: SetPromise, /) -> None:
-        """Change the home's promise."""
+        """Submit the power that the home promises for a grid event to the ledger."""
         await self.client.submit("services:promise", request, Promise)

@@ -97,7 +97,7 @@ def _digests(tariff: SlotTariff, slots: int) -> tuple[int, int]:
 def kept(
     plan: Plan | None, now: PlanBasis | None, home: Household, tariff: SlotTariff, *, slot_s: int
 ) -> Plan | None:
-    """Return the last plan from this slot on; None if the home must plan anew.
+    """Return the last plan, shifted to begin in this slot, if its assumptions still hold; else None.
 
     A plan of this very slot is made again, so that doing a slot twice changes nothing.
     """

@@ -58,7 +58,7 @@ def plan_on(
     envelopes: Envelopes | None = None,
     obligations: Sequence[Obligation | None] = (),
 ) -> list[SolvedPlan]:
-    """Plan each of N homes by itself; one that cannot keep its trades holds up no other.
+    """Solve each of N homes' plans separately; a home without a solution gets a `failure`, not an error.
 
     Parameters
     ----------

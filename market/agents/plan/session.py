@@ -125,7 +125,7 @@ class HostedSession:
         await asyncio.gather(*acts)
 
     def _answers(self, shared: SessionView, views: Sequence[SessionView | None]) -> FloatArray | None:
-        """Return all homes' answers to the open iteration, (N, T); None if it is none of exchange form."""
+        """Solve all homes' trades for the open ADMM iteration, (N, T) kWh; None unless in exchange form."""
         if shared.progress.phase is not Phase.ITERATING or shared.session.terms.form is not Form.EXCHANGE:
             return None
         anchors = np.zeros(self._batch.shape)

@@ -113,7 +113,7 @@ class Invoicing:
         return bool(self._tasks)
 
     def begin(self, work: Callable[[], Awaitable[None]]) -> None:
-        """Start a task and return at once. A failure is only logged, so the caller must store what is due."""
+        """Queue `work` as a background task. A failure is only logged: the caller must record it as due."""
 
         async def in_turn() -> None:
             async with self._turn:

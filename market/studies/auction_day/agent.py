@@ -296,7 +296,7 @@ class AuctionAgent:
             await self._requests.offer(slot, left_wh)
 
     async def read_results(self, slot: int) -> None:
-        """Read what the home's request and its offers have traded."""
+        """Read from the ledger how much energy the home's request and offers have traded in a slot."""
         await self._requests.read_results(slot)
 
     async def check_bill(self, statement: Statement) -> None:
