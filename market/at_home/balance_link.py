@@ -12,10 +12,10 @@ if TYPE_CHECKING:  # `wattloom home status` loads no solver
     from market.agents.agent import Agent
 
 BALANCE_S: Final = 15
-"""Pause between two reports."""
+"""Interval between two reports to the live balance, s."""
 
 OLDEST_S: Final = 90
-"""Older telemetry is not reported."""
+"""Maximum age of the telemetry that is reported, s."""
 
 
 class BalanceStatus(StrEnum):
@@ -63,7 +63,7 @@ class BalanceLink:
         return BalanceStatus.MORE if share > 0 else BalanceStatus.LESS if share < 0 else BalanceStatus.EVEN
 
     async def exchange(self, agent: "Agent", at_s: int) -> bool:
-        """Report, if the home consents; return False if the portal knows that it has withdrawn its consent.
+        """Send the agent's balance report to the portal and cache the signal; return False without consent.
 
         Errors of `ask` are passed on.
         """

@@ -76,7 +76,7 @@ class HomeClock:
                     await self._moved.wait()
 
     def see_block(self, block_time_s: int) -> None:
-        """Take note of the ledger's newest block, whose time is the market's."""
+        """Use the newest block's time: as the clock in a replay, else to check this machine's clock."""
         if self.is_replayed:
             if block_time_s > self._block_time_s:
                 self._block_time_s = block_time_s

@@ -95,7 +95,7 @@ class HomeFolder:
         files.replace(self.path / "market.json", msgspec.json.encode(facts), mode=files.PRIVATE)
 
     def store(self, settings: HomeSettings, facts: MarketFacts) -> HomeStore:
-        """Open the store."""
+        """Open `home.db`, the store of the home's readings, plan and bills."""
         return HomeStore(self.path / "home.db", self.household(facts.member, settings.model))
 
     def household(self, member: MemberFacts, model: HomeEquipment) -> Household:
@@ -112,7 +112,7 @@ class HomeFolder:
         )
 
     def lock(self) -> IO[str]:
-        """Return the lock of the one process that may act for the home."""
+        """Take and return the file lock that lets only one agent run; raise `HomeError` if it is held."""
         for _ in range(LOCK_TRIES):  # `is_running` takes it for a moment
             with suppress(BlockingIOError):
                 return files.lock(self.path / LOCK)

@@ -58,7 +58,10 @@ def pair(folder: HomeFolder, settings: HomeSettings, code: str) -> HomeSettings:
 
 
 def start(folder: HomeFolder, settings: HomeSettings, tell: Callable[[str], None]) -> None:
-    """Get the mandate, if the ledger can be reached from here; the utility then drops the home's model."""
+    """Take over from the hosted agent: check that the ledger answers, and wait for the key's mandate.
+
+    The utility then deletes the home's device model.
+    """
     try:
         asyncio.run(_reach_ledger(folder, settings))
     except NotAnswered as error:

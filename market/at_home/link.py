@@ -21,7 +21,7 @@ PATIENCE_S: Final = 5.0
 
 
 def utility_of(folder: HomeFolder, settings: HomeSettings, home: str = "") -> PortalClient:
-    """Return the portal that a home's settings name."""
+    """Return a client of the portal in a home's settings, which signs with the agent's key."""
     ca = folder.path / settings.portal_ca if settings.portal_ca else None
     return PortalClient(settings.portal, folder.key, home=home, ca=ca)
 
@@ -70,7 +70,10 @@ class MarketLink:
                 log.info(f"billed {cost_in_words(DayCost.of(each), self.tariff.currency)}")
 
     async def ask_ledger(self) -> int:
-        """Take note of the ledger's time, and return its height; raise `ClientError` or `HomeError`."""
+        """Fetch the ledger's time and rules version, and return its height.
+
+        Raises `ClientError`, or `HomeError` if the gateway serves another ledger.
+        """
         gateways = ", ".join(self._gateways)
         try:
             found = await self.client.describe()

@@ -50,7 +50,7 @@ class OwnSessions:
         return next((each.plan_wh for each in self.days if each.session.day == day), None)
 
     def flows(self, day: date) -> Sequence[int] | None:
-        """Return the import less export that the home has planned for a day, if a group's sum holds it."""
+        """Return a day's planned net import per slot, Wh; empty unless a group's sum includes it."""
         return next((each.flow_wh for each in self.days if each.session.day == day), None)
 
     async def take_part(self, link: MarketLink, agent: Agent) -> None:

@@ -58,7 +58,7 @@ class DayCost(msgspec.Struct, frozen=True, kw_only=True):
 
     @classmethod
     def of(cls, bill: SettledDay) -> "DayCost":
-        """Return the sums of a bill."""
+        """Return the total cost and rebate of a billed day."""
         return cls(day=bill.day, total_nano=sum(bill.total_nano), rebate_nano=sum(bill.rebate_nano))
 
 
@@ -111,7 +111,7 @@ def status_of(folder: HomeFolder) -> HomeStatus:
 
 
 def in_words(status: HomeStatus, folder: HomeFolder) -> dict[str, str]:
-    """Return a status as lines for people."""
+    """Format an agent's status for `wattloom home status`, as text by label."""
     lines = {"home": f"{status.home}, at {status.portal}", "tariff": status.tariff}
     lines["agent"] = "runs" if status.is_running else "does not run"
     if (step := status.last_step) is not None:

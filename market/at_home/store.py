@@ -41,7 +41,7 @@ class StoreFault(MachineFault):
 
 
 class HomeStore:
-    """One home's readings, plan, wish and bills; it has the methods of `market.agents.store.Store`.
+    """The SQLite store of one home's readings, plan, charging request and bills; see `agents.store.Store`.
 
     Attributes
     ----------
@@ -54,15 +54,15 @@ class HomeStore:
         HOME_STORE.open(path).close()
 
     def household(self, home: str) -> Household | None:
-        """Return the home with its wish; None for another name."""
+        """Return the household with its stored car charging request; None for another home's name."""
         return replace(self.known, car_wish=self.note("wish", CarWish)) if home == self.known.home else None
 
     def households_of(self, homes: Collection[str]) -> dict[str, Household]:
-        """Return the home with its wish, if `homes` names it."""
+        """Return the household by its name, with its car charging request, if `homes` includes it."""
         return {name: found for name in homes if (found := self.household(name))}
 
     def change_household(self, home: str, *, car_wish: CarWish | None) -> Household:  # noqa: ARG002 - as `Records`
-        """Store a wish, or with None cancel it."""
+        """Store a charging request for the car, or cancel it with None; return the updated household."""
         self.put_note("wish", car_wish)
         return replace(self.known, car_wish=car_wish)
 
@@ -121,13 +121,13 @@ class HomeStore:
             db.execute("DELETE FROM bills WHERE day < date(?, ?)", (str(today), f"-{KEPT_S} seconds"))
 
     def note(self, name: str, kind: type[T]) -> T | None:
-        """Return a single value; None if there is none."""
+        """Return the value stored under `name`, decoded as `kind`; None if there is none."""
         with self._open() as db:
             row = db.execute("SELECT note FROM notes WHERE name = ?", (name,)).fetchone()
         return None if row is None or row[0] == b"null" else msgspec.json.decode(row[0], type=kind)
 
     def put_note(self, name: str, value: Any) -> None:  # noqa: ANN401 - whatever msgspec encodes
-        """Store a single value, durably."""
+        """Store a value as JSON under `name`, durably."""
         with self._open() as db:
             db.execute("REPLACE INTO notes VALUES (?, ?)", (name, msgspec.json.encode(value)))
 

@@ -24,7 +24,7 @@ RecordT = TypeVar("RecordT", bound=msgspec.Struct)
 
 TIMEOUT_S: Final = 30.0
 MAX_ANSWER_BYTES: Final = 4 * 1024 * 1024
-"""A month of readings takes 0.2 MB."""
+"""Size limit of the portal's answer; a month of readings takes 0.2 MB."""
 
 
 class PortalAway(WattloomError):
@@ -61,7 +61,7 @@ def clock_sentence(ahead_s: float) -> str:
 
 
 class PortalClient:
-    """A portal at `url`, whose certificate leads to the system's roots or to those in the file `ca`."""
+    """A client of the portal's API for agents; TLS trusts the system's roots, or those in the file `ca`."""
 
     def __init__(self, url: str, key: SigningKey, *, home: str = "", ca: Path | None = None) -> None:
         self.url, self._key, self.home = url.rstrip("/"), key, home
@@ -76,7 +76,7 @@ class PortalClient:
     def call(
         self, path: str, record: msgspec.Struct, result_type: type[RecordT], *, timeout_s: float = TIMEOUT_S
     ) -> RecordT:
-        """Send a signed request, and return what this release knows of its answer.
+        """Send a signed request to the portal, and decode its answer without the fields of later releases.
 
         Raises
         ------

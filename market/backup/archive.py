@@ -89,7 +89,7 @@ class Manifest(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def pack(folder: Path, facts: Facts, out: Path) -> None:
-    """Write a folder into a new file that its owner alone can read, durably."""
+    """Pack a folder and its manifest into a new gzipped tar that only its owner can read, durably."""
     paths = {path.relative_to(folder).as_posix(): path for path in sorted(folder.rglob("*"))}
     folders = [_spelled(name) for name, path in paths.items() if path.is_dir()]
     members = {_spelled(name): _member(path) for name, path in paths.items() if path.is_file()}

@@ -26,14 +26,14 @@ MIGRATIONS: Final = {
     "accounts": accounts.MIGRATIONS,
     "records": records.MIGRATIONS,
 }
-"""In the order of their snapshots: an account names a home, so the records must not be older."""
+"""Each database's migrations, in snapshot order: accounts name homes, so records must not be older."""
 
 ROWS: Final = 2_000
 """Number of rows copied at a time."""
 
 
 def urls_of(town: Town) -> dict[str, str]:
-    """Return where each database is."""
+    """Return the URL of each of a town's databases, by name."""
     return {"views": town.views_url, "accounts": town.accounts_url, "records": town.records_url}
 
 
@@ -51,7 +51,7 @@ class Snapshot:
     connection: Connection
 
     def copy_to(self, folder: Path) -> None:
-        """Write it as `NAME.db`; raise `DatabaseUnusable`."""
+        """Copy the snapshot into `folder` as the SQLite file `NAME.db`; raise `DatabaseUnusable`."""
         file = folder / f"{self.name}.db"
         with _failures_of(self.url):
             if isinstance(source := self.connection.connection.driver_connection, sqlite3.Connection):
@@ -94,7 +94,7 @@ def copy_sqlite(source: Path, target: Path) -> None:
 
 
 def ask(file: Path, question: str) -> list[Any]:
-    """Return rows of a backup's database without migrating it; none if it is missing or damaged."""
+    """Run an SQL query on a backup's SQLite file; return no rows if it is missing or damaged."""
     if file.exists():
         with suppress(sqlite3.DatabaseError), closing(sqlite3.connect(file)) as found:
             return found.execute(question).fetchall()

@@ -107,7 +107,7 @@ def _runs(town: Town, made_at_s: int, now_s: int) -> Iterator[int]:
 
 
 def _months(day: date) -> Iterator[str]:
-    """Yield the months that invoices of a day can be for."""
+    """Yield the past months, such as 2026-03, that an invoice run on `day` can cover."""
     for _ in range(MONTHS):
         day = day.replace(day=1) - timedelta(days=1)
         yield f"{day:%Y-%m}"

@@ -72,7 +72,7 @@ def restore(
     clock: Clock = time.time,
     tell: Callable[[str], None] = lambda _: None,
 ) -> Restored:
-    """Make a town from a backup, in the place of one that is gone for good.
+    """Restore a town from a backup into a new folder, replacing a market that has stopped for good.
 
     Raises
     ------
@@ -151,7 +151,7 @@ def _make_durable(folder: Path) -> None:
 
 
 def _urls(town: Town, wishes: RestoreOptions) -> dict[str, str]:
-    """Return the databases that are not files in the town's folder; an old machine's files are not there."""
+    """Return the URLs of the databases to restore into, except SQLite files in the town's folder."""
     stated = {} if wishes.sqlite else asdict(town.settings.databases)
     urls = {name: url for name, url in stated.items() if url and not url.startswith("sqlite")}
     urls |= wishes.databases

@@ -16,7 +16,7 @@ _GATEWAYS = re.compile(r"""^[ \t]*gateways[ \t]*=[ \t]*\[(?:"[^"]*"|'[^']*'|[^\]
 
 
 def set_databases(file: Path, urls: Mapping[str, str]) -> None:
-    """Name these databases; the others are files in the town's folder. Raise `BackupError`."""
+    """Write database URLs into `market.toml`; others become local SQLite files. Raise `BackupError`."""
     text = file.read_text(encoding="utf-8-sig")
     wanted = replace(parse_settings(text.encode(), file), databases=DatabaseSettings(**urls))
     lines = [f"{name} = {json.dumps(url, ensure_ascii=False)}\n" for name, url in urls.items()]
@@ -25,7 +25,7 @@ def set_databases(file: Path, urls: Mapping[str, str]) -> None:
 
 
 def set_gateways(file: Path, gateways: Sequence[str]) -> None:
-    """Name these gateways of a network; raise `BackupError`."""
+    """Write a network's gateway addresses into `market.toml`; raise `BackupError`."""
     text = file.read_text(encoding="utf-8-sig")
     settings = parse_settings(text.encode(), file)
     wanted = replace(settings, ledger=replace(settings.ledger, gateways=tuple(gateways)))

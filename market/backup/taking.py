@@ -91,7 +91,10 @@ def back_up(town: Town, to: Path, *, tell: Tell = lambda _: None) -> BackupResul
 
 
 def prune(newest: BackupResult, keep: int) -> list[Path]:
-    """Delete all but the newest backups that were named like this one, of its market; return those."""
+    """Keep a market's `keep` newest backups in the folder of `newest`; delete and return the others.
+
+    Only files with automatic names count.
+    """
     own = []
     for file in newest.file.parent.glob(f"{newest.facts.organisation}-????????T??????Z{SUFFIX}"):
         with suppress(WattloomError, OSError):  # an unreadable file may not be our backup
@@ -166,7 +169,7 @@ def _alone(town: Town, tell: Tell) -> Iterator[None]:
 
 @contextmanager
 def _scratch(town: Town, folder: Path) -> Iterator[Path]:
-    """Give a private folder; it has the same name each time, so that the next backup removes a killed one."""
+    """Yield a private scratch folder; its name is fixed, so the next backup clears what a kill has left."""
     where = os.fsencode(f"{socket.gethostname()}:{town.path.resolve()}")
     path = folder.resolve() / f".unfinished-{hashlib.sha256(where).hexdigest()[:12]}"
     shutil.rmtree(path, ignore_errors=True)

@@ -12,7 +12,7 @@ from market.devices.settings import BrokerSettings
 
 
 class MqttHouses:
-    """Links each home with a battery, car or heat pump; the settings' files are relative to `folder`."""
+    """Connects hosted homes to their devices over one MQTT broker; file paths are relative to `folder`."""
 
     def __init__(self, settings: BrokerSettings, folder: Path, zone: tzinfo) -> None:
         self._broker, self._zone = Broker(settings, folder), zone

@@ -24,7 +24,7 @@ STEPS: Final = 10
 def within_limits(
     wanted: SetPoints, now: Telemetry, household: Household, *, zone: tzinfo, car_wh: float
 ) -> SetPoints:
-    """Return the nearest set points that break no limit even if they stay in force until they expire.
+    """Clamp set points to the device and connection limits, for all the time until they expire.
 
     A device without a reading, or with a set point that is no number, is left in its normal mode.
     `car_wh` is what the car has taken since it was plugged in.

@@ -66,7 +66,7 @@ class HomeDevices(Guard):
         )
 
     def show(self, figures: Figures) -> None:
-        """Publish our sensors, if the settings name a broker."""
+        """Publish prices, rebate and set points as MQTT sensors, if the settings name a broker."""
         if self._broker is not None:
             show_sensors(self._broker, self.household.home, figures, self.status)
 

@@ -42,7 +42,7 @@ class Plausibility:
         self._unseen_wh = 0.0
 
     def check(self, now: Telemetry, household: Household, in_force: SetPoints | None) -> None:
-        """Raise `DeviceError`, which names the reading and its likely cause."""
+        """Check telemetry for plausibility; raise `DeviceError`, which names the reading and likely cause."""
         _check_ranges(now, household)
         self._check_level(now, household)
         powers_w = [

@@ -198,7 +198,7 @@ def url_mistake(url: str) -> str | None:
 
 
 def as_toml(settings: DevicesSettings) -> str:
-    """Return the tables as a family would write them, without the fields that have their default."""
+    """Format the device settings as TOML tables, without the fields that have their default."""
     return "\n".join(_tables("devices", msgspec.to_builtins(settings)))
 
 
@@ -214,5 +214,5 @@ def _tables(name: str, fields: dict[str, Any]) -> Iterator[str]:
 
 
 def _toml(value: object) -> str:
-    """Write a text, number or list: in JSON's notation these are TOML too."""
+    """Format a string, number or list as a TOML value, for which JSON's notation serves."""
     return json.dumps(value, ensure_ascii=False)

@@ -51,7 +51,7 @@ def whole_hours(slots: Iterable[SettledSlot], slot_s: int) -> dict[int, list[Set
 
 
 def record_statistics(api: HomeAssistant, slots: Iterable[SettledSlot], *, slot_s: int, currency: str) -> int:
-    """Store the hours that are new or corrected, read them back, and return how many have changed."""
+    """Write settled slots to Home Assistant's hourly statistics; return how many hours have changed."""
     hours, changed = whole_hours(slots, slot_s), set[int]()
     if not hours:
         return 0

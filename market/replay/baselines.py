@@ -41,7 +41,7 @@ class Cost(NamedTuple):
 
     @property
     def total(self) -> float:
-        """Both together, which is what agents minimise."""
+        """Energy cost plus battery wear, which agents minimise."""
         return self.paid + self.wear
 
     @classmethod
@@ -66,7 +66,7 @@ def energy_cost(invoice: Invoice) -> float:
 
 
 def at_tariff(tariff: Tariff, slots: range, net_wh: Ints) -> float:
-    """Return the `energy_cost` of a meter's slots without neighbours."""
+    """Return the `energy_cost` of metered energy at the tariff alone, without sharing or trades."""
     return energy_cost(make_invoice(tariff, Delivered.alone(slots.start, slots.step, net_wh)))
 
 
@@ -86,7 +86,7 @@ def by_inverter(tariff: Tariff, home: HomeScenario) -> Cost:
 
 
 def by_one_planner(tariff: Tariff, homes: Sequence[HomeScenario]) -> tuple[Cost, bool]:
-    """Return the cost of all homes together, had one planner known the days; batteries may resell.
+    """Return the homes' total cost under one planner with perfect foresight, and whether it is minimal.
 
     It is the least possible if the second value is true. It may not be where the planner needs stand-ins for
     the true prices or wear; see `at_one_meter` and `planned_wear`. Above `ONE_PROBLEM_HOMES` it plans groups
@@ -123,7 +123,7 @@ def _kind(home: HomeScenario) -> tuple[bool, bool, float, int]:
 
 
 def _part_of(fixed: Sequence[HomeScenario], parts: int) -> list[HomeScenario]:
-    """Return a share of the deficit as one home and of the surplus as another: only one pays fees."""
+    """Return 1/`parts` of inflexible homes' deficit and surplus, as two homes: only deficits pay fees."""
     net_wh = np.array([np.subtract(each.around.load_wh, each.around.sun_wh) for each in fixed])
     lack_wh, spare_wh = (np.maximum(sign * net_wh, 0).sum(axis=0) / parts for sign in (1, -1))
     connection_kw = sum(each.household.connection_kw for each in fixed) / parts
@@ -194,7 +194,7 @@ def _has_true_wear(home: Home) -> bool:
 
 
 def bill_in_memory(period: Period, metered_wh: Mapping[str, Ints]) -> list[BilledPeriod]:
-    """Return the bills that the contract makes of these meters, by party id, where nobody has traded."""
+    """Compute the ledger's bills for readings by party id, in memory and without trades."""
     nothing = Int64Array([0] * period.slots)
     trades = Trades(energy_wh=nothing, paid_nano=nothing)
     statements = [

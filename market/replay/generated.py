@@ -37,7 +37,7 @@ def generated_homes(town: Path, *, homes: int, days: int) -> Path:
 
 
 def write_generated(file: Path, *, homes: int, first: date, days: int, slot_s: int = SLOT_S) -> None:
-    """Write homes whose days begin at `first`, by a clock that never changes.
+    """Write a CSV file of synthetic homes' load and PV from the day `first` on, at a fixed UTC+2.
 
     Use and sun are those of `market.communities.synthetic`: late spring, a home uses about 18 kWh a day.
     """

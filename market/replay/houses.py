@@ -26,7 +26,7 @@ class MeasuredHouses:
         self._devices: dict[str, SimulatedDevices] = {}
 
     def devices(self, home: Household, state: DeviceState, at_s: int, /) -> SimulatedDevices:
-        """Return a home's devices, which begin in a state at a time."""
+        """Create a home's simulated devices, which start in `state` at `at_s`."""
         load_wh, sun_wh = self._load[home.meter], self._sun[home.meter]
         around = Surroundings(self._starts, self._zone, load_wh, sun_wh, self._outdoor_c)
         made = self._devices[home.home] = SimulatedDevices(home, around, state=state, at_s=at_s)

@@ -30,7 +30,7 @@ class KeptLimits(NamedTuple):
 
 
 async def kept_limits(market: Market, first: date, days: int) -> KeptLimits:
-    """Compare the sums of each group's meters with its limits."""
+    """Count the slots in which each group's metered sum exceeded its grid limit, and by how much."""
     found = KeptLimits()
     for slots in (market.slots_of(first + timedelta(days=more)) for more in range(days)):
         stated = await read_limits(market.utility, market.settings.organisation, slots)

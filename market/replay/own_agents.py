@@ -38,7 +38,7 @@ FOR_EVER_S: Final = 2**40
 
 
 def move_home(town: Town, records: Records, name: str) -> None:
-    """Give a simulated home its own agent, which takes its devices and readings from the utility."""
+    """Move a simulated home from the hosted agent to its own, with its devices and telemetry."""
     home = records.household(name)
     if home is None or not home.is_hosted:
         return
@@ -53,7 +53,7 @@ def move_home(town: Town, records: Records, name: str) -> None:
 
 @asynccontextmanager
 async def own_agents(market: Market, houses: MeasuredHouses) -> AsyncIterator[None]:
-    """Let the town's simulated homes with their own agent live beside the hosted ones."""
+    """Run the simulated homes' own agents beside the hosted ones, for the duration of the context."""
     names = [each.home for each in market.records.households() if not each.is_hosted]
     homes = {name: _Home(market, houses, name) for name in names if _file(market.town, name).exists()}
     market.hosting.houses = _Street(houses, homes)
@@ -106,7 +106,7 @@ class _Home:
         return days[midnight][self._name].net_wh[place]
 
     def await_session(self, at_s: int) -> None:
-        """Begin to wait for the session of the day after a time, and for no earlier one."""
+        """Start a task that joins the session for the day after `at_s`, and cancel those of other days."""
         day = self._ledger.calendar.day(at_s) + timedelta(days=1)
         if day not in self._sessions:
             for each in self._sessions.values():
@@ -121,7 +121,7 @@ class _Home:
         self._store.close()
 
     async def _baseline(self, digest: str) -> Baseline | None:
-        """Return what the portal would tell the home."""
+        """Return the home's baseline for an event from the utility's records, in place of the portal."""
         return self._market.records.baselines(digest, home=self._name).get(self._name)
 
     async def _take_part(self, day: date) -> None:

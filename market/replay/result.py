@@ -115,7 +115,7 @@ class TownResult:
 
     @classmethod
     def of(cls, months: "Sequence[TownResult]") -> "TownResult":
-        """Return the sum of results of the same homes."""
+        """Add up the monthly results of the same homes."""
         return cls(
             homes=months[0].homes,
             paid=np.sum([each.paid for each in months], axis=0),

@@ -47,7 +47,7 @@ BATTERY: Final = HomeBattery(capacity_kwh=5.0, power_kw=2.5)
 
 @dataclass(frozen=True, slots=True)
 class Replayed:
-    """A town with the houses that live in it.
+    """A town to replay, with its measured days and simulated houses.
 
     Attributes
     ----------
@@ -89,7 +89,7 @@ def open_town(
     network_speed: int | None = None,
     live_balance: bool = False,
 ) -> Replayed:
-    """Return the town in a folder, made of the homes of a file if it is new.
+    """Open the replay town at `path`, or create it from the measured homes in `data`.
 
     With a `network_speed` it gets a network whose contracts live so much faster; 0: as fast as they can.
     With `live_balance` the homes of a new town consent to follow it.
@@ -203,7 +203,7 @@ def _reopen(path: Path, measured: MeasuredDays) -> Town:
 
 
 def _join_network(path: Path, measured: MeasuredDays, first: date, speed: int) -> Membership:
-    """Make a network in which it is midnight before the first session, and return the town's place in it."""
+    """Create a local network that starts at midnight before the first session; return the membership."""
     midnight = datetime.combine(first - timedelta(days=1), datetime.min.time(), measured.zone)
     make_network(network_of(path), start=midnight, speed=speed)
     return membership(network_of(path), "town")
@@ -239,7 +239,7 @@ def assume_tariff(name: str, to: Path, first: date, time_zone: str) -> None:
 
 
 def _remember(made: Replayed, households: list[Household]) -> None:
-    """Write down what homes did on the days before, from which their agents make forecasts."""
+    """Store the days before the replay as the homes' telemetry, from which their agents forecast."""
     calendar = made.town.settings.calendar
     with closing(made.town.records()) as records:
         for number, homes in product(range(LOAD_DAYS), in_chunks(households)):

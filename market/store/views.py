@@ -208,7 +208,7 @@ class Views:
         return list({bill.slot_start_s: bill for bill in versions}.values())
 
     def last_bill(self, party_id: str, from_s: int, until_s: int) -> BillRecord | None:
-        """Return the last of `bills`."""
+        """Return a home's latest bill among the periods that begin in a time range, or None."""
         return next(
             iter(self._all(BillRecord, _LAST_BILL, party_id=party_id, from_s=from_s, until_s=until_s)), None
         )
@@ -228,7 +228,7 @@ class Views:
         return read_result(zlib.decompress(found[0]["record"]), Period) if found else None
 
     def balance_nano(self, party_id: str) -> int:
-        """Return what the movements of a home's account come to; negative: what it owes its utility."""
+        """Return a home's account balance, the sum of its movements; negative: owed to its utility."""
         [balance] = self._ask(_BALANCE, party_id=party_id)
         return int(balance["nano"])
 

@@ -29,7 +29,7 @@ bp = Blueprint("today", __name__)
 
 
 def create_page(source: PageBackend, settings: PageSettings, *, code: str | None) -> Flask:
-    """Return the application of one home; with a `code`, browsers and programs must show it."""
+    """Build the Flask application of one home's page; with a `code`, every visitor must present it."""
     app = Flask("market.portal")  # for its stylesheet and scripts
     app.config.update(MAX_CONTENT_LENGTH=LONGEST_FORM)
     app.jinja_loader = ChoiceLoader([PackageLoader("market.at_home.page"), PackageLoader("market.portal")])

@@ -62,7 +62,7 @@ class AgentDay(TodayPage, frozen=True, kw_only=True):
 
 
 def agent_day(source: PageBackend, household: Household) -> AgentDay:
-    """Return the figures at the agent's time."""
+    """Build the data of the page at home: today's curves, agent status, last bill and rebates."""
     household = replace(household, own_agent="")  # here the agent is local, so treat it as hosted
     at_s, calendar, status = int(source.now_s()), source.calendar, source.status()
     seen, day = status.telemetry, calendar.day(at_s)

@@ -65,7 +65,7 @@ def _set_point_sentence(row: DeviceRow, figures: AgentDay, by_hand: tuple[str, .
 
 
 def car_hint_of(figures: AgentDay) -> str:
-    """Say why a wish for the car has no effect now; empty if it has."""
+    """Explain why a charging request for the car has no effect now; empty if it has."""
     seen = figures.agent.telemetry
     if figures.agent.dry_run:
         return gettext("In a dry run, a wish changes the plan alone.")

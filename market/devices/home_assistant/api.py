@@ -61,7 +61,7 @@ class _Config(msgspec.Struct):
 
 
 class HomeAssistant:
-    """One Home Assistant. The token's file is read again after a refusal, so a new token needs no restart."""
+    """A client of one Home Assistant. It rereads the token file after a refusal, so needs no restart."""
 
     def __init__(self, url: str, token_file: Path, ca: Path | None = None) -> None:
         if mistake := url_mistake(url):
@@ -74,7 +74,10 @@ class HomeAssistant:
         self._date = ""
 
     def check(self, *, clock: bool = True) -> str:
-        """Raise `DeviceError` unless it runs and its clock agrees with ours; return its temperature unit."""
+        """Check that Home Assistant runs and its clock agrees with ours; return its temperature unit.
+
+        Raises `DeviceError` otherwise.
+        """
         config = self._request("GET", "/api/config", _Config)
         if config.state != "RUNNING":
             raise DeviceError(f"Home Assistant at {self._url} is starting or stopping")

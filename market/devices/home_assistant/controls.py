@@ -28,7 +28,7 @@ PRECISION: Final = 0.01
 
 
 class Control(Protocol):
-    """The entities that steer one device."""
+    """The interface that turns one device's set point into values of Home Assistant's entities."""
 
     @property
     def entity_ids(self) -> tuple[str, ...]:
@@ -82,7 +82,7 @@ class BatteryControl:
         return f"states('{self.entities.mode}') in {options}"
 
     def values(self, set_point: float, states: States, household: Household, _degrees: str) -> Values:
-        """Return power and mode; the power is rounded towards zero."""
+        """Return the values of the power and mode entities for a set point in W, rounded towards zero."""
         named, power = self.entities, states[self.entities.set_point]
         options = states[named.mode].attributes.get("options", ())
         for option in (named.normal, named.charge, named.discharge):
@@ -131,7 +131,7 @@ class CarControl:
         return f"{slowed} or is_state('{named.switch}', 'off')" if named.switch else slowed
 
     def values(self, set_point: float, states: States, household: Household, _degrees: str) -> Values:
-        """Return the set point rounded down, at most `normal`.
+        """Return the charger's entity values for a set point in W, rounded down and at most `normal`.
 
         Without a switch it is at least the minimum.
         """
@@ -183,7 +183,7 @@ class HeatPumpControl:
         return f"{PRECISION} < (({target}) - {self.entities.normal}) | abs <= {self.reach} + {PRECISION}"
 
     def values(self, set_point: float, states: States, household: Household, degrees: str) -> Values:
-        """Return the step of the thermostat that is nearest to the set point within the comfort band."""
+        """Return the thermostat's target: its step nearest to the set point, within the comfort band."""
         named, pump = self.entities, household.heat_pump
         normal_c = to_celsius(named.normal, degrees, named.thermostat)
         if pump is None or not pump.low_c - 0.3 <= normal_c <= pump.high_c + 0.3:
@@ -210,7 +210,7 @@ def shown(entity: EntityState) -> Value | None:
 
 
 def is_same(one: Value | None, other: Value | None) -> bool:
-    """Compare values of an entity."""
+    """Tell whether two entity values are equal; numbers may differ by less than `PRECISION`."""
     if isinstance(one, float | int) and isinstance(other, float | int):
         return abs(one - other) < PRECISION
     return one == other

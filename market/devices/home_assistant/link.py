@@ -78,7 +78,7 @@ class HomeAssistantDevices:
         )
 
     def weather(self, at_s: int) -> Weather | None:  # noqa: ARG002 - the port names it
-        """Return the forecasts that the settings name."""
+        """Read the solar and weather forecasts from the entities in the settings; None if there are none."""
         return read_weather(self._api, self._settings)
 
     def apply(self, set_points: SetPoints) -> None:

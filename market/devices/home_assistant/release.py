@@ -24,12 +24,12 @@ HEADER: Final = """\
 
 
 def timer_id(device: str) -> str:
-    """Return the timer that runs while a device is steered."""
+    """Return the entity ID of the timer that runs while a device is steered."""
     return f"timer.wattloom_{device}"
 
 
 def automation_id(device: str) -> str:
-    """Return the automation that releases a device."""
+    """Return the entity ID of the automation that returns a device to normal mode."""
     return f"automation.wattloom_release_{device}"
 
 
@@ -43,7 +43,7 @@ def timer_name(device: str, control: Control) -> str:
 
 
 def release_package(settings: HomeAssistantSettings) -> str:
-    """Return the package as YAML."""
+    """Return the Home Assistant package (YAML) that restores normal mode when the agent stops."""
     controls = controls_of(settings)
     package = {
         "timer": {

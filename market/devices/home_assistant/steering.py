@@ -29,7 +29,7 @@ class _Unconfirmed(NamedTuple):
 
 
 class Steering:
-    """Steers one device.
+    """Writes one device's set points to Home Assistant, reads them back, and detects manual overrides.
 
     Attributes
     ----------
@@ -73,7 +73,10 @@ class Steering:
                 raise self._not_taken(entity_id)
 
     def apply(self, set_point: float, lasts_s: int, household: Household, degrees: str) -> None:
-        """Start the timer, then write what has changed."""
+        """Start the device's release timer, and write the set point's changed entity values.
+
+        Does nothing while the device is overridden by hand or unavailable.
+        """
         self._refresh()
         if self.is_by_hand or self._was_overridden or self.absent:
             return

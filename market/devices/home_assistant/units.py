@@ -40,7 +40,7 @@ def measured(entity: EntityState, units: Mapping[str, float]) -> float | None:
 
 
 def to_celsius(value: float, unit: str, entity_id: str) -> float:
-    """Convert a temperature of an entity."""
+    """Convert a temperature from `unit` to °C; raise `DeviceError` for an unknown unit."""
     if unit not in DEGREES:
         raise DeviceError(f"{entity_id} has no unit of temperature; choose an entity in {', '.join(DEGREES)}")
     per_kelvin, zero = DEGREES[unit]
@@ -48,6 +48,6 @@ def to_celsius(value: float, unit: str, entity_id: str) -> float:
 
 
 def from_celsius(value_c: float, unit: str) -> float:
-    """Convert a temperature into a known unit."""
+    """Convert a temperature from °C to `unit`, one of `DEGREES`."""
     per_kelvin, zero = DEGREES[unit]
     return value_c * per_kelvin + zero

@@ -94,8 +94,6 @@ class Accounts:
         """Create an invitation, and return its code, with which one person makes an account within two weeks.
 
         With `account`, the code resets that account's password instead.
-
-        With `account` it lets its owner in again, who has lost password or phone.
         """
         with self._database.writing() as connection:
             first = _FOR_A_HOME & invitations.c.home.not_in(_HOMES_WITH_ACCOUNTS)  # tells who was invited

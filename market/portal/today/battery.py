@@ -32,7 +32,7 @@ class BatteryNow(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def battery_of(*, capacity_wh: int, stored_wh: int, charge_w: int, sun_w: int, use_w: int) -> BatteryNow:
-    """Return what a battery does now."""
+    """Classify a battery's activity from its power and charge, and the home's solar power and use."""
     does = _does(charge_w, sun_w, use_w, stored_wh, capacity_wh)
     return BatteryNow(does=does, stored_wh=stored_wh, capacity_wh=capacity_wh)
 

@@ -24,7 +24,7 @@ class PageCache:
         self._pages: dict[str, dict[Hashable, tuple[float, bytes]]] = {}
 
     def page(self, home: str, form: Hashable, draw: Callable[[], bytes], *, fresh: bool) -> bytes:
-        """Return a page that is at most `KEPT_S` old; a new one if `fresh`, or while the portal is quiet."""
+        """Return a home's cached page; draw it anew if `fresh`, too old, or the portal is not busy."""
         pages, now_s = self._pages.setdefault(home, {}), self._clock()
         self._asked_s.append(now_s)
         is_quiet = now_s - self._asked_s[0] > 1

@@ -54,12 +54,12 @@ class AccountEntry(NamedTuple):
 
     @property
     def amount(self) -> Decimal:
-        """In euros; positive: the utility gets it."""
+        """The sum of the entry's payments in euros; positive: the utility gets it."""
         return sum((each.amount for each in self.items), Decimal(0))
 
 
 def take_files(counter: Path, today: date) -> list[str]:
-    """Take the files that a clerk has put into a folder, and say so.
+    """Move the SEPA files in `counter` into today's subfolder; return a message for each batch.
 
     Raises
     ------
@@ -131,7 +131,7 @@ def _returned(ordered: Iterable[AccountEntry]) -> Iterator[AccountEntry]:
 
 
 def _transfers(invoices: Iterable[IssuedInvoice]) -> Iterator[AccountEntry]:
-    """Yield what customers without a mandate pay by themselves, on the last day."""
+    """Yield the bank transfers of customers without a mandate, each on its invoice's due date."""
     for each in invoices:
         customer, due_cents = each.customer, each.payment.due_cents
         if customer.mandate is None and due_cents > 0:

@@ -19,7 +19,7 @@ SILENT_FACTOR: Final = 2.0
 """This customer's meter sends nothing while guests double the use, so an estimate is well off."""
 
 FOUND_ON: Final = date(2026, 5, 7)
-"""When the grid operator sends what the silent meter has counted."""
+"""The day on which the grid operator sends the silent meter's missing readings."""
 
 USE_BY_HOUR: Final = (3, 2, 2, 2, 2, 3, 5, 7, 5, 4, 4, 5, 6, 5, 4, 4, 5, 7, 9, 9, 8, 7, 5, 4)
 """A household's relative use in each hour of the day."""
@@ -34,7 +34,7 @@ def daily_file(calendar: SlotCalendar, day: date, customers: int) -> str:
 
 
 def late_file(calendar: SlotCalendar) -> str:
-    """Return the readings that the daily files have lacked."""
+    """Return the CSV file of the silent meter's readings, which the daily files lack."""
     return _csv(row for day in SILENT_DAYS for row in _rows(calendar, day, SILENT, factor=SILENT_FACTOR))
 
 
@@ -43,7 +43,7 @@ def _csv(rows: Iterable[str]) -> str:
 
 
 def _rows(calendar: SlotCalendar, day: date, number: int, *, factor: float = 1.0) -> Iterator[str]:
-    """Yield a customer's hours; they are the same whenever they are asked for."""
+    """Yield a customer's hourly CSV rows for a day; they are random, but seeded by customer and day."""
     size, weather, chance = (random.Random(seed) for seed in (number, str(day), f"{number}/{day}"))  # noqa: S311
     daily_kwh = factor * size.uniform(5, 14)
     peak_kw = size.uniform(3, 6) * weather.uniform(0.2, 1) if number % SUNNY_EVERY == 0 else 0

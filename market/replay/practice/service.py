@@ -52,7 +52,7 @@ async def _go_on(practice: Practice, simulation: Simulation, wish: Wish) -> None
         send(market.day(event.at_s))
 
     def matters(event: Event) -> bool:
-        """Leave out most slots: these homes have no devices, and each jump of the clock takes blocks."""
+        """Tell whether to run a duty; most slots are skipped, since these homes have no devices."""
         day = market.day(event.at_s)
         return event.duty is not Duty.SLOT or event.at_s in (
             market.slots_of(day).start,

@@ -49,7 +49,7 @@ class _Size(msgspec.Struct, frozen=True):
 
 
 class Wish(msgspec.Struct, frozen=True):
-    """The content of `run/advance.json`, which exists until its day is reached."""
+    """A request to advance the clock to a day: `run/advance.json`, which exists until that is reached."""
 
     day: date
     is_stopped: bool
@@ -129,11 +129,11 @@ class Practice:
         return read_note(self.wish_file, Wish)
 
     def morning_s(self, day: date) -> int:
-        """Return when the clerk comes, after the morning's bills."""
+        """Return 09:00 local time of a day, after the morning's bills, in Unix seconds."""
         return moment_s(day, MORNING, self.town.settings)
 
     def advance(self, day: date, *, is_stopped: bool, show: Callable[[date], None]) -> Iterator[str]:
-        """Have the running service go on to the morning of a day; yield what bank and grid operator do.
+        """Advance the running service to a day's morning; yield messages from the bank and grid operator.
 
         Parameters
         ----------
