@@ -133,7 +133,7 @@ class PurseOwner:
         return self.wallet.promises(purse.name)[-1].held
 
     async def _compare(self, purse: KeptPurse) -> None:
-        """Learn from the hold nodes what this wallet has forgotten, if it was restored from a backup."""
+        """Fetch from the hold nodes a purse's commitments that the wallet lacks, as after a restore."""
         if purse.name in self.compared:
             return
         key = self.wallet.signer(purse)
@@ -149,7 +149,7 @@ class PurseOwner:
         self.compared.add(purse.name)
 
     async def _choose(self, amount_nano: int, until_s: int) -> KeptPurse:
-        """Return the purse with the smallest free balance that covers an amount; refresh balances if none.
+        """Return the smallest purse that can pay an amount; read the ledger only if none seems to.
 
         One that has traded is the last choice: a purse shows that all its trades are one home's.
         """

@@ -161,7 +161,7 @@ class HoldNodes:
             request = wire.HoldRequest(held=request.held, before=missing)
 
     def _spoiled(self, wanted: Held, conflict: bytes) -> HoldError:
-        """Return the error for another commitment of the number, if the purse's key has signed it."""
+        """Return `PurseSpoiled` if `conflict` proves that the number was signed twice, else `NodeRefused`."""
         mine, lie = (
             wanted.commitment,
             NodeRefused("NO_CONFLICT", "a hold node claims a conflict without proof"),

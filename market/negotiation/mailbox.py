@@ -168,7 +168,7 @@ class Mailbox:
             log.info("inbox closed by its server", server=name, reason=type(error).__name__)
 
     async def _hand_over(self, sealed: bytes) -> None:
-        """Return once a message has been taken; drop it if it cannot be read."""
+        """Decrypt and queue a message, and wait until `next_content` has handled it; drop a bad one."""
         try:
             content = self._key.unseal(sealed)
         except Unreadable as error:

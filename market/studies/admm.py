@@ -1,4 +1,4 @@
-"""ADMM in process: the homes answer, and the ledger's own integer rule does the rest.
+"""Run ADMM in one process, with the homes' solvers and the ledger contract's own integer updates.
 
 What the contract `transactive` does with decisions, prices and anchors is done here by the same functions, in
 the same units, so that iterations, residuals and prices are those of a session on the ledger on time.
@@ -155,7 +155,7 @@ def _pairwise(solver: CommunitySolver, terms: Terms) -> Iterator[Iterate]:
 def _best_pairs(
     solver: CommunitySolver, terms: Terms, p_hat: list[int], multipliers: list[int], rho: float
 ) -> FloatArray:
-    """Return everybody's pair trades (N, N-1, T) as `HomeSolver.solve_pairwise` finds them."""
+    """Return all homes' bilateral trades (N, N-1, T), kWh, as `HomeSolver.solve_pairwise` finds them."""
     homes, slots = solver.shape
 
     def rows(values: list[int], mirrored: int, scale: int) -> FloatArray:
@@ -195,7 +195,7 @@ class NobodyCanBalance(WattloomError):
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Repaired:
-    """Trades (N, T) whose columns sum to zero, the plans that keep them, and who was not moved."""
+    """Balanced trades (N, T), the plans that deliver them, and the indices of homes that were not moved."""
 
     trade_kwh: FloatArray
     schedules: tuple[Schedule, ...]
@@ -208,7 +208,7 @@ class Repaired:
 
 
 def repair(solver: CommunitySolver, trade_kwh: FloatArray) -> Repaired:
-    """Return balanced trades made of decisions (N, T).
+    """Balance the homes' decided trades (N, T) by sharing out the imbalance, and re-solve their plans.
 
     Raises
     ------

@@ -30,7 +30,7 @@ class TimedOptimum:
 
 
 class CentralProgram:
-    """minimise everybody's cost within everybody's constraints, and trades of every slot that sum to zero.
+    """The community's central quadratic programme: least total cost, with each slot's trades summing to zero.
 
     Its variables are those of the homes' programmes, one home after the other; clearing is T rows.
     """
@@ -86,7 +86,7 @@ MASKED_BYTES_PER_VETO = 8
 
 
 class CentralResult(msgspec.Struct, frozen=True, kw_only=True):
-    """One solver that knows every home: least cost, everybody's cost alone ($), and its seconds."""
+    """The central solve's least cost and the sum of stand-alone costs, $, and its run time, s."""
 
     objective: float
     alone: float
@@ -94,7 +94,7 @@ class CentralResult(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Target(msgspec.Struct, frozen=True, kw_only=True):
-    """When a method first came to a target; `ratio` is its seconds over those of the central solve.
+    """The round in which a method first met an accuracy target; `ratio` is its time over the central solve's.
 
     Attributes
     ----------
@@ -111,7 +111,7 @@ class Target(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Measurement(msgspec.Struct, frozen=True, kw_only=True):
-    """One community, one method.
+    """The rounds, time, traffic and accuracy of one coordination method on one community.
 
     Attributes
     ----------

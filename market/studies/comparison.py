@@ -83,7 +83,7 @@ class Comparison(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def compare_scenarios(community: Community, *, seed: int, report_step: ReportStep) -> Comparison:
-    """Let the community's homes plan alone, trade by auction what those plans leave, and coordinate by ADMM.
+    """Simulate a community's day three ways (grid only, auction, ADMM), and return the results.
 
     Raises
     ------
@@ -141,7 +141,7 @@ def _grid_only(homes: Sequence[Home], plans: Sequence[Schedule], gains: GainRepo
 def _by_auction(
     homes: Sequence[Home], plans: Sequence[Schedule], cleared: ClearedDay, gains: GainReport
 ) -> Scenario:
-    """Homes keep the plans that they made alone; neighbours' energy takes the place of the grid's."""
+    """Return the auction scenario: stand-alone plans, with neighbours' energy replacing the grid's."""
     trades = [each.agent.trades for each in cleared.traders]
     drawn = [grid_draw_kwh(plan, own) for plan, own in zip(plans, trades, strict=True)]
     traded_kwh = sum(float(np.maximum(own.neighbours_wh, 0).sum()) for own in trades) / WH_PER_KWH

@@ -19,7 +19,7 @@ MATCHED = 400
 
 
 def by_creator(village: Village) -> Floats:
-    """Read who signed the transactions: the meter itself, or a relay."""
+    """Score each tree against each meter by who submitted its transactions; all zero behind a relay."""
     clue = np.zeros((len(village.tree_meter), village.setting.meters))
     if not village.setting.relayed:
         clue[np.arange(len(clue)), village.tree_meter] = SURE
@@ -27,7 +27,7 @@ def by_creator(village: Village) -> Floats:
 
 
 def by_publication(village: Village) -> Floats:
-    """Compare when witnesses answered a meter, by the service's log, with when a tree appeared.
+    """Score each tree against each meter by how soon after that meter's witnessing it was published.
 
     Trees that appear at once could be anybody's.
     """
@@ -40,7 +40,7 @@ def by_publication(village: Village) -> Floats:
 
 
 def by_time(village: Village) -> Floats:
-    """Compare when a tree's receipts came in with the hours at which meters used to use energy."""
+    """Score each tree against each meter by how its receipts' times fit the meter's past hours of use."""
     every = village.setting.relay_every
     rounds = -(-SLOTS // every)
     known = _histogram(village.history.meter, village.history.slot // every, village.setting.meters, rounds)
@@ -48,7 +48,7 @@ def by_time(village: Village) -> Floats:
 
 
 def by_amount(village: Village) -> Floats:
-    """Compare what a tree's receipts are over with the amounts that meters used to use."""
+    """Score each tree against each meter by how its receipts' amounts fit the meter's past amounts."""
     classes = len(AMOUNTS) + 1
     past = np.digitize(village.history.energy_wh, AMOUNTS)
     known = _histogram(village.history.meter, past, village.setting.meters, classes)
@@ -56,7 +56,7 @@ def by_amount(village: Village) -> Floats:
 
 
 def by_readings(village: Village) -> Floats:
-    """Look each receipt's amount up among the readings of its day, where these are public under names."""
+    """Score each tree against each meter by exact matches of its receipts with public named readings."""
     clue = np.zeros((len(village.tree_meter), village.setting.meters))
     if village.setting.own_amounts:
         read = village.receipts
@@ -92,7 +92,7 @@ def name_meters(village: Village, clue: Floats, seed: int) -> Ints:
 def match_owners(
     clue: Floats, owner: Ints, day: Ints, by_records: Callable[[Ints], Floats] | None = None
 ) -> Ints:
-    """Match things, day by day, with the public records of who asked for them; return the owners, (n,).
+    """Assign trees or purses one-to-one to each day's public named records; return their owners, (n,).
 
     Parameters
     ----------
@@ -194,7 +194,7 @@ def score_table(settings: dict[str, Setting] = SETTINGS, *, villages: int = 3) -
 
 
 def count_pairs(owner: Ints) -> float:
-    """Return how many pairs of things have the same owner."""
+    """Return the number of ordered pairs of entries that have the same owner."""
     sizes = np.bincount(owner)
     return float((sizes * (sizes - 1)).sum())
 

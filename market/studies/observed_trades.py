@@ -24,7 +24,7 @@ IMPOSSIBLE = -SURE * SURE
 
 
 def by_records(side: TradeParties, purses: Ints) -> Floats:
-    """Compare some purses with their orders or withdrawals under names, by time and mark, (n, n)."""
+    """Score each purse against each named order or withdrawal, by delay and common mark, (n, n)."""
     waited = side.used[purses, None] - side.recorded[purses]
     possible = (waited >= 0) & (side.mark[purses, None] == side.mark[purses])
     fits: Floats = np.where(possible, -waited / MINUTES, IMPOSSIBLE)
@@ -32,7 +32,7 @@ def by_records(side: TradeParties, purses: Ints) -> Floats:
 
 
 def link_payers(market: VillageMarket) -> Ints:
-    """Return a number for each trade, the same for all that purses and trees show to be one payer's."""
+    """Return a cluster index for each trade; trades linked by a common purse or tree share one."""
     purse, tree = market.payers.purse, market.village.tree + market.payers.purse.max() + 1
     edges = coo_array((np.ones(len(purse)), (purse, tree)), shape=(tree.max() + 1, tree.max() + 1))
     linked: Ints = np.unique(connected_components(edges, directed=False)[1][purse], return_inverse=True)[1]
@@ -40,7 +40,7 @@ def link_payers(market: VillageMarket) -> Ints:
 
 
 def payers_habits(market: VillageMarket) -> Floats:
-    """Compare hours and energy of linked trades with what each home used to use, (purses, homes)."""
+    """Score each payer's purse against each home by its past hours and amounts of use, (purses, homes)."""
     linked = link_payers(market)
     groups = replace(market.village, tree=linked, tree_meter=np.unique(linked))
     habits = np.empty((len(market.payers.owner), market.village.setting.meters))
@@ -49,7 +49,7 @@ def payers_habits(market: VillageMarket) -> Floats:
 
 
 def payees_habits(market: VillageMarket) -> Floats:
-    """Compare the hours of a purse's trades with when each home used to sell, (purses, homes)."""
+    """Score each payee's purse against each home by its past hours of selling, (purses, homes)."""
     habits = np.zeros((len(market.payees.owner), market.village.setting.meters))
     often = np.log(market.sold + 1.0)
     np.add.at(habits, market.payees.purse, often[:, market.village.receipts.slot].T)

@@ -1,4 +1,4 @@
-"""A village of meters with habits, and all that its certificates of existence leave behind.
+"""Simulate a village's meters, and the traces that their certificates of existence leave in public.
 
 Nothing is signed here: blind signatures leave nothing to compute with, so what remains is who hands in, when,
 how much, and which receipts share a tree.

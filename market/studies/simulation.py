@@ -55,9 +55,9 @@ def share_lost(case: BenchmarkCase, point: TimedRound) -> float:
 
 
 def first_usable(case: BenchmarkCase, points: Sequence[TimedRound]) -> Target:
-    """Return the first round that loses little enough, found by halving: on the whole the loss falls.
+    """Find by bisection the first round whose repaired trades lose at most `SURPLUS_TARGET` of the surplus.
 
-    The last round must. The seconds include one repair, which is every home's plan with its trade fixed.
+    The last round must meet the target. The seconds include one repair: each home's plan at a fixed trade.
     """
     low, high, repair_s = 0, len(points), 0.0
     while high - low > 1:
@@ -71,7 +71,7 @@ def first_usable(case: BenchmarkCase, points: Sequence[TimedRound]) -> Target:
 def target_met(
     name: str, case: BenchmarkCase, points: Sequence[TimedRound], rounds: int, repair_s: float = 0.0
 ) -> Target:
-    """Return the target as met by a round, counted from 1."""
+    """Return the `Target` record for a target first met in round `rounds`, counted from 1."""
     point = points[rounds - 1]
     seconds = point.seconds + repair_s
     return Target(
@@ -92,7 +92,7 @@ def targets_met(
 
 
 def measure_admm(case: BenchmarkCase, *, max_iterations: int, report_step: ReportStep) -> Measurement:
-    """Iterate until both residuals are small; then look for the first iteration that is good enough.
+    """Run ADMM on a benchmark case, and measure rounds, time, traffic and the surplus lost.
 
     Raises
     ------
@@ -168,7 +168,7 @@ class _RoundRecorder:
 
 
 def measure_second_order(case: BenchmarkCase, *, report_step: ReportStep) -> Measurement:
-    """Coordinate to both residuals; then look for the first round that repair makes good enough.
+    """Run second-order coordination on a benchmark case; measure rounds, time, traffic and surplus lost.
 
     Raises
     ------
@@ -204,7 +204,7 @@ def measure_second_order(case: BenchmarkCase, *, report_step: ReportStep) -> Mea
 
 
 def measured_table(found: Sequence[Measurement]) -> Table:
-    """Return what each community took, one line each."""
+    """Return a table of each measurement's rounds, time, traffic, surplus lost and memory."""
     columns = ("homes", "rounds", "exchanges", "s", "kB up", "masked", "kB down", "lost %", "MB")
     rows = (
         (

@@ -145,7 +145,7 @@ def _sun(
 
 
 def _unanswered(learned: CachedForecast) -> Household:
-    """Return a home without car and heat pump, and without battery if long silent, to plan it blind.
+    """Return the household to plan without telemetry: no car or heat pump, and no battery if long silent.
 
     A car that never tells what it has taken would be bought for again in each slot.
     """

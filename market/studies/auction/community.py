@@ -109,7 +109,7 @@ class Population:
         return self.load_wh - self.pv_wh
 
     def own_need_wh(self) -> Ints:
-        """Return what a user needs from each hour on until its generation exceeds its load again, (N, 24)."""
+        """Return each user's net load, Wh, summed from each hour until its next surplus, (N, 24)."""
         net_wh = self.net_wh
         need_wh = np.zeros_like(net_wh)
         later = np.zeros(len(net_wh), dtype=np.int64)
@@ -146,7 +146,7 @@ class Flows:
         self._before: list[list[int]] = before.tolist()
 
     def energy_wh(self, user: int, start_s: int, end_s: int) -> int:
-        """Return what flows from one time to another, Unix seconds."""
+        """Return a user's energy between two Unix times, Wh."""
         return self._until(user, end_s) - self._until(user, start_s)
 
     def _until(self, user: int, at_s: int) -> int:
@@ -197,7 +197,7 @@ class EnergyTotals:
         self.requests = self.offers = self.left_wh = 0
 
     def supply(self, user: int, start_s: int, end_s: int, *, need_wh: int, grid_wh: int) -> None:
-        """Add a need of an interval, and the grid's part of it."""
+        """Add a user's demand in an interval, and the part that the grid supplied, to the hourly totals."""
         for energies, energy_wh in ((self.need_wh, need_wh), (self.grid_wh, grid_wh)):
             for hour, share_wh in share_by_hour(energy_wh, start_s, end_s):
                 energies[user, hour - START_S // HOUR_S] += share_wh

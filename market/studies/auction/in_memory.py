@@ -171,7 +171,7 @@ def clear_day(
     pricing: Pricing = Pricing.PAY_AS_OFFER,
     seed: int = 1,
 ) -> ClearedDay:
-    """Run a day's rounds in memory: every home trades what its stand-alone plan draws or has left.
+    """Simulate a day's auction in memory; each home trades its stand-alone plan's shortfall or surplus.
 
     Raises
     ------

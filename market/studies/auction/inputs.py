@@ -34,7 +34,7 @@ FILES = ("homes", "ausgrid_8homes_fy2012_13_hourly", "sgsc_nov2012_load_halfhour
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Profiles:
-    """Types of users by hour of the day.
+    """Typical daily load and solar profiles, from which users are drawn.
 
     Attributes
     ----------
@@ -49,7 +49,7 @@ class Profiles:
 
 
 def load_profiles(folder: Path | None, *, seed: int) -> Profiles:
-    """Return types drawn from a folder's homes (None: generated); the same seed draws the same ones.
+    """Return load and solar profiles, drawn by `seed` from a folder's homes, or synthetic for None.
 
     Raises
     ------
@@ -60,7 +60,7 @@ def load_profiles(folder: Path | None, *, seed: int) -> Profiles:
 
 
 def _generated_profiles(seed: int) -> Profiles:
-    """Types as `synthetic_community` makes homes, without noise: one shape, other sizes, hours and skies."""
+    """Return synthetic profiles: `synthetic_community`'s daily shapes, scaled and shifted, without noise."""
     loads = [
         np.roll(LOAD_KWH, round(equipment.seeded_uniform(-2.5, 2.5, seed, "load", number, "shift")))
         * equipment.seeded_uniform(0.6, 1.4, seed, "load", number, "size")

@@ -73,7 +73,7 @@ class StudyLedger(Protocol):
         ...
 
     def ask(self, who: str, function: str, argument: Record, result: type[R]) -> R:
-        """Evaluate a query on what is committed."""
+        """Evaluate a query on the committed state, as the member `who`."""
         ...
 
     def exposures(self, slot_start_s: int, homes: Sequence[str]) -> list[Exposure]:
@@ -101,7 +101,7 @@ def party(name: str) -> str:
 
 
 def open_market(ledger: StudyLedger, setup: Setup, prices: GridPrices) -> None:
-    """Let everybody come to the ledger, and open the market with the tariffs of all days."""
+    """Open accounts, register and fund all homes, and open the market with the tariffs of all days."""
     time_s = START_S - DAY_S
     homes = [user(number) for number in range(setup.users)]
     accounts = [
@@ -123,7 +123,7 @@ def open_market(ledger: StudyLedger, setup: Setup, prices: GridPrices) -> None:
 
 
 def suggestion(ledger: StudyLedger, *, start_s: int, duration_s: int = HOUR_S) -> Suggestion:
-    """Return what the contract suggests for an interval."""
+    """Return the contract's suggested price for an interval, with the grid's two prices."""
     interval = Interval(market_id=MARKET, start_s=start_s, duration_s=duration_s)
     return ledger.ask(AUDITOR, "auction:suggest_price", interval, Suggestion)
 

@@ -115,7 +115,7 @@ def _runs_of(key: str, found: Study) -> Sequence[RunResult]:
 
 
 def _plot_reported(axes: Axes, found: Study) -> None:
-    """Mark the costs that the paper reports, as parts of our users' original ones."""
+    """Plot the paper's cost percentages, applied to our users' grid-only costs."""
     marks = [
         (100 * each.share, each.percent / 100 * getattr(at, each.who).original, COLOURS[each.who])
         for each in paper_claims().reported
@@ -160,7 +160,7 @@ TEMPLATE = Path(__file__).parents[1] / "templates" / "auction-study.html"
 
 
 def compare_with_paper(found: Study) -> list[ComparedLine]:
-    """Return the costs that the paper reports, percent of the original ones, and two that explain ours."""
+    """Return the paper's costs beside ours, in percent of grid-only cost, plus lines that explain ours."""
     reported = [_reported_line(found, each) for each in paper_claims().reported]
     return [*reported, *_explaining_lines(found)]
 

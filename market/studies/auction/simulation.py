@@ -94,12 +94,12 @@ class Costs(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def percent(self) -> float | None:
-        """The cost in the market as a share of the original one."""
+        """The cost with the auction, in percent of buying the whole load from the grid."""
         return 100 * self.market / self.original if self.original else None
 
     @property
     def unpaid_percent(self) -> float | None:
-        """The same if what storage has no room for were wasted, as the paper says of it."""
+        """`percent` without feed-in income: the paper treats generation beyond storage as wasted."""
         return 100 * (self.market + self.fed_in_income) / self.original if self.original else None
 
     @property
@@ -146,7 +146,7 @@ def simulate(
     ledger: StudyLedger | None = None,
     report_step: ReportStep = lambda _: None,
 ) -> RunResult:
-    """Run one community; on a ledger in memory unless another, new one is given.
+    """Simulate one community's trading on `ledger`, which must be new; by default on one in memory.
 
     Raises
     ------

@@ -20,7 +20,7 @@ Who = Literal["consumers", "generators", "everybody"]
 
 
 class ReportedCost(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """A cost in the market at a share of generating users, percent of the original one, or words for it."""
+    """A cost that the paper reports for a share of generating users: percent of grid-only cost, or words."""
 
     share: float
     who: Who
@@ -84,7 +84,7 @@ class StudyPlan(msgspec.Struct, frozen=True, kw_only=True):
     parts: list[Sweep]
 
     def setups(self) -> list[Setup]:
-        """Return every run once, in order."""
+        """Return the setups of all runs, in order and without duplicates."""
         wanted = [self.base, *self.of_users(), *self.of_shares()]
         wanted += [setup for setups in self.of_designs().values() for setup in setups]
         return list(dict.fromkeys(wanted))
@@ -152,7 +152,7 @@ def run_study(
     open_ledger: OpenLedger,
     report_step: ReportStep,
 ) -> Study:
-    """Run all of a plan; each run on a new ledger, the same run never twice."""
+    """Simulate each distinct setup of a plan on a new ledger, and collect the results."""
     found: dict[Setup, RunResult] = {}
     setups = plan.setups()
     for number, setup in enumerate(setups, start=1):

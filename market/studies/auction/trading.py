@@ -144,7 +144,7 @@ class Need(NamedTuple):
 
 
 class RequestTrading:
-    """One run of the request form, minute by minute; what is settled at one minute is asked in one block."""
+    """Simulates trading by requests and offers, minute by minute; a minute's requests share one block."""
 
     def __init__(
         self, setup: Setup, people: Population, strategy: Strategy, ledger: StudyLedger, totals: EnergyTotals
@@ -184,7 +184,7 @@ class RequestTrading:
         yield self._setup.end_s
 
     def _settle(self, number: int, now_s: int) -> Need:
-        """Bank what the last interval left over, and serve the next one from storage as far as it goes."""
+        """Store a user's last surplus, draw its next interval, and return the demand that storage leaves."""
         self._bank(number)
         minutes = int(self._intervals.integers(SHORTEST_MIN, LONGEST_MIN, endpoint=True))
         end_s = min(now_s + minutes * MINUTE_S, self._setup.end_s)
@@ -197,14 +197,14 @@ class RequestTrading:
         return Need(number, now_s, end_s, net_wh - own_wh)
 
     def _bank(self, number: int) -> None:
-        """Store what a metered interval left over, and feed in what storage has no room for."""
+        """Move a user's surplus of its last interval into storage, and feed in the overflow."""
         level_wh = self._stored_wh[number] + self._surplus_wh[number]
         self._stored_wh[number] = min(level_wh, STORAGE_WH)
         self._totals.fed_in_wh[number] += level_wh - self._stored_wh[number]
         self._surplus_wh[number] = 0
 
     def _trade(self, needs: Sequence[Need]) -> None:
-        """Ask for what is lacking, let neighbours offer until the timeout, and note what came of it."""
+        """Submit a request for each need, submit neighbours' offers, and record the results."""
         asked_s = needs[0].start_s - REQUEST_LEAD_S
         answers = self._ledger.block([self._request(need) for need in needs], time_s=asked_s)
         requests = [decode(answer, Request) for answer in answers]
@@ -231,7 +231,7 @@ class RequestTrading:
         return LedgerCall(user(need.user), "auction:request_energy", request)
 
     def _offers(self, needs: Sequence[Need], requests: Sequence[Request]) -> list[LedgerCall]:
-        """Return what neighbours offer: each what it has, in an order that chance decides."""
+        """Return the calls by which randomly chosen sellers offer their stored energy to each request."""
         left_wh = {number: self._for_sale(number, needs[0].start_s) for number in self._sellers.tolist()}
         calls: list[LedgerCall] = []
         for need, request in zip(needs, requests, strict=True):
@@ -263,7 +263,7 @@ class RequestTrading:
         return self._ledger.ask(AUDITOR, "auction:list_offers", page, Page[Offer]).items
 
     def _conclude(self, need: Need, offers: Sequence[Offer]) -> None:
-        """Take what was sold out of the sellers' storage."""
+        """Book a closed request: take sold energy out of sellers' storage, and update strategy and totals."""
         numbers = [number_of(offer.party_id) for offer in offers]
         for number, offer in zip(numbers, offers, strict=True):
             self._stored_wh[number] -= offer.accepted_wh

@@ -265,7 +265,7 @@ class AuctionAgent:
         await self._client.submit("auction:place_order", placed, Order)
 
     async def read_fills(self, slot: int) -> None:
-        """Read what the home's order has traded, once the ledger has cleared the slot's book."""
+        """Wait until the slot's book is cleared, and add the fills of the home's order to `trades`."""
         exposure = await poll_until(_is_settled, lambda: self._read_exposure(slot))
         self._exposures[slot] = exposure
         if not exposure.orders:

@@ -92,7 +92,7 @@ def _grid(axes: Axes, day: AuctionDay) -> None:
 
 
 def headline_of(day: AuctionDay) -> str:
-    """Return what the day meant, in a sentence."""
+    """Return the report's headline: what the homes paid with trading, compared with alone."""
     return headline(len(day.homes), day.slot_start_s, day.paid_alone, day.paid_trading)
 
 
@@ -130,7 +130,7 @@ def as_json(day: AuctionDay) -> dict[str, Any]:
 
 
 def write_page(day: AuctionDay, path: Path) -> None:
-    """Write the page."""
+    """Write the day's HTML report to `path`."""
     text = render_page(
         TEMPLATE,
         day=day,

@@ -53,7 +53,7 @@ async def settle(
     terms: AuctionTerms,
     clock: RoundClock,
 ) -> None:
-    """After delivery: bill what every home's meter shows (N, T), let homes check it, wait until it is paid.
+    """Bill the homes' meter readings (N, T), let each check its bill, and wait until the bills are paid.
 
     `grid` is the utility's client.
     """

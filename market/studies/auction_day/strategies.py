@@ -73,7 +73,7 @@ class Strategy(Protocol):
     """
 
     def quote(self, homes: npt.NDArray[np.intp], buying: Bools, situation: Situation) -> Ints:
-        """Return the most that bids would pay and the least that asks would be paid (M,), nano per Wh."""
+        """Return the limit price of each home's bid or ask, (M,) nano per Wh."""
         ...
 
     def observe(self, homes: npt.NDArray[np.intp], served: Bools) -> None:
@@ -83,7 +83,7 @@ class Strategy(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class TariffAnchored:
-    """Asks for the same margin in every slot, as a part of what lies between the grid's prices.
+    """Quotes at a fixed margin from the home's own grid price, as a share of the gap between the two prices.
 
     At 0 homes quote what the grid charges and pays them; below a half all bids and asks cross. Under
     pay-as-offer sellers then leave most of the gain to buyers, as the results of Wang et al. (2023) need.

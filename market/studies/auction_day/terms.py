@@ -75,7 +75,7 @@ class AuctionTerms:
         return self.slot_start_s + slot * self.slot_s
 
     def is_traded(self, slot: int) -> bool:
-        """Tell whether a price suits both sides; if not, as at a negative one, the meter's bill does all."""
+        """Tell whether a slot is auctioned: only if its feed-in price does not exceed its grid price."""
         return bool(self.feed_in_nano_per_wh[slot] <= self.grid_nano_per_wh[slot])
 
     def opens_s(self, slot: int) -> int:

@@ -77,7 +77,7 @@ class Trader:
 
 
 def participant_of(party_id: str, home: Home) -> AuctionParticipant:
-    """Return a home as its utility knows it."""
+    """Return a home's registration data: party id, trade limit, and whether it generates."""
     generates = any(isinstance(device, Renewable) for device in home.devices)
     return AuctionParticipant(party_id, registered_limit_wh(home), generates)
 
@@ -93,7 +93,7 @@ def make_trader(
     strategy: StrategyName,
     seed: Sequence[int],
 ) -> Trader:
-    """Return a home that trades what its plan draws or has left; equal seeds give equal quotes."""
+    """Create a home's auction agent for its plan's shortfall and surplus; equal seeds give equal quotes."""
     generator = np.random.default_rng(seed)
     agent = AuctionAgent(
         client,

@@ -23,7 +23,7 @@ def expected_wh(home: Home, plan: Schedule) -> Ints:
 
 
 def spilt_kwh(home: Home, plan: Schedule) -> FloatArray:
-    """Return the yield of sun and wind that the plan has no use for (T,), kWh per slot."""
+    """Return the solar and wind energy that the plan curtails, (T,) kWh per slot."""
     spilt = np.zeros(home.slots)
     for device in home.devices:
         if isinstance(device, Renewable):
@@ -83,7 +83,7 @@ def grid_draw_kwh(plan: Schedule, trades: FirmTrades) -> FloatArray:
 
 
 def paid_to_utility(home: Home, plan: Schedule, trades: FirmTrades) -> float:
-    """Return what a home that has traded still pays its utility, $, less what that pays it.
+    """Return a home's net payment to its utility after its trades with neighbours, $.
 
     The home keeps the plan that it made alone. Energy of neighbours takes the place of the grid's, which also
     lowers the peak; sold energy was fed in before, unless it was spilt.

@@ -108,7 +108,7 @@ class SoloLedger:
             yield Endpoint([gateway.address], ca_pem, clock=self.clock.seconds)
 
     def verify(self) -> Verified:
-        """Verify every stored byte."""
+        """Execute the stopped ledger's blocks again, and compare its store; raise `LedgerRejected`."""
         return verify_ledger(self._folder, genesis_hash=self._folder.genesis().hash)
 
 

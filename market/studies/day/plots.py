@@ -1,4 +1,4 @@
-"""The plots of a day's page: whose energy homes used, what a kWh cost, and how trades were found."""
+"""The plots of a day's report: the sources of homes' energy, the prices, and ADMM's convergence."""
 
 from collections.abc import Sequence
 from typing import Any
@@ -47,7 +47,7 @@ def sources_kwh(home: HomeDayResult) -> dict[str, Array]:
 
 
 def _home(axes: Axes, day: DayResult, home: HomeDayResult) -> None:
-    """Draw whose energy a home took in, and below the line what it gave away."""
+    """Plot a home's supply by source, and below zero its sales and feed-in, kW."""
     slot_h = day.slot_s / 3600
     _sources(axes, day, [home])
     sold_kw = np.minimum(home.trade_wh, 0) / WH_PER_KWH / slot_h
@@ -65,7 +65,7 @@ def _home(axes: Axes, day: DayResult, home: HomeDayResult) -> None:
 
 
 def _community(axes: Axes, day: DayResult) -> None:
-    """Draw whose energy all homes took in, and what they would have drawn from the grid each for itself."""
+    """Plot the community's supply by source, and its grid draw without trading, kW."""
     _sources(axes, day, day.homes)
     alone_kw = np.sum([home.alone.grid_kwh for home in day.homes], axis=0) * 3600 / day.slot_s
     axes.stairs(alone_kw, _edges(day), baseline=None, color=INK, linewidth=1.2, label="grid without trading")

@@ -15,7 +15,7 @@ from market.studies.day.result import DayCheck, DayResult, HomeDayResult, Ledger
 
 
 def headline_of(day: DayResult) -> str:
-    """Return what the day meant, in a sentence."""
+    """Return the report's headline: what the homes paid with trading, compared with alone."""
     return headline(len(day.homes), day.slot_start_s, day.paid_alone, day.paid_trading)
 
 
@@ -26,7 +26,7 @@ def as_table(day: DayResult) -> Table:
 
 
 def comfort_of(day: DayResult) -> str:
-    """Return what trading did to the rooms, in a sentence; empty if no home has a heat pump."""
+    """Return a sentence on room temperatures with and without trading; empty if no home has a heat pump."""
     gaps = [(home.alone.off_preferred_k, home.trading.off_preferred_k) for home in day.homes]
     known = [gap for gap in gaps if None not in gap]
     if not known:
@@ -72,7 +72,7 @@ def as_json(day: DayResult) -> dict[str, Any]:
 
 
 def ledger_json(ledger: LedgerDay, checks: Iterable[DayCheck]) -> dict[str, Any]:
-    """Return what the ledger of a day did, and which checks hold."""
+    """Return the JSON fields for a day's ledger: engine, counts, hashes, and each check's result."""
     return {
         "engine": ledger.engine,
         "blocks": ledger.blocks,
@@ -84,7 +84,7 @@ def ledger_json(ledger: LedgerDay, checks: Iterable[DayCheck]) -> dict[str, Any]
 
 
 def typical_home(day: DayResult) -> HomeDayResult:
-    """Return the home in the middle of all, ordered by how much less they pay."""
+    """Return the home with the median saving from trading."""
     return sorted(day.homes, key=lambda home: home.paid_alone - home.paid_trading)[len(day.homes) // 2]
 
 
@@ -124,7 +124,7 @@ def _hours(chosen: NDArray[np.bool_], slot_s: int) -> str:
 
 
 def write_page(day: DayResult, path: Path) -> None:
-    """Write the page."""
+    """Write the day's HTML report to `path`."""
     home = typical_home(day)
     text = render_page(
         SHARED_TEMPLATES / "report.html",

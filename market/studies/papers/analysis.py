@@ -34,7 +34,7 @@ class CostBounds:
     optimum: float
 
     def lost_percent(self, cost: float) -> float:
-        """Return what a cost misses of what can be saved, percent."""
+        """Return the percentage of the possible saving that a community cost fails to reach."""
         return 100 * surplus_lost(cost, alone=self.alone, optimum=self.optimum)
 
 
@@ -45,7 +45,7 @@ def session_result(
     missed_at_count_percent: float | None = None,
     rounds: ImbalanceRecorder | None = None,
 ) -> SessionResult:
-    """Return a session's numbers, without what is missed at the paper's count (see `SessionResult`)."""
+    """Summarise a session as a `SessionResult`: convergence, saving, timings and ledger size."""
     terms = session.terms
     primal_only = terms.dual_tolerance_nano_per_kwh == EVERY_DUAL
     return SessionResult(
@@ -187,7 +187,7 @@ def outside_comfort_kh(home: Home, plan: Schedule) -> float:
 
 
 def bought_kwh(trade_kwh: FloatArray) -> float:
-    """Return what a trade buys, over all slots; of its negative, what it sells."""
+    """Return the sum of a trade's positive slots, kWh; pass the negated trade to get its sales."""
     return float(np.maximum(trade_kwh, 0).sum())
 
 

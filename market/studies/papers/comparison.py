@@ -1,4 +1,4 @@
-"""Our numbers beside the paper's: what it reports, who gains, and every line compared."""
+"""Compare our results with a paper's: its reported numbers, each home's gain, and the table's lines."""
 
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
@@ -84,7 +84,7 @@ def compare_settlements(
     *,
     price_per_kwh: float,
 ) -> rationality.GainReport:
-    """Return every home's costs; `price_per_kwh` is the paper's fixed price.
+    """Return each home's cost and gain under five settlements; `price_per_kwh` is the paper's fixed price.
 
     A home loses where it pays more than alone by more than rounding to whole watt-hours can cost it.
     """
@@ -109,7 +109,7 @@ def _costs(plans: Sequence[Schedule]) -> Array:
 
 
 def compare_with_paper(paper: ResearchPaper, found: Findings) -> list[ComparedLine]:
-    """Return every line: what the paper reports, what its printed algorithm gave here, what ours did."""
+    """Return the comparison table's lines: the paper's numbers, its algorithm's here, and our methods'."""
     return [
         *_iterations(paper, found),
         *_at_the_papers_count(paper, found),

@@ -62,7 +62,7 @@ def _best_saving(homes: Sequence[Home], change: Callable[[Home, float], Home], f
 def run_experiment(
     configuration: Configuration, community: Community, *, limits: IterationLimits, report_step: ReportStep
 ) -> Findings:
-    """Hold all three sessions and return what was found.
+    """Run a paper's experiment by its printed ADMM, our ADMM, and second-order coordination.
 
     Parameters
     ----------

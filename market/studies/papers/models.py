@@ -33,7 +33,7 @@ class ConfigurationError(WattloomError):
 
 
 class Admm(Section, frozen=True, kw_only=True):
-    """How trades are iterated.
+    """The parameters of ADMM: form, step size, relaxation and tolerances.
 
     Attributes
     ----------

@@ -64,7 +64,7 @@ def trade_of(title: str, role: Role) -> Panel:
 
 
 def grid_of(title: str, role: Role) -> Panel:
-    """Return a panel with what that home draws from the grid, alone and with trading."""
+    """Return a panel with the grid draw of the home that sells or buys most, alone and with trading."""
 
     def panel(axes: Axes, found: Findings) -> None:
         home, series = getattr(found, role), found.series

@@ -92,7 +92,7 @@ def terms_as_offered(configuration: Configuration, community: Community, *, max_
 
 
 def rho_label(terms: Terms) -> str:
-    """Return the step sizes of a session, $/kWh^2."""
+    """Return a label for a session's rho, $/kWh^2, such as "0.1" or, where it shrinks, "1/k"."""
     rho = f"{terms.rho_nano / NANO:g}"
     return f"{rho}/k" if terms.rho_schedule is RhoSchedule.PAPER else rho
 
