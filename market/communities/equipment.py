@@ -201,6 +201,6 @@ def drawn(spread: Spread, *name: object) -> float:
 
 
 def owners(kind: str, share: float, characters: Sequence[str]) -> frozenset[str]:
-    """Return the characters that own a device: this share of them, rounded up, picked by a seeded draw."""
+    """Pick the owners of a device: `share` of the homes' seeds (`characters`), rounded up, at random."""
     ranked = sorted(characters, key=lambda character: seeded_uniform(0.0, 1.0, character, kind))
     return frozenset(ranked[: int(np.ceil(share * len(ranked)))])

@@ -36,7 +36,7 @@ CONNECTION_HEADROOM = 1.1
 
 
 def draw_heat_pump(section: HeatPumps, character: str, *, outdoor_c: FloatArray) -> Hvac:
-    """Return the home's heat pump and comfort; the room starts at its preferred temperature."""
+    """Draw a home's heat pump and comfort from the ranges; the room starts at its preferred temperature."""
     reference_c = drawn(section.reference_c, character, "reference_c")
     unit = Hvac(
         outdoor_c=outdoor_c,
@@ -73,7 +73,7 @@ def holding_kw(unit: Hvac, outdoor_c: FloatArray) -> FloatArray:
 
 
 def draw_battery(section: Batteries, character: str, *, reserve_price_per_kwh: FloatArray | None) -> Battery:
-    """Return the home's battery; `reserve_price_per_kwh` is (T,), $ per kWh held ready in a slot."""
+    """Draw a home's battery from the ranges; `reserve_price_per_kwh` is (T,), $ per kWh held in a slot."""
     return Battery(
         capacity_kwh=drawn(section.capacity_kwh, character, "battery_kwh"),
         power_kw=drawn(section.power_kw, character, "battery_kw"),
@@ -171,17 +171,17 @@ class HomeBuilder:
         self._reward_per_kwh = self._prices(equipment.demand_response)
 
     def owns(self, kind: str, character: str) -> bool:
-        """Tell whether the home is one of those that own this section of the equipment."""
+        """Tell whether the home with the seed `character` has a kind of device, such as "battery"."""
         return character in self._owners.get(kind, ())
 
     def pv_kwh(self, character: str, yield_per_kw: FloatArray) -> FloatArray:
-        """Return what a roof yields whose rating is drawn from the character, (T,); zero for no roof."""
+        """Return a home's PV generation, (T,) kWh: its drawn rating times `yield_per_kw`; zero without PV."""
         if self.equipment.pv is None or not self.owns("pv", character):
             return np.zeros(self.slots)
         return np.asarray(drawn(self.equipment.pv.rating_kw, character, "pv_kw") * yield_per_kw)
 
     def home(self, home_id: str, character: str, *, load_kwh: FloatArray, pv_kwh: FloatArray) -> Home:
-        """Build a home from its load and generation, (T,) each, and its character."""
+        """Build a home from its load and generation, (T,) each; `character` seeds its devices' values."""
         unit, flexible = self._heat_pump(character), self._flexible(character, load_kwh)
         renewables = self._renewables(character, pv_kwh)
         must_run_kwh = load_kwh if flexible is None else load_kwh - np.asarray(flexible.preferred_kwh)

@@ -145,7 +145,7 @@ def read_homes(
 
 
 def _on_grid(found: MeterFile, first: date, days: int) -> MeterFile:
-    """Return a file without the homes whose intervals do not begin with the days; raise if none remains."""
+    """Drop the homes whose intervals are not aligned with midnight; raise `DataError` if none remains."""
     span, faults = _Span(found, first, days), dict(found.faults)
     for home in found.homes:
         try:
@@ -165,7 +165,7 @@ def _days_of(found: MeterFile) -> Iterator[date]:
 
 
 def _first_day(found: MeterFile, days: int) -> date:
-    """Return the first day from which all homes are complete; failing that, from which any home is."""
+    """Return the first day from which all homes are complete, or else the file's first whole day."""
     candidates = list(_days_of(found))
     for day in candidates:
         span = _Span(found, day, days)
@@ -195,11 +195,11 @@ class _Span:
         self._first = first
 
     def holds(self, series: TimeSeries) -> bool:
-        """Tell whether anything was measured on these days."""
+        """Tell whether a series has any value on these days."""
         return not np.isnan(self._between(series).values).all()
 
     def names(self, series: TimeSeries) -> bool:
-        """Tell whether any line is about these days."""
+        """Tell whether a series has any row on these days, even a blank one."""
         return bool(self._between(series).lines.any())
 
     def is_whole(self, home: MeteredHome) -> bool:

@@ -117,7 +117,7 @@ class _Sky:
         return np.asarray(SUN_KWH[self.hour % 24] * clear * self.slot_h)
 
     def outdoor_c(self) -> FloatArray:
-        """Return a day of ten hours of warming and fourteen of cooling, each day shifted by up to 1.5 K."""
+        """Return the outdoor temperature, (T,): 10 h of warming and 14 of cooling, each day off by ±1.5 K."""
         since_coldest = (self._slot * self.slot_h - COLDEST_HOUR) % 24
         warming_h = WARMEST_HOUR - COLDEST_HOUR
         phase = np.where(
@@ -129,7 +129,7 @@ class _Sky:
         return np.asarray(middle_c - half_c * np.cos(math.pi * phase) + self._by_day(-1.5, 1.5, "shift"))
 
     def wind_pu(self) -> FloatArray:
-        """Return a breeze that peaks at 17 h, 0.4 to 1.4 as strong from day to day, with gusts."""
+        """Return wind power as a share of the rating, (T,): a gusty breeze that peaks at 17:00."""
         breeze = 0.1 + 0.5 * np.exp(-(((self._slot * self.slot_h % 24) - 17.0) ** 2) / 18.0)
         gusts = self._by_day(0.4, 1.4, "breeze") * self._by_slot(0.6, 1.4, "gust")
         return np.asarray(np.clip(breeze * gusts, 0.0, 1.0))

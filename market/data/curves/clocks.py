@@ -105,7 +105,7 @@ def instants(raw: RawSeries, zone: tzinfo, label: Label | None) -> Times:
 
 
 def _both_offsets_s(clock_s: Ints, zone: tzinfo) -> Ints:
-    """Return `_offsets_s` of each time, (2, T); only the days on which the clock changes are looked into."""
+    """Return both possible UTC offsets of each local time, (2, T); they differ where the clock changes."""
     days, places = np.unique(clock_s // DAY_S, return_inverse=True)
     ends_s = np.array(
         [(*_offsets_s(day * DAY_S, zone), *_offsets_s((day + 1) * DAY_S, zone)) for day in days.tolist()]

@@ -159,7 +159,7 @@ def stated_connection_kw(recording: Recording, home: str) -> float | None:
 def rating_of(
     recording: Recording, home: str, pv: TimeSeries | None, *, connection_kw: float | None
 ) -> float | None:
-    """Return the rated power of a home's panels, if the file has it; raise `DataError` if it is in W."""
+    """Return a home's rated PV power in kW, if stated; raise `DataError` if it is implausible, as in W."""
     raw = recording.series.get((home, Channel.RATING, "", 0))
     if raw is None or math.isnan(rating_kw := raw.values[0]):
         return None

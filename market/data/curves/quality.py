@@ -46,7 +46,7 @@ GREEN_BUTTON: Final = dict.fromkeys(("", "0", "17", "18", "19"), Quality.MEASURE
 
 @lru_cache(maxsize=1_000)
 def quality_in(text: str) -> Quality:
-    """Return what a cell such as `L2` or `Uitgelezen` says; one that is unknown is provisional."""
+    """Parse a quality code such as `L2` or `Uitgelezen`; an unknown code counts as provisional."""
     words = set(fold(text).split())
     if fold(text) in MISSING_WORDS:
         return Quality.MISSING

@@ -199,7 +199,7 @@ class Recording:
         )
 
     def wanted(self, clock_s: npt.NDArray[np.int64]) -> npt.NDArray[np.bool_] | bool:
-        """Return `wants` for an array of times."""
+        """Tell for each timestamp whether it may fall in the requested days; True if all days are read."""
         days = self._days
         return days is None or (clock_s >= days.start * DAY_S) & (clock_s < days.stop * DAY_S)
 
@@ -258,7 +258,7 @@ class Recording:
             entries[name] = said
 
     def moment(self, line: int, column: str, text: str) -> Moment:
-        """Return the moment that a cell names; raise `DataError`."""
+        """Parse a cell's timestamp; raise `DataError`."""
         try:
             return read_moment(text, self.answers.dates)
         except UnknownOrder as failure:
@@ -295,7 +295,7 @@ class Recording:
         register: str = "",
         length_s: int = 0,
     ) -> None:
-        """Add many numbers to their series; one line, offset or quality may stand for all of them."""
+        """Append values with their times to a home's raw series; line, offset and quality may be scalars."""
         if not np.size(clock_s):
             return
         self.count(np.size(clock_s))
@@ -321,7 +321,7 @@ class Recording:
         return series
 
     def count(self, values: int) -> None:
-        """Count values that take memory; raise `DataError` beyond `MAX_VALUES`."""
+        """Add to the count of values held in memory; raise `DataError` beyond `MAX_VALUES`."""
         self._count += values
         if self._count > MAX_VALUES:
             problem = f"has more than {MAX_VALUES:,} values"

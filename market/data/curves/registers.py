@@ -52,7 +52,7 @@ def add_registers(recording: Recording, registers: Sequence[TimeSeries]) -> Time
 
 
 def in_steps(series: TimeSeries, step_s: int, *, like_s: int) -> TimeSeries:
-    """Return a series added up to longer intervals, one of which begins at `like_s`."""
+    """Resample a series by summing it into intervals of `step_s`, aligned with the time `like_s`."""
     if step_s == series.step_s:
         return series
     start_s, end_s = series.start_s - (series.start_s - like_s) % step_s, series.end_s

@@ -157,7 +157,7 @@ def _once(recording: Recording, raw: RawSeries, rows: _Rows, zone: tzinfo) -> In
 
 
 def _step_s(recording: Recording, raw: RawSeries, at_s: Ints, lines: Ints) -> int:
-    """Return the seconds from one time to the next."""
+    """Infer a series' interval length in seconds; raise `DataError` if it is unsupported or changes."""
     steps = np.diff(at_s)
     if not steps.size:
         problem = f"{raw.home} has one time only"
@@ -181,7 +181,7 @@ def _step_s(recording: Recording, raw: RawSeries, at_s: Ints, lines: Ints) -> in
 
 
 def shown_label(first_s: int, last_s: int, *, step_s: int) -> Label | None:
-    """Infer the label from the first and last time of day, in seconds, if they span whole days."""
+    """Infer whether timestamps mark starts or ends, from the first and last time of day (s); or None."""
     if first_s == 0 and last_s > 0:
         return Label.START
     return Label.END if first_s == step_s and last_s == 0 else None

@@ -29,7 +29,7 @@ class Flow(NamedTuple):
 
     @classmethod
     def blank(cls, intervals: int) -> "Flow":
-        """Return intervals of which nothing is known."""
+        """Return a flow in which all intervals are missing."""
         return cls(np.full(intervals, np.nan), np.zeros(intervals, np.int8), np.zeros(intervals, np.int32))
 
     @property
@@ -50,15 +50,15 @@ class Flow(NamedTuple):
         return Flow(self.kwh + sign * other.kwh, qualities, np.maximum(self.lines, other.lines))
 
     def replaced(self, where: Bools, other: "Flow") -> "Flow":
-        """Return this flow with another's intervals in some places."""
+        """Return a copy that has the intervals of `other` where the mask `where` is true."""
         return Flow(*(np.where(where, theirs, ours) for ours, theirs in zip(self, other, strict=True)))
 
     def zeroed(self, where: Bools, quality: Quality = Quality.MEASURED) -> "Flow":
-        """Return this flow with no energy in some places."""
+        """Return a copy with zero energy of the given quality where the mask `where` is true."""
         return Flow(np.where(where, 0.0, self.kwh), np.where(where, quality, self.qualities), self.lines)
 
     def split(self) -> dict[Channel, "Flow"]:
-        """Return net energy as use and generation."""
+        """Split net energy into use (its positive part) and generation (its negative part)."""
         return {
             Channel.LOAD: self._replace(kwh=np.maximum(self.kwh, 0.0)),
             Channel.PV: self._replace(kwh=np.maximum(-self.kwh, 0.0)),

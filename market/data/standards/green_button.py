@@ -34,7 +34,7 @@ from wattloom import DAY_S
 
 NAME = "Green Button"
 FLOWS = {"1": Channel.LOAD, "8": Channel.LOAD, "19": Channel.PV, "10": Channel.PV, "4": None}
-"""Forward or quadrants 1 and 4, reverse or quadrants 2 and 3, and net."""
+"""The channel of each `flowDirection`: forward or quadrants 1 and 4, reverse or 2 and 3, and net."""
 BOTH_ADDED = ("20", "21")
 ELECTRICITY = ("0", "1", "2", "26")
 OTHER_UNITS = {
@@ -46,7 +46,7 @@ OTHER_UNITS = {
 }
 RUNNING_TOTALS = ("1", "2", "3", "9", "13", "14")
 PLAIN_QUALIFIERS = ("0", "2", "12", "26")
-"""None, average, normal and sum; the others are maxima, minima and thresholds."""
+"""The `dataQualifier` codes of none, average, normal and sum; others are extremes or thresholds."""
 SINGLE_PHASES = ("32", "33", "64", "65", "128", "129", "256", "272", "512", "528")
 INTERVALS, TOTALS, POWER = range(3)
 """Forms in which a feed may have the same energy, the best first."""
@@ -60,14 +60,14 @@ ZONES = {
     "-28800": "America/Los_Angeles",
     "-32400": "America/Anchorage",
 }
-"""By `tzOffset`, where there is summer time."""
+"""The time zone of each `tzOffset`, for feeds that have daylight saving."""
 
 Blocks = dict[tuple[Resource | None, Resource], list[Resource]]
 """A usage point's blocks, by their meter reading and reading type."""
 
 
 class _Series(NamedTuple):
-    """Readings of one type; the lowest `rank` counts, and different `shares` of the energy are added."""
+    """Readings of one type; the lowest `rank` wins, and series of different `share` (phase, tier) add up."""
 
     subject: str
     channel: Channel | None
@@ -313,7 +313,7 @@ def _added(shares: Mapping[tuple[str, ...], Flow]) -> Flow:
 
 
 def _directed(recording: Recording, home: str, flows: Mapping[Channel | None, Flow]) -> dict[Channel, Flow]:
-    """Return use and generation; net energy gives them where the feed does not have both."""
+    """Return use and generation from forward and reverse flows, filling their gaps from net energy."""
     net = flows.get(None)
     if net is None:
         return {channel: flow for channel, flow in flows.items() if channel is not None}

@@ -95,13 +95,13 @@ class Links:
         return next(filter(None, found), None) or self.named_by(child)
 
     def named_by(self, other: Resource) -> list[Resource]:
-        """Return those to which a resource links, else those that link to it."""
+        """Return the resources of this kind to which `other` links, or else those that link to `other`."""
         named = [each for link in other.links.get("related", ()) for each in self._own.get(link, ())]
         return list(dict.fromkeys(named)) or self._related.get(other.address, [])
 
 
 class _Parser:
-    """Follows the elements of a feed, whatever their namespace's prefix."""
+    """Parses a feed's XML into resources, ignoring namespace prefixes."""
 
     def __init__(self, recording: Recording) -> None:
         self.resources: list[Resource] = []

@@ -18,7 +18,7 @@ from market.local_time import Ints, local_time
 
 WH, W = "72", "38"
 TIMES_S = range(631_152_000, 4_102_444_800)
-"""From 1990 to 2100."""
+"""The accepted timestamps, Unix seconds: from 1990 to 2100."""
 
 
 class Readings(NamedTuple):
@@ -41,7 +41,7 @@ class Readings(NamedTuple):
 
     @staticmethod
     def together(parts: Sequence["Readings"]) -> "Readings":
-        """Return the readings of several parts."""
+        """Concatenate several sets of readings."""
         return Readings(*map(np.concatenate, zip(*parts, strict=True)))
 
 
@@ -129,7 +129,7 @@ class TimeGrid:
             raise recording.fail(int(regular.lines[off.argmax()]), "start", problem, AGAIN)
 
     def flow(self, readings: Readings) -> Flow:
-        """Return the readings of one register; where several lengths cover a time, the shortest counts."""
+        """Put one register's readings on the grid; where intervals overlap, the shortest counts."""
         flow = Flow.blank(self.size)
         for length_s in np.unique(readings.length_s[readings.is_regular]).tolist():
             self._lay(flow, self._once(readings.chosen(readings.length_s == length_s)), length_s)
@@ -166,7 +166,7 @@ class TimeGrid:
         qualities[rows[new]], lines[rows[new]] = readings.qualities[new, None], readings.lines[new, None]
 
     def _lay_odd(self, flow: Flow, readings: Readings, place: int) -> None:
-        """Keep the energy of a reading of unusual length, as some feeds have where the clock changes."""
+        """Spread a reading of unusual length, as at a clock change, over the grid's free intervals."""
         start_s, length_s, kwh, quality, line = (each[place] for each in readings)
         first = max((start_s - self.start_s) // self.fine_s, 0)
         places = np.arange(first, min(first + max(-(-length_s // self.fine_s), 1), self.size))

@@ -76,7 +76,7 @@ class Nem12:
         self._skips, self._dates = False, Counter[str]()
 
     def read(self, lines: Iterable[Line]) -> None:
-        """Take the records of one file; raise `DataError`."""
+        """Parse the records of one NEM12 file; `finish` records the meters. Raise `DataError`."""
         self._nmi, self._stream, is_open = "", None, False
         for line, cells in lines:
             kind = cells[0]
@@ -101,7 +101,7 @@ class Nem12:
             self._findings.warn("the file has no end (record 900) and may be cut off; see that it is whole")
 
     def finish(self) -> None:
-        """Record all meters; raise `DataError`."""
+        """Add each parsed meter's use and generation to the recording; raise `DataError`."""
         recording = self._recording
         self._findings.layout = self._findings.layout or NAME
         if self._counts["500"]:
@@ -258,7 +258,7 @@ class Nem12:
         return QUALITIES.get(flag[:1], Quality.PROVISIONAL)
 
     def _event(self, line: int, cells: Sequence[str]) -> None:
-        """Give some intervals of the last day their quality."""
+        """Apply a record 400: set the quality of a range of intervals in the preceding day."""
         if self._day is None:
             raise self._recording.fail(line, None, "this record 400 follows no record 300", AGAIN)
         first, last, flag = [*cells[1:4], "", "", ""][:3]

@@ -87,7 +87,7 @@ def stream_of(recording: Recording, line: int, cells: Sequence[str]) -> Stream |
 def record_meter(
     recording: Recording, nmi: str, days: Sequence[Day], spans: Mapping[str, range], *, offset_s: int
 ) -> None:
-    """Record one NMI, in the longest of its intervals; raise `DataError`.
+    """Record the use and generation of one meter (NMI) in its longest interval; raise `DataError`.
 
     `spans` has the days from each register's first to its last in the whole file, of which `days` is a part.
     """
@@ -286,6 +286,6 @@ def _until_last(known: Bools) -> Bools:
 
 
 def _named(numbers: Sequence[int]) -> str:
-    """Return some days in words."""
+    """Format day numbers since 1970 as one date, or as a count with its first and last date."""
     first, last = (date(1970, 1, 1) + timedelta(days=number) for number in (numbers[0], numbers[-1]))
     return str(first) if len(numbers) == 1 else f"{len(numbers)} days from {first} to {last}"
