@@ -142,7 +142,8 @@ def test_a_flipped_bit_in_any_key_of_any_table_is_found(scratch, table):
 
 
 @pytest.mark.long
-def test_every_byte_of_the_last_block_s_record_counts(community, tmp_path):
+@pytest.mark.parametrize("step", [7, pytest.param(1, marks=pytest.mark.soak)])
+def test_every_byte_of_the_last_block_s_record_counts(community, tmp_path, step):
     folder = community.create_ledger(tmp_path / "ledger", accounts=("ann", "bob"))
     with SoloEngine(folder, rules=WITH_TRIALS) as engine:
         for introduce in (True, False):
@@ -151,7 +152,7 @@ def test_every_byte_of_the_last_block_s_record_counts(community, tmp_path):
     last = short.block(short.heights)
     assert BlockRecord.FromString(last).events
     draw = random.Random(0)
-    for at in range(len(last)):
+    for at in range(0, len(last), step):
         changed = flipped(last, at, draw.randrange(8))
         short.change(BLOCKS, {height_key(short.heights): changed})
         assert short.rejection().height == short.heights

@@ -1,5 +1,8 @@
 """A state that is changed height by height, beside a plain record of what every height ought to hold."""
 
+from functools import cache
+from itertools import product
+
 from network.chain import merkle
 from network.chain.merkle import value_leaf
 from network.state.buckets import BUCKETS_PER_CONTRACT, bucket_of, store_name
@@ -38,15 +41,32 @@ class Ledger:
         return prepared
 
 
-def plain_root(values: Values, contracts=CONTRACTS) -> bytes:
-    """The state root computed from nothing but values, by the chain's own tree."""
+def plain_root(values: Values, contracts=CONTRACTS, *, subtree=256) -> bytes:
+    """The state root computed from nothing but values, by the chain's own tree.
+
+    Roots of empty subtrees of `subtree` buckets, a power of two, are computed once: the whole takes seconds.
+    """
     stores = {}
     for (contract, key), value in sorted(values.items()):
-        name = store_name(contract, bucket_of(key.encode()))
-        stores.setdefault(name, []).append(value_leaf(key.encode(), value))
-    names = (
-        store_name(contract, bucket)
-        for contract in sorted(contracts)
-        for bucket in range(BUCKETS_PER_CONTRACT)
+        bucket = bucket_of(key.encode())
+        held = stores.setdefault((contract, bucket - bucket % subtree), {})
+        held.setdefault(bucket, []).append(value_leaf(key.encode(), value))
+    places = product(sorted(contracts), range(0, BUCKETS_PER_CONTRACT, subtree))
+    return merkle.root_of_hashes(
+        [
+            _subtree_root(*place, subtree, stores[place]) if place in stores else _empty_root(*place, subtree)
+            for place in places
+        ]
     )
-    return merkle.root([value_leaf(name, merkle.root(stores.get(name, []))) for name in names])
+
+
+def _subtree_root(contract, first, size, held):
+    buckets = range(first, first + size)
+    return merkle.root(
+        [value_leaf(store_name(contract, bucket), merkle.root(held.get(bucket, []))) for bucket in buckets]
+    )
+
+
+@cache
+def _empty_root(contract, first, size):
+    return _subtree_root(contract, first, size, {})

@@ -91,10 +91,11 @@ def put(ledger, table, key, value):
 
 
 @pytest.mark.parametrize("table", [STATE, BUCKETS, UNDO, META])
+@pytest.mark.parametrize("step", [5, pytest.param(1, marks=pytest.mark.soak)])
 @pytest.mark.long
-def test_any_altered_byte_of_a_value_is_found(full, table):
+def test_any_altered_byte_of_a_value_is_found(full, table, step):
     for key, value in rows(full, table):
-        for at in range(len(value)):
+        for at in range(0, len(value), step):
             put(full, table, key, value[:at] + bytes([value[at] ^ 1 << at % 8]) + value[at + 1 :])
             with pytest.raises(StateCorrupt):
                 full.world.check()

@@ -173,7 +173,10 @@ def test_a_height_that_does_not_fit_leaves_the_state_as_it_was(tmp_path):
         with pytest.raises(StorageFull):
             ledger.change({"accounts": {"a": b"2", "big": bytes(2 << 20)}})
         ledger.world.check()
-        assert (ledger.world.height, ledger.world.root) == (1, plain_root({("accounts", "a"): b"1"}))
+        assert (ledger.world.height, ledger.world.root) == (
+            1,
+            plain_root({("accounts", "a"): b"1"}, subtree=1),
+        )
         ledger.change({"accounts": {"a": b"3"}})
         assert ledger.world.root == plain_root({("accounts", "a"): b"3"})
 
