@@ -25,8 +25,7 @@ from tests.network.waiting import PATIENCE_S, wait_for
 from wattloom.ports import free_address
 from wattloom.processes import end_children_with_this_process
 
-PRICE_NANO, ENERGY_WH, TRADES, KILLS = 1_000, 10, 10, 3
-"""Each of a trade's five steps is tried so often before it may end, except in the first trade."""
+PRICE_NANO, ENERGY_WH = 1_000, 10
 
 
 class LedgerProcess:
@@ -61,18 +60,19 @@ class LedgerProcess:
 
 
 class Killer:
-    """Runs a command some times, with kills at random instants, and then once in peace.
+    """Runs a command `tries` times with kills at random instants, and then once in peace.
 
-    Each time it kills one of the servers, which starts again at once, and the command itself.
+    Each time it kills one of the servers, which starts again at once, and the command itself. A command's
+    first call is left in peace, and measures how long it takes.
     """
 
-    def __init__(self, draw, **servers):
-        self._draw, self._servers = draw, servers
+    def __init__(self, draw, tries, **servers):
+        self._draw, self._tries, self._servers = draw, tries, servers
         self.killed, self._usual_s = Counter(), {}
 
     def run(self, *words):
         name = " ".join(words[:2])
-        for _ in range(KILLS if name in self._usual_s else 0):
+        for _ in range(self._tries if name in self._usual_s else 0):
             first_s, last_s = sorted(self._draw.uniform(0, self._usual_s[name]) for _ in range(2))
             with self._started(words) as process:
                 if self._runs_for(process, first_s):
@@ -104,28 +104,33 @@ class Killer:
         self.killed[name] += 1
 
 
-@pytest.mark.soak
-def test_trades_survive_200_kills(tmp_path):
+@pytest.mark.parametrize(
+    ("trades", "tries", "kills", "ledger_kills"),
+    [(2, 2, 2, 1), pytest.param(10, 3, 200, 50, marks=pytest.mark.soak)],
+)
+def test_trades_survive_kills(tmp_path, trades, tries, kills, ledger_kills):
     ledger = LedgerProcess()
     with running_town(tmp_path, accounts=("ann", "bob"), run_ledger=ledger.running) as town:
         folder, _ = make_node(town)
         ann, bob = make_wallet(town, "ann"), make_wallet(town, "bob")
         node = NodeProcess(HoldFolder(folder))
         try:
-            killer = Killer(random.Random(1), ledger=ledger, node=node)
-            trade(town, folder, killer, ann, bob)
+            killer = Killer(random.Random(1), tries, ledger=ledger, node=node)
+            trade(town, folder, killer, ann, bob, trades=trades)
         finally:
             node.kill()
+    assert killer.killed.total() >= kills, killer.killed
+    assert killer.killed["ledger"] >= ledger_kills, killer.killed
 
 
-def trade(town, folder, killer, ann, bob):
+def trade(town, folder, killer, ann, bob, *, trades):
     with town.office() as office:
         meter = vouched_meter(town, office)
         run(node_commands.app, "register", folder, "--as", town.path / "admin")
         run(node_commands.app, "open-term", folder, "--as", town.path / "admin")
         next(office.events(1, contract="escrow", name="series_opened"))
         meters.run("reading", meter, "--slot-start-s", 0, "--net-wh", 1_000)
-        for _ in range(TRADES):
+        for _ in range(trades):
             killer.run("purse", "order", ann, "--amount-nano", UNIT, "--wait-s", 0)
             list_filled(ann)
             payee = run(commands.app, "receive", bob).strip()
@@ -142,12 +147,10 @@ def trade(town, folder, killer, ann, bob):
             killer.run("purse", "settle", bob, payment, receipt)
     with Client([town.address], identity=town.community.member("ann", "home"), **town.reach) as client:
         left_nano = client.evaluate("accounts:statement", Party(party_id="hills.ann"), Account).free_nano
-    assert killer.killed.total() >= 200, killer.killed
-    assert killer.killed["ledger"] >= 50, killer.killed
     price_nano = ENERGY_WH * PRICE_NANO
-    assert [purse["has_nano"] for purse in list_filled(bob)] == [price_nano] * TRADES, "each is paid once"
+    assert [purse["has_nano"] for purse in list_filled(bob)] == [price_nano] * trades, "each is paid once"
     purses = list_filled(ann)
-    assert left_nano + sum(purse["has_nano"] for purse in purses) == WEALTH_NANO - TRADES * price_nano, (
+    assert left_nano + sum(purse["has_nano"] for purse in purses) == WEALTH_NANO - trades * price_nano, (
         "what was not paid is still there"
     )
 

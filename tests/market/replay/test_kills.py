@@ -6,6 +6,7 @@ import os
 import signal
 import subprocess
 import sys
+import time
 from itertools import count
 from random import Random
 
@@ -15,8 +16,9 @@ from market.homes.community_solver import compile_solvers
 from tests.market.replay.days import write_days
 from wattloom.cli import app
 
-DAYS = 7
-MEAN_LIFE_S = 1.5
+LIVES_IN_A_RUN = 5
+"""A mean life is this part of an undisturbed run, so kills meet all its stages on a machine of any speed."""
+
 KILLS = int(os.environ.get("KILLS", "200"))
 
 
@@ -31,20 +33,21 @@ def replay(arguments, loaded):
     app(["market", "replay", *map(str, arguments)])
 
 
-def live(folder, data, *, lives_s=None):
-    """Let a town live on, for so many seconds if they are given; tell whether it came to its end."""
-    arguments = ["--data", data, "--days", DAYS, "--to", folder, "--tariff", data / "tariff.yaml"]
+def live(folder, data, days, *, lives_s=None):
+    """Let a town live on, for `lives_s` at most; return the seconds to its end, or None if it was killed."""
+    arguments = ["--data", data, "--days", days, "--to", folder, "--tariff", data / "tariff.yaml"]
     heard, loaded = PROCESSES.Pipe()
     running = PROCESSES.Process(target=replay, args=(arguments, loaded))
     with heard:
         with loaded:
             running.start()
         heard.recv()
+    began_s = time.monotonic()
     running.join(lives_s)
     running.kill()
     running.join()
     assert running.exitcode in (0, -signal.SIGKILL)
-    return running.exitcode == 0
+    return time.monotonic() - began_s if running.exitcode == 0 else None
 
 
 def paid(folder):
@@ -53,16 +56,23 @@ def paid(folder):
     return json.loads(subprocess.run(command, capture_output=True, check=True).stdout)
 
 
-@pytest.mark.soak
-def test_a_market_that_is_killed_at_200_random_instants_bills_the_same(tmp_path):
-    data, chance, kills = write_days(tmp_path / "data", days=DAYS + 9), Random(11), 0
-    live(tmp_path / "whole", data)
+@pytest.mark.parametrize(
+    ("days", "wanted_kills"),
+    [pytest.param(2, 6, marks=pytest.mark.long), pytest.param(7, KILLS, marks=pytest.mark.soak)],
+)
+def test_a_market_that_is_killed_at_random_instants_bills_the_same(tmp_path, days, wanted_kills):
+    data, chance, kills = write_days(tmp_path / "data", days=days + 9), Random(11), 0
+    whole_s = live(tmp_path / "whole", data, days)
     expected = paid(tmp_path / "whole")
     assert len(expected) == 3
     for number in count():
         town = tmp_path / f"killed-{number}"
-        while not live(town, data, lives_s=chance.expovariate(1 / MEAN_LIFE_S) if kills < KILLS else None):
+        while kills < wanted_kills:
+            if live(town, data, days, lives_s=chance.expovariate(LIVES_IN_A_RUN / whole_s)):
+                break
             kills += 1
+        else:
+            assert live(town, data, days)
         assert paid(town) == expected
-        if kills >= KILLS:
+        if kills >= wanted_kills:
             return

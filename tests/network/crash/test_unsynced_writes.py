@@ -69,10 +69,14 @@ def test_what_is_acknowledged_survives_many_losses_of_what_was_not_synced(make_t
     lose_power_often(make_trial(21), make_disk, rounds=10, reorderings=3)
 
 
-@pytest.mark.soak
-def test_a_loss_of_power_before_any_of_the_writes_and_syncs_of_some_blocks_is_survived(make_trial, make_disk):
+@pytest.mark.parametrize(
+    "step", [pytest.param(31, marks=pytest.mark.long), pytest.param(1, marks=pytest.mark.soak)]
+)
+def test_a_loss_of_power_before_any_of_the_writes_and_syncs_of_some_blocks_is_survived(
+    make_trial, make_disk, step
+):
     trial = make_trial(22)
-    for operation in range(10, 60):
+    for operation in range(10, 60, step):
         lose_power(trial, make_disk, kill_at=operation)
     trial.verify()
 
