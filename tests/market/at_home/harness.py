@@ -45,6 +45,7 @@ from network.solo.start import create_ledger
 from tests.market.at_home import simulated_link
 from tests.market.devices.rig import eventually
 from tests.market.replay.days import write_days
+from wattloom import cli
 from wattloom.ports import LOOPBACK, free_ports
 from wattloom.processes import tied_to_this_thread
 
@@ -55,6 +56,12 @@ PASSWORD = "three plain words"
 def wattloom_home(*words, typed=None):
     """Run `wattloom home` in this process."""
     return CliRunner().invoke(app, list(map(str, words)), input=typed)
+
+
+def _wattloom(*words):
+    done = CliRunner().invoke(cli.app, list(map(str, words)))
+    assert done.exit_code == 0, (done.output, done.exception)
+    return done.stdout
 
 
 def pairing_code(url, accounts, home):
@@ -171,8 +178,25 @@ class FastTown:
                 each.start()
             self.service.until(lambda: records.last_entry() != before, "the first duty")
         self._stack.callback(self.portal.kill)
-        self.portal.start()
-        self.portal.until(lambda: build_opener(ProxyHandler({})).open(f"{self.url}/sign-in").close() is None)
+        self._start_portal()
+
+    @contextmanager
+    def outage(self):
+        """Kill portal and solo ledger, and start them again afterwards."""
+        self.portal.kill()
+        self.ledger.kill()
+        try:
+            yield
+        finally:
+            self.ledger.start()
+            self._start_portal()
+
+    def enrol_grid(self):
+        _wattloom("grid", "enrol", self.town.path)
+
+    def grid(self, words):
+        """Run a command of the grid operator, and return what it prints."""
+        return _wattloom("grid", *words.split(), "--town", self.town.path)
 
     def pair(self, home, devices=None, **settings):
         """Run `home init`; `devices(folder)` gives the `DevicesSettings`, and `settings` replace others."""
@@ -188,6 +212,10 @@ class FastTown:
         agent.folder.put_settings(replace(agent.folder.settings(), devices=linked, page=page, **settings))
         self._stack.callback(agent.kill)
         return agent
+
+    def _start_portal(self):
+        self.portal.start()
+        self.portal.until(lambda: build_opener(ProxyHandler({})).open(f"{self.url}/sign-in").close() is None)
 
     def _end(self, program):
         if program.is_running and self.ledger is None:

@@ -6,14 +6,12 @@ from datetime import timedelta
 from urllib.request import ProxyHandler, build_opener
 
 import pytest
-from typer.testing import CliRunner
 
 from market.agents.household import HomeBattery
 from market.town.agenda import Duty
 from tests.market.at_home.harness import fast_town
 from tests.market.at_home.simulated_link import COUNTED
 from tests.market.at_home.test_on_network import entry_of
-from wattloom.cli import app
 
 HOUR_S, HOME = 3_600, "home0001"
 HOLD_S = 4
@@ -36,42 +34,37 @@ def test_an_agent_in_its_own_process_promises_delivers_and_is_paid(tmp_path):
         day = town.replayed.first + timedelta(days=4)
         midnight_s = town.town.settings.slots_of(day).start
 
-        def grid(words):
-            done = CliRunner().invoke(app, ["grid", *words.split(), "--town", str(town.town.path)])
-            assert done.exit_code == 0, (done.output, done.exception)
-            return done.stdout
-
         def until_hour(hour):
             return agent.until_step(lambda step: step.at_s >= midnight_s + hour * HOUR_S)
 
-        assert CliRunner().invoke(app, ["grid", "enrol", str(town.town.path)]).exit_code == 0
-        grid("fund 100 --reference first")
-        grid("open evening --service demand-response --price 0.80")
+        town.enrol_grid()
+        town.grid("fund 100 --reference first")
+        town.grid("open evening --service demand-response --price 0.80")
         # Firm before the evening's event: on this clock, weighing takes a good part of a slot.
-        grid("open standby --service reserve --price 0.80 --ready-price 0.10 --gate-minutes 180")
+        town.grid("open standby --service reserve --price 0.80 --ready-price 0.10 --gate-minutes 180")
         for hour in range(-108, -23, 12):  # baselines need three measured days
             until_hour(hour)
         entry_of(town, records, Duty.BILL, day - timedelta(days=2))
         for programme in ("evening", "standby"):
-            grid(f"opt-in {programme} --kw 1.5 --as {HOME}")
+            town.grid(f"opt-in {programme} --kw 1.5 --as {HOME}")
         until_hour(-10)
-        grid(f"announce standby {day}T21:00 --minutes 180")
-        grid(f"announce evening {day}T18:00 --minutes 120")
+        town.grid(f"announce standby {day}T21:00 --minutes 180")
+        town.grid(f"announce evening {day}T18:00 --minutes 120")
 
         with build_opener(ProxyHandler({})).open(until_hour(12).page_url) as page:
             assert "Draw less when asked" in page.read().decode()
         until_hour(21.25)  # block times lag by a second, which is six minutes here
-        grid("call standby --minutes 60")
+        town.grid("call standby --minutes 60")
         entry_of(town, records, Duty.BILL, day)
 
         for programme, start, ready_h in (("evening", "18:00", 0), ("standby", "21:00", 3)):
-            report = json.loads(grid(f"event {programme} {day}T{start} --json"))
+            report = json.loads(town.grid(f"event {programme} {day}T{start} --json"))
             (promise,) = report["promises"]
             asked_wh = promise["power_w"] * (1 if ready_h else 2)
             assert (report["event"]["phase"], promise["penalty_nano"]) == ("settled", 0)
             assert promise["power_w"] >= 500
             assert report["event"]["delivered_wh"] == asked_wh
             assert 0 < promise["earned_nano"] <= PRICE * asked_wh + READY * promise["power_w"] * ready_h
-        assert "2 of 2 settled events agree" in grid("audit")
+        assert "2 of 2 settled events agree" in town.grid("audit")
         agent.stop()
         assert "Traceback" not in agent.said

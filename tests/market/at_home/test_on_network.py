@@ -1,4 +1,4 @@
-"""Agents in processes of their own, beside hosted homes, on four validators."""
+"""Agents in processes of their own, beside hosted homes, on a solo ledger and on four validators."""
 
 from contextlib import closing
 from datetime import timedelta
@@ -34,10 +34,11 @@ def entry_of(town, records, duty, day):
     return town.service.until(find, f"the duty {duty.name} of {day}")
 
 
-def first_day_of_all(town, records):
-    """Return the first day in whose session all five agents have come to a plan, and the journal's note."""
+def first_day_of_all(town, records, agents):
+    """Return the first day in whose session all agents have come to a plan, and the journal's note."""
     for day in (town.replayed.first + timedelta(days=number) for number in range(MOST_DAYS)):
-        if "5 of them by masked decisions" in (note := entry_of(town, records, Duty.SESSION, day).note):
+        note = entry_of(town, records, Duty.SESSION, day).note
+        if f"{len(agents)} of them by masked decisions" in note:
             return day, note
     raise AssertionError(town.service.said[-3_000:])
 
@@ -48,6 +49,34 @@ def plan_of(agent, day):
     return OwnSessions(agent.folder.store(agent.folder.settings(), agent.folder.facts())).planned(day)
 
 
+def plan_a_day(town, records, at_home, hosted):
+    """Start agents, the first for the sunny home; return them and the first day that all have planned."""
+    agents = [town.pair(name, battery=BATTERY) for name in at_home]
+    for agent in agents:
+        agent.start()
+    day, note = first_day_of_all(town, records, agents)
+    theirs = records.day_plans(town.town.settings.slots_of(day).start)
+    own = [plan_of(agent, day) for agent in agents]
+    assert f"{len(at_home + hosted)} homes plan" in note
+    assert sorted(theirs) == hosted
+    assert sum(own[0]) < -1_000 < 1_000 < sum(map(sum, theirs.values()))  # the sunny home supplies them
+    return agents, day
+
+
+@pytest.mark.long
+@pytest.mark.timeout(1_800)
+def test_three_agents_in_processes_of_their_own_plan_a_day_beside_hosted_homes(tmp_path):
+    with (
+        fast_town(tmp_path, homes=5, days=MOST_DAYS + 1, speed=SPEED) as town,
+        closing(town.town.records()) as records,
+    ):
+        agents, _ = plan_a_day(town, records, AT_HOME[:3], AT_HOME[3:])  # fewer cannot mask their plans
+        for agent in agents:
+            agent.stop()
+            assert not (agent.folder.path / "forced").exists()
+            assert "Traceback" not in agent.said
+
+
 @pytest.mark.soak
 @pytest.mark.usefixtures("engine_program")
 def test_five_agents_in_processes_of_their_own_trade_beside_hosted_homes_on_four_validators(tmp_path):
@@ -55,15 +84,8 @@ def test_five_agents_in_processes_of_their_own_trade_beside_hosted_homes_on_four
         fast_town(tmp_path, homes=8, days=MOST_DAYS + 1, speed=SPEED, has_validators=True) as town,
         closing(town.town.records()) as records,
     ):
-        agents = [town.pair(name, battery=BATTERY) for name in AT_HOME]
-        for agent in agents:
-            agent.start()
-        day, note = first_day_of_all(town, records)
+        agents, day = plan_a_day(town, records, AT_HOME, HOSTED)
         slots = town.town.settings.slots_of(day)
-        hosted, own = records.day_plans(slots.start), [plan_of(agent, day) for agent in agents]
-        assert "8 homes plan" in note
-        assert sorted(hosted) == HOSTED
-        assert sum(own[0]) < -1_000 < 1_000 < sum(map(sum, hosted.values()))  # the sunny home supplies them
 
         entry_of(town, records, Duty.SESSION, day + timedelta(days=1))  # no single wait lasts two days
         assert entry_of(town, records, Duty.BILL, day).outcome == "done"

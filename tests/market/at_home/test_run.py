@@ -1,13 +1,27 @@
-"""`wattloom home run` as a process of its own."""
+"""`wattloom home run` as a process of its own; each test has one home of a running town.
 
-from datetime import time
+`test_events.py` and `tests/market/devices/test_kill_week.py` hold longer forms, over several days.
+"""
+
+import json
+from contextlib import closing
+from datetime import time, timedelta
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
 from market.agents.devices import HomeCar
+from market.agents.grid.pledges import Verdict
+from market.agents.household import HomeBattery
+from market.agents.store import Reading, Source
+from market.data.curves.quality import Quality
+from market.grid.baselines import FEWEST_DAYS
+from market.local_time import local_time
 from tests.market.at_home.harness import fast_town, wattloom_home
-from tests.market.devices.rig import PATIENCE_S
+from tests.market.devices.rig import PATIENCE_S, eventually, running_rig
+
+pytestmark = pytest.mark.long
 
 ALWAYS_THERE = HomeCar(returns=time(23), leaves=time(22), leaves_at_weekends=time(22))
 """A car that is plugged in has a set point; a battery may be left in its normal mode for hours."""
@@ -17,32 +31,99 @@ def says(*words):
     return lambda step: all(any(word in fault for fault in step.faults) for word in words)
 
 
-@pytest.mark.soak
-def test_an_agent_steers_through_faults_of_portal_and_ledger_and_leaves_no_device_forced(tmp_path):
-    with fast_town(tmp_path, homes=3, days=5, speed=120) as town:
-        agent = town.pair("home0001", car=ALWAYS_THERE)
-        forced = agent.folder.path / "forced"
-        agent.start("--dry-run")
-        assert agent.until_step(lambda step: step.set_points).doing.startswith("Would ")
-        assert "is running" in wattloom_home("run", agent.folder.path).output
-        assert not forced.exists()
-        agent.stop()
+@pytest.fixture(scope="module")
+def town(tmp_path_factory):
+    with fast_town(tmp_path_factory.mktemp("town"), homes=3, days=5, speed=120, is_behind=True) as town:
+        yield town
 
-        town.portal.kill()
-        town.ledger.kill()
+
+def test_an_agent_weighs_an_event_by_its_baseline_and_the_ledger_has_its_promise(town):
+    home, settings = "home0003", town.town.settings
+    usual = Reading(net_wh=[1_000] * 24, quality=[Quality.MEASURED] * 24)
+    with closing(town.town.records()) as records:
+        for back in range(FEWEST_DAYS):
+            day = town.replayed.first - timedelta(days=2 + back)
+            records.put_readings(settings.slots_of(day).start, {home: usual}, source=Source.METER)
+        town.enrol_grid()
+        town.grid("fund 100 --reference first")
+        town.grid("open evening --service demand-response --price 0.80")
+        town.grid(f"opt-in evening --kw 9 --as {home}")  # more than the battery has
+        agent = town.pair(home, battery=HomeBattery(capacity_kwh=13, power_kw=5))
+        agent.start()
+        before_s = records.last_entry().at_s
+        # Baselines are fixed at the end of a slot; the next one may have been under way already.
+        town.service.until(lambda: records.last_entry().at_s > before_s + 2 * settings.slot_s)
+    day = local_time(agent.until_step().at_s + 12 * 3_600, settings.zone).date()
+    start = f"{day}T18:00"  # at least six hours ahead
+    town.grid(f"announce evening {start} --minutes 60")
+    store = agent.folder.store(agent.folder.settings(), agent.folder.facts())
+
+    def is_promised():
+        plan = store.plans(home).get(home)
+        return [each for each in (plan.pledges if plan else ()) if each.weighed_w == each.power_w > 0]
+
+    [pledge] = agent.until(is_promised, "a weighed promise")
+    assert (pledge.verdict, pledge.baseline_wh) == (Verdict.DEVICES_LIMIT, [1_000])
+    agent.stop()
+    [promise] = json.loads(town.grid(f"event evening {start} --json"))["promises"]
+    assert 500 <= promise["power_w"] <= 5_000
+    assert not (agent.folder.path / "forced").exists()
+    assert "Traceback" not in agent.said
+
+
+def test_an_agent_steers_through_faults_of_portal_and_ledger_and_leaves_no_device_forced(town):
+    agent = town.pair("home0001", car=ALWAYS_THERE)
+    forced = agent.folder.path / "forced"
+    agent.start("--dry-run")
+    assert agent.until_step(lambda step: step.set_points).doing.startswith("Would ")
+    assert "is running" in wattloom_home("run", agent.folder.path).output
+    assert not forced.exists()
+    agent.stop()
+
+    with town.outage():
         agent.start()
         agent.until_step(lambda step: says("the portal at", "the ledger at")(step) and step.set_points)
         shown = wattloom_home("status", agent.folder.path)
         assert (shown.exit_code, "cannot be reached" in shown.output, forced.exists()) == (1, True, True)
         assert "llvmlite" not in Path(f"/proc/{agent.process.pid}/maps").read_text()
-        town.ledger.start()
-        town.portal.start()
-        agent.until_step(lambda step: step.set_points and not step.faults)
         agent.stop()
         assert not forced.exists()
-
-        assert wattloom_home("leave", agent.folder.path).exit_code == 0
         agent.start()
-        assert (agent.process.wait(PATIENCE_S), forced.exists()) == (2, False)
-        assert "has moved back" in agent.said
+        agent.until(forced.exists)
+    agent.until_step(lambda step: step.set_points and not step.faults)
+    agent.until(forced.exists)
+    agent.stop()
+    assert not forced.exists()
+
+    assert wattloom_home("leave", agent.folder.path).exit_code == 0
+    agent.start()
+    assert (agent.process.wait(PATIENCE_S), forced.exists()) == (2, False)
+    assert "has moved back" in agent.said
+    assert "Traceback" not in agent.said
+
+
+def test_an_agent_outlives_home_assistant_and_a_killed_one_leaves_no_device_forced(town, tmp_path):
+    with running_rig(tmp_path / "rig", packaged=("car",)) as rig:
+
+        def devices(folder):
+            return replace(rig.settings(folder, ("car",)), timeout_s=10)
+
+        rig.house.set(is_plugged_in=True)
+        agent = town.pair("home0002", devices, tick_s=5, car=ALWAYS_THERE)
+        agent.start()
+        agent.until(lambda: rig.house.is_forced, "a set point")
+        agent.kill()
+        eventually(lambda: not rig.house.is_forced, "the release without an agent")
+
+        servers = (rig.broker, rig.home_assistant)
+        for each in servers:
+            each.kill()
+        agent.start()
+        agent.until_step(says("Home Assistant"))
+        for each in servers:
+            each.start()
+        agent.until(lambda: rig.house.is_forced, "a set point after the outage")
+        agent.stop()
+        eventually(lambda: not rig.house.is_forced, "the release")
         assert "Traceback" not in agent.said
+        assert rig.home_assistant.token not in agent.said
