@@ -6,9 +6,12 @@ import socket
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AsyncExitStack, contextmanager
 from dataclasses import replace
+from functools import partial
 from unittest.mock import patch
 
 import pytest
+from jinja2 import FileSystemBytecodeCache
+from werkzeug.security import generate_password_hash
 
 from market.endpoint import Endpoint
 from market.portal.app import create_app
@@ -24,6 +27,8 @@ from market.town.ledger import running_ledger
 from tests.market.replay.days import settled_by, write_days
 
 PASSWORD = "three plain words"
+QUICK_HASH = partial(generate_password_hash, method="scrypt:256:8:1")
+"""For tests that only need somebody signed in: the real cost is a tenth of a second at each use."""
 
 
 def patient_portal():
@@ -93,8 +98,11 @@ def portal(town, tmp_path, monkeypatch):
 
 
 @pytest.fixture
-def app(portal):
-    return create_app(portal)
+def app(portal, tmp_path_factory):
+    made, compiled = create_app(portal), tmp_path_factory.getbasetemp() / "templates"
+    compiled.mkdir(exist_ok=True)
+    made.jinja_env.bytecode_cache = FileSystemBytecodeCache(str(compiled))  # else each test compiles them
+    return made
 
 
 @pytest.fixture
@@ -109,7 +117,8 @@ def sign_in(app, portal):
 
     def sign_in(home, role=Role.HOME):
         name = f"{role}@{home}"
-        portal.accounts.accept(portal.accounts.invite(role, home, now_s=0), name, PASSWORD, now_s=0)
+        with patch("market.portal.people.accounts.generate_password_hash", QUICK_HASH):
+            portal.accounts.accept(portal.accounts.invite(role, home, now_s=0), name, PASSWORD, now_s=0)
         browser = app.test_client()
         assert browser.post("/sign-in", data={"name": name, "password": PASSWORD}).status_code == 303
         return browser
