@@ -37,10 +37,10 @@ services:  ## install the servers and programs that tests run against, such as P
 test: $(STAMP)  ## the usual tests, some minutes
 	$(BIN)/python tools/run_tests.py $(PYTEST_ARGS)
 
-test-long: $(STAMP)  ## the other tests: running networks, tutorials, many repetitions; up to an hour
+test-long: $(STAMP)  ## the slow tests: running networks and agents, tutorials, crashes; up to an hour
 	$(BIN)/python tools/run_tests.py --long $(PYTEST_ARGS)
 
-soak: engine services  ## crash and random tests that run for hours
+soak: engine services  ## longer forms of those tests, which run for hours, and the real OpenADR server
 	@bash tools/install_openadr_server.sh
 	$(BIN)/python -m pytest -m soak --timeout 7200 $(PYTEST_ARGS)
 
