@@ -12,12 +12,11 @@ import pytest
 from msgspec.structs import replace
 
 from market.agents.devices import HomeCar
-from market.agents.grid.pledges import Verdict
+from market.agents.grid.promises import PromiseVerdict
 from market.agents.household import HomeBattery
 from market.agents.store import Reading, Source
 from market.data.curves.quality import Quality
 from market.grid.baselines import FEWEST_DAYS
-from market.local_time import local_time
 from tests.market.at_home.harness import fast_town, wattloom_home
 from tests.market.devices.rig import PATIENCE_S, eventually, running_rig
 
@@ -35,40 +34,6 @@ def says(*words):
 def town(tmp_path_factory):
     with fast_town(tmp_path_factory.mktemp("town"), homes=3, days=5, speed=120, is_behind=True) as town:
         yield town
-
-
-def test_an_agent_weighs_an_event_by_its_baseline_and_the_ledger_has_its_promise(town):
-    home, settings = "home0003", town.town.settings
-    usual = Reading(net_wh=[1_000] * 24, quality=[Quality.MEASURED] * 24)
-    with closing(town.town.records()) as records:
-        for back in range(FEWEST_DAYS):
-            day = town.replayed.first - timedelta(days=2 + back)
-            records.put_readings(settings.slots_of(day).start, {home: usual}, source=Source.METER)
-        town.enrol_grid()
-        town.grid("fund 100 --reference first")
-        town.grid("open evening --service demand-response --price 0.80")
-        town.grid(f"opt-in evening --kw 9 --as {home}")  # more than the battery has
-        agent = town.pair(home, battery=HomeBattery(capacity_kwh=13, power_kw=5))
-        agent.start()
-        before_s = records.last_entry().at_s
-        # Baselines are fixed at the end of a slot; the next one may have been under way already.
-        town.service.until(lambda: records.last_entry().at_s > before_s + 2 * settings.slot_s)
-    day = local_time(agent.until_step().at_s + 12 * 3_600, settings.zone).date()
-    start = f"{day}T18:00"  # at least six hours ahead
-    town.grid(f"announce evening {start} --minutes 60")
-    store = agent.folder.store(agent.folder.settings(), agent.folder.facts())
-
-    def is_promised():
-        plan = store.plans(home).get(home)
-        return [each for each in (plan.pledges if plan else ()) if each.weighed_w == each.power_w > 0]
-
-    [pledge] = agent.until(is_promised, "a weighed promise")
-    assert (pledge.verdict, pledge.baseline_wh) == (Verdict.DEVICES_LIMIT, [1_000])
-    agent.stop()
-    [promise] = json.loads(town.grid(f"event evening {start} --json"))["promises"]
-    assert 500 <= promise["power_w"] <= 5_000
-    assert not (agent.folder.path / "forced").exists()
-    assert "Traceback" not in agent.said
 
 
 def test_an_agent_steers_through_faults_of_portal_and_ledger_and_leaves_no_device_forced(town):
@@ -127,3 +92,38 @@ def test_an_agent_outlives_home_assistant_and_a_killed_one_leaves_no_device_forc
         eventually(lambda: not rig.house.is_forced, "the release")
         assert "Traceback" not in agent.said
         assert rig.home_assistant.token not in agent.said
+
+
+def test_an_agent_weighs_an_event_by_its_baseline_and_the_ledger_has_its_promise(town):
+    home, settings = "home0003", town.town.settings
+    usual = Reading(net_wh=[1_000] * 24, quality=[Quality.MEASURED] * 24)
+    with closing(town.town.records()) as records:
+        for back in range(FEWEST_DAYS):
+            day = town.replayed.first - timedelta(days=2 + back)
+            records.put_readings(settings.slots_of(day).start, {home: usual}, source=Source.METER)
+        town.enrol_grid()
+        town.grid("fund 100 --reference first")
+        town.grid("open evening --service demand-response --price 0.80")
+        town.grid(f"opt-in evening --kw 9 --as {home}")  # more than the battery has
+        agent = town.pair(home, battery=HomeBattery(capacity_kwh=13, power_kw=5))
+        agent.start()
+        # Baselines are fixed at the end of a slot, and the first day's period opens at the noon before it.
+        noon_s = settings.slots_of(town.replayed.first).start - 12 * 3_600
+        for after_s in (records.last_entry().at_s + settings.slot_s, noon_s - 6 * 3_600, noon_s):
+            town.service.until(lambda: records.last_entry().at_s > after_s)  # noqa: B023
+    agent.until_step()
+    start = f"{town.replayed.first}T10:00"
+    town.grid(f"announce evening {start} --minutes 60")
+    store = agent.folder.store(agent.folder.settings(), agent.folder.facts())
+
+    def is_promised():
+        plan = store.plans(home).get(home)
+        return [each for each in (plan.pledges if plan else ()) if each.weighed_w == each.power_w > 0]
+
+    [pledge] = agent.until(is_promised, "a weighed promise")
+    assert (pledge.verdict, pledge.baseline_wh) == (PromiseVerdict.DEVICES_LIMIT, [1_000])
+    agent.stop()
+    [promise] = json.loads(town.grid(f"event evening {start} --json"))["promises"]
+    assert 500 <= promise["power_w"] <= 5_000
+    assert not (agent.folder.path / "forced").exists()
+    assert "Traceback" not in agent.said
