@@ -187,10 +187,6 @@
     Eining: unit
     Kvalitet: quality
     Registreringstidspunkt: ignore, when the value was stored
-  rows:
-    KWH * Forbruk: use
-    KWH * Produksjon: generation
-    KVARH *: ignore, reactive energy
   quality: &elhub_quality
     Målt: measured
     Beregnet: provisional
@@ -205,7 +201,7 @@
   time_zone: Europe/Oslo
   dates: day-first
   unit: kWh
-  columns: {Fra: start, Til: end, KWH * Forbruk: use, KWH * Produksjon: generation, Kvalitet: quality}
+  columns: {Fra: start, Til: end, Kvalitet: quality}
   quality: *elhub_quality
 
 # United States

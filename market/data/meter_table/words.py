@@ -108,7 +108,7 @@ WORDS = (
     (
         Name(directions=GENERATION),
         r"\b(pv|solar|gg|yield)\b|photovolta\w*|genera(tion|ted|cion|da)|erzeug(ung)?|(?<!v)ertrag|opwek\w*"
-        r"|produ(ction|ced|ktion|ctie|zione|ccion|cao)",
+        r"|produ(ction|ced|ktion|ksjon|ctie|zione|ccion|cao)",
     ),
     (
         Name(directions=USE),
@@ -162,7 +162,7 @@ OBIS = re.compile(
 METER_ID = re.compile(
     r"(?<![A-Za-z0-9.,])(?!(?:19|20)\d{6}\b)(?=[A-Z0-9]{7})[A-Z]{0,4}\d{4}[A-Z0-9]*(?![a-z0-9])"
 )
-DATES = re.compile(r"\d{1,4}[./-]\d\d?[./-]\d{2,4}|\d\d?:\d\d(:\d\d)?|\b\d+ ?min\w*")
+DATES = re.compile(r"\d{1,4}[./-]\d\d?[./-]\d{2,4}|\d\d?:\d\d(:\d\d)?|\b\d+ ?min\w*|(?<=^KWH )(15|60)\b")
 SIGNS = {"A+": " a plus ", "A-": " a minus ", "€": " eur ", "$": " usd ", "£": " gbp ", "%": " percent "}
 
 

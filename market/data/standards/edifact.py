@@ -15,7 +15,7 @@ from pydifact import Characters, Parser, Tokenizer
 from market.data.curves.recording import Recording
 from market.data.tables import table
 
-START = re.compile(r"\s*(?:UNA(?P<signs>[^\w\s]{2}.{4})\s*UN[BH]|UN[BH]\+)")
+START = re.compile(r"\s*(?:UNA(?P<signs>[^\w\s]{2}[.,][^\w\n][ *^]?[^\w\s])|UN[BH]\+)")
 DEFAULT_SIGNS = ":+.? '"
 """Separators of components and elements, decimal mark, release character, a reserved one, terminator."""
 PADDING = " \t\0\x1a\ufeff\xef\xbb\xbf"
@@ -50,7 +50,11 @@ def decoder_for(start: bytes) -> codecs.IncrementalDecoder:
 def signs_of(start: str) -> str | None:
     """Return the service characters of a text that begins so; None if it is not EDIFACT."""
     found = START.match(start)
-    return None if found is None else found["signs"] or DEFAULT_SIGNS
+    if found is None:
+        return None
+    signs = found["signs"] or DEFAULT_SIGNS
+    signs = f"{signs[:4]} {signs[-1]}"  # editors drop the reserved blank
+    return signs if len({signs[at] for at in (0, 1, 3, 5)}) == 4 else None
 
 
 def segment_texts(recording: Recording, stream: IO[bytes], signs: str) -> Iterator[tuple[int, list[str]]]:
@@ -66,9 +70,10 @@ def segment_texts(recording: Recording, stream: IO[bytes], signs: str) -> Iterat
     while data:
         if (size := size + len(data)) > table.MAX_BYTES:
             raise table.too_long(recording.file, table.MAX_BYTES)
-        text = rest + decoder.decode(data)
-        for line_end in {"\r", "\n"} - {end}:  # some senders break lines at a fixed width, within segments
-            text = text.replace(line_end, "")
+        # Some senders break lines at a fixed width, within segments.
+        text = rest + decoder.decode(data).replace("\r", "").replace("\n", "")
+        if number == 1:  # without its reserved blank, UNA would release its own terminator
+            text = text.replace(f"UNA{signs[:4]}{end}", f"UNA{signs}", 1)
         texts = text.split(end)
         if release and release + end in text:
             texts = _rejoined(texts, release, end)

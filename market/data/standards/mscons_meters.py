@@ -30,6 +30,7 @@ OBIS = re.compile(
 )
 DIRECTIONS = {1: Channel.LOAD, 2: Channel.PV}
 ENERGY_KINDS, MEAN_POWER, COUNTER = (9, 10, 29), 5, 8
+MAX_REGISTERS = 20
 
 
 class Register(NamedTuple):
@@ -109,12 +110,17 @@ def join_curves(recording: Recording, meter: str, curves: Sequence[Curve]) -> Jo
     steps_s = np.flatnonzero(np.bincount(lengths_s)).tolist()
     fine_s, step_s = math.gcd(*steps_s), math.lcm(*steps_s)
     first_s, end_s = int(starts_s.min()) // step_s * step_s, (int(starts_s.max()) // step_s + 1) * step_s
-    if (end_s - first_s) // step_s > max(MOST_SPARSE * starts_s.size, 100_000):
+    if (end_s - first_s) // fine_s > max(MOST_SPARSE * starts_s.size, 100_000):
         line = int(np.concatenate([each.values.flow.lines for each in curves])[starts_s.argmax()])
         raise recording.fail(line, "QTY", f"is far away from other values of {meter}", AGAIN)
     grid, by_register = range(first_s, end_s, fine_s), dict[Register, list[Curve]]()
     for curve in sorted(curves, key=lambda each: each.version_s):
         by_register.setdefault(curve.register, []).append(curve)
+    if len(by_register) > MAX_REGISTERS:
+        problem = f"{meter} has more than {MAX_REGISTERS} OBIS codes of one direction"
+        raise recording.fail(
+            curves[0].message.line, "PIA", problem, "ask for one load curve of each direction"
+        )
     whole, corrected = Flow.blank(len(grid)), np.zeros(len(grid), dtype=bool)
     for rank in sorted({each.rank for each in by_register}):
         tariffs = dict[int, Flow]()

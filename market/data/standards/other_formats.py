@@ -27,6 +27,7 @@ BY_START = {
     r"ZHV\|\w*\|D0\d{3}": "a British DTC data flow",
     r"\s*/[A-Za-z]{3}\d.*\s+\d-\d:\d+\.\d+\.\d+\(": "a meter's P1 telegram (DSMR)",
     r"\s*:20:.*\s+:2[15]:": "a bank statement (MT940)",
+    r"(?s).*UNH\+\w+\+[A-Z]{6}:\w+:": "EDIFACT with other text or a faulty header before its first message",
 }
 BY_XML = {
     r"^ConsumptionRecord ": "Austria's ConsumptionRecord (CR_MSG)",

@@ -6,6 +6,7 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from market.data.meter_file import read_meter_file
+from market.data.tables.table import Unclear
 
 OSLO, FIRST = ZoneInfo("Europe/Oslo"), datetime(2026, 10, 24, 22, tzinfo=UTC)
 """The day has 25 hours."""
@@ -49,3 +50,13 @@ def test_the_older_form_has_a_column_for_each_direction_and_local_times(tmp_path
     home = read(tmp_path, lines)
     assert (home.load.values.tolist(), home.pv.values.tolist()) == (USE, GENERATION)
     assert set(home.load.qualities) == {3}
+
+
+def test_hours_beside_their_own_quarter_hours_are_not_added(tmp_path):
+    lines = ["Fra;Til;Målenavn;Volum;Enhet"]
+    for minutes in (60, 15):
+        for at in range(25 * 60 // minutes):
+            start, end = (each.isoformat() for each in times(at, minutes))
+            lines.append(f"{start};{end};KWH {minutes} Forbruk;0,{at % 3 + 1};kWh")
+    with pytest.raises(Unclear, match="has the same direction and times as"):
+        read(tmp_path, lines)

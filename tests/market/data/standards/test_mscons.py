@@ -4,6 +4,7 @@ import gzip
 import io
 import textwrap
 import zipfile
+from contextlib import suppress
 from datetime import UTC, date, datetime, timedelta
 from pathlib import Path
 from zoneinfo import ZoneInfo
@@ -80,6 +81,7 @@ def test_each_metering_point_is_a_home_with_both_directions(read):
     [
         PLAIN.replace("'", "'\r\n"),
         "\n".join(textwrap.wrap(PLAIN.replace(" ", "_"), 80, break_on_hyphens=False)).replace("_", " "),
+        PLAIN.replace("? '", "?'"),
         PLAIN.removeprefix("UNA:+.? '"),
         PLAIN[PLAIN.index("UNH") : PLAIN.index("UNZ")],
         PLAIN.replace("UNA:+.", "UNA:+,").replace(":0.", ":0,").replace(":1.5'", ":1,5'"),
@@ -219,6 +221,7 @@ def test_a_cancelled_message_does_not_count(read):
         ([item([1]), item([2])], "repeats an interval"),
         ([item([1]), item([2], "1-2?:1.29.0")], "has two curves"),
         ([item([1]), values([1], first=MIDNIGHT.replace(year=2062))], "is far away"),
+        ([item([1], f"1-1?:1.29.{tariff}") for tariff in range(21)], "more than 20 OBIS codes"),
     ],
 )
 def test_a_faulty_meter_is_left_out_and_the_others_count(read, items, problem):
@@ -238,6 +241,7 @@ def test_a_faulty_meter_is_left_out_and_the_others_count(read, items, problem):
         (PLAIN.replace("++TL", "++TL++++1"), "is marked as a test"),
         (PLAIN.replace(f"LOC+172+{METER}", "LOC+172"), "no LOC names the meter"),
         (PLAIN.replace("UNS+D", "FTX+" + "x" * 10_000), "segment of over 10,000 characters"),
+        (f"Load curves of May\n{PLAIN}", "is EDIFACT with other text"),
         (PLAIN + "QTY+220:1'", "stands outside of any message"),
         (PLAIN.replace("LOC+172", "LOC+Z04"), "a profile or a sum"),
         (single(item(NUMBERS, "7-20?:99.33.17")), "MSCONS without load curves .*not electricity"),
@@ -287,6 +291,14 @@ def test_cutting_in_bulk_gives_the_segments_that_the_library_finds(bodies):
             segment_texts(Recording(Path("a"), Answers()), io.BytesIO(text.encode()), DEFAULT_SIGNS)
         )
     assert [parse_segment(each, DEFAULT_SIGNS).elements for _, texts in blocks for each in texts] == wanted
+
+
+@given(st.integers(0, len(PLAIN)), st.integers(0, 30), st.text("'+:?.,- 09AU\n\0", max_size=3))
+def test_a_damaged_file_is_read_or_refused_but_never_crashes(tmp_path_factory, at, lost, gained):
+    file = tmp_path_factory.getbasetemp() / "damaged.txt"
+    file.write_text(PLAIN[:at] + gained + PLAIN[at + lost :])
+    with suppress(DataError):
+        assert read_meter_file(file, leave_out_faults=True).homes
 
 
 @given(
