@@ -28,10 +28,10 @@ FEWEST_DAYS: Final = 3
 OLDEST_DAYS: Final = 35
 
 HABIT_DAYS: Final = 14
-"""Number of days in a home's mean day. Its first baseline with that many days sets its habit."""
+"""Number of recent days averaged for a home's mean day; its first baseline with as many sets its habit."""
 
 FEW_DAYS: Final = 5
-"""Threshold of days for a high draw: below it the highest counts, else the second highest."""
+"""With fewer days than this, a slot's high draw is its highest value; else its second highest."""
 
 SATURDAY: Final = 5
 
@@ -69,7 +69,7 @@ class Baseline(Record, frozen=True, kw_only=True):
 
     @property
     def digest(self) -> str:
-        """The hash that binds the utility to it."""
+        """The salted hash of the baseline, which commits the utility to it."""
         profiles = (self.workday, self.weekend)
         numbers = [wh for each in profiles for wh in (each.import_wh, *each.usual_wh)]
         if more := [wh for each in profiles for wh in (*each.high_wh, *each.habit_wh)]:
@@ -144,7 +144,7 @@ def _with_habit(made: Baseline, workday_wh: list[int], weekend_wh: list[int], da
 
 
 def _profile(days: Mapping[int, Sequence[int]], called: Container[int], slot_s: int) -> DayProfile:
-    """Return the usual day; a slot that was called on every day is as the one before it."""
+    """Compute each slot's usual and high draw without called slots; if none is left, repeat the last."""
     usual_wh, high_wh, drawn_wh = [], [], [0]
     for place in range(DAY_S // slot_s):
         free = [row[place] for start_s, row in days.items() if start_s + place * slot_s not in called]

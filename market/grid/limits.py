@@ -13,7 +13,7 @@ NO_LIMITS = DayLimits(groups=[])
 
 
 def window_of(start_s: int, end_s: int, import_kw: str | None, export_kw: str | None) -> Window:
-    """Return the limits of a time as they were typed, in kW; raise `GridError`."""
+    """Parse import and export limits, typed in kW, into a time window in W; raise `GridError`."""
     if end_s <= start_s:
         raise GridError("the limit must end after its start")
     import_w, export_w = (
@@ -24,7 +24,7 @@ def window_of(start_s: int, end_s: int, import_kw: str | None, export_kw: str | 
 
 
 async def set_group(client: LedgerClient, organisation: str, group: str, homes: Sequence[str]) -> Group:
-    """Name a group's homes, with or without their organisation; none removes it. Raise `GridError`."""
+    """Set a group's homes on the ledger, by name or party id; an empty list removes it. Raise `GridError`."""
     parties = sorted({home if "." in home else f"{organisation}.{home}" for home in homes})
     request = parsing.checked(SetGroup(organisation=organisation, group=group, homes=parties))
     return (await client.submit("transactive:set_group", request, Group)).result

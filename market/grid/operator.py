@@ -85,7 +85,7 @@ async def pay_in(bank: LedgerClient, payment: Amount) -> bool:
 
 
 async def pay_out(bank: LedgerClient, payment: Amount) -> bool:
-    """Debit what is paid back to it, as the settlement agent; tell whether the reference was new.
+    """Debit a refund from a grid operator's account, as the settlement agent; tell whether it was new.
 
     Raises `GridError` if less is free.
     """
@@ -143,14 +143,14 @@ async def announce(client: LedgerClient, ref: EventRef, duration_s: int, *, want
 
 
 async def cancel(client: LedgerClient, ref: EventRef) -> None:
-    """Cancel an event whose gate is open."""
+    """Cancel an event before its gate closure, while its promises are not yet firm."""
     await client.submit("services:cancel", ref, Record)
 
 
 async def call(
     client: LedgerClient, ref: EventRef, *, start_s: int = 0, duration_s: int = 0, is_test: bool = False
 ) -> GridEvent:
-    """Call an event's reserve: from the next slot and for as long as it allows, unless both are given."""
+    """Activate an event's reserve; by default from the next slot, for as long as the terms allow."""
     request = CallReserve(event=ref, start_s=start_s, duration_s=duration_s, is_test=is_test)
     await _once(client, "services:call", request, GridEvent)
     return await read_event(client, ref)
@@ -167,7 +167,7 @@ async def read_board(client: LedgerClient, organisation: str) -> Board:
 
 
 async def read_event(client: LedgerClient, ref: EventRef) -> GridEvent:
-    """Return an event."""
+    """Read a grid event from the ledger."""
     return await client.evaluate("services:read_event", ref, whole(GridEvent))
 
 

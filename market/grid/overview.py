@@ -45,7 +45,7 @@ class GridOverview(msgspec.Struct, frozen=True, kw_only=True):
 async def read_overview(
     client: LedgerClient, organisation: str, *, at_s: int, days: int = SHOWN_DAYS
 ) -> GridOverview:
-    """Return the overview at the ledger's time; as any member."""
+    """Read the open programmes, and the events from `days` before `at_s` on; as any member."""
     board = await read_board(client, organisation)
     events = [each async for each in list_events(client, organisation, from_s=at_s - days * DAY_S)]
     return GridOverview(

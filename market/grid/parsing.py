@@ -40,7 +40,7 @@ def moment_s(field: str, text: str, zone: tzinfo | None) -> int:
 
 
 def time_text(at_s: int, zone: tzinfo | None) -> str:
-    """Write a time as `moment_s` reads it."""
+    """Format Unix seconds as ISO 8601 with a UTC offset, which `moment_s` can parse."""
     return datetime.fromtimestamp(at_s, zone or UTC).isoformat(timespec="minutes")
 
 
@@ -58,17 +58,17 @@ def scaled(field: str, text: str, factor: int, *, most: int) -> int:
 
 
 def price_nano_per_wh(field: str, per_kwh: str) -> int:
-    """Read a price per kWh, such as 0.50."""
+    """Parse a price per kWh, such as 0.50, into nano per Wh; raise `GridError`."""
     return scaled(field, per_kwh, NANO // WH_PER_KWH, most=100)
 
 
 def power_w(field: str, kw: str) -> int:
-    """Read a power in kW, such as 2.5."""
+    """Parse a power in kW, such as 2.5, into W; raise `GridError`."""
     return scaled(field, kw, WH_PER_KWH, most=10**6)
 
 
 def checked(record: R) -> R:
-    """Return a record that is within the ledger's bounds; raise `GridError` with the field that is not."""
+    """Validate a record against the ledger's bounds and return it; raise `GridError`, naming the field."""
     try:
         return msgspec.convert(msgspec.to_builtins(record), type(record))
     except msgspec.ValidationError as error:

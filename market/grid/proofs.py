@@ -18,7 +18,7 @@ def make_proof(
     metered_wh: Mapping[str, Sequence[int]],
     zone: tzinfo,
 ) -> Prove:
-    """Return an event's proof.
+    """Compute each home's delivered energy in an event, and the total relief, for `services:prove`.
 
     Homes are paid only for the relief that their meters show together, so load that moves from one to
     another earns nothing, unless it is within what the others ordinarily draw. Homes that skip count too.

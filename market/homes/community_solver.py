@@ -28,7 +28,7 @@ class CommunitySolver:
     """
 
     uses_batches: ClassVar[bool] = True
-    """A process with one home turns this off: PIQP is quick enough for it, and needs no numba in memory."""
+    """Whether to use the numba batch solver; a process with one home uses PIQP instead, to save memory."""
 
     def __init__(self, solvers: Sequence[HomeSolver]) -> None:
         self.homes = tuple(solver.home for solver in solvers)
@@ -42,7 +42,7 @@ class CommunitySolver:
 
     @classmethod
     def of(cls, homes: Sequence[Home]) -> "CommunitySolver":
-        """Return a solver for homes whose own solvers have not been set up yet."""
+        """Build a community solver, with a new `HomeSolver` for each home."""
         return cls([HomeSolver(home) for home in homes])
 
     @property
@@ -85,7 +85,7 @@ class CommunitySolver:
         return [plan() for plan in self._plans(np.zeros(self.shape))]
 
     def keep(self, trade_kwh: FloatArray, *, exact: bool = True) -> list[Schedule | None]:
-        """Return each home's cheapest plan that keeps its trade, (N, T); None for a home that cannot.
+        """Return each home's cheapest schedule for a fixed trade, (N, T); None where that is infeasible.
 
         Unless `exact`, plans are good to about a Wh, which takes less than half the time.
         """

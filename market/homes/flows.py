@@ -65,7 +65,7 @@ class _Solution(NamedTuple):
 
 
 class FlowSolver:
-    """N homes of T slots; a decision is a row of 2 T numbers: the trade, then the flow."""
+    """Solves N homes for trades and meter flows; a home's decision is T trades followed by T flows."""
 
     def __init__(self, homes: Sequence[Home]) -> None:
         self.homes, self._slots = tuple(homes), homes[0].slots
@@ -117,7 +117,7 @@ class FlowSolver:
         return self._together(limits, penalty_per_kwh)[0]
 
     def schedules_together(self) -> list[Schedule]:
-        """Return what each home does in the cheapest plan without limits; raise as `solve_together`."""
+        """Return each home's schedule in the joint optimum without grid limits; raise `SolveFailed`."""
         variables = self._together([], 0.0)[1]
         return [solver.schedule(own) for solver, own in zip(self._solvers, variables, strict=True)]
 
@@ -175,7 +175,7 @@ def _sum_of(columns: npt.NDArray[np.int64], size: int) -> sp.csr_matrix:
 
 
 def _least_trade(solver: HomeSolver) -> FloatArray:
-    """Return a home's plan alone; one that needs more than its connection gives buys that from neighbours."""
+    """Return a home's optimal variables without trade, except purchases beyond its connection limit."""
     program = solver.program
     lower, dear = program.lower.copy(), np.zeros(program.c.size)
     lower[solver.trade], dear[solver.trade] = 0.0, 10 * np.abs(program.c).max()

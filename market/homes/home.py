@@ -76,7 +76,7 @@ class SlotTariff:
         return checks.per_slot(self.neighbour_charge_per_kwh, slots)
 
     def peak_draw(self, grid_kwh: Any, trade_kwh: Any) -> Any:  # noqa: ANN401 - series, or cvxpy's expressions
-        """Return the draw whose highest is the peak, (T,), kWh per slot."""
+        """Return the energy per slot on which the peak charge is based, (T,): the meter's or the grid's."""
         return grid_kwh + trade_kwh if self.peak_at_meter else grid_kwh
 
     def feed_in_prices(self, slots: int) -> checks.FloatArray:
@@ -177,7 +177,7 @@ class Home:
         )
 
     def grid_prices(self) -> checks.FloatArray:
-        """Return what a kWh from the grid costs, the peak apart, (T,), $/kWh: a reward forgone is a cost."""
+        """Return the price of grid energy, (T,), $/kWh, with any lost reward but without the peak charge."""
         prices = self.tariff.energy_prices(self.slots)
         return prices if self.demand_response is None else prices + self.demand_response.reward_per_kwh
 

@@ -24,7 +24,7 @@ BATCH = 100
 
 
 def is_fixed(home: Home) -> bool:
-    """Tell whether a home has nothing to steer, and a tariff under which its slots are independent.
+    """Tell whether a home has no flexible device, and a tariff under which its slots are independent.
 
     A peak at the meter is the same under every trade that the home can want.
     """
@@ -57,7 +57,7 @@ def _surplus_prices(home: Home) -> FloatArray:
 
 
 class FixedHomes:
-    """N homes of which `is_fixed` holds; all arrays are (N, T).
+    """Solves N inflexible homes (see `is_fixed`) in closed form; all arrays are (N, T).
 
     Attributes
     ----------
@@ -92,7 +92,7 @@ class FixedHomes:
 
 
 class ManyHomes:
-    """N homes of T slots, of any devices, in the order given. Not for use by several threads.
+    """Solves N homes of T slots: inflexible ones in closed form, others by solver. Not thread-safe.
 
     Attributes
     ----------
@@ -108,7 +108,7 @@ class ManyHomes:
         self._is_settled = False
 
     def hold(self, trade_kwh: FloatArray, flow_kwh: FloatArray, *, but: int) -> None:
-        """Fix homes to a plan (N, T), whatever the prices; call this before any answer.
+        """Freeze homes' trades and flows at a plan (N, T), whatever the prices; call this before any solve.
 
         The fixed homes and `but` of the others, taken evenly, go on answering prices; with zero nobody does.
         """

@@ -211,7 +211,7 @@ def sun_of(home: Home) -> FloatArray:
 
 
 def is_number(value: object) -> bool:
-    """Tell whether homes may share a compiled problem that differ in this value of their data."""
+    """Tell whether a value is a number or array, and so becomes a parameter of a compiled problem."""
     return isinstance(value, int | float | np.ndarray) and not isinstance(value, bool)
 
 

@@ -67,7 +67,7 @@ class OwnSun:
 
 
 def own_sun_wh(slots: Iterable[tuple[int, int, int, int]], *, efficiency: float, start_wh: int = 0) -> int:
-    """Return the account of `OwnSun` after slots that are over.
+    """Return the stored energy that came from the home's own PV after some slots, Wh; see `OwnSun`.
 
     Parameters
     ----------

@@ -108,7 +108,7 @@ class CompiledModel:
         self._read(compiled)
 
     def program(self, data: Sequence[Data]) -> QuadraticProgram:
-        """Return the programme of the home with this data."""
+        """Fill a home's parameters into the compiled problem, and return its quadratic programme."""
         numbers = np.ones(self._affine.shape[1])  # the last one stands for what is the same for all homes
         for part, name, at in self._places:
             numbers[at] = data[part][name]
@@ -121,7 +121,7 @@ class CompiledModel:
         return QuadraticProgram(**matrices, c=c, b=b, h=h, lower=lower, upper=upper)
 
     def schedule(self, home: Home, data: Sequence[Data], z: FloatArray) -> Schedule:
-        """Return the plan that is the solution z of the home with this data."""
+        """Convert the solution vector `z` of a home's programme into its `Schedule`."""
         with self._lock:
             self._hold(data)
             for variable, at in self._variables:
@@ -134,7 +134,7 @@ class CompiledModel:
                 parameter.save_value(np.asarray(known[name], dtype=np.float64))
 
     def _read(self, compiled: ParamConeProg) -> None:
-        """Read how the programme follows from the numbers.
+        """Extract from cvxpy's compiled problem the affine map from parameters to the programme's entries.
 
         cvxpy's constraints are K z + k = 0, then K z + k >= 0. Its tensors have a row for each entry of
         (K k), column by column, and a column for each number; the last one is constant.

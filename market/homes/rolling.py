@@ -57,7 +57,7 @@ class RollingStep:
     plan: CoordinatedPlan
 
     def costs(self) -> FloatArray:
-        """Return what the kept slots cost each home, (N,), $: theirs, and the rise of the peak in them.
+        """Return each home's cost of the kept slots, (N,), $, including the rise of its peak charge.
 
         Over the turns these add up to the cost of the whole period.
         """
@@ -90,7 +90,7 @@ def roll(forecast: Forecast, coordinate: Coordinate, *, steps: int, turns: int) 
 
 
 def carried(home: Home, schedule: Schedule, steps: int, forecast: Home) -> Home:
-    """Return `forecast`, the home over the slots that begin `steps` later, in the state that it is then in.
+    """Return `forecast`, which begins `steps` slots later, with the states that the schedule has reached.
 
     Carried are indoor temperatures, levels, what begun windows and stays still need, and the peak so far.
 

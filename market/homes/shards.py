@@ -67,7 +67,7 @@ def plan_in_shards(
 
 
 class _Room:
-    """The room under G limits; `flow_kwh` (N, T) has the plans made so far, and else the usual flows."""
+    """Tracks the headroom under G grid limits; `flow_kwh` (N, T) has planned flows, or else usual ones."""
 
     def __init__(self, homes: ManyHomes, limits: Sequence[SharedLimit], usual_kwh: FloatArray) -> None:
         self.flow_kwh, self._limits = usual_kwh.copy(), limits
@@ -94,7 +94,7 @@ class _Room:
         return found
 
     def take(self, rows: list[int], flow_kwh: FloatArray, prices_per_kwh: FloatArray | None = None) -> None:
-        """Note a shard's flows, and its congestion prices (G, T)."""
+        """Deduct a shard's planned flows from the headroom, and record its congestion prices (G, T)."""
         inside = self.inside[:, rows]
         self._total_kwh += inside @ (flow_kwh - self.flow_kwh[rows])
         self._waiting -= inside.sum(axis=1)
@@ -143,13 +143,13 @@ class _Pools:
         ]
 
     def take(self, trade_kwh: FloatArray) -> None:
-        """Note the trades (2, T) of the homes that `share` has returned."""
+        """Deduct the trades (2, T) of the two pooled homes from the demand and surplus that are left."""
         if len(trade_kwh):
             self._left_kwh = self._left_kwh - np.clip([trade_kwh[0], -trade_kwh[1]], 0.0, self._offered_kwh)
             self._traded_kwh += trade_kwh.sum(axis=0)
 
     def bounded(self, price_per_kwh: FloatArray) -> FloatArray:
-        """Return prices no lower than those at which homes buy in order to feed their own sun in.
+        """Raise prices to the floor below which homes would buy energy in order to feed in their own PV.
 
         Nothing else bounds the price of a slot in which nobody needs energy.
         """
@@ -157,7 +157,7 @@ class _Pools:
         return np.maximum(price_per_kwh, floors.min(axis=0)) if len(floors) else price_per_kwh
 
     def trades_kwh(self) -> FloatArray:
-        """Return each home's trade: one part of every need or spare energy, and an even part of the rest."""
+        """Split the pools' trades among the inflexible homes: pro rata, and any remainder evenly."""
         whole_kwh = self._wanted_kwh.sum(axis=1)
         served = np.divide(whole_kwh - self._left_kwh, whole_kwh, out=0 * whole_kwh, where=whole_kwh > 0)
         bought_kwh, sold_kwh = self._wanted_kwh * served[:, None, :]

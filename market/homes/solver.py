@@ -162,7 +162,7 @@ class HomeSolver:
 
     @cached_property
     def standard(self) -> StandardForm:
-        """The home's programme for batches."""
+        """The home's programme in the standard form of the batch solver."""
         return standardise(self.program, self.trade)
 
     @cached_property
@@ -201,7 +201,7 @@ class HomeSolver:
     def solve_exchange_otherwise(
         self, price_per_kwh: FloatArray, anchor_kwh: FloatArray, rho: float
     ) -> FloatArray:
-        """Return or raise as `solve_exchange`, by PIQP or Clarabel.
+        """Solve the problem of `solve_exchange` without the batch solver: by PIQP, or else by Clarabel.
 
         Source: Schwan, Jiang, Kuhn, Jones: PIQP, IEEE CDC 2023; Goulart and Chen: Clarabel, 2024.
         """
@@ -248,7 +248,7 @@ class HomeSolver:
         return self.schedule(plan) if proven else self.solve_fixed_otherwise(trade_kwh)
 
     def solve_fixed_otherwise(self, trade_kwh: FloatArray) -> Schedule:
-        """Return or raise as `solve_fixed`, by PIQP or Clarabel.
+        """Solve the problem of `solve_fixed` without the batch solver: by PIQP, or else by Clarabel.
 
         A trade that leaves a home no choice, such as the sale of all its sun, is one for PIQP.
         """
@@ -259,7 +259,7 @@ class HomeSolver:
         return self._stated.schedule()
 
     def keeping(self, trade_kwh: FloatArray) -> StandardForm:
-        """Return the programme for batches in which the trade (T,) is agreed."""
+        """Return the home's programme with its trade (T,) fixed, in the batch solver's standard form."""
         lower, upper = self.program.lower.copy(), self.program.upper.copy()
         lower[self.trade] = upper[self.trade] = trade_kwh
         return standardise(replace(self.program, lower=lower, upper=upper), self.trade)
@@ -279,7 +279,7 @@ def set_up_piqp(
     extra_weights: FloatArray | float = 0.0,
     extra_linear: FloatArray | float = 0.0,
 ) -> piqp.SparseSolver:
-    """Return PIQP holding the programme, with more on the diagonal of P and in c."""
+    """Set up a PIQP solver for a programme, adding `extra_weights` to P's diagonal, `extra_linear` to c."""
     solver = piqp.SparseSolver()
     for name in ("eps_abs", "eps_rel", "eps_duality_gap_abs", "eps_duality_gap_rel"):
         setattr(solver.settings, name, PIQP_TOLERANCE)

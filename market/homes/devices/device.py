@@ -73,7 +73,7 @@ class DeviceModel:
 
 
 class Device(Protocol):
-    """A record of one device's data that can state its part of the home's problem."""
+    """The interface of a device: a record of its data that builds its part of the home's problem."""
 
     @property
     def name(self) -> str:
@@ -83,14 +83,14 @@ class Device(Protocol):
         """Raise `BadHome` unless the device can be planned in this setting: lengths, windows, prices."""
 
     def data(self, setting: HomeSetting, /) -> Data:
-        """Return all that `state` needs to know of this device."""
+        """Return the device's parameters, from which `state` builds its model."""
 
     @staticmethod
     def state(setting: HomeSetting, data: Data, /) -> DeviceModel:
-        """Return fresh variables, constraints and cost of a device with this data in cvxpy."""
+        """Build the device's cvxpy variables, constraints and cost from its parameters."""
 
     def carried(self, steps: int, planned: Series, forecast: Self, /) -> Self:
-        """Return `forecast`, this device over the slots that begin `steps` later, in the state it is in then.
+        """Return `forecast`, which begins `steps` slots later, with the state that the plan has reached.
 
         `planned` holds this device's series of a schedule.
         """
@@ -102,7 +102,7 @@ def before(series: cp.Expression, start: cp.Expression | float) -> cp.Expression
 
 
 def spread(values: cp.Expression, at: npt.NDArray[np.intp], slots: int) -> cp.Expression:
-    """Return `values` (k,) standing in the slots `at` (k,) of a series (T,) that is zero elsewhere."""
+    """Scatter `values` (k,) into the slots `at` (k,) of a series (T,) that is zero elsewhere."""
     standing = (np.ones(at.size), (at, np.arange(at.size)))
     return sp.csr_matrix(standing, shape=(slots, at.size)) @ values
 
@@ -114,7 +114,7 @@ def slots_of(spans: Sequence[tuple[int, int]]) -> npt.NDArray[np.intp]:
 
 
 def span_ranges(spans: Sequence[tuple[int, int]]) -> list[slice]:
-    """Return where each span first..end stands in `slots_of`."""
+    """Return each span's slice in the array that `slots_of` returns."""
     ends = [0, *accumulate(end - first for first, end in spans)]
     return [slice(first, end) for first, end in pairwise(ends)]
 

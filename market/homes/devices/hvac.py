@@ -88,7 +88,7 @@ class Hvac:
         return 1.0 - share if self.discretisation == "euler" else float(np.exp(-share))
 
     def data(self, setting: HomeSetting, /) -> Data:
-        """Return the data of the dynamics in the deviation D from T_ref, of the comfort band and its cost."""
+        """Return the parameters of the room's dynamics, comfort band and costs, relative to T_ref."""
         h, a = setting.slot_h, self.decay(setting.slot_h)
         drift_k = (1.0 - a) * (self.outdoor_c - self.reference_c)
         drift_k[0] += a * (self.start_c - self.reference_c)
@@ -113,7 +113,7 @@ class Hvac:
 
     @staticmethod
     def state(setting: HomeSetting, data: Data, /) -> DeviceModel:
-        """Return the room's dynamics, soft comfort and discomfort cost."""
+        """Build the cvxpy model of the room: thermal dynamics, soft comfort band and discomfort cost."""
         heat, cool = (
             cp.Variable(setting.slots)
             if data["mode"] in ("both", does)
@@ -145,5 +145,5 @@ class Hvac:
         )
 
     def carried(self, steps: int, planned: Series, forecast: "Hvac", /) -> "Hvac":
-        """Return the forecast's room, as warm as the plan has made it."""
+        """Return `forecast`, starting at the indoor temperature planned after `steps` slots."""
         return replace(forecast, start_c=float(planned["indoor_c"][steps - 1]))

@@ -44,12 +44,12 @@ class MustRun:
         checks.length("load_kwh", self.load_kwh, setting.slots)
 
     def data(self, _setting: HomeSetting, /) -> Data:
-        """Return the load."""
+        """Return the model's one parameter: the load per slot, kWh."""
         return {"load_kwh": self.load_kwh}
 
     @staticmethod
     def state(_setting: HomeSetting, data: Data, /) -> DeviceModel:
-        """Return a constant demand: nothing to decide."""
+        """Build the model of a fixed demand, which has no variables."""
         return DeviceModel(net_demand_kwh=data["load_kwh"], series={"load_kwh": data["load_kwh"]})
 
     def carried(self, _steps: int, _planned: Series, forecast: "MustRun", /) -> "MustRun":
@@ -118,7 +118,7 @@ class Shiftable:
             checks.length("preferred_kwh", self.preferred_kwh, setting.slots)
 
     def data(self, setting: HomeSetting, /) -> Data:
-        """Return the data of the windows that need energy, and of the discomfort."""
+        """Return the model's parameters: windows that need energy, power limit, and discomfort."""
         windows = [window for window in self.windows if window.energy_kwh > TOLERANCE_KWH]
         needs_kwh = [min(window.energy_kwh, self._most_kwh(window, setting)) for window in windows]
         data: dict[str, object] = {
@@ -133,7 +133,7 @@ class Shiftable:
 
     @staticmethod
     def state(setting: HomeSetting, data: Data, /) -> DeviceModel:
-        """Return the use within the windows, each window's energy, and the discomfort of moving it."""
+        """Build the cvxpy model of the appliance: its use in each window, and the discomfort of shifting."""
         if not data["windows"]:
             nothing = cp.Constant(np.zeros(setting.slots))
             return DeviceModel(net_demand_kwh=nothing, series={"used_kwh": nothing})
@@ -150,7 +150,7 @@ class Shiftable:
         return DeviceModel(demand, constraints, cost, series={"used_kwh": demand})
 
     def carried(self, steps: int, planned: Series, forecast: "Shiftable", /) -> "Shiftable":
-        """Return the forecast's appliance with what begun windows still owe, before its own windows."""
+        """Return `forecast` with the windows still open after `steps` slots, and their remaining energy."""
         used_kwh = planned["used_kwh"]
         owed = (
             ApplianceWindow(
@@ -194,12 +194,12 @@ class Renewable:
         checks.length("available_kwh", self.available_kwh, setting.slots)
 
     def data(self, _setting: HomeSetting, /) -> Data:
-        """Return the yield."""
+        """Return the model's parameters: the yield per slot, and whether it can be curtailed."""
         return {"available_kwh": self.available_kwh, "curtailable": self.curtailable}
 
     @staticmethod
     def state(setting: HomeSetting, data: Data, /) -> DeviceModel:
-        """Return what is used and, where the tariff has a feed-in price, what is fed in."""
+        """Build the cvxpy model that splits the yield into use and, if the tariff allows it, feed-in."""
         used = cp.Variable(setting.slots)
         if not setting.feed_in:
             bounds = [used >= 0, used <= data["available_kwh"]]

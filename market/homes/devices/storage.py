@@ -135,7 +135,7 @@ class Battery:
             )
 
     def data(self, setting: HomeSetting, /) -> Data:
-        """Return the data of the level's dynamics and bounds, of wear and, where it is paid for, reserve."""
+        """Return the model's parameters: levels, power, efficiencies, wear, and any paid reserve."""
         data: dict[str, float | checks.FloatArray] = {
             "start_kwh": self.start_share * self.capacity_kwh,
             "end_kwh": min(self.target_share * self.capacity_kwh, self._most_kwh(setting)),
@@ -161,7 +161,7 @@ class Battery:
 
     @staticmethod
     def state(setting: HomeSetting, data: Data, /) -> DeviceModel:
-        """Return the level's dynamics, its bounds, wear and, where it is paid for, reserve."""
+        """Build the cvxpy model of the battery: level dynamics, bounds, wear, and any paid reserve."""
         charge, discharge, level = (cp.Variable(setting.slots) for _ in range(3))
         constraints = [
             fills(level, before(level, data["start_kwh"]), charge, discharge, data),
@@ -195,7 +195,7 @@ class Battery:
         )
 
     def carried(self, steps: int, planned: Series, forecast: "Battery", /) -> "Battery":
-        """Return the forecast's battery, begun at the planned level and with this one's end."""
+        """Return `forecast`, starting at the level planned after `steps` slots, with the same end target."""
         share = planned["level_kwh"][steps - 1] / self.capacity_kwh
         start = float(np.clip(share, forecast.low_share, forecast.high_share))
         return replace(forecast, start_share=start, end_share=self.target_share)
@@ -294,7 +294,7 @@ class ElectricVehicle:
 
     @staticmethod
     def state(setting: HomeSetting, data: Data, /) -> DeviceModel:
-        """Return level, charge and discharge of every stay."""
+        """Build the cvxpy model of the vehicle: level, charge and discharge during each stay at home."""
         at, within = slots_of(data["stays"]), span_ranges(data["stays"])
         if not at.size:
             nothing = cp.Constant(np.zeros(setting.slots))
