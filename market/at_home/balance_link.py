@@ -63,7 +63,7 @@ class BalanceLink:
         return BalanceStatus.MORE if share > 0 else BalanceStatus.LESS if share < 0 else BalanceStatus.EVEN
 
     async def exchange(self, agent: "Agent", at_s: int) -> bool:
-        """Send the agent's balance report to the portal and cache the signal; return False without consent.
+        """Send the agent's balance report and cache the signal; return False if consent was withdrawn.
 
         Errors of `ask` are passed on.
         """

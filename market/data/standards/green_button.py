@@ -278,7 +278,7 @@ def _too_long(length_s: int) -> str:
 def _counting(recording: Recording, home: str, series: Sequence[_Series]) -> list[_Series]:
     """Return the wanted days of series that no better one overlaps, with totals turned into intervals.
 
-    Raises `DataError` if a running total is read less often than hourly.
+    Raises `DataError` if a running total falls, or is read less often than hourly.
     """
     kept = []
     for each in series:

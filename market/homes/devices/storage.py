@@ -274,7 +274,7 @@ class ElectricVehicle:
                 refuse_span("stay", stay, problem, "need less, or raise charge_kw")
 
     def data(self, setting: HomeSetting, /) -> Data:
-        """Return the data of level, charge and discharge of every stay."""
+        """Return the model's parameters: each stay's slots and levels, power, efficiencies and wear."""
         stays = self.stays
         floors = [np.full(s.end - s.first, min(self.low_kwh, s.arrival_kwh)) for s in stays]
         wear_per_kwh = planned_wear(setting, self.wear_per_kwh, self._efficiencies)
