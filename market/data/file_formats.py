@@ -117,8 +117,9 @@ def _record_parts(recording: Recording, parts: Iterator[FilePart]) -> None:
                 problem = f"has another layout of times than {next(iter(clocks.values()))}"
                 raise recording.ask(None, None, problem, "--part NAME")
     recording.part = ""
-    for reader in (*readers.nem12, readers.mscons):
+    for reader in readers.nem12:
         reader.finish()
+    readers.mscons.finish()
     if unwanted and not clocks:
         problem, remedy = f"holds no electric energy ({unwanted[0]})", "ask for readings of electricity"
         raise NoReadings(file=recording.file, problem=problem, remedy=remedy)
