@@ -104,7 +104,7 @@ class Costs(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def stored_percent(self) -> float | None:
-        """The cost with roofs and storage, and without a market, as a share of the original one."""
+        """The cost with solar and storage but no market, in percent of the grid-only cost."""
         return 100 * self.stored / self.original if self.original else None
 
 

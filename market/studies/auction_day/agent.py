@@ -147,7 +147,7 @@ class EnergyRequests:
                 surplus_wh -= energy_wh
 
     async def read_results(self, slot: int) -> None:
-        """Read what the home's request and its offers have traded, once the ledger has closed them."""
+        """Wait until the home's request and offers of a slot are closed, and record what they traded."""
         if slot in self._requests:
             await self._read_request(slot, self._requests[slot])
         for request_id, offer in self._offers.get(slot, []):
@@ -249,7 +249,7 @@ class AuctionAgent:
         return bool((self.expected_wh < 0).any())
 
     async def order(self, slot: int) -> None:
-        """Order what the home expects to buy or sell in a slot, unless it did so before a restart."""
+        """Place an order for the home's expected shortfall or surplus in a slot, unless it has one."""
         expected_wh, just_started = int(self.expected_wh[slot]), self._just_started
         self._just_started = False
         if expected_wh == 0 or not self._terms.is_traded(slot):

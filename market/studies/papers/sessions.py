@@ -120,7 +120,7 @@ class ImbalanceRecorder:
     imbalance_kwh: list[float] = field(default_factory=list)
 
     def off_ledger(self) -> OffLedger:
-        """Return second-order coordination that is watched; when it begins anew, so do the notes."""
+        """Return second-order coordination that records each round's imbalance, anew after a restart."""
         plain = off_ledger(CoordinationName.SECOND_ORDER, slots=self.slots)
         assert plain is not None  # noqa: S101 - for the type checker: only ADMM has nothing before the session
 
