@@ -172,6 +172,7 @@ MOVED: dict[str, str] = {
     "market.agents.store:Basis": "market.agents.store:PlanBasis",
     "market.agents.store:Fault": "market.agents.store:AgentFault",
     "market.grid.baselines:Profile": "market.grid.baselines:DayProfile",
+    "market.grid.openadr.events:LONGEST_S": "market.grid.openadr.events:HORIZON_S",
     "market.grid.openadr.server:Server": "market.grid.openadr.server:VtnClient",
     "market.grid.overview:Offer": "market.grid.overview:ProgrammeOffer",
     "market.transactive.agent:Outcome": "market.transactive.agent:HomeSessionResult",

@@ -4,28 +4,27 @@ Source: OpenADR 3.1, Definitions and User Guide. What cannot be followed exactly
 """
 
 import math
-import re
 from collections.abc import Iterator, Sequence
-from datetime import datetime
 from enum import StrEnum
 from itertools import pairwise
-from typing import Annotated, Final, NamedTuple
+from typing import Final, NamedTuple, TypeVar
 
 import msgspec
-from msgspec import Meta
 
-from chaincode.transactive.grid_records import Window
+from chaincode.transactive.grid_records import MAX_WINDOWS, Window
+from market.grid.openadr.timing import FOREVER_S, Event, Period, Span, is_zero, lifespan, spans_of
 from market.grid.operator import GridError
-from market.grid.parsing import YEARS
+from wattloom import DAY_S
+
+T = TypeVar("T")
 
 MOST_KW: Final = 10**6
-LONGEST_S: Final = 366 * 86_400
-_DURATION: Final = re.compile(
-    r"P(?:0Y)?(?:0M)?(?:(\d{1,9})W)?(?:(\d{1,9})D)?(?:T(?:(\d{1,9})H)?(?:(\d{1,9})M)?(?:(\d{1,9})S)?)?"
-)
-_UNITS_S: Final = (604_800, 86_400, 3_600, 60, 1)
+MOST_VALUES: Final = 40_000
+HORIZON_S, REPEATED_S = 366 * DAY_S, 8 * DAY_S
+"""How far ahead limits are stated, and how far intervals are repeated; both move on each day."""
 
-Moment = Annotated[datetime, Meta(tz=True)]
+MOST_WINDOWS: Final = MAX_WINDOWS - 100
+"""Windows in one statement; the rest of the ledger's room is for those that a refused event keeps."""
 
 
 class Payload(StrEnum):
@@ -37,6 +36,9 @@ class Payload(StrEnum):
     EXPORT_LIMIT = "EXPORT_CAPACITY_LIMIT"
 
 
+LIMIT_PAYLOADS: Final = (Payload.IMPORT_LIMIT, Payload.EXPORT_LIMIT)
+
+
 class Asked(NamedTuple):
     """One value over a half-open time: a level from 0 to 3, or power in W."""
 
@@ -46,10 +48,18 @@ class Asked(NamedTuple):
     value: int
 
 
-class _Period(msgspec.Struct, rename="camel"):
-    start: Moment | None = None
-    duration: str | None = None
-    randomize_start: str | None = None
+class RefusedEvent(GridError):
+    """An event has a known time, but cannot be followed.
+
+    Attributes
+    ----------
+    end_s : when it is over
+    spans : the times in which it seems to ask for something that its program follows
+    """
+
+    def __init__(self, reason: str, *, end_s: int, spans: list[Span]) -> None:
+        super().__init__(reason)
+        self.end_s, self.spans = end_s, spans
 
 
 class _Values(msgspec.Struct):
@@ -57,38 +67,126 @@ class _Values(msgspec.Struct):
     values: list[object]
 
 
-class _Interval(msgspec.Struct, rename="camel"):
-    payloads: list[_Values]
-    interval_period: _Period | None = None
-
-
 class _Descriptor(msgspec.Struct, rename="camel"):
     payload_type: str
     units: str | None = None
 
 
-class _Event(msgspec.Struct, rename="camel"):
-    created_date_time: Moment
-    intervals: Annotated[list[_Interval], Meta(min_length=1, max_length=3_000)]
-    interval_period: _Period | None = None
-    payload_descriptors: list[_Descriptor] | None = None
-    duration: str | None = None
+def read_event(
+    document: object, allowed: Sequence[Payload], *, from_s: int = 0, descriptors: object = None
+) -> list[Asked]:
+    """Return all that an event asks for, with equal neighbours joined; a cancelled one asks for nothing.
 
+    Parameters
+    ----------
+    from_s : repeated intervals are listed for `REPEATED_S` from this time
+    descriptors : the payload descriptors of its program, which give default units
 
-def read_event(document: object, allowed: Sequence[Payload]) -> list[Asked]:
-    """Return all that an event asks for, with equal neighbours joined; raise `GridError` with the field."""
+    Raises
+    ------
+    GridError : names the field; it is a `RefusedEvent` if the event's time can be read
+    """
+    event = _converted("the event", document, Event)
+    if not any(each.payloads for each in event.intervals or ()):
+        if event.report_descriptors:
+            raise GridError("reportDescriptors: an event that only asks for reports is not followed")
+        if not is_zero(event.duration or (event.interval_period or Period()).duration):
+            raise GridError("intervals: has none with a payload")
+    if not (spans := spans_of(event)):
+        return []
+    whole = lifespan(event, spans)
+    cycle_s = max(each.end_s for each in spans.values()) - whole.start_s
     try:
-        event = msgspec.convert(document, _Event)
-    except msgspec.ValidationError as error:
-        raise GridError(f"is no event that can be followed: {error}") from error
-    if event.duration is not None:
-        raise GridError("duration: repeated intervals are not followed; list each interval")
-    units = {each.payload_type: each.units for each in event.payload_descriptors or ()}
-    asked = [
-        _asked(each, f"intervals[{place}]", start_s, end_s, allowed=allowed, unit=units.get(each.type))
-        for place, (interval, start_s, end_s) in enumerate(_timed(event))
-        for each in interval.payloads
+        asked = _joined(list(_values(event, spans, allowed, descriptors)))
+        if whole.end_s > whole.start_s + cycle_s:
+            asked = _repeated(asked, whole, cycle_s, from_s)
+    except GridError as error:
+        meant = [span for place, span in spans.items() if _names_any(event, place, allowed)]
+        if meant and whole.end_s > whole.start_s + cycle_s:
+            meant.append(whole)
+        raise RefusedEvent(str(error), end_s=whole.end_s, spans=meant) from error
+    return [each._replace(end_s=min(each.end_s, whole.end_s)) for each in asked if each.start_s < whole.end_s]
+
+
+def is_cancelled(document: object) -> bool:
+    """Tell whether a readable event's period cancels it; intervals with their own times go on regardless."""
+    return (msgspec.convert(document, Event).interval_period or Period()).cancels
+
+
+def windows_of(limits: Sequence[Asked], now_s: int) -> tuple[list[Window], int]:
+    """Return windows up to the horizon, and the time from which limits are left out for lack of room.
+
+    Where limits overlap the lowest holds, and gaps have none.
+    """
+    day_s = now_s - now_s % DAY_S  # so that the windows stay the same all day
+    cut_s = until_s = day_s + HORIZON_S
+    inner = {at_s for each in limits for at_s in (each.start_s, each.end_s) if day_s < at_s < until_s}
+    edges = [day_s, *sorted(inner), until_s]
+    if len(edges) > MOST_WINDOWS:
+        edges = edges[sum(at_s <= now_s for at_s in edges) - 1 :][:MOST_WINDOWS]
+        cut_s = edges[-1]
+    inside = [each for each in limits if each.end_s > edges[0] and each.start_s < cut_s]
+
+    def lowest(payload: Payload, at_s: int) -> int | None:
+        holding = (each for each in inside if each.payload is payload and each.start_s <= at_s < each.end_s)
+        return min((each.value for each in holding), default=None)
+
+    windows = [
+        Window(
+            start_s=start_s,
+            end_s=end_s,
+            import_w=lowest(Payload.IMPORT_LIMIT, start_s),
+            export_w=lowest(Payload.EXPORT_LIMIT, start_s),
+        )
+        for start_s, end_s in pairwise(edges)
     ]
+    return windows + [Window(start_s=cut_s, end_s=until_s)] * (cut_s < until_s), cut_s
+
+
+def _values(
+    event: Event, spans: dict[int, Span], allowed: Sequence[Payload], descriptors: object
+) -> Iterator[Asked]:
+    """Yield each value with its time; several values of a payload share their interval evenly."""
+    units = {
+        each.payload_type: each.units
+        for listed in (descriptors, event.payload_descriptors)
+        for each in _converted("payloadDescriptors", listed or [], list[_Descriptor])
+        if each.units
+    }
+    for place, (start_s, end_s) in spans.items():
+        interval, field = (event.intervals or [])[place], f"intervals[{place}]"
+        for period in (event.interval_period, interval.interval_period):
+            if period and period.randomize_start and not is_zero(period.randomize_start):
+                raise GridError("intervalPeriod.randomizeStart: is not followed; leave it out")
+        for given in _converted(f"{field}.payloads", interval.payloads, list[_Values]):
+            if given.type not in allowed:
+                use = " or ".join(allowed)
+                raise GridError(f"{field}: {given.type[:40]!r} is not followed here; use {use}")
+            payload = Payload(given.type)
+            values = [_value(payload, each, field, units.get(payload)) for each in given.values or [None]]
+            step_s, rest_s = divmod(end_s - start_s, len(values))
+            if rest_s or (len(values) > 1 and end_s == FOREVER_S):
+                raise GridError(f"{field}: {len(values)} values do not divide it into whole seconds")
+            for at_s, value in zip(range(start_s, end_s, step_s), values, strict=True):
+                yield Asked(payload, at_s, at_s + step_s, value)
+
+
+def _value(payload: Payload, value: object, field: str, unit: str | None) -> int:
+    most = 3 if payload is Payload.SIMPLE else MOST_KW
+    if isinstance(value, bool) or not isinstance(value, int | float) or not 0 <= value <= most:
+        raise GridError(f"{field}: each value of {payload} must be one number from 0 to {most}")
+    if payload is Payload.SIMPLE:
+        if value % 1:
+            raise GridError(f"{field}: {payload} needs a whole level")
+        return int(value)
+    if unit != "KW":
+        raise GridError(f"payloadDescriptors: must give the units of {payload} as KW")
+    return math.floor(round(value * 1_000, 3))
+
+
+def _joined(asked: list[Asked]) -> list[Asked]:
+    if len(asked) > MOST_VALUES:
+        raise GridError(f"intervals: has more than {MOST_VALUES:,} values; use longer intervals")
     joined: list[Asked] = []
     for each in sorted(asked):
         follows = joined and joined[-1].payload is each.payload
@@ -101,71 +199,29 @@ def read_event(document: object, allowed: Sequence[Payload]) -> list[Asked]:
     return joined
 
 
-def windows_of(limits: Sequence[Asked], from_s: int, until_s: int) -> list[Window]:
-    """Return windows that fill a time; where limits overlap the lowest holds, and gaps have none."""
-    inside = [each for each in limits if each.end_s > from_s and each.start_s < until_s]
-    edges = {at_s for each in inside for at_s in (each.start_s, each.end_s) if from_s < at_s < until_s}
-
-    def lowest(payload: Payload, at_s: int) -> int | None:
-        holding = (each for each in inside if each.payload is payload and each.start_s <= at_s < each.end_s)
-        return min((each.value for each in holding), default=None)
-
-    return [
-        Window(
-            start_s=start_s,
-            end_s=end_s,
-            import_w=lowest(Payload.IMPORT_LIMIT, start_s),
-            export_w=lowest(Payload.EXPORT_LIMIT, start_s),
-        )
-        for start_s, end_s in pairwise([from_s, *sorted(edges), until_s])
-    ]
+def _repeated(asked: list[Asked], whole: Span, cycle_s: int, from_s: int) -> list[Asked]:
+    if all(each.end_s - each.start_s == cycle_s for each in asked):
+        return [each._replace(end_s=whole.end_s) for each in asked]
+    if any(each.payload not in LIMIT_PAYLOADS for each in asked):  # each repetition would lock money
+        raise GridError("duration: repeated intervals are followed for limits only; list each interval")
+    passed_s = max(from_s - whole.start_s, 0)
+    until_s = min(passed_s + REPEATED_S, whole.end_s - whole.start_s)
+    shifts = range(passed_s - passed_s % cycle_s, until_s, cycle_s)
+    if len(shifts) * len(asked) > MOST_VALUES:
+        raise GridError(f"duration: repeats to more than {MOST_VALUES:,} values; use longer intervals")
+    return _joined(
+        [Asked(it.payload, it.start_s + by, it.end_s + by, it.value) for by in shifts for it in asked]
+    )
 
 
-def _timed(event: _Event) -> Iterator[tuple[_Interval, int, int]]:
-    """Yield each interval with its time; one without a start follows the one before."""
-    usual = event.interval_period or _Period()
-    next_s = _start_s(usual, event, "intervalPeriod")
-    for place, interval in enumerate(event.intervals):
-        own, field = interval.interval_period or _Period(), f"intervals[{place}].intervalPeriod"
-        start_s, duration = _start_s(own, event, field) or next_s, own.duration or usual.duration
-        if start_s is None or duration is None:
-            raise GridError(f"{field}: lacks its start or its duration")
-        if not 0 < (duration_s := _seconds(f"{field}.duration", duration)) <= LONGEST_S:
-            raise GridError(f"{field}.duration: must be above zero, and at most 366 days")
-        next_s = start_s + duration_s
-        yield interval, start_s, next_s
+def _names_any(event: Event, place: int, allowed: Sequence[Payload]) -> bool:
+    payloads = (event.intervals or [])[place].payloads
+    listed = payloads if isinstance(payloads, list) else []
+    return any(isinstance(each, dict) and each.get("type") in allowed for each in listed)
 
 
-def _start_s(period: _Period, event: _Event, field: str) -> int | None:
-    if period.randomize_start and _seconds(f"{field}.randomizeStart", period.randomize_start):
-        raise GridError(f"{field}.randomizeStart: is not followed; leave it out")
-    if period.start is None:
-        return None
-    start = event.created_date_time if period.start.year == 1 else period.start  # the year 1 means "now"
-    if start.year not in YEARS:
-        raise GridError(f"{field}.start: the year {start.year} is implausible")
-    return int(start.timestamp())
-
-
-def _seconds(field: str, text: str) -> int:
-    if (found := _DURATION.fullmatch(text)) is None:
-        raise GridError(f"{field}: {text[:40]!r} must be days, hours, minutes and seconds, such as PT15M")
-    return sum(int(number or 0) * unit_s for number, unit_s in zip(found.groups(), _UNITS_S, strict=True))
-
-
-def _asked(
-    given: _Values, field: str, start_s: int, end_s: int, *, allowed: Sequence[Payload], unit: str | None
-) -> Asked:
-    if given.type not in allowed:
-        raise GridError(f"{field}: {given.type[:40]!r} is not followed here; use {' or '.join(allowed)}")
-    payload, value = Payload(given.type), given.values[0] if len(given.values) == 1 else None
-    most = 3 if payload is Payload.SIMPLE else MOST_KW
-    if isinstance(value, bool) or not isinstance(value, int | float) or not 0 <= value <= most:
-        raise GridError(f"{field}: {payload} needs one number from 0 to {most}")
-    if payload is Payload.SIMPLE:
-        if value % 1:
-            raise GridError(f"{field}: {payload} needs a whole level")
-        return Asked(payload, start_s, end_s, int(value))
-    if unit != "KW":
-        raise GridError(f"payloadDescriptors: must give the units of {payload} as KW")
-    return Asked(payload, start_s, end_s, math.floor(round(value * 1_000, 3)))
+def _converted(field: str, given: object, kind: type[T]) -> T:
+    try:
+        return msgspec.convert(given, kind)
+    except msgspec.ValidationError as error:
+        raise GridError(f"{field}: is not OpenADR 3.1 ({error})") from error

@@ -4,7 +4,7 @@ No redirect is followed, so secret and token reach the named servers alone. No e
 """
 
 import ssl
-from contextlib import closing
+from contextlib import closing, suppress
 from http import HTTPStatus
 from http.client import HTTPException
 from pathlib import Path
@@ -24,10 +24,28 @@ T = TypeVar("T")
 PAGE, MOST_OBJECTS = 50, 10_000
 MOST_BYTES: Final = 16 << 20
 TIMEOUT_S: Final = 20
+TARGETED: Final = ("programs", "events")
+WITHHELD: Final = (
+    HTTPStatus.UNAUTHORIZED,
+    HTTPStatus.FORBIDDEN,
+    HTTPStatus.NOT_FOUND,
+    HTTPStatus.NOT_IMPLEMENTED,
+)
 
 
 class _Token(msgspec.Struct):
     access_token: Annotated[str, Meta(pattern=r"\A[!-~]+\Z")]
+
+
+class _Grant(msgspec.Struct):
+    """A `ven` or `resource` object, whose targets the client may read."""
+
+    client_id: str | None = msgspec.field(default=None, name="clientID")
+    targets: list[object] | None = None
+
+
+class _Withheld(GridError):
+    """The server lacks a collection, or does not show it to this client."""
 
 
 class VtnClient:
@@ -56,10 +74,13 @@ class VtnClient:
             self._opener.add_handler(handler)
 
     def all_of(self, collection: str, kind: type[T]) -> list[T]:
-        """Return all objects of a collection, such as `events`."""
-        found = self._pages(collection)
-        if len(found) > PAGE and found != self._pages(collection):  # else one could look deleted
-            raise GridError(f"{self._url}: its {collection} changed while they were read")
+        """Return all objects of a collection, such as `events`, including those targeted at this client."""
+        found = self._listed(collection)
+        # A strict server shows a targeted object only to a request that names its target (Definitions,
+        # "Object Privacy"), and such a request finds no object without targets.
+        for target in self._targets() if collection in TARGETED else ():
+            seen = {_id_of(each) for each in found}
+            found += [each for each in self._listed(collection, targets=target) if _id_of(each) not in seen]
         try:
             return msgspec.convert(found, list[kind])  # type: ignore[valid-type]
         except msgspec.ValidationError as error:
@@ -69,10 +90,26 @@ class VtnClient:
         """Create an object, such as a report."""
         self._call(f"{self._url}/{collection}", object, msgspec.json.encode(new))
 
-    def _pages(self, collection: str) -> list[object]:
+    def _targets(self) -> list[str]:
+        grants: list[_Grant] = []
+        for collection in ("vens", "resources"):
+            with suppress(_Withheld):
+                grants += self.all_of(collection, _Grant)
+        # A client that may read all gets others' objects too; a server may also know it by another ID.
+        own = [each for each in grants if each.client_id == self.client_id] or grants
+        return sorted({target for each in own for target in each.targets or () if isinstance(target, str)})
+
+    def _listed(self, collection: str, **filters: str) -> list[object]:
+        found = self._pages(collection, filters)
+        if len(found) > PAGE and found != self._pages(collection, filters):  # else one could look deleted
+            raise GridError(f"{self._url}: its {collection} changed while they were read")
+        return found
+
+    def _pages(self, collection: str, filters: dict[str, str]) -> list[object]:
         found: list[object] = []
         while len(found) <= MOST_OBJECTS:
-            page = self._call(f"{self._url}/{collection}?skip={len(found)}&limit={PAGE}", list[object])
+            query = urlencode({"skip": len(found), "limit": PAGE, **filters})
+            page = self._call(f"{self._url}/{collection}?{query}", list[object])
             found += page
             if len(page) < PAGE:
                 return found
@@ -109,10 +146,15 @@ class VtnClient:
             raise GridError(f"{url.partition('?')[0]}: cannot be reached ({reason})") from error
 
 
+def _id_of(document: object) -> str:
+    return str(document.get("id") if isinstance(document, dict) else document)
+
+
 def _decoded(url: str, status: int, answer: bytes, kind: type[T], *, remedy: str) -> T:
     named = url.partition("?")[0]
     if status not in (HTTPStatus.OK, HTTPStatus.CREATED):
-        raise GridError(f"{named}: answers with HTTP status {status}; {remedy}")
+        kind_of_error = _Withheld if status in WITHHELD else GridError
+        raise kind_of_error(f"{named}: answers with HTTP status {status}; {remedy}")
     try:
         return msgspec.json.decode(answer, type=kind)
     except (msgspec.MsgspecError, RecursionError):

@@ -5,7 +5,7 @@ server then controls that alone. All state is on the server and the ledger, so a
 """
 
 import asyncio
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterator
 from datetime import UTC, datetime
 from typing import Any, Final
 
@@ -15,8 +15,18 @@ from chaincode.services.records import CALL_LEAD_S, PROOF_S, EventRef, GridEvent
 from chaincode.transactive.grid_records import ALL, Group, StateLimits, Window
 from market.endpoint import LedgerClient
 from market.grid import operator, parsing
-from market.grid.openadr.events import LONGEST_S, Asked, Payload, read_event, windows_of
+from market.grid.openadr.events import (
+    HORIZON_S,
+    LIMIT_PAYLOADS,
+    Asked,
+    Payload,
+    RefusedEvent,
+    is_cancelled,
+    read_event,
+    windows_of,
+)
 from market.grid.openadr.server import VtnClient
+from market.grid.openadr.timing import FOREVER_S, Span
 from market.grid.operator import GridError
 from network.client import Refused
 from wattloom import DAY_S
@@ -29,6 +39,7 @@ TEST_LEVEL, CALL_LEVEL = 2, 3
 class _Program(msgspec.Struct):
     id: str
     name: str = msgspec.field(name="programName")
+    descriptors: object = msgspec.field(default=None, name="payloadDescriptors")
 
 
 class _Report(msgspec.Struct):
@@ -47,7 +58,8 @@ class Follower:
         self, server: VtnClient, client: LedgerClient, organisation: str, tell: Callable[[str], None]
     ) -> None:
         self._server, self._client, self._organisation, self._tell = server, client, organisation, tell
-        self._stated: dict[str, tuple[int, list[Window]]] = {}
+        self._stated: dict[str, list[Window]] = {}
+        self._last_read: dict[str, list[Span]] = {}
         self._reported: set[tuple[str, str | None]] | None = None
         self._problems: list[str] = []
         self._news: list[tuple[str, str, dict[str, object]]] = []
@@ -67,12 +79,16 @@ class Follower:
             [],
             [],
         )
+        present = {str(each.get("id")) for each in documents}
+        self._last_read = {key: spans for key, spans in self._last_read.items() if key in present}
         for program in programs:
             own = [each for each in documents if each.get("programID") == program.id]
             if program.name in programmes:
-                await self._follow_programme(programmes[program.name], own, now_s)
+                found, kept = self._read(program, own, (Payload.SIMPLE, Payload.RELATIVE), now_s)
+                await self._follow_programme(programmes[program.name], found, kept, now_s)
             elif program.name.partition("-")[0] == LIMITS:
-                await self._follow_limits(program.name.partition("-")[2] or ALL, own, now_s)
+                found, kept = self._read(program, own, LIMIT_PAYLOADS, now_s)
+                await self._follow_limits(program.name.partition("-")[2] or ALL, found, kept, now_s)
             elif own:
                 self._problems.append(
                     f"program {program.name[:70]!r}: is neither limits nor an open programme"
@@ -80,54 +96,73 @@ class Follower:
         await asyncio.to_thread(self._report)
         return self._problems
 
-    def _read(self, documents: list[dict[str, Any]], *allowed: Payload) -> tuple[Events, bool]:
-        """Return the events' requests, and whether all could be read. If not, nothing may be withdrawn."""
+    def _read(
+        self, program: _Program, documents: list[dict[str, Any]], allowed: tuple[Payload, ...], now_s: int
+    ) -> tuple[Events, list[Span]]:
+        """Return the events' requests, and the times of refused events, which may have been followed once."""
         found: Events = []
-        before = len(self._problems)
+        kept: list[Span] = []
+        day_s = now_s - now_s % DAY_S
         for document in documents:
             event_id = str(document.get("id"))
             try:
-                found += [(event_id, each) for each in read_event(document, allowed)]
-            except GridError as error:
+                asked = read_event(document, allowed, from_s=day_s, descriptors=program.descriptors)
+            except RefusedEvent as error:
+                if error.end_s > now_s:
+                    self._refuse(event_id, str(error))
+                    kept += error.spans
+            except GridError as error:  # its time is unknown
                 self._refuse(event_id, str(error))
-        return found, len(self._problems) == before
+                kept += self._last_read.get(event_id, [])
+            else:
+                found += [(event_id, each) for each in asked]
+                self._last_read[event_id] = [Span(each.start_s, each.end_s) for each in asked]
+                if any(each.end_s > now_s for each in asked) and is_cancelled(document):
+                    self._refuse(
+                        event_id, "looks cancelled, but intervals with their own times go on; delete it"
+                    )
+        return found, [each for each in kept if each.end_s > now_s]
 
-    async def _follow_limits(self, group: str, documents: list[dict[str, Any]], now_s: int) -> None:
-        found, is_whole = self._read(documents, Payload.IMPORT_LIMIT, Payload.EXPORT_LIMIT)
-        day_s = now_s - now_s % DAY_S  # so that the windows stay the same all day
-        windows = windows_of([each for _, each in found], day_s, day_s + LONGEST_S)
-        if not is_whole:
-            windows = [each for each in windows if (each.import_w, each.export_w) != (None, None)]
-        if self._stated.get(group) == (day_s, windows) or not any(each.end_s > now_s for each in windows):
+    async def _follow_limits(self, group: str, found: Events, kept: list[Span], now_s: int) -> None:
+        windows, cut_s = windows_of([each for _, each in found], now_s)
+        if cut_s < now_s + 2 * DAY_S:
+            self._refuse("", f"the limits of {group} {_when(cut_s)} wait for room; use longer intervals")
+        if kept:
+            self._refuse("", f"no limit of {group} is lifted entirely in the time of a refused event")
+            windows = [part for each in windows for part in _without_lifting(each, kept)]
+        if self._stated.get(group) == windows or not any(each.end_s > now_s for each in windows):
             return
 
         async def state() -> None:
             request = StateLimits(organisation=self._organisation, group=group, windows=windows)
             await self._client.submit("transactive:state_limits", parsing.checked(request), Group)
-            self._stated[group] = day_s, windows
+            self._stated[group] = windows
 
         await self._try(found[0][0] if found else "", f"the limits of {group} are stated", state())
 
     async def _follow_programme(
-        self, programme: Programme, documents: list[dict[str, Any]], now_s: int
+        self, programme: Programme, found: Events, kept: list[Span], now_s: int
     ) -> None:
         name, client = programme.programme_id, self._client
-        found, is_whole = self._read(documents, Payload.SIMPLE, Payload.RELATIVE)
         found = [(event_id, each) for event_id, each in found if each.value and each.end_s > now_s - PROOF_S]
         calls = [(event_id, each) for event_id, each in found if _is_call(each, programme)]
         wanted = [each for each in found if each not in calls]
         listed = operator.list_events(client, self._organisation, from_s=now_s - PROOF_S - 2 * DAY_S)
         known = {(each.start_s, each.end_s): each async for each in listed if each.programme_id == name}
+        kept_starts = {each.start_s for each in kept} | {it.start_s for _, it in wanted if _is_endless(it)}
         for span in sorted(known.keys() - {(each.start_s, each.end_s) for _, each in wanted}):
-            if is_whole and now_s < known[span].gate_s:
-                await self._try(
-                    "", f"{name} {_when(span[0])} is cancelled", operator.cancel(client, known[span].ref)
-                )
-            elif is_whole and now_s < span[1]:
-                self._refuse("", f"{name} {_when(span[0])} is firm, and goes on without an event")
+            named = f"{name} {_when(span[0])}"
+            if now_s < known[span].gate_s and span[0] in kept_starts:
+                self._refuse("", f"{named} goes on while a refused event has its start; mend or delete that")
+            elif now_s < known[span].gate_s:
+                await self._try("", f"{named} is cancelled", operator.cancel(client, known[span].ref))
+            elif now_s < span[1]:
+                self._refuse("", f"{named} is firm, and goes on without an event")
         for event_id, each in wanted:
             if (event := known.get((each.start_s, each.end_s))) is not None:
                 self._news += [(event_id, *news) for news in _due_reports(event)]
+            elif _is_endless(each):
+                self._refuse(event_id, f"duration: an event of {name} locks its cost, so it needs an end")
             elif each.end_s > now_s:
                 await self._try(
                     event_id, f"{name} {_when(each.start_s)} is announced", self._announce(name, each)
@@ -156,6 +191,8 @@ class Follower:
             return
         slots = range(event.start_s, event.end_s, event.slot_s)
         starts = [at_s for at_s in slots if max(asked.start_s, now_s + CALL_LEAD_S + 1) <= at_s < asked.end_s]
+        if asked.end_s == FOREVER_S:  # until further notice is as long as the terms allow
+            starts = starts[: 1 if is_test else event.terms.call_s // event.slot_s]
         if not starts:
             self._refuse(event_id, "no slot begins within the rest of this call")
             return
@@ -184,8 +221,28 @@ class Follower:
         for event_id, name, content in self._news:
             if (event_id, name) not in self._reported:
                 named = {"eventID": event_id, "clientName": self._organisation, "reportName": name}
-                self._server.add("reports", {"objectType": "REPORT"} | named | content)
-                self._reported.add((event_id, name))
+                try:
+                    self._server.add("reports", {"objectType": "REPORT"} | named | content)
+                except GridError as error:
+                    self._refuse(event_id, f"its report is not sent: {error}")
+                else:
+                    self._reported.add((event_id, name))
+
+
+def _without_lifting(window: Window, kept: list[Span]) -> Iterator[Window]:
+    """Yield a window; of one that lifts all limits, only the parts outside the kept times."""
+    start_s = window.start_s
+    for span in sorted(kept) if (window.import_w, window.export_w) == (None, None) else ():
+        if start_s < span.start_s < window.end_s:
+            yield Window(start_s=start_s, end_s=span.start_s)
+        if span.start_s < window.end_s:
+            start_s = max(start_s, span.end_s)
+    if start_s < window.end_s:
+        yield msgspec.structs.replace(window, start_s=start_s)
+
+
+def _is_endless(asked: Asked) -> bool:
+    return asked.end_s - asked.start_s > HORIZON_S
 
 
 def _is_call(asked: Asked, programme: Programme) -> bool:
@@ -200,7 +257,8 @@ def _due_reports(event: GridEvent) -> list[tuple[str, dict[str, object]]]:
         promised = _content("LOAD_SHED_DELTA_AVAILABLE", event.promised_w / 1_000, "KW", *span)
         news.append((f"promised {_when(event.start_s)}", promised))
     if event.phase is Phase.SETTLED:
-        delivered = _content("DELTA_USAGE", event.relief_wh / 1_000, "KWH", *span)
+        # The standard's delta is usage less baseline, so relief is negative.
+        delivered = _content("DELTA_USAGE", -event.relief_wh / 1_000, "KWH", *span)
         news.append((f"delivered {_when(event.start_s)}", delivered))
     return news
 

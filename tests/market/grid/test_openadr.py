@@ -34,6 +34,7 @@ CACHE = Path(os.environ.get("XDG_CACHE_HOME", Path.home() / ".cache"))
 VTN = CACHE / "wattloom/services/openleadr-vtn-0.2.8/bin/openleadr-vtn"
 URL, KEY = "http://127.0.0.1:3000", b"k" * 32
 START_S = 1_800_000_000
+NOW = {"start": "0001-01-01T00:00:00Z", "duration": "PT1H"}
 
 
 def event(payload, start_s, values, duration="PT1H", **more):
@@ -60,8 +61,7 @@ def test_intervals_follow_each_other_and_equal_ones_join():
 
 
 def test_now_is_when_the_event_was_created():
-    now = {"start": "0001-01-01T00:00:00Z", "duration": "PT1H"}
-    assert read(event("SIMPLE", 0, [3], intervalPeriod=now))[0].start_s == START_S
+    assert read(event("SIMPLE", 0, [3], intervalPeriod=NOW))[0].start_s == START_S
 
 
 @pytest.mark.parametrize(
@@ -74,12 +74,13 @@ def test_now_is_when_the_event_was_created():
         (event("SIMPLE", START_S, [1.5]), "whole level"),
         (event("PRICE", START_S, [1]), "is not followed here"),
         (event(Payload.EXPORT_LIMIT, START_S, [1], payloadDescriptors=None), "as KW"),
-        (event("SIMPLE", START_S, [1], "P9999Y"), "such as PT15M"),
-        (event("SIMPLE", START_S, [1], "PT0S"), "above zero"),
-        (event("SIMPLE", START_S, [1]) | {"duration": "P1D"}, "repeated intervals"),
+        (event("SIMPLE", START_S, [1], "-PT1H"), "such as PT15M"),
+        (event("SIMPLE", START_S, [1], "PT0.5S"), "whole seconds"),
+        (event("SIMPLE", START_S, [1, 0]) | {"duration": "P1D"}, "repeated intervals"),
+        (event(Payload.IMPORT_LIMIT, START_S, [1, 2], "PT1S") | {"duration": "P1D"}, "longer intervals"),
         (event("SIMPLE", START_S, [1], intervalPeriod=None), "lacks its start"),
         (event("SIMPLE", START_S, [1], intervalPeriod={"start": "2027-01-15T08:00:00"}), "timezone"),
-        (event("SIMPLE", START_S, [1], intervalPeriod={"randomizeStart": "PT5M"}), "randomizeStart"),
+        (event("SIMPLE", START_S, [1], intervalPeriod=NOW | {"randomizeStart": "PT5M"}), "randomizeStart"),
         (event("SIMPLE", 0, [1]), "implausible"),
     ],
 )
@@ -189,7 +190,9 @@ async def follow_two_days(town, theirs, server):
         for each in (lower, mistaken, late):
             theirs.delete(each)
         unreadable = post("limits", Payload.IMPORT_LIMIT, at(EVENT_DAY, 19), [-3])
-        assert len(await follow()) == 1
+        refusal, consequence = await follow()
+        assert unreadable in refusal
+        assert "no limit of all is lifted" in consequence
         assert await limits_wh() == [[None, 8_000, 8_000, 3_000]]
         theirs.delete(unreadable)
         assert await follow() == []
@@ -209,7 +212,7 @@ async def follow_two_days(town, theirs, server):
         assert reserve.calls == [Call(start_s=at(RESERVE_DAY, 17), end_s=at(RESERVE_DAY, 18))]
     reported = [each["resources"][0]["intervals"][0]["payloads"][0] for each in theirs.all_of("reports")]
     assert sorted((each["type"], *each["values"]) for each in reported) == [
-        ("DELTA_USAGE", 8),
+        ("DELTA_USAGE", -8),
         ("LOAD_SHED_DELTA_AVAILABLE", 3),
         ("LOAD_SHED_DELTA_AVAILABLE", 4),
     ]
