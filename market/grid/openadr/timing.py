@@ -129,6 +129,7 @@ def _after(start: datetime, field: str, duration: str) -> datetime:
         years=years, months=months, weeks=weeks, days=days, hours=hours, minutes=minutes, seconds=seconds
     )
     try:
-        return min(start + length, _FOREVER)
+        end: datetime = start + length
     except (ValueError, OverflowError):  # beyond the year 9999
         return _FOREVER
+    return min(end, _FOREVER)
