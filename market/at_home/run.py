@@ -167,14 +167,14 @@ class HomeProcess:
         await self._sessions.take_part(self._link, self._agent)
 
     async def _record_bills(self) -> None:
-        """Send bills to Home Assistant's statistics, starting with the first new or corrected one."""
+        """Send bills to Home Assistant's statistics, from the one before the first new or corrected one."""
         bills, facts = self._link.bills, self._link.facts
         marks: list[tuple[object, str]] = [(each.day, each.mark) for each in bills]
         first = next((at for at, each in enumerate(marks) if each not in self._recorded), None)
         if first is not None and self._devices is not None:
             slots = [
                 SettledSlot(day.start_s + at * facts.slot_s, *row)
-                for day in bills[first:]
+                for day in bills[max(first - 1, 0) :]  # in a half-hour zone, two days share an hour
                 for at, row in enumerate(zip(day.metered_wh, day.total_nano, day.rebate_nano, strict=True))
             ]
             await asyncio.to_thread(
