@@ -5,6 +5,7 @@ MailError         the message may have left, or is refused for good: never send 
     NoMailServer  it cannot be reached, is not trusted, or refuses the password
 """
 
+import re
 import smtplib
 import ssl
 from collections.abc import Iterator
@@ -21,6 +22,9 @@ from wattloom.errors import WattloomError
 PATIENCE_S: Final = 20.0
 PERMANENT: Final = 500
 """SMTP reply codes from this one on are permanent failures. Source: RFC 5321, 4.2.1."""
+
+NO_MAILBOX: Final = re.compile(rb"5\.1\.(1|2|3|6|10)\b")
+"""Enhanced status codes of a recipient's address that does not exist. Source: RFC 3463, 3.2; RFC 7505."""
 
 
 class MailError(WattloomError):
@@ -73,11 +77,13 @@ def send(server: smtplib.SMTP, *, sender: str, to: str, subject: str, text: str)
         server.send_message(message)
     except smtplib.SMTPSenderRefused as error:
         raise NoMailServer(f"the mail server refuses {sender} with {error.smtp_code}") from error
-    except (smtplib.SMTPRecipientsRefused, smtplib.SMTPDataError) as error:
-        if isinstance(error, smtplib.SMTPDataError):
-            code = error.smtp_code
-        else:
-            [(code, _)] = error.recipients.values()
+    except smtplib.SMTPRecipientsRefused as error:
+        # A server also refuses here what its operator can mend, such as relaying or the sender.
+        [(code, reason)] = error.recipients.values()
+        is_final = code >= PERMANENT and NO_MAILBOX.match(reason)
+        raise (MailError if is_final else NotSent)(f"the mail server answers {code}") from error
+    except smtplib.SMTPDataError as error:
+        code = error.smtp_code
         raise (NotSent if code < PERMANENT else MailError)(f"the mail server answers {code}") from error
     except OSError as error:
         raise MailError("the mail server did not say whether it took the message") from error

@@ -36,7 +36,12 @@ KNOWN = {"password": PASSWORD}
 class Inbox(list):
     """Messages that were taken; `answer` is the server's last word on each, and None hangs up instead."""
 
-    answer = "250 OK"
+    answer, recipient_answer = "250 OK", "250 OK"
+
+    async def handle_RCPT(self, server, session, envelope, address, options):  # noqa: N802 - aiosmtpd's
+        if self.recipient_answer == "250 OK":
+            envelope.rcpt_tos.append(address)
+        return self.recipient_answer
 
     async def handle_DATA(self, server, session, envelope):  # noqa: N802 - aiosmtpd's
         if self.answer in {"250 OK", None}:
@@ -160,6 +165,19 @@ def test_a_whole_day_far_from_the_usual_is_told(subscribe, send, inbox, portal, 
 def test_a_notice_is_tried_again_only_if_the_server_has_put_it_off(subscribe, send, inbox, answer, arrive):
     subscribe("bill")
     for inbox.answer in (answer, "250 OK", "250 OK"):
+        send()
+    assert len(inbox) == arrive
+
+
+@pytest.mark.parametrize(
+    ("answer", "arrive"),
+    [("554 5.7.1 Relay access denied", 1), ("550 relay not permitted", 1), ("550 5.1.1 User unknown", 0)],
+)
+def test_a_refused_recipient_is_tried_again_unless_there_is_no_such_mailbox(
+    subscribe, send, inbox, answer, arrive
+):
+    subscribe("bill")
+    for inbox.recipient_answer in (answer, "250 OK", "250 OK"):
         send()
     assert len(inbox) == arrive
 
