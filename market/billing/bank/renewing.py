@@ -5,7 +5,7 @@ a bank that checks for duplicates refuses the file if it has the first version a
 """
 
 from collections.abc import Sequence
-from datetime import date
+from datetime import date, timedelta
 from itertools import groupby
 from pathlib import Path
 from typing import NamedTuple
@@ -49,6 +49,7 @@ class BankFile(msgspec.Struct, frozen=True, kw_only=True):
     cents : the sum of its payments; negative for payouts
     day : of its first payment
     hand_in_by : the last day on which the bank can get it and keep that day
+    hand_in_from : of debits that some banks would not take yet, the first day on which all do; else None
     is_booked : a statement or `wattloom bill received` has shown that the bank got it
     """
 
@@ -59,6 +60,7 @@ class BankFile(msgspec.Struct, frozen=True, kw_only=True):
     hand_in_by: date
     is_booked: bool
     notices: list[DebitNotice]
+    hand_in_from: date | None = None
 
 
 class RedatedFile(NamedTuple):
@@ -79,13 +81,16 @@ def list_files(folder: Path, *, today: date) -> list[BankFile]:
         orders = list(group)
         day, cents = min(each.day for each in orders), sum(each.cents for each in orders)
         is_booked = _is_booked(books, orders)
+        last = rules.hand_in_by(day, is_debit=cents > 0)
+        first = min(max(each.day for each in orders) - timedelta(days=rules.DEBIT_AHEAD_DAYS), last)
         found.append(
             BankFile(
                 name=name,
                 payments=len(orders),
                 cents=cents,
                 day=day,
-                hand_in_by=rules.hand_in_by(day, is_debit=cents > 0),
+                hand_in_by=last,
+                hand_in_from=first if cents > 0 and today < first and not is_booked else None,
                 is_booked=is_booked,
                 notices=[] if is_booked else _notices(folder, orders, today),
             )

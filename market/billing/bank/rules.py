@@ -27,6 +27,9 @@ MAX_CENTS: Final = 99_999_999_999
 MANDATE_YEARS: Final = 3
 """A mandate lapses after 36 months without a collection."""
 
+DEBIT_AHEAD_DAYS: Final = 14
+"""Banks pass a debit on at most so many calendar days before it is due."""
+
 _CLOSED: Final = frozenset({(1, 1), (5, 1), (12, 25), (12, 26)})
 """Months and days on which TARGET is closed, beside weekends, Good Friday and Easter Monday."""
 

@@ -157,6 +157,9 @@ def _show_state(state: "BankFilesState") -> None:
         show_table(("file", "payments", "amount", "paid on", "state"), rows)
     else:
         typer.echo("there are no bank files yet; they come with the invoices")
+    for each in state.files:
+        if each.hand_in_from:
+            warn(f"{each.name}: some banks take it only from {each.hand_in_from}, 14 days before it is due")
     if notices := [notice for each in state.files for notice in each.notices]:
         show_table(
             ("invoice", "home", "amount", "collected on", "mandate"),

@@ -101,6 +101,19 @@ def test_a_clerk_sees_the_fault_mends_it_and_gets_a_later_file(town, sign_in):
     assert {auditor.get(each).status_code for each in paths} == {403}
 
 
+def test_the_clerk_is_warned_of_a_debit_that_is_more_than_14_days_ahead(town, sign_in):
+    staff = sign_in("", Role.STAFF)
+    text = WITH_BANKS.replace("utility:\n", "utility:\n  notice_days: 20\n")
+    (town.path / "customers.yaml").write_text(text)
+    assert "Some banks take it only from 11 Jul 2024" in staff.post(PAGE, follow_redirects=True).text
+    files = ask("market bank-files", town.path)["files"]
+    assert [(each["day"], each["hand_in_from"]) for each in files if each["cents"] > 0] == [
+        ("2024-07-25", "2024-07-11")
+    ]
+    said = attempt("market bank-files", town.path)
+    assert (said.exit_code, said.stderr.count("some banks take it only from 2024-07-11")) == (0, 1)
+
+
 def test_a_family_hears_of_a_debit_that_its_invoice_does_not_announce(town, portal, app):
     def subjects():
         with app.test_request_context():
