@@ -27,17 +27,23 @@ MEMBERS = ["town", "east", "south", "west"]
 TRADED = datetime(2024, 7, 3, tzinfo=JUNE.tzinfo)
 """The release has held this day's session, and has opened days until 9 July."""
 
-CLOCK = ClockSpec(start=TRADED + timedelta(days=5, hours=12), speed=1_200)
+START = TRADED + timedelta(days=5, hours=12)
+
+FORMS = [
+    pytest.param(2_400, False, id="first-day"),
+    pytest.param(1_200, True, id="planned-day", marks=pytest.mark.soak),
+]
+"""The clock's speed, and whether the day must have a session's plan: a busy machine misses its deadlines."""
 
 
-def move_to_network():
+def move_to_network(speed):
     """Make the town's state the genesis of four validators, and let the town use them."""
     town = Town(Path("town"))
     spec = NetworkSpec(
         chain_id=town.settings.chain_id,
         organisations=[*MEMBERS],
         parameters=Parameters(heartbeat_s=1),
-        market_clock=CLOCK,
+        market_clock=ClockSpec(start=START, speed=speed),
     )
     solo, authority = read_solo(town.ledger()), Authority.load(town.keys / "ca")
     network_from_solo(solo, Path("net"), spec=with_free_ports(spec), authorities=[authority])
@@ -63,10 +69,10 @@ def bills_of(client, start_s):
     return client.evaluate("metering:list_bills", asked, Page[HomeBill]).items
 
 
-def first_planned_and_billed(client):
+def first_billed_by_meter(client, needs_plan):
     periods = client.evaluate("metering:list_periods", PageOfPeriods(organisation="town"), Page[Period]).items
-    planned = (each for each in periods if each.plan_nano_per_wh)
-    return next((each for each in planned if len(bills_of(client, each.slot_start_s)) == 3), None)
+    new = (each for each in periods if each.by_meter and (each.plan_nano_per_wh or not needs_plan))
+    return next((each for each in new if len(bills_of(client, each.slot_start_s)) == 3), None)
 
 
 def check_offline(period):
@@ -76,21 +82,23 @@ def check_offline(period):
     return ask("bill check proof.json --genesis net/genesis.json")
 
 
-@pytest.mark.soak
+@pytest.mark.parametrize(("speed", "needs_plan"), FORMS)
 @pytest.mark.usefixtures("engine_program")
 def test_a_stored_town_votes_for_the_new_rules_and_bills_by_the_meter_on_four_validators(
-    tmp_path, monkeypatch
+    tmp_path, monkeypatch, speed, needs_plan
 ):
     monkeypatch.chdir(unpack("861bf0a/stored.tar.xz", tmp_path, "town") / "town")
-    (write_days(Path("measured"), days=20, start=TRADED) / "homes.csv").rename("town/readings/july.csv")
-    move_to_network()
+    (write_days(Path("measured"), days=32, start=TRADED) / "homes.csv").rename("town/readings/july.csv")
+    move_to_network(speed)
     try:
         run("network up net --ready-within 300")
         with LedgerOptions(town=Path("town"), member="auditor").client() as client:
             assert client.describe().rules_version == 1
             vote_for_newest_rules(client)
             with serving("market serve town", "runs; its ledger is at"):
-                period = wait_for(lambda: first_planned_and_billed(client), "a day is billed", patience_s=600)
+                period = wait_for(
+                    lambda: first_billed_by_meter(client, needs_plan), "a day is billed", patience_s=600
+                )
             bills, [old, *_] = (
                 bills_of(client, period.slot_start_s),
                 bills_of(client, int(TRADED.timestamp())),
