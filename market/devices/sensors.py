@@ -78,6 +78,6 @@ def _sensors(currency: str) -> dict[str, dict[str, Any]]:
             "unit_of_measurement": "°C",
             "device_class": "temperature",
         },
-        "status": {"name": "GuardStatus"},
+        "status": {"name": "Status"},
         "problem": {"name": "Problem", "entity_category": "diagnostic"},
     }
