@@ -1,7 +1,7 @@
 """The syntax of EDIFACT (ISO 9735): cut a stream into segments, and these into elements and components.
 
-pydifact parses segments at some 25 microseconds each, and a town's month has millions. Most of them are
-repeats, so the stream is cut in bulk, and a reader has each distinct segment parsed once.
+pydifact parses segments at some 25 microseconds each, and a town's month has millions. So the stream is cut
+in bulk, a reader has each distinct segment parsed once, and one of plain codes and numbers is only split.
 """
 
 import codecs
@@ -32,8 +32,10 @@ class Segment(NamedTuple):
 
     def at(self, element: int, component: int = 0) -> str:
         """Return a component; empty if it is left out."""
-        components = self.elements[element] if element < len(self.elements) else ()
-        return components[component] if component < len(components) else ""
+        try:
+            return self.elements[element][component]
+        except IndexError:
+            return ""
 
 
 def decoder_for(start: bytes) -> codecs.IncrementalDecoder:
@@ -98,9 +100,18 @@ def _rejoined(pieces: list[str], release: str, end: str) -> list[str]:
     return [*texts, end.join([*parts, pieces[-1]])]
 
 
+@lru_cache
+def _plain(signs: str) -> re.Pattern[str]:
+    """Return the pattern of segments without released characters and empty parts."""
+    word = f"[^{re.escape(signs[:2] + signs[3] + signs[5])}]+"
+    return re.compile(f"(?!UNA)[A-Z]{{3}}(?:[{re.escape(signs[:2])}]{word})+")
+
+
 @lru_cache(maxsize=4_096)
 def parse_segment(text: str, signs: str) -> Segment:
     """Return the elements of one of `segment_texts`."""
+    if _plain(signs).fullmatch(text):
+        return Segment(tuple([tuple(each.split(signs[0])) for each in text.split(signs[1])]))
     text, characters = text.lstrip(PADDING), Characters.from_str(signs)
     if signs[3] == " ":  # the sender uses no release character
         characters = characters.with_control_character("escape_character", "\uffff")

@@ -6,6 +6,7 @@ Sources: BDEW, EDI@Energy MSCONS 2.x (D.04B); UN/EDIFACT D.99A. A "line" is the 
 
 import re
 from collections.abc import Iterator
+from functools import lru_cache
 from typing import IO
 
 import numpy as np
@@ -315,6 +316,7 @@ def first_date_s(start: str) -> int:
     return (found and moment_s(Segment((("DTM",), ("137", found[1]))), needs_offset=False)) or 0
 
 
+@lru_cache(maxsize=1)
 def _prepared_s(header: Segment) -> int:
     """Return when an interchange was prepared, by its UNB and the sender's clock; 0 if it does not say."""
     day = header.at(4)

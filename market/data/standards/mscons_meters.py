@@ -150,7 +150,7 @@ def _latest(recording: Recording, meter: str, curves: Sequence[Curve], grid: ran
     """Lay a register's curves over each other, the oldest first; return also where values are corrections."""
     flow, corrected = Flow.blank(len(grid)), np.zeros(len(grid), dtype=bool)
     writers, numbers = np.full(len(grid), -1), dict[Message, int]()
-    for curve in curves:
+    for curve in _merged(curves):
         places, new, marks = _on_grid(curve.values, grid)
         number, recording.part = numbers.setdefault(curve.message, len(numbers)), curve.message.part
         old = Flow(*(each[places] for each in flow))
@@ -171,6 +171,15 @@ def _latest(recording: Recording, meter: str, curves: Sequence[Curve], grid: ran
         corrected[places[counts]] = (marks | (new.qualities < old.qualities))[counts]
         writers[places] = number
     return flow, corrected
+
+
+def _merged(curves: Sequence[Curve]) -> Sequence[Curve]:
+    """Return curves as one if they follow each other, as daily messages do; that is much faster."""
+    starts_s, lengths_s, flows, corrected = zip(*(each.values for each in curves), strict=True)
+    flow = Flow(*map(np.concatenate, zip(*flows, strict=True)))
+    whole = Values(np.concatenate(starts_s), np.concatenate(lengths_s), flow, np.concatenate(corrected))
+    overlaps = (np.diff(whole.starts_s) < whole.lengths_s[:-1]).any()
+    return curves if overlaps else [curves[0]._replace(values=whole)]
 
 
 def _on_grid(values: Values, grid: range) -> tuple[Ints, Flow, Bools]:

@@ -6,6 +6,7 @@ Sources: BDEW, EDI@Energy MSCONS 2.x, segment group 10; UN/EDIFACT code lists 20
 import re
 import struct
 from datetime import UTC, datetime
+from functools import lru_cache
 from typing import Any, NamedTuple
 
 import numpy as np
@@ -38,12 +39,14 @@ TIME = re.compile(r"(199[0-9]|20[0-9]{2})" + "([0-9]{2})" * 4 + r"([0-9]{2})?([+
 OTHER, PASSED, QUANTITY, START, END, LENGTH, CORRECTION = range(7)
 """Kinds of segments. The reader of messages looks at each `OTHER`; a faulty value is one, too."""
 TIMES = {"163": START, "164": END}
+USUAL = bytes((QUANTITY, START, END))
 ROW = np.dtype([("kind", "i1"), ("quality", "i1"), ("unit", "i1"), ("number", "<f8")])
 pack = struct.Struct("<bbbd").pack
 Rows = npt.NDArray[Any]
 MOST_REMEMBERED = 300_000
 
 
+@lru_cache(maxsize=256)
 def moment_s(segment: Segment, *, needs_offset: bool = True) -> int | None:
     """Return the Unix seconds of a DTM in format 303 or 304; None if it has no such time."""
     found = TIME.fullmatch(segment.at(1, 1))
@@ -63,9 +66,6 @@ class SegmentRows(dict[str, bytes]):
 
     def __init__(self, recording: Recording, signs: str) -> None:
         self._recording, self._signs = recording, signs
-        inner, outer = map(re.escape, signs[:2])
-        self._plain = re.compile(rf"QTY{outer}([0-9A-Z]+){inner}([0-9.]+|[0-9,]+)(?:{inner}([A-Z]+))?")
-        self._is_plain = not set(signs[:2] + signs[3]) & set(".,")
 
     def of(self, texts: list[str]) -> Rows:
         """Return the rows of many segments."""
@@ -74,15 +74,10 @@ class SegmentRows(dict[str, bytes]):
         return np.frombuffer(b"".join(map(self.__getitem__, texts)), ROW)
 
     def __missing__(self, text: str) -> bytes:
-        if self._is_plain and (plain := self._plain.fullmatch(text)):  # large meters repeat few values
-            row = self._quantity(*plain.groups(""))
-        else:
-            row = self.parsed(text) if len(text) <= MAX_SEGMENT else None
-        self[text] = row = row or pack(OTHER, 0, 0, 0)
+        self[text] = row = (len(text) <= MAX_SEGMENT and self._row(text)) or pack(OTHER, 0, 0, 0)
         return row
 
-    def parsed(self, text: str) -> bytes | None:
-        """Return a segment's row by way of the library; None for `OTHER`."""
+    def _row(self, text: str) -> bytes | None:
         segment = parse_segment(text, self._signs)
         tag, qualifier, value, form = segment.at(0), segment.at(1), segment.at(1, 1), segment.at(1, 2)
         if tag == "QTY":
@@ -134,12 +129,14 @@ def read_values(
     DataError : a value lacks a time, or its interval fits no grid
     """
     kinds, numbers = np.ascontiguousarray(rows["kind"]), rows["number"]
-    places = np.flatnonzero(kinds == QUANTITY)
-    owners, lines = np.cumsum(kinds == QUANTITY) - 1, lines[places].astype(np.int32)
-    times = [np.flatnonzero(kinds == kind) for kind in (START, END)]
-    if times[0].size or times[1].size:
+    places = (kinds == QUANTITY).nonzero()[0]
+    lines = lines[places].astype(np.int32)
+    if kinds.tobytes() == USUAL * places.size:  # nearly always; a day's message has no time for more
+        starts_s, ends_s = numbers[1::3].astype(np.int64), numbers[2::3].astype(np.int64)
+    elif START in kinds or END in kinds:
+        times = [np.flatnonzero(kinds == kind) for kind in (START, END)]
         for found in times:
-            if (odd := np.bincount(owners[found], minlength=places.size) != 1).any():
+            if (odd := np.bincount(places.searchsorted(found) - 1, minlength=places.size) != 1).any():
                 problem = "has not one start (DTM+163) and one end (DTM+164)"
                 raise recording.fail(int(lines[odd.argmax()]), "QTY", problem, AGAIN)
         starts_s, ends_s = (numbers[found].astype(np.int64) for found in times)
@@ -155,7 +152,7 @@ def read_values(
         advice = "they count in their order, as provisional"
         recording.findings.warn(f"line {lines[moved.argmax()]}: {text}; {advice}", home=meter)
     lengths_s, corrected = (ends_s - starts_s).astype(np.int32), np.zeros(places.size, dtype=bool)
-    corrected[owners[kinds == CORRECTION]] = True
+    corrected[places.searchsorted((kinds == CORRECTION).nonzero()[0]) - 1] = True
     hours = np.where(units != ENERGY if is_power else units == POWER, lengths_s / 3600, 1.0)
     return Values(starts_s, lengths_s, Flow(numbers[places] * hours, qualities, lines), corrected)
 
@@ -175,8 +172,8 @@ def _counted(recording: Recording, period: dict[int, int], lines: Ints) -> tuple
 
 def _is_odd(starts_s: Ints, ends_s: Ints) -> Bools:
     lengths_s = ends_s - starts_s
-    if lengths_s[0] in STEPS_S and (lengths_s == lengths_s[0]).all():
-        return np.asarray(starts_s % lengths_s[0] != 0)
+    if (step_s := int(lengths_s[0])) in STEPS_S and (lengths_s == step_s).all():
+        return np.asarray(starts_s % step_s != 0)
     return np.asarray(~np.isin(lengths_s, STEPS_S) | (starts_s % np.maximum(lengths_s, 1) != 0))
 
 

@@ -20,7 +20,6 @@ from market.data.curves.recording import Answers, Recording
 from market.data.meter_days import days_of
 from market.data.meter_file import read_meter_file
 from market.data.standards.edifact import DEFAULT_SIGNS, parse_segment, segment_texts
-from market.data.standards.mscons_values import SegmentRows
 from market.data.tables import table
 from market.data.tables.table import DataError
 from tests.market.data.standards.mscons_samples import (
@@ -119,6 +118,20 @@ def test_a_day_on_which_the_clock_changes_is_whole(read, day, count, zone):
     [whole] = days_of(found.file, found.homes[0], found.zone, slot_s=900)
     assert (whole.day_start_s, whole.net_wh.tolist()) == (first.timestamp(), list(range(count)))
     assert set(whole.quality) == {Quality.MEASURED}
+
+
+def test_daily_messages_make_one_curve(read):
+    days = [
+        message(
+            meter(item([at / 10] * 24, first=MIDNIGHT + timedelta(days=at), minutes=60)), document=f"D{at}"
+        )
+        for at in range(3)
+    ]
+    assert (
+        use(read(interchange(*days)))
+        == use(read(interchange(*days[::-1])))
+        == [0] * 24 + [0.1] * 24 + [0.2] * 24
+    )
 
 
 def test_only_the_requested_days_are_kept(read):
@@ -277,8 +290,13 @@ def test_a_file_that_unpacks_beyond_the_limit_is_refused(read, monkeypatch):
         read(gzip.compress(single(item([1] * 96, USE)).encode()))
 
 
-@given(st.lists(st.lists(st.sampled_from([*"A1.:+", "?'", "??", "?+", "?:"])).map("".join), min_size=1))
-def test_cutting_in_bulk_gives_the_segments_that_the_library_finds(bodies):
+@given(
+    st.lists(
+        st.lists(st.sampled_from([*"A1.:+ ", "220", ":0,5", "+B", "?'", "??", "?+", "?:"])).map("".join),
+        min_size=1,
+    )
+)
+def test_cutting_and_splitting_in_bulk_gives_the_segments_that_the_library_finds(bodies):
     text = "".join(f"FTX+{body}'" for body in bodies)
     tokens = Tokenizer().get_tokens(text, Characters.from_str(DEFAULT_SIGNS))
     wanted = [
@@ -299,13 +317,3 @@ def test_a_damaged_file_is_read_or_refused_but_never_crashes(tmp_path_factory, a
     file.write_text(PLAIN[:at] + gained + PLAIN[at + lost :])
     with suppress(DataError):
         assert read_meter_file(file, leave_out_faults=True).homes
-
-
-@given(
-    st.sampled_from(["220", "67", "20", "Z99", ""]),
-    st.text("0123456789.,-:+", max_size=6),
-    st.sampled_from(["", ":KWH", ":KWT", ":MWH", ":K3", ":", ":kWh"]),
-)
-def test_the_shortcut_for_plain_quantities_agrees_with_the_library(status, number, unit):
-    rows, text = SegmentRows(Recording(Path("a"), Answers()), DEFAULT_SIGNS), f"QTY+{status}:{number}{unit}"
-    assert rows[text] == (rows.parsed(text) or bytes(11))
