@@ -118,17 +118,17 @@ def _check_spot(tariff: Tariff) -> tuple[str, list[str]]:
     if tariff.spot.is_url:
         source.token()
         return f"from {source.name}, which was not asked; try it with `wattloom tariff show`", []
-    series, problems = source.read_files()
+    series, problems, passed_over = source.read_files()
     if problems:
         raise TariffError(problems[0])
     if not series:
-        return f"{source.name} has none yet", []
+        return f"{source.name} has none yet", passed_over
     first, last = (local_time(at_s, tariff.zone).date() for at_s in (min(series), max(series)))
     days = (first + timedelta(days=more) for more in range((last - first).days + 1))
     gaps = [day for day in days if not all(at_s in series for at_s in quarters_of(day, tariff.zone))]
     lowest, highest = (f"{pick(series.values()) / CENT_PER_KWH:.2f}" for pick in (min, max))
     summary = f"{source.name}, {first} to {last}, from {lowest} to {highest} cents per kWh"
-    warnings = spot_unit_doubts(tariff, series.values())
+    warnings = [*spot_unit_doubts(tariff, series.values()), *passed_over]
     if gaps:
         warnings.append(f"spot prices are not complete on {len(gaps)} of these days, first on {gaps[0]}")
     return summary, warnings

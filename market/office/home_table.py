@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 
 from market.data.meter_table.words import fold
 from market.data.tables.moments import DateOrder, NotAMoment
-from market.data.tables.sources import parts_of
+from market.data.tables.sources import Intake, parts_of
 from market.data.tables.table import HEADER_WITHIN_LINES, Block, Line, NoReadings, clean, reading
 from market.data.tables.workbooks import TypedCell
 from market.office.cells import CellProblem, day_of, printable
@@ -115,7 +115,7 @@ def read_home_table(file: Path) -> HomeTable:
     """
     table, found = None, []
     with reading(file):
-        for part in parts_of(file, as_shown=True):
+        for part in parts_of(file, Intake(as_shown=True)):
             if not isinstance(part.content, str | NoReadings) and (each := _table(_lines(part.content))):
                 found += [part.name] if each.rows else []
                 table = each if each.rows or table is None else table

@@ -15,20 +15,15 @@ from typing import Final
 from xml.etree.ElementTree import Element, ParseError, TreeBuilder, XMLParser
 
 from market.data.tables.table import DataError
-from market.tariffs.series import PER_MWH, PriceSeries, put, to_nano
+from market.tariffs.series import COUPLED, MAX_PRICES, PER_MWH, PriceSeries, put, to_nano
 from market.tariffs.spot import QUARTER_S
 from wattloom import DAY_S
 
 DAY_AHEAD: Final = "A01"
 """The type of contract; intraday auctions (A07) come in the same document."""
 
-COUPLED: Final = 1
-"""The sequence of the coupled day-ahead auction. In Germany and Austria, 2 is EXAA's earlier one."""
-
 RESOLUTIONS_S: Final = {"PT15M": 900, "PT30M": 1_800, "PT60M": 3_600, "PT1H": 3_600}
 UNITS: Final = {"MWH": PER_MWH, "KWH": 1_000 * PER_MWH}
-MAX_PRICES: Final = 4 * 24 * 366 * 10
-"""Most quarter hours in one document: ten years. A few bytes of curve type A03 can expand to any number."""
 
 _REMEDY: Final = "download the day-ahead prices (document type A44) of one bidding zone"
 

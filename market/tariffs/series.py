@@ -1,19 +1,17 @@
-"""A series of spot prices, and how one is read from a CSV file.
+"""A series of spot prices, and what its readers share: units, limits and the lengths of intervals.
 
 A series has a price for each quarter hour, in nano per Wh: an hour's price stands in it four times.
 """
 
 import re
-from collections.abc import Iterator, Sequence
-from datetime import UTC, datetime, timedelta, tzinfo
+from collections.abc import Sequence
+from datetime import UTC, tzinfo
 from decimal import ROUND_HALF_UP, Decimal
 from itertools import pairwise
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from market.data.tables.moments import Moment, NotAMoment, read_moment, split_range
-from market.data.tables.numbers import GAPS, NotANumber, Notation, shown_mark
-from market.data.tables.table import HEADER_WITHIN_LINES, DataError, Line, read_lines
+from market.data.tables.table import DataError
 from market.local_time import local_time
 from market.tariffs.charges import CENT_PER_KWH, HIGHEST_CENTS
 from market.tariffs.spot import QUARTER_S
@@ -26,30 +24,47 @@ PriceSeries = dict[int, int]
 PER_MWH: Final = 1_000
 """A price of 1 currency unit per MWh, in nano per Wh."""
 
-_UNIT: Final = re.compile(r"(?:(?<![a-z])(cents?|ct|[a-z]{3})|([€£$]))[ _]?(?:/|per)[ _]?([mk])wh")
+COUPLED: Final = 1
+"""The sequence of the coupled day-ahead auction. In Germany and Austria, 2 is EXAA's earlier one."""
+
+MAX_PRICES: Final = 4 * 24 * 366 * 10
+"""Most quarter hours in one XML document or zip file: ten years. A few bytes can expand to any number."""
+
+_UNIT: Final = re.compile(r"(?:(?<![a-z])(cents?|ct|euro|[a-z]{3})|([€£$]))[ _]?(?:/|per)[ _]?([mk])wh")
 _SIGNS: Final = {"€": "EUR", "£": "GBP"}
-_START: Final = re.compile(
-    r"(?<![a-z])(start|begin|from|time|timestamp|date|datetime|mtu|von|datum)(?![a-z])"
-)
-_END: Final = re.compile(r"(?<![a-z])(end|until|to|bis)(?![a-z])")
-_HEADER: Final = "begin with a line such as start,eur_per_mwh or start,cents_per_kwh"
 
 
-class _Columns(NamedTuple):
-    """The time and price columns of a table; `unit` converts its prices to nano per Wh."""
+class Wanted(NamedTuple):
+    """What a tariff asks of a file: `zone` is that of times that state none, `sequence` the auction."""
 
-    header: list[str]
-    start: int
-    end: int | None
-    price: int
-    unit: int
+    zone: tzinfo
+    currency: str
+    sequence: int = COUPLED
 
 
-class _Row(NamedTuple):
-    line: int
+class Row(NamedTuple):
+    """One interval of a file; `line` and `length_s` are None if it has none, the price at a gap."""
+
+    line: int | None
     start_s: int
     length_s: int | None
     nano_per_wh: int | None
+
+
+def has_unit(text: str) -> bool:
+    """Tell whether a text names the unit of a price."""
+    return bool(_UNIT.search(text.lower()))
+
+
+def unit_in(text: str, currency: str) -> int:
+    """Return the unit that a text names, in nano per Wh; raise `ValueError` unless it is in `currency`."""
+    if not (unit := _UNIT.search(text.lower())):
+        raise ValueError(f"has the unit {text[:20]!r}, not one such as {currency}/MWh")
+    money = _SIGNS.get(unit[2], currency) if unit[2] else unit[1].upper().replace("EURO", "EUR")
+    in_cents = money in ("CT", "CENT", "CENTS")
+    if not in_cents and money != currency:
+        raise ValueError(f"is in {money}, the tariff in {currency}")
+    return PER_MWH * (1_000 if unit[3] == "k" else 1) // (100 if in_cents else 1)
 
 
 def to_nano(price: Decimal, unit: int) -> int:
@@ -66,114 +81,33 @@ def put(series: PriceSeries, start_s: int, end_s: int, nano_per_wh: int) -> None
             raise ValueError(f"gives a second price for {local_time(at_s, UTC):%Y-%m-%d %H:%M} UTC")
 
 
-def read_csv(file: Path, text: str, *, zone: tzinfo, currency: str) -> PriceSeries:
-    """Return the prices of a table; times without an offset are in `zone`, or UTC if the header says so.
-
-    A row without an end lasts as long as the shortest step between the rows of its day. A row without a price
-    leaves a gap.
+def series_of(file: Path, rows: Sequence[Row], zone: tzinfo) -> PriceSeries:
+    """Return the prices of rows; one without a length takes the shortest step of its day in `zone`.
 
     Raises
     ------
-    DataError : names line, column and remedy
+    DataError : a row is no interval of an exchange, or contradicts another
     """
-    lines = list(read_lines(file, text))
-    first, columns = _find_header(file, lines, currency)
-    for line, cells in lines[first:]:
-        if len(cells) < len(columns.header) or any(cells[len(columns.header) :]):
-            problem = f"has {len(cells)} cells where the header has {len(columns.header)}"
-            remedy = "give every row one cell per column, and write decimals with a point between commas"
-            raise DataError(file=file, line=line, problem=problem, remedy=remedy)
-    clock = (
-        UTC if re.search(r"\b(utc|gmt)\b", columns.header[columns.start].lower().replace("_", " ")) else zone
-    )
-    rows = list(_rows(file, columns, lines[first:], clock))
-    steps_s, series = _steps_s(rows, zone), PriceSeries()
+    steps_s = {} if all(row.length_s for row in rows) else _steps_s(rows, zone)
+    series = PriceSeries()
     for line, start_s, length_s, price in rows:
         lasts_s = length_s or steps_s.get(local_time(start_s, zone).toordinal(), QUARTER_S)
         if lasts_s not in STEPS_S or start_s % QUARTER_S:
             problem = "is not an interval of 15, 30 or 60 minutes that begins at a quarter hour"
-            raise DataError(file=file, line=line, problem=problem, remedy="give a row for each interval")
+            place = "" if line else f"the entry of {local_time(start_s, UTC):%Y-%m-%d %H:%M} UTC "
+            raise DataError(
+                file=file, line=line, problem=place + problem, remedy="give a row for each interval"
+            )
         try:
             if price is not None:
                 put(series, start_s, start_s + lasts_s, price)
         except ValueError as error:
-            raise DataError(file=file, line=line, problem=str(error), remedy="leave one") from error
+            remedy = "leave one, of one bidding zone"
+            raise DataError(file=file, line=line, problem=str(error), remedy=remedy) from error
     return series
 
 
-def _find_header(file: Path, lines: Sequence[Line], currency: str) -> tuple[int, _Columns]:
-    """Return how many lines go before the rows, and their columns."""
-    for count, (line, header) in enumerate(lines[:HEADER_WITHIN_LINES], start=1):
-        names = [name.lower() for name in header]
-        units = {at: found for at, name in enumerate(names) if (found := _UNIT.search(name))}
-        times = [at for at in range(len(names)) if at not in units]
-        ends = [at for at in times if _END.search(names[at])]
-        starts = [at for at in times if _START.search(names[at]) and at not in ends]
-        if not units or not starts:
-            continue
-        if len(units) > 1:
-            problem = f"has {len(units)} columns of prices"
-            raise DataError(file=file, line=line, problem=problem, remedy="keep that of your bidding zone")
-        [(price, unit)] = units.items()
-        money = _SIGNS.get(unit[2], currency) if unit[2] else unit[1].upper()
-        in_cents = money in ("CT", "CENT", "CENTS")
-        if not in_cents and money != currency:
-            problem, remedy = f"is in {money}, the tariff in {currency}", f"convert the prices to {currency}"
-            raise DataError(file=file, line=line, column=header[price], problem=problem, remedy=remedy)
-        nano = PER_MWH * (1_000 if unit[3] == "k" else 1) // (100 if in_cents else 1)
-        return count, _Columns(header, starts[0], ends[0] if ends else None, price, nano)
-    raise DataError(file=file, problem="has no header with a start and the unit of a price", remedy=_HEADER)
-
-
-def _rows(file: Path, columns: _Columns, lines: Sequence[Line], zone: tzinfo) -> Iterator[_Row]:
-    mark = shown_mark(cells[columns.price] for _, cells in lines)
-    notation = Notation(mark or ("." if columns.unit > PER_MWH else None))  # no kWh costs thousands
-    seen: set[Moment] = set()
-    for line, cells in lines:
-        column = columns.start
-        try:
-            first, last = split_range(cells[column])  # ENTSO-E's web site has both in one cell
-            start = read_moment(first, None)
-            start_s = _unix_s(start, zone, again=start in seen)
-            seen.add(start)
-            if columns.end is not None:
-                column, last = columns.end, cells[columns.end]
-            length_s = _length_s(start_s, read_moment(last, None), zone) if last else None
-            column = columns.price
-            text = cells[column]
-            is_gap = text.lower() in GAPS
-            price = None if is_gap else to_nano(Decimal(repr(notation.read(text))), columns.unit)
-        except ValueError as error:
-            remedy = "check the unit in the header"
-            if isinstance(error, NotAMoment | NotANumber):
-                remedy = "write such as " + ("-12.5" if column == columns.price else "2026-06-01T13:00+02:00")
-            raise DataError(
-                file=file, line=line, column=columns.header[column], problem=str(error), remedy=remedy
-            ) from error
-        yield _Row(line, start_s, length_s, price)
-
-
-def _unix_s(moment: Moment, zone: tzinfo, *, again: bool) -> int:
-    """Convert a time to Unix seconds; `again` selects the second occurrence of a repeated hour."""
-    if moment.offset_s is not None:
-        return moment.clock_s - moment.offset_s
-    shown = datetime.fromtimestamp(moment.clock_s, UTC).replace(tzinfo=None)
-    at_s = int(shown.replace(tzinfo=zone, fold=int(again)).timestamp())
-    if local_time(at_s, zone).replace(tzinfo=None) != shown:
-        raise NotAMoment(f"the clocks of {zone} skip {shown:%Y-%m-%d %H:%M}")
-    return at_s
-
-
-def _length_s(start_s: int, end: Moment, zone: tzinfo) -> int:
-    """Return a row's duration, s; at a clock change, its end may be given in the old or the new offset."""
-    if end.offset_s is not None:
-        return end.clock_s - end.offset_s - start_s
-    offsets = (local_time(start_s + later_s, zone).utcoffset() or timedelta() for later_s in (0, 3_600))
-    lengths_s = [end.clock_s - int(offset.total_seconds()) - start_s for offset in offsets]
-    return next((each for each in lengths_s if each in STEPS_S), -1)
-
-
-def _steps_s(rows: Sequence[_Row], zone: tzinfo) -> dict[int, int]:
+def _steps_s(rows: Sequence[Row], zone: tzinfo) -> dict[int, int]:
     """Return the shortest step on each local day: exchanges went over to quarter hours at a midnight."""
     days = ((local_time(start_s, zone).toordinal(), start_s) for start_s in {row.start_s for row in rows})
     steps_s: dict[int, int] = {}

@@ -1,44 +1,62 @@
-"""Load spot prices from a file, a folder or a URL, as CSV or ENTSO-E XML."""
+"""Load spot prices from a file, a folder or a URL, as tables, ENTSO-E XML or JSON."""
 
+import io
 import re
 import time
+from collections.abc import Callable
 from contextlib import closing, suppress
 from datetime import UTC, date, tzinfo
-from functools import lru_cache
+from functools import lru_cache, partial
 from http import HTTPStatus
 from http.client import HTTPException, HTTPResponse
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 from urllib.error import URLError
 from urllib.parse import urlsplit
 from urllib.request import HTTPHandler, HTTPSHandler, OpenerDirector, ProxyHandler
 
 import numpy as np
 
-from market.data.tables.table import DataError, read_text
+from market.data.tables.sources import FilePart, Intake, parts_of
+from market.data.tables.table import DataError, NoReadings, Opener, lines_of, read_text, reading, too_long
 from market.local_time import Ints, local_time
 from market.tariffs.entsoe import read_entsoe
 from market.tariffs.errors import NoPrice
-from market.tariffs.series import PriceSeries, put, read_csv
+from market.tariffs.price_json import read_json
+from market.tariffs.price_table import read_table
+from market.tariffs.series import COUPLED, MAX_PRICES, PriceSeries, Wanted, put
 from market.tariffs.spot import QUARTER_S, Spot, block_means, is_loopback, quarters_of
 
 MAX_BYTES: Final = 32 * 1024 * 1024
-"""Of one file or answer. A year of quarter hours takes 1 MB as CSV, and 5 MB as XML."""
+"""Of one file or answer, also unpacked. A year of quarter hours takes 1 MB as CSV, and 5 MB as XML."""
 
 TIMEOUT_S: Final = 20
 
 SECRET_LETTERS: Final = 8
 """Minimum length of a token that is masked in answers; a shorter one could match part of a price."""
 
-SUFFIXES: Final = (".csv", ".xml")
+CHECKED: Final = (".csv", ".xml")
+"""In a folder, files of these kinds must hold prices; the other `SUFFIXES` may hold something else."""
+SUFFIXES: Final = (*CHECKED, ".json", ".zip", ".xlsx")
+
+MOST_CAUSES: Final = 3
+"""Number of files that a message names."""
+
+
+class Reading(NamedTuple):
+    """The prices of a source; and a sentence for each file that is faulty, or holds no prices."""
+
+    series: PriceSeries
+    problems: list[str]
+    passed_over: list[str]
 
 
 class PriceSource:
     """The `SpotPrices` that a tariff file names; `folder` is where that file lies. It reads a day once."""
 
     def __init__(self, spot: Spot, folder: Path, *, zone: tzinfo, currency: str) -> None:
-        self._spot, self._folder, self._zone, self._currency = spot, folder, zone, currency
-        self._series = PriceSeries()
+        self._spot, self._folder, self._zone = spot, folder, zone
+        self._wanted, self._series = Wanted(zone, currency, spot.sequence), PriceSeries()
 
     @property
     def name(self) -> str:
@@ -50,12 +68,11 @@ class PriceSource:
         """Return the price of each quarter hour of a local day, (Q,); raise `NoPrice` unless it has all."""
         quarters = quarters_of(day, self._zone)
         if not all(at_s in self._series for at_s in quarters):
-            found, problems = self._download(day) if self._spot.is_url else self.read_files(quarters)
-            if missing := [at_s for at_s in quarters if at_s not in found]:
-                gap = f"{len(missing)} quarter hours, from {local_time(missing[0], self._zone):%H:%M} on"
-                lacking = f"{self.name} lacks {'that day' if len(missing) == len(quarters) else gap}"
-                raise NoPrice(f"no spot prices for {day}: {problems[0] if problems else lacking}")
-            self._series = found | self._series
+            read = self._download(day) if self._spot.is_url else partial(self._read_files, quarters)
+            found = read(self._wanted)
+            if not all(at_s in found.series for at_s in quarters):
+                raise NoPrice(f"no spot prices for {day}: {self._cause(quarters, found, read)}")
+            self._series = found.series | self._series
         prices = np.array([self._series[at_s] for at_s in quarters], dtype=np.int64)
         return block_means(prices, 4) if self._spot.hourly else prices
 
@@ -65,23 +82,44 @@ class PriceSource:
             return self.of_day(day)
         return None
 
-    def read_files(self, quarters: range | None = None) -> tuple[PriceSeries, list[str]]:
-        """Return the prices of the file or folder, and what is wrong with files that are left out.
+    def read_files(self) -> Reading:
+        """Return the prices of the file or folder; files that disagree leave no price at all."""
+        return self._read_files(None, self._wanted)
 
-        Files that disagree on one of the `quarters` (default: on any) leave no price at all.
-        """
-        path, series, problems = self._folder / self._spot.prices, PriceSeries(), []
-        files = sorted(each for each in path.glob("[!.]*") if each.suffix.lower() in SUFFIXES)
-        for file in files if path.is_dir() else [path]:
+    def _read_files(self, quarters: range | None, wanted: Wanted) -> Reading:
+        path, whole = self._folder / self._spot.prices, Reading({}, [], [])
+        for file in sorted(path.glob("[!.]*")) if path.is_dir() else [path]:
+            if file != path and (file.suffix.lower() not in SUFFIXES or file.is_dir()):
+                whole.passed_over.append(
+                    f"{file}: is passed over; only files named *{', *'.join(SUFFIXES)} are read"
+                )
+                continue
+            found = _read_file(file, _stamp(file), wanted)
+            is_checked = (file == path or file.suffix.lower() in CHECKED) and not found.series
+            whole.problems.extend(found.problems)
+            (whole.problems if is_checked else whole.passed_over).extend(found.passed_over)
             try:
-                found = _read_file(file, _stamp(file), self._zone, self._currency, self._spot.sequence)
-                for at_s in found if quarters is None else filter(found.__contains__, quarters):
-                    put(series, at_s, at_s + QUARTER_S, found[at_s])
-            except DataError as error:
-                problems.append(str(error))
+                for at_s in found.series if quarters is None else filter(found.series.__contains__, quarters):
+                    put(whole.series, at_s, at_s + QUARTER_S, found.series[at_s])
             except ValueError as error:
-                return {}, [f"{file}: {error}, beside another file of the folder; leave one"]
-        return series, problems
+                return Reading({}, [f"{file}: {error}, beside another file of the folder; leave one"], [])
+        return whole
+
+    def _cause(self, quarters: range, found: Reading, read: Callable[[Wanted], Reading]) -> str:
+        """Say why a day is not complete."""
+        missing = [at_s for at_s in quarters if at_s not in found.series]
+        causes, sequence = [*found.problems, *found.passed_over], self._wanted.sequence
+        other = 2 if sequence == COUPLED else COUPLED
+        if missing[0] in read(self._wanted._replace(sequence=other)).series and not found.problems:
+            problem = f"{self.name} has the auction of sequence {other}, but not that of sequence {sequence}"
+            causes.insert(0, f"{problem}; wait for it, or check `sequence`")
+        elif len(missing) < len(quarters):
+            first = local_time(missing[0], self._zone)
+            causes.insert(0, f"{self.name} lacks {len(missing)} quarter hours, from {first:%H:%M} on")
+        more = [f"{len(causes) - MOST_CAUSES} more files give no prices"] * (len(causes) > MOST_CAUSES)
+        if found.passed_over and not found.problems and len(causes) == len(found.passed_over):
+            more.append("No other file has that day")
+        return ". ".join([*causes[:MOST_CAUSES], *more]) or f"{self.name} lacks that day"
 
     def token(self) -> str:
         """Return the text for `{token}`; raise `DataError`."""
@@ -93,19 +131,30 @@ class PriceSource:
             raise DataError(file=file, problem="is no token", remedy="write the token alone, on one line")
         return token
 
-    def _download(self, day: date) -> tuple[PriceSeries, list[str]]:
-        quarters, url = quarters_of(day, self._zone), self._spot.prices
-        start, end = (f"{local_time(at_s, UTC):%Y%m%d%H%M}" for at_s in (quarters.start, quarters.stop))
+    def _download(self, day: date) -> Callable[[Wanted], Reading]:
+        """Ask the URL for a day; return a function that reads the answer."""
+        quarters, url, name = quarters_of(day, self._zone), self._spot.prices, Path(self.name)
+        values = {"day": str(day)}
+        for bound, at_s in (("start", quarters.start), ("end", quarters.stop)):
+            values |= {bound: f"{local_time(at_s, UTC):%Y%m%d%H%M}", f"{bound}_ms": str(1_000 * at_s)}
         try:
-            token = self.token()
-            for name, value in {"start": start, "end": end, "day": str(day), "token": token}.items():
-                url = url.replace(f"{{{name}}}", value)
-            text = _get(url, Path(self.name))
-            if len(token) >= SECRET_LETTERS:
-                text = text.replace(token, "***")  # an answer may quote it, and messages quote answers
-            return _parse(Path(self.name), text, self._zone, self._currency, self._spot.sequence), []
+            token = values["token"] = self.token()
+            for key, value in values.items():
+                url = url.replace(f"{{{key}}}", value)
+            body = _get(url, name)
         except DataError as error:
-            return {}, [str(error)]
+            failed = Reading({}, [str(error)], [])
+            return lambda _: failed
+        if is_secret := len(token) >= SECRET_LETTERS:
+            body = body.replace(token.encode(), b"***")  # an answer may quote it, and messages quote answers
+
+        def read(wanted: Wanted) -> Reading:
+            series, problems, passed_over = _read(name, partial(io.BytesIO, body), wanted)
+            # Packed or in UTF-16, the token is not masked yet.
+            told = [each.replace(token, "***") if is_secret else each for each in (*problems, *passed_over)]
+            return Reading(series, told, [])
+
+        return read
 
 
 def _stamp(file: Path) -> tuple[int, int]:
@@ -117,35 +166,67 @@ def _stamp(file: Path) -> tuple[int, int]:
     return found.st_ctime_ns, found.st_size
 
 
-@lru_cache(maxsize=4_096)  # ten years of daily files
-def _read_file(
-    file: Path, _stamp: tuple[int, int], zone: tzinfo, currency: str, sequence: int
-) -> PriceSeries:
-    return _parse(file, read_text(file, most_bytes=MAX_BYTES), zone, currency, sequence)
+@lru_cache(maxsize=8_192)  # ten years of daily files, for two auctions
+def _read_file(file: Path, _stamp: tuple[int, int], wanted: Wanted) -> Reading:
+    return _read(file, None, wanted)
 
 
-def _parse(file: Path, text: str, zone: tzinfo, currency: str, sequence: int) -> PriceSeries:
-    if text.lstrip().startswith("<"):
-        return read_entsoe(file, text, currency=currency, sequence=sequence)
-    return read_csv(file, text, zone=zone, currency=currency)
+def _read(file: Path, content: Opener | None, wanted: Wanted) -> Reading:
+    """Read each member of a zip file, each sheet of a workbook, or the file itself."""
+    found, count = Reading({}, [], []), 0
+    try:
+        with reading(file):
+            if content is None and file.stat().st_size > MAX_BYTES:
+                raise too_long(file, MAX_BYTES)
+            for part in parts_of(file, Intake(MAX_BYTES, json=True), content):
+                if part.sheet and part.name != part.sheet:  # each could unpack to the limit once more
+                    raise DataError(file=file, problem="has a workbook in a zip file", remedy="unpack it")
+                series = _read_part(file / part.name, part, wanted, found)
+                if (count := count + len(series)) > max(MAX_PRICES, len(series)):
+                    raise DataError(file=file, problem="has more than ten years of prices", remedy="split it")
+                if differing := [
+                    at_s for at_s, price in series.items() if found.series.setdefault(at_s, price) != price
+                ]:
+                    problem = f"gives a second price for {local_time(differing[0], UTC):%Y-%m-%d %H:%M} UTC"
+                    raise DataError(file=file, part=part.name, problem=problem, remedy="leave one")
+    except DataError as error:
+        return Reading({}, [str(error)], [])
+    return found
 
 
-def _get(url: str, name: Path) -> str:
-    """Return the text at a URL. No redirect is followed: the token goes to the named server alone."""
+def _read_part(name: Path, part: FilePart, wanted: Wanted, found: Reading) -> PriceSeries:
+    """Return the prices of a part; if it holds something else, note that in `found`."""
+    try:
+        if isinstance(part.content, NoReadings):
+            raise NoReadings(
+                file=name, problem=part.content.problem, remedy="give prices as CSV, XML or JSON"
+            )
+        if not isinstance(part.content, str):
+            return read_table(name, list(lines_of(part.content)), wanted)
+        if part.content.lstrip().startswith("<"):
+            return read_entsoe(name, part.content, currency=wanted.currency, sequence=wanted.sequence)
+        return read_json(name, part.content, wanted)
+    except NoReadings as reason:
+        found.passed_over.append(str(reason))
+        return {}
+
+
+def _get(url: str, name: Path) -> bytes:
+    """Return the content at a URL. No redirect is followed: the token goes to the named server alone."""
     opener = OpenerDirector()
     for handler in (ProxyHandler({} if is_loopback(url) else None), HTTPHandler(), HTTPSHandler()):
         opener.add_handler(handler)
     try:
         with closing(opener.open(url, timeout=TIMEOUT_S)) as answer:
-            text = _body(answer).decode("utf-8-sig", errors="replace")
+            body = _body(answer)
     except (OSError, HTTPException, ValueError) as error:
         reason = error.reason if isinstance(error, URLError) else error
         raise DataError(file=name, problem=f"cannot be read ({reason})", remedy="check the URL") from None
-    if answer.status != HTTPStatus.OK and "Acknowledgement_MarketDocument" not in text:
+    if answer.status != HTTPStatus.OK and b"Acknowledgement_MarketDocument" not in body:
         moved = HTTPStatus.MULTIPLE_CHOICES <= answer.status < HTTPStatus.BAD_REQUEST
         remedy = "name the URL to which it redirects" if moved else "check the URL and the token"
         raise DataError(file=name, problem=f"answers with HTTP status {answer.status}", remedy=remedy)
-    return text
+    return body
 
 
 def _body(answer: HTTPResponse) -> bytes:

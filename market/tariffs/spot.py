@@ -21,7 +21,7 @@ QUARTER_S: Final = 900
 LATEST_WAIT: Final = "22:00"
 """Latest allowed `wait_until`: the session needs time before the day begins."""
 
-PLACEHOLDERS: Final = ("{start}", "{end}", "{day}", "{token}")
+PLACEHOLDERS: Final = ("{start}", "{end}", "{start_ms}", "{end_ms}", "{day}", "{token}")
 
 
 class IfMissing(StrEnum):
@@ -38,7 +38,7 @@ class Spot(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True
     ------
     prices : a file or a folder, relative to the tariff file, or a URL
     token_file : holds the text for `{token}` in the URL
-    sequence : which auction to take of an ENTSO-E document that has several
+    sequence : which auction to take of an ENTSO-E file that has several
     hourly : whether each hour has the mean of its quarter hours
     wait_until : how long a market waits for tomorrow's prices, by the tariff's clock
     if_missing : the rule for a day whose prices are not complete by then

@@ -1,19 +1,14 @@
 """Find a file's time zone, and convert its local times to Unix seconds across daylight saving changes."""
 
-from datetime import UTC, datetime, timedelta, tzinfo
-from functools import lru_cache
-from typing import NamedTuple
+from datetime import datetime, timedelta, tzinfo
 from zoneinfo import ZoneInfo, available_timezones
 
 import numpy as np
-import numpy.typing as npt
 
 from market.data.columns import Label
 from market.data.curves.recording import NO_OFFSET, RawSeries, Recording
-from market.local_time import Ints, fixed_offset, time_zone
-from wattloom import DAY_S
-
-Bools = npt.NDArray[np.bool_]
+from market.data.tables.zones import Times, both_offsets_s, civil_times
+from market.local_time import fixed_offset, time_zone
 
 ZONES = (
     "Europe/Berlin", "Europe/London", "Europe/Helsinki", "America/New_York", "America/Chicago",
@@ -69,23 +64,6 @@ def _zone_like(recording: Recording, series: RawSeries) -> ZoneInfo:
     raise recording.ask(series.lines[0], None, "its offsets from UTC change as in no time zone", ZONE_OPTION)
 
 
-@lru_cache(maxsize=200_000)
-def _offsets_s(clock_s: int, zone: tzinfo) -> tuple[int, int]:
-    """Return the offsets that a civil time may have: two where the clock repeats or skips it."""
-    civil = datetime.fromtimestamp(clock_s, UTC).replace(tzinfo=zone)
-    first, second = (civil.replace(fold=fold).utcoffset() for fold in (0, 1))
-    assert first is not None  # noqa: S101 - for the type checker: zones have offsets
-    assert second is not None  # noqa: S101
-    return int(first.total_seconds()), int(second.total_seconds())
-
-
-class Times(NamedTuple):
-    """The times of a series, (T,) each: Unix seconds, and whether daylight saving skipped that local time."""
-
-    at_s: Ints
-    skipped: Bools
-
-
 def instants(raw: RawSeries, zone: tzinfo, label: Label | None) -> Times:
     """Convert the timestamps of a series to Unix seconds.
 
@@ -96,46 +74,17 @@ def instants(raw: RawSeries, zone: tzinfo, label: Label | None) -> Times:
     offsets_s = np.asarray(raw.offset_s)
     if not (offsets_s == NO_OFFSET).any():
         return Times(clock_s - offsets_s, np.zeros(clock_s.size, dtype=bool))
-    found = _civil_times(clock_s, zone)
+    found = civil_times(clock_s, zone)
     if label is Label.START or np.unique(found.at_s).size == clock_s.size:
         return found
     length_s = int(np.median(np.abs(np.diff(clock_s))))
-    beginnings = _civil_times(clock_s - length_s, zone)
+    beginnings = civil_times(clock_s - length_s, zone)
     return Times(beginnings.at_s + length_s, beginnings.skipped)
-
-
-def _both_offsets_s(clock_s: Ints, zone: tzinfo) -> Ints:
-    """Return both possible UTC offsets of each local time, (2, T); they differ where the clock changes."""
-    days, places = np.unique(clock_s // DAY_S, return_inverse=True)
-    ends_s = np.array(
-        [(*_offsets_s(day * DAY_S, zone), *_offsets_s((day + 1) * DAY_S, zone)) for day in days.tolist()]
-    )
-    found = ends_s[places, :2]
-    for place in np.flatnonzero((ends_s != ends_s[:, :1]).any(axis=1)[places]).tolist():
-        found[place] = _offsets_s(int(clock_s[place]), zone)
-    return np.asarray(found.T)
-
-
-def _civil_times(clock_s: Ints, zone: tzinfo) -> Times:
-    first_s, second_s = _both_offsets_s(clock_s, zone)
-    again = np.zeros(clock_s.size, dtype=bool)
-    again[_met_before(np.flatnonzero(first_s > second_s), clock_s)] = True
-    return Times(clock_s - np.where(again, second_s, first_s), first_s < second_s)
-
-
-def _met_before(places: Ints, clock_s: Ints) -> list[int]:
-    """Return the indices whose local time has occurred before; a file may be sorted newest first."""
-    met, found = set[int](), []
-    for place in places.tolist() if clock_s[0] <= clock_s[-1] else places[::-1].tolist():
-        if int(clock_s[place]) in met:
-            found.append(place)
-        met.add(int(clock_s[place]))
-    return found
 
 
 def split_repeated_hour(raw: RawSeries, zone: tzinfo) -> RawSeries:
     """Split the repeated hour at the end of daylight saving in two, for files that give its sum."""
-    first_s, second_s = _both_offsets_s(np.asarray(raw.clock_s), zone)
+    first_s, second_s = both_offsets_s(np.asarray(raw.clock_s), zone)
     copies = 1 + ((first_s > second_s) & (np.asarray(raw.offset_s) == NO_OFFSET))
     halves = np.asarray(raw.values) / copies
     columns = (raw.clock_s, raw.offset_s, halves, raw.lines, raw.qualities)

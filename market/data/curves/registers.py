@@ -6,10 +6,10 @@ from dataclasses import replace
 
 import numpy as np
 
-from market.data.curves.clocks import Bools
 from market.data.curves.quality import Quality
 from market.data.curves.recording import Recording
 from market.data.curves.series import TimeSeries
+from market.data.tables.zones import Bools
 
 MOST_SHARED = 0.25
 """Tariff registers count as alternating if at most this share of intervals has values in several."""

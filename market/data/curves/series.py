@@ -8,9 +8,10 @@ import numpy as np
 import numpy.typing as npt
 
 from market.data.columns import Channel, Label
-from market.data.curves.clocks import Bools, instants, split_repeated_hour
+from market.data.curves.clocks import instants, split_repeated_hour
 from market.data.curves.quality import Quality
 from market.data.curves.recording import RawSeries, Recording
+from market.data.tables.zones import Bools
 from market.homes.checks import FloatArray
 from market.local_time import Ints, local_time
 

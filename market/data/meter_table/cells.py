@@ -12,10 +12,10 @@ from market.data.curves.recording import Recording, read_options
 from market.data.meter_table.header import Header
 from market.data.meter_table.layouts import key_for
 from market.data.meter_table.roles import Roles, ValueColumn
-from market.data.meter_table.time_columns import Samples
 from market.data.meter_table.words import fold
 from market.data.tables.numbers import EITHER, GAPS, NotANumber
 from market.data.tables.table import DataError, clean
+from market.data.tables.times import Samples
 from market.homes.checks import FloatArray
 from market.local_time import Ints
 

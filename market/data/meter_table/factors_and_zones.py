@@ -1,15 +1,16 @@
 """Detect scaling factors and time zones that are stated in the lines around a table."""
 
 import re
-from collections.abc import Iterator, Sequence
-from datetime import datetime, timedelta, tzinfo
+from collections.abc import Sequence
 from itertools import takewhile
 
 from market.data.curves.recording import Recording
 from market.data.findings import FileFindings
 from market.data.meter_table.header import Header
 from market.data.meter_table.words import fold
-from market.local_time import UnknownTimeZone, time_zone
+from market.data.tables.times import TimeColumns, named_zone
+from market.data.tables.zones import StatedZone, seasons, zone_in, zone_titles
+from market.local_time import time_zone
 
 FACTOR = re.compile(
     r"fa[ck]t(or|eur)|fattore|m[uo]ltipli|[ck]onstante|\bconstant\b|wandler|(ü|ue|u)bersetzung|co[eë]ffici"
@@ -24,13 +25,6 @@ TIMES = re.compile(
 NUMBER = re.compile(r"\d+(?:[.,]\d+)*(?: ?A? ?[/:] ?\d+)?")
 ONE = re.compile(r"1([.,]0+)?|(\d+) ?A? ?[/:] ?\2")
 
-ZONE_KEY = re.compile(r"zeit ?(zone|basis)|time ?(zone|base)|tijdzone|fuseau|zona horaria|fuso|^tz$")
-TIME_WORD = re.compile(
-    r"\b(zeiten|uhrzeit\w*|zeit(angabe|stempel|format)\w*|times|time ?stamps?|tijden)\b|^utc$"
-)
-NAMED_ZONE = re.compile(r"\b[A-Z][a-z]+(/[A-Z][\w+-]+)+")
-OFFSET = re.compile(r"(?:\b(?:UTC|GMT) ?|^)([+-])(\d\d?)(?::?(\d\d))?\b|\b(?:UTC|GMT)\b", re.IGNORECASE)
-CENTRAL_EUROPE = re.compile(r"\b(MEZ|CET)\b(\W+(MESZ|CEST))?")
 LOCAL = re.compile(r"lo[ck]a+l|ortszeit")
 
 
@@ -67,24 +61,25 @@ def check_factors(
     return found
 
 
-def follow_stated_zone(recording: Recording, header: Header) -> dict[int, str]:
-    """Apply the time zone that a title states; return its description, keyed by line number.
+def follow_stated_zone(recording: Recording, header: Header, columns: TimeColumns) -> dict[int, str]:
+    """Apply the time zone that a title or a time column states; return its description, keyed by line number.
 
     Raises
     ------
     DataError : the option names another zone
     """
-    for line, text in _zone_titles(header):
-        name, is_whole = _zone_in(text)
+    for line, text in zone_titles(header.titles):
+        found = zone_in(text)
         assumed, given = recording.zone, recording.given.time_zone
-        if name is None:
+        if found is None:
             if assumed and not LOCAL.search(fold(text)):
                 recording.findings.warn(
                     f"line {line}: time zone {text!r} is unknown; times are read in {assumed}"
                 )
             continue
-        stated = _offsets(time_zone(name))
-        offsets = _offsets(time_zone(assumed)) if assumed else stated
+        name, is_whole = found
+        stated = seasons(time_zone(name))
+        offsets = seasons(time_zone(assumed)) if assumed else stated
         if not (offsets == stated if is_whole else min(offsets) == min(stated)):
             if given or not is_whole:
                 problem = f"states the time zone {text}, which is not {assumed}"
@@ -101,41 +96,22 @@ def follow_stated_zone(recording: Recording, header: Header) -> dict[int, str]:
         return {
             line: f"time zone {name}" if is_whole else "the time zone, but not whether it has summer time"
         }
+    if (named := named_zone(columns, header.names)) and named[1].name != "UTC":  # UTC is each row's offset
+        _follow_column(recording, header.line, *named)
     return {}
 
 
-def _zone_titles(header: Header) -> Iterator[tuple[int, str]]:
-    """Yield line and text of titles that state the rows' time zone; a file's creation time is skipped."""
-    for place, (line, cells) in enumerate(header.titles):
-        below = header.titles[place + 1][1] if place + 1 < len(header.titles) else []
-        for at, cell in enumerate(cells):
-            is_key = ZONE_KEY.search(fold(cell))
-            if is_key or TIME_WORD.search(fold(cell)):
-                within = cell.partition(": ")[2] or cell
-                texts = [within, *[each for each in cells[at + 1 :] if each][:1]]
-                known = [
-                    each for each in (*texts, *below[at : at + 1] * (len(cells) > 2)) if _zone_in(each)[0]
-                ]
-                if known or is_key:
-                    yield line, next(iter(known), texts[-1])
-
-
-def _zone_in(text: str) -> tuple[str | None, bool]:
-    """Return the zone that a text names, and whether it also says if the clock changes in summer."""
-    name, is_whole = None, True
-    if found := NAMED_ZONE.search(text):
-        name = found[0]
-    elif found := CENTRAL_EUROPE.search(text):
-        name, is_whole = "Europe/Berlin", bool(found[2])
-    elif (found := OFFSET.search(text)) and not re.search(r"\d:\d\d", text[: found.start()]):
-        name = f"{found[1]}{int(found[2]):02d}:{found[3] or '00'}" if found[1] else "UTC"
-        is_whole = not re.search(r"[^\W\d]", text[found.end() :]) or not (found[1] or "/" in text)
-    try:
-        time_zone(name or "UTC")
-    except UnknownTimeZone:
-        return None, False
-    return name, is_whole
-
-
-def _offsets(zone: tzinfo) -> list[timedelta]:
-    return [datetime(2025, month, 1, tzinfo=zone).utcoffset() or timedelta() for month in (1, 7)]
+def _follow_column(recording: Recording, line: int, text: str, stated: StatedZone) -> None:
+    """Apply the zone in a column's name. Portals write there the offset of the day of the download."""
+    if recording.zone is None:
+        recording.zone = stated.name if stated.is_whole else None
+        return
+    said, assumed = (set(seasons(time_zone(name))) for name in (stated.name, recording.zone))
+    if not (said <= assumed or (not stated.is_whole and assumed <= said)):
+        problem = f"states another time zone than {recording.zone}"
+        raise recording.fail(line, text, problem, "give that one with --time-zone, or correct the name")
+    if stated.is_fixed and said != assumed:
+        recording.findings.warn(
+            f"column {text}: times are read in {recording.zone}, with summer time; "
+            f"if they have none, give --time-zone={stated.name}"
+        )

@@ -14,12 +14,8 @@ from market.data.meter_table.layouts import Layout, built_in, described_in, reco
 from market.data.meter_table.words import fold, read_name
 from market.data.tables.moments import is_clock, is_day_number, is_moment, is_unix_time
 from market.data.tables.table import HEADER_WITHIN_LINES, Line, NoReadings
+from market.data.tables.times import TIME
 
-TIME = re.compile(
-    r"time|stamp|unix|epoch|zeit|^ts\b|dat(e|um|a|o)\b|^date|\b(day|tag|jour|giorno|fecha|hour|start|begin|end|von"
-    r"|van|from|period|interval)|tijd"
-)
-"""Words in the name of a column of times."""
 DATED_TITLES = 4
 """Maximum number of title lines with a date in the date column."""
 CLOCKS_IN_HEADER, MOMENTS_IN_HEADER = 23, 6

@@ -5,7 +5,6 @@ from collections.abc import Sequence
 
 import numpy as np
 
-from market.data.curves.clocks import Bools
 from market.data.curves.recording import Recording
 from market.data.meter_table.factors_and_zones import check_factors
 from market.data.meter_table.header import Header
@@ -13,6 +12,7 @@ from market.data.meter_table.roles import NUMBER
 from market.data.meter_table.row_times import RowTimes
 from market.data.meter_table.words import fold
 from market.data.tables.table import Block, DataError, Unclear, clean
+from market.data.tables.zones import Bools
 
 TOTAL = re.compile(r"\b(total\w*|sum|summe|gesamt\w*|totaal|average|mean|mittelwert|max(imum)?|min(imum)?)\b")
 """Words that mark a row of totals."""

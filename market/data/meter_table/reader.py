@@ -54,7 +54,7 @@ def record_table(
     _draft(recording, header)
     places = find_time_columns(recording, header, samples, {at: each.role for at, each in said.items()})
     has_offsets = any(WITH_OFFSET.search(cell) for at in places.start for cell in samples[at][:1])
-    zones = {} if has_offsets else follow_stated_zone(recording, header)
+    zones = {} if has_offsets else follow_stated_zone(recording, header, places)
     times = RowTimes(recording, header, places, samples, cells)
     recording.label = times.label if times.is_certain else recording.label or times.label
     if (label := recording.given.label) and times.label not in (None, label):

@@ -10,7 +10,6 @@ from market.data.meter_table.factors_and_zones import names_factor, warn_of_fact
 from market.data.meter_table.header import Header
 from market.data.meter_table.layouts import ColumnRole, Meaning
 from market.data.meter_table.row_times import RowTimes
-from market.data.meter_table.time_columns import Samples
 from market.data.meter_table.titles import Titles
 from market.data.meter_table.words import (
     GENERATION,
@@ -29,6 +28,7 @@ from market.data.meter_table.words import (
 )
 from market.data.tables.moments import is_clock, is_moment
 from market.data.tables.numbers import GAPS
+from market.data.tables.times import Samples
 
 NUMBER = re.compile(r"[-+\N{MINUS SIGN}]?[.,]?[0-9][0-9.,' \u202f]*([eE][-+]?[0-9]+)?")
 IDENTIFIER = re.compile(r"\b(id|no|nr|row|serial|code)\b|number|nummer|konto|contador|^$")
@@ -121,11 +121,15 @@ class Columns:
         """Return the roles of all columns."""
         roles, findings = self._roles, self._recording.findings
         free = [
-            at for at in range(len(self._labels)) if at not in (*times.start, *times.end, *self._header.timed)
+            at
+            for at in range(len(self._labels))
+            if at not in (*times.start, *times.end, *times.zones, *self._header.timed)
         ]
         for at in (*times.start, *times.end):
             what = "end" if at in times.end else times.label or self._recording.label or "time"
             findings.understood(f"column {self._labels[at]}", f"{what} of the interval")
+        for at in times.zones:
+            findings.understood(f"column {self._labels[at]}", "time zone")
         roles.home = self._home(free)
         for at in free:
             if self._samples[at] or self._header.names[at]:

@@ -1,33 +1,27 @@
 """Parse the time of each row; each distinct text is parsed once."""
 
 import itertools
-import re
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace
-from datetime import date, timedelta
 from typing import NamedTuple
 
 import numpy as np
 
 from market.data.columns import Label
-from market.data.curves.clocks import ZONE_OPTION, Bools
+from market.data.curves.clocks import ZONE_OPTION
 from market.data.curves.recording import NO_OFFSET, Recording
 from market.data.curves.series import STEPS_S
 from market.data.meter_table.header import Header
-from market.data.meter_table.time_columns import MIDNIGHT, Samples, TimeColumns, header_times, no_intervals
-from market.data.meter_table.words import fold
+from market.data.meter_table.time_columns import header_times, no_intervals
 from market.data.tables.moments import (
     Moment,
     NotAMoment,
-    is_clock,
-    is_moment,
-    read_moment,
-    shown_order,
-    split_range,
 )
 from market.data.tables.table import DataError, clean
-from market.local_time import Ints, day_start_s, local_time, time_zone
+from market.data.tables.times import Samples, TimeCells, TimeColumns, as_step
+from market.data.tables.zones import Bools
+from market.local_time import Ints, time_zone
 from wattloom import DAY_S
 
 MOST_REMEMBERED = 200_000
@@ -50,7 +44,7 @@ class RowTimes:
 
     Attributes
     ----------
-    start, end, label : as in `TimeColumns`
+    start, end, label, zones : as in `TimeColumns`
     shifts : `header_times` of a table whose columns are intervals
     """
 
@@ -63,13 +57,12 @@ class RowTimes:
         first_rows: Samples,
     ) -> None:
         self._recording, self._header = recording, header
-        self.start, self.end, self.label, self._numbered_s = columns
+        self.start, self.end, self.label, self._numbered_s, self.zones = columns
         self._usual_s, self._closes_day = 0, False
-        self._is_utc = any(re.search(r"\b(utc|gmt)\b(?! ?\d)", fold(header.names[at])) for at in self.start)
+        zone = time_zone(recording.zone or "UTC")
+        self._cells = TimeCells(columns, header.names, samples, recording.answers.dates, zone)
+        recording.answers = replace(recording.answers, dates=self._cells.order)
         self._forget()
-        if recording.answers.dates is None and self.start:
-            order = shown_order(filter(is_moment, samples[self.start[0]]))
-            recording.answers = replace(recording.answers, dates=order)
         if self._numbered_s and recording.zone is None:
             raise recording.ask(header.first_line, None, "the time has no offset from UTC", ZONE_OPTION)
         self.shifts = header_times(recording, header) if header.timed else None
@@ -92,7 +85,7 @@ class RowTimes:
     def fault(self, line: int, cells: Sequence[str]) -> DataError:
         """Return what is wrong with the time of a row."""
         name, parts = self._header.names[self.start[-1]], [clean(cells[at]) for at in self.start]
-        text = _text(parts)[0].strip()
+        text = self._cells.text(parts).strip()
         try:
             self._recording.moment(line, name, parts[0] if self._numbered_s else text)
         except DataError as fault:
@@ -122,7 +115,7 @@ class RowTimes:
         self._table: Ints = np.zeros((0, 4), dtype=np.int64)
 
     def _stated(self, columns: Samples, count: int) -> When:
-        cells = [columns[at] for at in (*self.start, *self.end)]
+        cells = [columns[at] for at in self._cells.places]
         keys: Samples = cells[0] if len(cells) == 1 else list(zip(*cells, strict=True))
         try:
             found = self._table[np.fromiter(map(self._places.__getitem__, keys), np.int64, count)]
@@ -138,50 +131,18 @@ class RowTimes:
     def _parsed(self, key: Sequence[str]) -> tuple[int, int, int, int]:
         """Return a row of `When` for the cells of a time."""
         cells = [clean(cell) for cell in ((key,) if isinstance(key, str) else key)]
-        text, until = _text(cells[: len(self.start)])
         try:
-            start = (
-                self._numbered(*cells)
-                if self._numbered_s
-                else read_moment(text, self._recording.answers.dates)
-            )
+            start = self._cells.start(cells)
         except NotAMoment:
             return 0, 0, 0, 0
         is_next_day = self._closes_day and start.clock_s % DAY_S == 0 and not cells[1].startswith("2")
-        offset_s = start.offset_s if start.offset_s is not None else 0 if self._is_utc else NO_OFFSET
-        length_s = self._numbered_s or self._length_s(start, " ".join(cells[len(self.start) :]) or until)
-        return 1, start.clock_s + DAY_S * is_next_day, offset_s, length_s
+        offset_s = NO_OFFSET if start.offset_s is None else start.offset_s
+        return 1, start.clock_s + DAY_S * is_next_day, offset_s, self._length_s(start, cells)
 
-    def _length_s(self, start: Moment, until: str) -> int:
-        """Return a row's stated length, 0 if it is no interval's; 00:00 to 00:14 is a quarter hour."""
+    def _length_s(self, start: Moment, cells: Sequence[str]) -> int:
+        """Return a row's stated length, 0 if it is no interval's."""
         try:
-            end = read_moment("2000-01-01 " * is_clock(until) + until, self._recording.answers.dates)
+            length_s = self._cells.length_s(start, cells) or 0
         except NotAMoment:
             return 0
-        length_s = end.clock_s - start.clock_s
-        if is_clock(until):
-            length_s %= DAY_S
-        elif length_s >= SHORTEST_DAY_S - 60:
-            return WHOLE_DAY
-        elif end.offset_s is not None and start.offset_s is not None:
-            length_s -= end.offset_s - start.offset_s
-        return next((each for each in STEPS_S if length_s > 0 and each - length_s in (0, 60)), 0)
-
-    def _numbered(self, day: str, number: str) -> Moment:
-        """Return the start of a day's numbered interval, counted in elapsed time from midnight."""
-        if not re.fullmatch(r"[0-9]{1,3}", number):
-            raise NotAMoment(number)
-        zone = time_zone(self._recording.zone or "UTC")
-        today = date(1970, 1, 1) + timedelta(seconds=read_moment(day, self._recording.answers.dates).clock_s)
-        at_s = day_start_s(today, zone) + (int(number) - 1) * self._numbered_s
-        shown = local_time(at_s, zone)
-        if shown.date() != today:
-            raise NotAMoment(number)
-        offset_s = int((shown.utcoffset() or timedelta()).total_seconds())
-        return Moment(at_s + offset_s, offset_s)
-
-
-def _text(cells: Sequence[str]) -> tuple[str, str]:
-    """Return the text of a row's time, and of its end if a cell holds a range."""
-    text, until = split_range(cells[-1])
-    return " ".join([*(MIDNIGHT.sub("", day) for day in cells[:-1]), text]), until
+        return WHOLE_DAY if length_s >= SHORTEST_DAY_S - 60 else as_step(length_s, STEPS_S)

@@ -8,7 +8,6 @@ import numpy as np
 import numpy.typing as npt
 
 from market.data.columns import Channel, Value
-from market.data.curves.clocks import Bools
 from market.data.curves.recording import NO_OFFSET, Recording
 from market.data.meter_table.cells import Cells, Memo
 from market.data.meter_table.header import Header
@@ -16,10 +15,11 @@ from market.data.meter_table.meanings import Meanings, ValueSource
 from market.data.meter_table.odd_rows import OddRows
 from market.data.meter_table.roles import SUMS, Roles
 from market.data.meter_table.row_times import WHOLE_DAY, RowTimes, When
-from market.data.meter_table.time_columns import Samples
 from market.data.tables.moments import Moment
 from market.data.tables.numbers import GAPS
 from market.data.tables.table import Block, clean
+from market.data.tables.times import Samples
+from market.data.tables.zones import Bools
 
 ROWS_PER_SERIES = 120
 """Rows are buffered until there are about this many per home, so that appending them is cheap."""

@@ -6,9 +6,9 @@ from typing import NamedTuple
 import numpy as np
 
 from market.data.columns import Channel, Label, Unit, Value
-from market.data.curves.clocks import Bools
 from market.data.curves.quality import Quality
 from market.data.curves.recording import Recording
+from market.data.tables.zones import Bools
 from market.homes.checks import FloatArray
 from market.local_time import Ints
 

@@ -7,12 +7,12 @@ from typing import NamedTuple
 
 import numpy as np
 
-from market.data.curves.clocks import Bools
 from market.data.curves.quality import GREEN_BUTTON, Quality
 from market.data.curves.recording import Recording
 from market.data.curves.series import MOST_BRIDGED_S, STEPS_S
 from market.data.standards.flows import Flow
 from market.data.standards.green_button_feed import AGAIN, NUMBER, Resource
+from market.data.tables.zones import Bools
 from market.homes.checks import FloatArray
 from market.local_time import Ints, local_time
 

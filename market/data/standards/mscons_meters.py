@@ -13,7 +13,6 @@ from typing import NamedTuple
 import numpy as np
 
 from market.data.columns import Channel
-from market.data.curves.clocks import Bools
 from market.data.curves.quality import Quality
 from market.data.curves.recording import Recording
 from market.data.curves.series import MOST_SPARSE
@@ -21,6 +20,7 @@ from market.data.meter_table.words import NO_ENERGY, NOT_ELECTRICITY, REACTIVE, 
 from market.data.standards.edifact import AGAIN
 from market.data.standards.flows import Flow
 from market.data.standards.mscons_values import Values
+from market.data.tables.zones import Bools
 from market.local_time import Ints
 
 OBIS = re.compile(

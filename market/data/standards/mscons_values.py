@@ -12,12 +12,12 @@ from typing import Any, NamedTuple
 import numpy as np
 import numpy.typing as npt
 
-from market.data.curves.clocks import Bools
 from market.data.curves.quality import Quality
 from market.data.curves.recording import Recording
 from market.data.curves.series import STEPS_S
 from market.data.standards.edifact import AGAIN, MAX_SEGMENT, Segment, parse_segment
 from market.data.standards.flows import Flow
+from market.data.tables.zones import Bools
 from market.local_time import Ints
 
 QUALITIES = {

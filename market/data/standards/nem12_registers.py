@@ -15,10 +15,10 @@ from typing import NamedTuple
 import numpy as np
 
 from market.data.columns import Channel
-from market.data.curves.clocks import Bools
 from market.data.curves.quality import Quality
 from market.data.curves.recording import Recording
 from market.data.standards.flows import MEANINGS, Flow, record_flows
+from market.data.tables.zones import Bools
 from wattloom import DAY_S
 
 LETTERS = {Channel.LOAD: "EDF", Channel.PV: "BAC", None: "N"}

@@ -1,7 +1,8 @@
 """Parse dates and times in the formats of devices, offices and spreadsheets.
 
 ISO 8601 and its kin, day.month.year, day/month/year and month/day/year, with am and pm, 24:00 for midnight,
-with or without an offset from UTC. Dates that may be read in two ways are refused until the order is known.
+with or without an offset from UTC or a label such as (CEST).
+Dates that may be read in two ways are refused until the order is known.
 """
 
 import re
@@ -11,6 +12,8 @@ from enum import StrEnum
 from functools import lru_cache
 from itertools import pairwise
 from typing import NamedTuple
+
+from market.data.tables.zones import ABBREVIATIONS, offset_of
 
 
 class DateOrder(StrEnum):
@@ -42,19 +45,23 @@ DAY_S = 86_400
 DATE = (
     r"(?:(?P<year>[0-9]{4})(?P<s1>[-/.]?)(?P<month>[0-9]{1,2})(?P=s1)(?P<day>[0-9]{1,2})"
     r"|(?P<first>[0-9]{1,2})(?P<s2>[-/. ]?)(?P<second>[0-9]{1,2}|[A-Za-z]{3})(?P=s2)"
-    r"(?P<last>[0-9]{4}|[0-9]{2}))"
+    r"(?P<last>[0-9]{4}|[0-9]{2})"
+    rf"|(?P<name>(?:{'|'.join(MONTHS)})[a-z]{{0,6}})\.? "
+    r"(?P<name_day>[0-9]{1,2}),? (?P<name_year>[0-9]{4}))"
 )
 TIME = (
     r"(?P<hour>[0-9]{1,2}):(?P<minute>[0-9]{2})(?::(?P<s>[0-9]{2})(?:[.,]0+)?)?"
-    r"(?: ?(?P<half>[ap])\.?m\.?)?"
+    r"(?:[ \u202f]?(?P<half>[ap])\.?m\.?)?"
 )
-OFFSET = r"(?: ?(?P<zone>Z|UTC|GMT|[+-][0-9]{2}(?::?[0-9]{2})?))?"
+ZONE = rf"Z|{'|'.join(ABBREVIATIONS)}|(?:UTC|GMT)(?:[+-][0-9]{{1,2}}(?::?[0-9]{{2}})?)?"
+OFFSET = rf"(?: ?\(?(?P<zone>{ZONE}|[+-][0-9]{{2}}(?::?[0-9]{{2}})?)\)?)?"
 MOMENT = re.compile(rf"{DATE}(?:(?:T|,? +){TIME}{OFFSET})?", re.IGNORECASE)
 UNIX_TIME = re.compile(r"[1-4][0-9]{9}(?:000)?")
 CLOCK = re.compile(TIME, re.IGNORECASE)
 DECIMAL = re.compile(r"[0-9]+[.,][0-9]+")
 RANGE = re.compile(
-    r"(.*[0-9]:[0-9]{2}) (?:-|\u2013|to|bis) (.*:.*)|([0-9]{1,2}:[0-9]{2})[-\u2013]([0-9]{1,2}:[0-9]{2})"
+    rf"(.*[0-9]:[0-9]{{2}}(?:[ \u202f]?[AaPp][Mm])?(?: ?\(?(?:{ZONE})\)?)?) (?:-|\u2013|to|bis) (.*:.*)"
+    r"|([0-9]{1,2}:[0-9]{2})[-\u2013]([0-9]{1,2}:[0-9]{2})"
 )
 
 
@@ -113,12 +120,18 @@ def read_moment(text: str, order: DateOrder | None) -> Moment:
     midnight = datetime.combine(_date(found, text, order), datetime.min.time(), UTC)
     clock_s = int(midnight.timestamp()) + hour * 3600 + minute * 60 + second
     clock_s += second == 59  # 00:14:59 is the end of a quarter hour
-    return Moment(clock_s, _offset_s(found["zone"]))
+    return Moment(clock_s, _offset_s(found["zone"], clock_s, text))
 
 
 def _date(found: re.Match[str], text: str, order: DateOrder | None) -> date:
     if found["year"]:
         year, month, day = (int(found[name]) for name in ("year", "month", "day"))
+    elif found["name"]:
+        year, month, day = (
+            int(found["name_year"]),
+            _named_month(found["name"][:3], text),
+            int(found["name_day"]),
+        )
     elif found["second"].isalpha():
         year, month, day = int(found["last"]), _named_month(found["second"], text), int(found["first"])
     else:
@@ -146,14 +159,13 @@ def _named_month(name: str, text: str) -> int:
     return MONTHS.index(name.lower()) + 1
 
 
-def _offset_s(zone: str | None) -> int | None:
+def _offset_s(zone: str | None, clock_s: int, text: str) -> int | None:
     if zone is None:
         return None
-    if zone.upper() in ("Z", "UTC", "GMT"):
-        return 0
-    digits = zone[1:].replace(":", "").ljust(4, "0")
-    seconds = int(digits[:2]) * 3600 + int(digits[2:]) * 60
-    return -seconds if zone[0] == "-" else seconds
+    offset_s = 0 if zone in "Zz" else offset_of(zone, clock_s)
+    if offset_s is None:
+        raise NotAMoment(f"{text!r} has a time zone that no clocks go by on that day")
+    return offset_s
 
 
 def shown_order(dates: Iterable[str]) -> DateOrder | None:
@@ -161,7 +173,7 @@ def shown_order(dates: Iterable[str]) -> DateOrder | None:
 
     A number above 12 decides it. So do dates that are consecutive in only one of the two orders.
     """
-    distinct = list(dict.fromkeys(text.split()[0] for text in dates if text))
+    distinct = list(dict.fromkeys(text.split()[0].rstrip(",") for text in dates if text))
     fits = [order for order in DateOrder if _days(distinct, order) is not None]
     if len(fits) == 2:
         fits = [order for order in fits if _follow(_days(distinct, order) or [])]

@@ -14,7 +14,9 @@ GROUPED = re.compile(
     r"(?P<whole>[+-]?[0-9]{1,3}(?P<sign>[.,' \u00a0\u202f])[0-9]{3}(?:(?P=sign)[0-9]{3})*)"
     r"(?:(?!(?P=sign))[.,](?P<part>[0-9]+))?"
 )
-GAPS = frozenset({"", "-", "--", "?", "na", "n/a", "n.a.", "nan", "null", "none", "#n/a", "#nv"})
+GAPS = frozenset(
+    {"", "-", "--", "?", "na", "n/a", "n.a.", "n/e", "n.e.", "nan", "null", "none", "#n/a", "#nv"}
+)
 """Texts that mean a missing value, in lower case."""
 
 

@@ -1,4 +1,4 @@
-"""The parts of a meter file: the file itself, the sheets of a workbook, or the members of a zip file."""
+"""The parts of a file: the file itself, the sheets of a workbook, or the members of a zip file."""
 
 import re
 import zipfile
@@ -15,6 +15,7 @@ from market.data.tables.workbooks import sheets_of
 
 ZIP, OLD_WORKBOOK = b"PK\x03\x04", b"\xd0\xcf\x11\xe0"
 WORKBOOK_HAS = {"xl/workbook.xml", "xl/workbook.bin", "content.xml"}
+JSON = re.compile(r'\s*(\{\s*["}]|\[\s*[\[{\]])')
 MAX_MEMBERS = 10_000
 MAX_SHEET_CELLS = 20_000_000
 """Rows times columns of a sheet, which is in memory as a whole."""
@@ -29,7 +30,7 @@ class FilePart(NamedTuple):
     home : the home of values that name none
     sheet : the name of its sheet, if it is one
     beside_use : whether another part has the same name, but for a word for use
-    content : its rows, its XML, or why it has neither
+    content : its rows, its XML or JSON, or why it has neither
     source : opens its bytes, for formats that are neither; None for a sheet
     """
 
@@ -41,35 +42,48 @@ class FilePart(NamedTuple):
     source: Opener | None = None
 
 
-def parts_of(file: Path, *, as_shown: bool = False) -> Iterator[FilePart]:
-    """Yield the parts of a file; each can be read until the next is asked for. Call it within `reading`.
+class Intake(NamedTuple):
+    """What a reader takes.
 
-    With `as_shown`, the cells of sheets that hold no text are `TypedCell`s.
+    Attributes
+    ----------
+    most_bytes : after unpacking; default `MAX_BYTES`
+    json : whether JSON is given as one text, like XML
+    as_shown : whether the cells of sheets that hold no text are `TypedCell`s
     """
-    return _parts(file, table.opener(file), "", file.name.split(".")[0], as_shown=as_shown)
+
+    most_bytes: int | None = None
+    json: bool = False
+    as_shown: bool = False
 
 
-def _parts(file: Path, content: Opener, name: str, home: str, *, as_shown: bool) -> Iterator[FilePart]:
+def parts_of(file: Path, intake: Intake | None = None, content: Opener | None = None) -> Iterator[FilePart]:
+    """Yield the parts of a file; each can be read until the next is asked for. Call it within `reading`."""
+    return _parts(file, content or table.opener(file), "", file.name.split(".")[0], intake or Intake())
+
+
+def _parts(file: Path, content: Opener, name: str, home: str, intake: Intake) -> Iterator[FilePart]:
+    most_bytes = intake.most_bytes or table.MAX_BYTES
     with content() as stream:
         start = stream.read(4)
     if start == OLD_WORKBOOK:
-        yield from _sheets(file, content, name, home, as_shown=as_shown)
+        yield from _sheets(file, content, name, home, as_shown=intake.as_shown)
     elif start == ZIP:
         with content() as stream, zipfile.ZipFile(stream) as archive:
-            if sum(member.file_size for member in archive.infolist()) > table.MAX_BYTES:
-                raise too_long(file, table.MAX_BYTES)
+            if sum(member.file_size for member in archive.infolist()) > most_bytes:
+                raise too_long(file, most_bytes)
             if not WORKBOOK_HAS.isdisjoint(archive.namelist()):
-                yield from _sheets(file, content, name, home, as_shown=as_shown)
+                yield from _sheets(file, content, name, home, as_shown=intake.as_shown)
             elif name:
                 raise DataError(
                     file=file, part=name, problem="is a zip file in a zip file", remedy="unpack it"
                 )
             else:
-                yield from _members(file, archive, as_shown=as_shown)
+                yield from _members(file, archive, intake)
     else:
         part = partial(FilePart, name, home, source=content)
         try:
-            text = open_text(file, content)
+            text = open_text(file, content, most_bytes=most_bytes)
         except NoReadings as reason:
             yield part(NoReadings(file=file, part=name, problem=reason.problem, remedy=reason.remedy))
             return
@@ -79,13 +93,13 @@ def _parts(file: Path, content: Opener, name: str, home: str, *, as_shown: bool)
             if re.match(r"\s*<(!doctype )?html", start_text, re.IGNORECASE):
                 remedy = "download the readings as CSV or as a workbook"
                 yield part(NoReadings(file=file, part=name, problem="is a web page", remedy=remedy))
-            elif start_text.lstrip().startswith("<"):
+            elif start_text.lstrip().startswith("<") or (intake.json and JSON.match(start_text)):
                 yield part(start_text + text.read())
             else:
                 yield part(read_blocks(file, chain(head, text)))
 
 
-def _members(file: Path, archive: zipfile.ZipFile, *, as_shown: bool) -> Iterator[FilePart]:
+def _members(file: Path, archive: zipfile.ZipFile, intake: Intake) -> Iterator[FilePart]:
     """Yield the parts of each member; nothing is unpacked to the disk."""
     members = sorted(
         (each for each in archive.infolist() if not each.is_dir()), key=lambda each: each.filename
@@ -97,7 +111,7 @@ def _members(file: Path, archive: zipfile.ZipFile, *, as_shown: bool) -> Iterato
         path = PurePosixPath(member.filename.replace("\\", "/"))
         if not path.name.startswith(".") and "__MACOSX" not in path.parts:
             content = partial(_open, file, archive, member)
-            for part in _parts(file, content, str(path), path.name.split(".")[0], as_shown=as_shown):
+            for part in _parts(file, content, str(path), path.name.split(".")[0], intake):
                 yield part._replace(beside_use=part.beside_use or member.filename in pairs)
 
 

@@ -184,7 +184,7 @@ def open_text(file: Path, content: Opener, *, most_bytes: int | None = None) -> 
         start = data = stream.read(READ_BYTES)
         wide, is_markup = (
             _utf16(start),
-            start.replace(b"\0", b"").lstrip(b"\xef\xbb\xbf\xff\xfe \r\n\t")[:1] == b"<",
+            start.replace(b"\0", b"").lstrip(b"\xef\xbb\xbf\xff\xfe \r\n\t")[:1] in (b"<", b"{"),
         )
         while data:
             size += len(data)
@@ -269,11 +269,6 @@ def lines_of(blocks: Iterable[Block]) -> Iterator[Line]:
                 yield line, cells
 
 
-def read_lines(file: Path, text: str) -> Iterator[Line]:
-    """Yield number and cells of every line that is not blank; raise `DataError` for broken quotes."""
-    return lines_of(read_blocks(file, io.StringIO(text, newline="")))
-
-
 def clean(cell: str) -> str:
     """Strip whitespace from a cell, and Excel's `="..."` wrapper."""
     cell = cell.strip()
@@ -288,8 +283,11 @@ def _separator(head: Sequence[str]) -> str:
     lines = [line for line in head if line.strip()]
     if lines and (said := re.match(rf"(?:sep=|100(?=.NEM1))([{SEPARATORS}])", lines[0])):
         return said[1]
-    for sign in SEPARATORS:
-        widths = Counter(line.count(sign) for line in lines if sign in line)
+    lines = [re.sub(r'"[^"]*"', "", line) for line in lines]
+    counts = {sign: Counter(line.count(sign) for line in lines if sign in line) for sign in SEPARATORS}
+    for sign, widths in counts.items():
+        if sign == "|" and max(counts[","].values(), default=0) > widths.total():
+            continue  # within a cell, as in ENTSO-E's BZN|NL
         if widths and 2 * sum(count for _, count in widths.most_common(3)) >= len(lines):
             return sign
     return ","

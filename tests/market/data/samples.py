@@ -1,9 +1,12 @@
 """Small data files for the tests, written as a careless user might have them."""
 
 import gzip
+import io
 from pathlib import Path
 
 import pytest
+
+from market.data.tables.table import lines_of, read_blocks
 
 SHARED = Path(__file__).parents[4] / "shared" / "data"
 WEEK_HOMES = SHARED / "week_nsw_2012-11-05_homes_hourly.csv.gz"
@@ -38,3 +41,8 @@ def write_pair(folder, **changes):
     write(folder / "homes.csv", homes_csv(**changes))
     write(folder / "weather.csv", weather_csv())
     return folder
+
+
+def read_lines(file, text):
+    """Yield number and cells of each line of a table."""
+    return lines_of(read_blocks(file, io.StringIO(text, newline="")))

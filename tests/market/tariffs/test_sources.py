@@ -1,6 +1,8 @@
 """Files, folders, and a server of the test's own on loopback."""
 
+import json
 import threading
+import zipfile
 from decimal import Decimal
 from http.server import BaseHTTPRequestHandler, HTTPServer
 
@@ -9,12 +11,38 @@ import pytest
 from market.tariffs import sources
 from market.tariffs.errors import NoPrice
 from market.tariffs.sources import PriceSource
-from market.tariffs.spot import Spot
+from market.tariffs.spot import Spot, quarters_of
 from tests.market.tariffs.spot_samples import JUNE, VIENNA, acknowledgement, document, table, time_series
 
 TOKEN = "0f9a-secret"
 XML = document(time_series({1: 50, 13: -20}, curve="A03"))
 PRICES = [50_000] * 48 + [-20_000] * 48
+QUARTERS = quarters_of(JUNE, VIENNA)
+AWATTAR = json.dumps(
+    {
+        "object": "list",
+        "data": [
+            {
+                "start_timestamp": 1_000 * at_s,
+                "end_timestamp": 1_000 * (at_s + 3_600),
+                "marketprice": price / 1_000,
+                "unit": "Eur/MWh",
+            }
+            for at_s, price in zip(QUARTERS[::4], PRICES[::4], strict=True)
+        ],
+        "url": "/at/v1/marketdata",
+    }
+)
+ENERGY_CHARTS = json.dumps(
+    {
+        "license_info": "CC BY 4.0",
+        "unix_seconds": list(QUARTERS),
+        "price": [price / 1_000 for price in PRICES],
+        "unit": "EUR / MWh",
+        "deprecated": False,
+    }
+)
+SECOND = "<{0}>2</{0}>".format("classificationSequence_AttributeInstanceComponent.position")
 
 
 def source(folder, prices, **more):
@@ -106,3 +134,74 @@ def test_a_folder_may_hold_a_broken_file_but_no_two_that_disagree(tmp_path):
 def test_an_hourly_tariff_takes_the_mean_of_each_hour(tmp_path):
     (tmp_path / "prices.csv").write_text(table({JUNE: [-10, 20, 30, 0.002] * 24}, step=1))
     assert set(source(tmp_path, "prices.csv", hourly=True).of_day(JUNE)) == {10_001}
+
+
+def pack(file, members):
+    with zipfile.ZipFile(file, "w", zipfile.ZIP_DEFLATED) as archive:
+        for name, text in members.items():
+            archive.writestr(name, text)
+
+
+@pytest.mark.parametrize(
+    "text", [AWATTAR, ENERGY_CHARTS, XML, table({JUNE: [50] * 12 + [-20] * 12})], ids=range(4)
+)
+def test_each_format_is_read_from_a_file_a_zip_file_and_a_url(server, tmp_path, text):
+    (tmp_path / "day.json").write_text(text)
+    pack(tmp_path / "day.zip", {"june/prices": text, "readme.txt": "Prices of June"})
+    server.answer = 200, text, {}
+    url = f"http://127.0.0.1:{server.server_port}/?start={{start_ms}}&end={{end_ms}}"
+    for prices in ("day.json", "day.zip", ".", url):
+        assert source(tmp_path, prices).of_day(JUNE).tolist() == PRICES
+    assert server.asked == ["/?start=1780264800000&end=1780351200000"]
+
+
+@pytest.mark.parametrize(
+    ("name", "text", "told"),
+    [
+        ("day.txt", XML, "day.txt: is passed over"),
+        ("day.json", '{"prices": []}', "day.json: is JSON without prices"),
+        ("day.json", AWATTAR[:-40], "day.json: cannot be read"),
+        ("day.json", AWATTAR.replace("000,", ","), "$.data[0].start_timestamp"),
+        ("day.json", AWATTAR.replace("Eur", "Chf"), "is in CHF, the tariff in EUR"),
+        ("day.json", ENERGY_CHARTS.replace("50.0, ", "", 1), "96 times and 95 prices"),
+        ("day.json", ENERGY_CHARTS.replace("50.0", "null", 1), "lacks 1 quarter hours, from 00:00 on"),
+        ("day.json", ENERGY_CHARTS.replace("50.0", "1e99", 1), "is beyond"),
+        ("day.json", '{"object": ' + "[" * 100_000, "day.json: cannot be read"),
+        ("day.zip", "PK\x03\x04 cut", "day.zip: cannot be read"),
+        ("day.xml", document(time_series({1: 5}, curve="A03", more=SECOND)), "the auction of sequence 2"),
+    ],
+    ids=range(11),
+)
+def test_a_file_that_gives_no_prices_is_named_as_the_cause(tmp_path, name, text, told):
+    (tmp_path / name).write_text(text)
+    with pytest.raises(NoPrice) as error:
+        source(tmp_path, ".").of_day(JUNE)
+    assert told in str(error.value)
+    assert "lacks that day" not in str(error.value)
+
+
+def test_other_files_beside_the_prices_are_no_fault(tmp_path):
+    for name, text in {"day.xml": XML, "notes.json": '{"by": "Ann"}', "next.part": "start,eur"}.items():
+        (tmp_path / name).write_text(text)
+    series, problems, passed_over = source(tmp_path, ".").read_files()
+    assert (list(series.values()), problems, len(passed_over)) == (PRICES, [], 2)
+
+
+YEAR = document(time_series({1: 1}, curve="A03").replace("2026-06-01T", "2027-05-31T"))
+
+
+@pytest.mark.parametrize(
+    ("members", "told"),
+    [
+        ({"a.csv": "\n" * 30_000, "b.csv": "\n" * 30_000}, "is longer than 50,000 bytes"),
+        ({f"{number}.xml": YEAR for number in range(11)}, "has more than ten years"),
+        ({"a.xml": XML, "b.csv": table({JUNE: [50] * 24})}, "b.csv: gives a second price"),
+        ({"a.xml": XML, "b.csv": "start,EUR/MWh\nnoon,5"}, "b.csv, line 2"),
+    ],
+    ids=range(4),
+)
+def test_a_zip_file_is_refused_as_a_whole(tmp_path, monkeypatch, members, told):
+    monkeypatch.setattr(sources, "MAX_BYTES", 50_000)
+    pack(tmp_path / "prices.zip", members)
+    with pytest.raises(NoPrice, match=told):
+        source(tmp_path, ".").of_day(JUNE)

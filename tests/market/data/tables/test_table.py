@@ -1,8 +1,8 @@
 import pytest
 
 from market.data.tables import table
-from market.data.tables.table import DataError, read_lines, read_text
-from tests.market.data.samples import write
+from market.data.tables.table import DataError, read_text
+from tests.market.data.samples import read_lines, write
 
 
 def rows(file):

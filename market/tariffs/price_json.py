@@ -1,0 +1,79 @@
+"""Day-ahead prices as the JSON of aWATTar (`/v1/marketdata`) and of Energy-Charts (`/price`)."""
+
+from decimal import Decimal
+from pathlib import Path
+from typing import Annotated, Final
+
+import msgspec
+
+from market.data.tables.table import DataError, NoReadings
+from market.tariffs.series import PriceSeries, Row, Wanted, series_of, to_nano, unit_in
+
+_FIRST_S: Final = 631_152_000
+_LAST_S: Final = 4_133_980_800
+"""The years 1990 to 2100; seconds in place of milliseconds, or the reverse, fall outside."""
+
+_Seconds = Annotated[int, msgspec.Meta(ge=_FIRST_S, le=_LAST_S)]
+_Milliseconds = Annotated[int, msgspec.Meta(ge=1_000 * _FIRST_S, le=1_000 * _LAST_S, multiple_of=1_000)]
+
+_REMEDY: Final = "give the answer of aWATTar's /v1/marketdata or of Energy-Charts' /price"
+
+
+class _Interval(msgspec.Struct):
+    start_timestamp: _Milliseconds
+    end_timestamp: _Milliseconds
+    marketprice: Decimal | None
+    unit: str
+
+
+class _Awattar(msgspec.Struct):
+    data: list[_Interval]
+
+    def rows(self, currency: str) -> list[Row]:
+        units = {name: unit_in(name, currency) for name in {each.unit for each in self.data}}
+        return [
+            Row(
+                None,
+                each.start_timestamp // 1_000,
+                (each.end_timestamp - each.start_timestamp) // 1_000 or -1,
+                None if each.marketprice is None else to_nano(each.marketprice, units[each.unit]),
+            )
+            for each in self.data
+        ]
+
+
+class _EnergyCharts(msgspec.Struct):
+    unix_seconds: list[_Seconds]
+    price: list[Decimal | None]
+    unit: str
+
+    def rows(self, currency: str) -> list[Row]:
+        if len(self.unix_seconds) != len(self.price):
+            raise ValueError(f"has {len(self.unix_seconds)} times and {len(self.price)} prices")
+        unit = unit_in(self.unit, currency)
+        return [
+            Row(None, at_s, None, None if price is None else to_nano(price, unit))
+            for at_s, price in zip(self.unix_seconds, self.price, strict=True)
+        ]
+
+
+def read_json(file: Path, text: str, wanted: Wanted) -> PriceSeries:
+    """Return the prices of an answer; `null` leaves a gap.
+
+    Raises
+    ------
+    NoReadings : it is JSON of another kind
+    DataError : names the faulty field
+    """
+    if '"unix_seconds"' not in text and '"marketprice"' not in text and '"object"' not in text:
+        raise NoReadings(file=file, problem="is JSON without prices of a known kind", remedy=_REMEDY)
+    try:
+        if '"unix_seconds"' in text:
+            rows = msgspec.json.decode(text, type=_EnergyCharts).rows(wanted.currency)
+        else:
+            rows = msgspec.json.decode(text, type=_Awattar).rows(wanted.currency)
+    except (msgspec.DecodeError, RecursionError) as error:
+        raise DataError(file=file, problem=f"cannot be read ({error})", remedy=_REMEDY) from error
+    except ValueError as error:
+        raise DataError(file=file, problem=str(error), remedy=_REMEDY) from error
+    return series_of(file, rows, wanted.zone)

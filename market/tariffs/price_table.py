@@ -1,0 +1,273 @@
+"""Spot prices from a table. Its cells, times and zones are read as those of meter files are."""
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from datetime import UTC, timedelta, tzinfo
+from decimal import Decimal
+from pathlib import Path
+from typing import Final
+
+import numpy as np
+
+from market.data.columns import Label
+from market.data.meter_table.words import fold
+from market.data.tables.moments import Moment, NotAMoment, is_day_number, is_moment, is_unix_time
+from market.data.tables.numbers import GAPS, NotANumber, Notation, shown_mark
+from market.data.tables.table import HEADER_WITHIN_LINES, DataError, Line, NoReadings
+from market.data.tables.times import (
+    TIME,
+    TimeCandidates,
+    TimeCells,
+    TimeColumns,
+    as_step,
+    label_in,
+    stated_zone,
+)
+from market.data.tables.zones import ZONE_KEY, civil_times, seasons, zone_in, zone_titles
+from market.local_time import Ints, local_time, time_zone
+from market.tariffs.series import (
+    COUPLED,
+    PER_MWH,
+    STEPS_S,
+    PriceSeries,
+    Row,
+    Wanted,
+    has_unit,
+    series_of,
+    to_nano,
+    unit_in,
+)
+
+_HEADER: Final = "begin with a line such as start,eur_per_mwh or start,cents_per_kwh"
+_TIME: Final = "write such as 2026-06-01T13:00+02:00"
+_DAY_END: Final = re.compile(r"(?:^|(?<!-)[ T])24:00")
+_FOREIGN_ZONE: Final = re.compile(r"(?:^|[(\[])([A-Z]{1,2}[SD]T)(?:$|[)\]/])")
+"""An abbreviation such as EST, which means several zones around the world."""
+
+
+def read_table(file: Path, lines: Sequence[Line], wanted: Wanted) -> PriceSeries:
+    """Return the prices of a table; a row without a price leaves a gap.
+
+    Raises
+    ------
+    NoReadings : it has no header of prices
+    DataError : names line, column and remedy
+    """
+    return _Table(file, lines, wanted).series()
+
+
+class _Table:
+    def __init__(self, file: Path, lines: Sequence[Line], wanted: Wanted) -> None:
+        self._file, self._wanted = file, wanted
+        self._doubt = ""  # why a time without an offset cannot be read
+        place, first, self._names = _find_header(file, lines)
+        self._titles, self._line = lines[:place], lines[place][0]
+        self._price, self._unit = self._price_column()
+        heads = [cells for _, cells in lines[place:first]]  # they recur where files were joined
+        self._rows = self._of_auction(self._whole([line for line in lines[first:] if line[1] not in heads]))
+
+    def series(self) -> PriceSeries:
+        if not self._rows:
+            return {}
+        by_column = zip(*(cells for _, cells in self._rows), strict=False)
+        samples = [list(filter(None, dict.fromkeys(column))) for column in by_column]
+        columns = self._time_columns(samples)
+        zone = self._zone(columns, samples)
+        times = TimeCells(columns, self._names, samples, None, zone)
+        notation = Notation(shown_mark(samples[self._price]) or ("." if self._unit > PER_MWH else None))
+        starts, lengths_s, prices = zip(*self._cells(columns, times, notation), strict=True)
+        rows = []
+        for (line, _), start, start_s, length_s, price in zip(
+            self._rows, starts, self._starts_s(starts, zone), lengths_s, prices, strict=True
+        ):
+            if start_s is not None:
+                rows.append(
+                    Row(
+                        line,
+                        start_s,
+                        length_s if length_s is None else _step_s(start_s, length_s, zone),
+                        price,
+                    )
+                )
+            elif price is not None:  # ENTSO-E's older downloads have an empty row for the skipped hour
+                problem = f"the clocks of {zone} skip {local_time(start.clock_s, UTC):%Y-%m-%d %H:%M}"
+                raise self._fail(line, columns.start[-1], problem, _TIME)
+        has_days = len(set(seasons(zone))) > 1  # exchanges' days are local ones
+        return series_of(self._file, rows, zone if has_days else self._wanted.zone)
+
+    def _fail(self, line: int, column: int | None, problem: str, remedy: str) -> DataError:
+        name = None if column is None else self._names[column]
+        return DataError(file=self._file, line=line, column=name, problem=problem, remedy=remedy)
+
+    def _price_column(self) -> tuple[int, int]:
+        found = [at for at, name in enumerate(self._names) if has_unit(name)]
+        found = [at for at in found if "intraday" not in self._names[at].lower()] or found
+        if len(found) > 1:
+            problem = f"has {len(found)} columns of prices"
+            raise self._fail(self._line, None, problem, "keep that of your bidding zone")
+        currency = self._wanted.currency
+        try:
+            return found[0], unit_in(self._names[found[0]], currency)
+        except ValueError as error:
+            raise self._fail(self._line, found[0], str(error), f"convert the prices to {currency}") from error
+
+    def _whole(self, rows: list[Line]) -> list[Line]:
+        """Return the rows, unless one is cut or too wide; a header may end in a remark without cells."""
+        width = len(self._names)
+        least = min(width, max(self._price + 1, max((len(cells) for _, cells in rows), default=0)))
+        for line, cells in rows:
+            if len(cells) < least or any(cells[width:]):
+                problem = f"has {len(cells)} cells where the header has {width}"
+                remedy = "give every row one cell per column, and write decimals with a point between commas"
+                raise self._fail(line, None, problem, remedy)
+        self._names = self._names[:least] if rows else self._names
+        return rows
+
+    def _of_auction(self, rows: list[Line]) -> list[Line]:
+        """Return the rows of the wanted auction; beside numbered ones, `Without Sequence` is the first."""
+        column = next((at for at, name in enumerate(self._names) if fold(name) == "sequence"), None)
+        if column is None:
+            return rows
+        numbers = {
+            text: found[1]
+            for text in {cells[column] for _, cells in rows}
+            if (found := re.search(r"sequence (\d)$", text.lower()))
+        }
+        wanted = str(self._wanted.sequence)
+        return [row for row in rows if not numbers or numbers.get(row[1][column], str(COUPLED)) == wanted]
+
+    def _time_columns(self, samples: Sequence[Sequence[str]]) -> TimeColumns:
+        names = self._names
+        free = [at for at, name in enumerate(names) if samples[at] and not has_unit(name)]
+        named = [at for at, name in enumerate(names) if _names_start(name)]
+        # A price's time is its start, but a column that says so goes first.
+        tries: list[Mapping[int, Label]] = [dict.fromkeys(named, Label.START), {}]
+        is_said = any(label_in(names[at]) is Label.START for at in named)
+        candidates = [
+            TimeCandidates(names, samples, free, labels) for labels in tries[:: -1 if is_said else 1]
+        ]
+        found = candidates[0].choose() or candidates[1].choose()
+        remedy = "give the start of each interval, with its time of day"
+        if found is None and candidates[0].dates:
+            raise self._fail(self._line, candidates[0].dates[0], "has days without times", remedy)
+        if found is None:
+            return TimeColumns(tuple(named[:1]) or (0,))  # reading its cells shows what is wrong
+        closes_days = not is_said and not found.end and any(map(_DAY_END.search, samples[found.start[-1]]))
+        if found.label is Label.END or closes_days:
+            raise self._fail(self._line, found.start[-1], "holds the ends of intervals", remedy)
+        return found
+
+    def _zone(self, columns: TimeColumns, samples: Sequence[Sequence[str]]) -> tzinfo:
+        """Return the zone of times without an offset: the one that the file states, or else the tariff's."""
+        own = self._wanted.zone
+        titles = [text for _, text in zone_titles(self._titles)]
+        found = stated_zone(columns, self._names, samples) or next(
+            ((text, said) for text in titles if (said := zone_in(text))), None
+        )
+        if found is None:
+            texts = [*titles, *(self._names[at] for at in columns.start)]
+            texts += [
+                samples[at][0]
+                for at, name in enumerate(self._names)
+                if ZONE_KEY.search(fold(name)) and samples[at]
+            ]
+            known = {
+                local_time(at_s, own).tzname() for at_s in (1_735_732_800, 1_751_371_200)
+            }  # of both seasons
+            foreign = {name for text in texts for name in _FOREIGN_ZONE.findall(text)} - known
+            self._doubt = f"the time zone {min(foreign)} is unknown" if foreign else ""
+            return own
+        text, stated = found
+        zone = time_zone(stated.name)
+        if stated.is_whole or not stated.is_fixed:  # exchanges write CET for what the clocks show
+            return zone
+        if min(seasons(own)) != min(seasons(zone)):
+            self._doubt = f"the time zone {text!r} leaves summer time open"
+        return own
+
+    def _cells(
+        self, columns: TimeColumns, times: TimeCells, notation: Notation
+    ) -> Iterator[tuple[Moment, int | None, int | None]]:
+        """Yield start, stated length and price of each row."""
+        for line, cells in self._rows:
+            column, texts = columns.start[-1], [cells[at] for at in times.places]
+            try:
+                start = times.start(texts)
+                if self._doubt and start.offset_s is None:
+                    raise NotAMoment(self._doubt)
+                column = (*columns.start, *columns.end)[-1]
+                length_s = times.length_s(start, texts)
+                column, text = self._price, cells[self._price]
+                price = (
+                    None if text.lower() in GAPS else to_nano(Decimal(repr(notation.read(text))), self._unit)
+                )
+            except ValueError as error:
+                remedy = (
+                    "write such as -12.5" if isinstance(error, NotANumber) else "check the unit in the header"
+                )
+                raise self._fail(
+                    line, column, str(error), _TIME if isinstance(error, NotAMoment) else remedy
+                ) from error
+            yield start, length_s, price
+
+    def _starts_s(self, starts: Sequence[Moment], zone: tzinfo) -> list[int | None]:
+        """Return Unix seconds; None for a local time that the clocks skip."""
+        clock_s = np.array([each.clock_s for each in starts if each.offset_s is None], dtype=np.int64)
+        local: Iterator[int | None] = iter(())
+        if clock_s.size:
+            self._require_no_summer_time(clock_s, zone)
+            at_s, skipped = (each.tolist() for each in civil_times(clock_s, zone))
+            local = (None if is_skipped else each for each, is_skipped in zip(at_s, skipped, strict=True))
+        return [next(local) if each.offset_s is None else each.clock_s - each.offset_s for each in starts]
+
+    def _require_no_summer_time(self, clock_s: Ints, zone: tzinfo) -> None:
+        """Refuse local times under a fixed offset: portals write there the offset of the download's day."""
+        own = self._wanted.zone
+        if len(set(seasons(zone))) > 1 or zone.utcoffset(None) not in seasons(own):
+            return
+        hours = np.unique(clock_s // 3_600)
+        missing_s = (hours[:-1][np.diff(hours) == 2] + 1) * 3_600
+        if missing_s.size and civil_times(missing_s, own).skipped.any():
+            problem = f"states the time zone {zone}, but its rows skip the hour that summer time skips"
+            raise self._fail(self._line, None, problem, f"name {own} in the header")
+
+
+def _names_start(name: str) -> bool:
+    return (
+        not has_unit(name)
+        and label_in(name) is not Label.END
+        and bool(TIME.search(fold(name)) or label_in(name))
+    )
+
+
+def _find_header(file: Path, lines: Sequence[Line]) -> tuple[int, int, list[str]]:
+    """Return the places of the header and of the first row, and the names; units may have their own line."""
+    found = []
+    for place, (_, names) in enumerate(lines[:HEADER_WITHIN_LINES]):
+        if not any(map(_names_start, names)) or _is_dated(lines[place]):
+            continue
+        below = lines[place + 1][1] if place + 1 < len(lines) else []
+        if any(map(has_unit, names)):
+            found.append((place, place + 1, names))
+        elif len(below) == len(names) and not below[0] and any(map(has_unit, below)):
+            found.append(
+                (place, place + 2, [" ".join(each).strip() for each in zip(names, below, strict=True)])
+            )
+    if not found:
+        raise NoReadings(
+            file=file, problem="has no header with a start and the unit of a price", remedy=_HEADER
+        )
+    # A title may look like a header, but no row follows it.
+    return next((each for each in found if each[1] < len(lines) and _is_dated(lines[each[1]])), found[0])
+
+
+def _is_dated(line: Line) -> bool:
+    return any(is_moment(cell) or is_unix_time(cell) or is_day_number(cell) for cell in line[1])
+
+
+def _step_s(start_s: int, length_s: int, zone: tzinfo) -> int:
+    """Return a row's duration, -1 if it is none of `STEPS_S`; its end may be in the offset after a change."""
+    if step_s := as_step(length_s, STEPS_S):
+        return step_s
+    before, after = (local_time(start_s + later_s, zone).utcoffset() or timedelta() for later_s in (0, 3_600))
+    return as_step(length_s - int((after - before).total_seconds()), STEPS_S) or -1
