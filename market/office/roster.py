@@ -18,6 +18,7 @@ from market.town.periods import LATE_DAYS, MeterTaken, require_own_meters
 from market.town.records import Records
 
 METERS: Final = ("meter", "feed_in_meter")
+TOTAL: Final = re.compile(r"(grand |sub|gesamt|zwischen)?(total|sum|summe|ergebnis)\W*|(ins)?gesamt\W*", re.I)
 
 
 class ImportRoster:
@@ -76,6 +77,8 @@ class ImportRoster:
                 raise CellProblem("%(text)s is taken, or was erased; choose another name", "home", text=name)
             return name
         meter = read_id(cells.get("meter", ""), "meter")
+        if TOTAL.fullmatch(meter) and meter not in self._stored:
+            raise CellProblem("%(text)s is no meter ID; delete the row of totals", "meter", text=meter)
         if re.fullmatch(r"0\d+", meter) and meter not in self._stored and meter.lstrip("0") in self._stored:
             raise CellProblem(
                 "%(homes)s has this meter without its leading zeros; write the ID as the meter files have "

@@ -226,3 +226,8 @@ def test_a_small_workbook_that_unpacks_to_gigabytes_is_refused(take):
     for each in (content.getvalue(), ods([wide])):
         with pytest.raises(DataError, match="too much memory"):
             take(each)
+
+
+def test_a_row_of_totals_does_not_become_a_home(take):
+    result = take("meter,connection_kw\nSUM1,14\nTotal,14\nGesamtergebnis,14\nSumme:,14\n")
+    assert (column(result, "meter"), [each.line for each in result.faults]) == (["SUM1"], [3, 4, 5])
