@@ -1,7 +1,7 @@
 """Spot prices from a table. Its cells, times and zones are read as those of meter files are."""
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from datetime import UTC, timedelta, tzinfo
 from decimal import Decimal
 from pathlib import Path
@@ -15,6 +15,7 @@ from market.data.tables.moments import Moment, NotAMoment, is_day_number, is_mom
 from market.data.tables.numbers import GAPS, NotANumber, Notation, shown_mark
 from market.data.tables.table import HEADER_WITHIN_LINES, DataError, Line, NoReadings
 from market.data.tables.times import (
+    NUMBERED,
     TIME,
     TimeCandidates,
     TimeCells,
@@ -40,6 +41,9 @@ from market.tariffs.series import (
 
 _HEADER: Final = "begin with a line such as start,eur_per_mwh or start,cents_per_kwh"
 _TIME: Final = "write such as 2026-06-01T13:00+02:00"
+_MORE_TIMES: Final = re.compile(r"\b(zone|offset|uhr|utc|cet|mez)\b")
+_SMARD: Final = re.compile(r"(original|calculated|berechnete) ?(resolutions|auflosungen)")
+"""Ends the names of prices in SMARD's downloads, whose times are German ones."""
 _DAY_END: Final = re.compile(r"(?:^|(?<!-)[ T])24:00")
 _FOREIGN_ZONE: Final = re.compile(r"(?:^|[(\[])([A-Z]{1,2}[SD]T)(?:$|[)\]/])")
 """An abbreviation such as EST, which means several zones around the world."""
@@ -138,14 +142,17 @@ class _Table:
 
     def _time_columns(self, samples: Sequence[Sequence[str]]) -> TimeColumns:
         names = self._names
-        free = [at for at, name in enumerate(names) if samples[at] and not has_unit(name)]
+        free = [at for at, name in enumerate(names) if samples[at] and _names_time(name)]
         named = [at for at, name in enumerate(names) if _names_start(name)]
         # A price's time is its start, but a column that says so goes first.
-        tries: list[Mapping[int, Label]] = [dict.fromkeys(named, Label.START), {}]
+        said = {at: label for at in free if (label := label_in(names[at]))}
+        tries = [dict.fromkeys(named, Label.START) | said, said]
         is_said = any(label_in(names[at]) is Label.START for at in named)
         candidates = [
             TimeCandidates(names, samples, free, labels) for labels in tries[:: -1 if is_said else 1]
         ]
+        for each in candidates:
+            each.moments.sort()  # a later column may say when the price was published
         found = candidates[0].choose() or candidates[1].choose()
         remedy = "give the start of each interval, with its time of day"
         if found is None and candidates[0].dates:
@@ -164,6 +171,8 @@ class _Table:
         found = stated_zone(columns, self._names, samples) or next(
             ((text, said) for text in titles if (said := zone_in(text))), None
         )
+        if found is None and _SMARD.search(fold(self._names[self._price])):
+            return time_zone("Europe/Berlin")
         if found is None:
             texts = [*titles, *(self._names[at] for at in columns.start)]
             texts += [
@@ -230,6 +239,13 @@ class _Table:
         if missing_s.size and civil_times(missing_s, own).skipped.any():
             problem = f"states the time zone {zone}, but its rows skip the hour that summer time skips"
             raise self._fail(self._line, None, problem, f"name {own} in the header")
+
+
+def _names_time(name: str) -> bool:
+    """Tell whether a column is named as a time, a part of one, or its zone."""
+    words = fold(name)
+    is_named = label_in(name) or any(each.search(words) for each in (TIME, NUMBERED, ZONE_KEY, _MORE_TIMES))
+    return bool(is_named) and not has_unit(name)
 
 
 def _names_start(name: str) -> bool:

@@ -39,6 +39,9 @@ CHECKED: Final = (".csv", ".xml")
 """In a folder, files of these kinds must hold prices; the other `SUFFIXES` may hold something else."""
 SUFFIXES: Final = (*CHECKED, ".json", ".zip", ".xlsx")
 
+SMALL_BYTES: Final = 4 * 1024 * 1024
+"""Files up to this size are read once more, to see whether a missing day is there for another auction."""
+
 MOST_CAUSES: Final = 3
 """Number of files that a message names."""
 
@@ -94,7 +97,10 @@ class PriceSource:
                     f"{file}: is passed over; only files named *{', *'.join(SUFFIXES)} are read"
                 )
                 continue
-            found = _read_file(file, _stamp(file), wanted)
+            stamp = _stamp(file)
+            if wanted != self._wanted and stamp[1] > SMALL_BYTES:
+                continue
+            found = _read_file(file, stamp, wanted)
             is_checked = (file == path or file.suffix.lower() in CHECKED) and not found.series
             whole.problems.extend(found.problems)
             (whole.problems if is_checked else whole.passed_over).extend(found.passed_over)

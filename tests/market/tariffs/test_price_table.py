@@ -33,6 +33,8 @@ def read(text, zone=VIENNA, sequence=1):
         "Start date;End date;Austria [€/MWh] Original resolutions\n"
         "Jun 1, 2026 12:00 PM;Jun 1, 2026 1:00 PM;-12.34\nJun 1, 2026 1:00 PM;Jun 1, 2026 2:00 PM;80.00",
         "Datum;Anfang;Ende;Österreich[€/MWh]\n01.06.2026;12:00;13:00;-12,34\n01.06.2026;13:00;14:00;80",
+        "published,time,EUR/MWh,update_time\n2026-05-31 12:00,2026-06-01 12:00,-12.34,2026-05-31T11:00Z\n"
+        "2026-05-31 12:15,2026-06-01 13:00,80,2026-05-31T11:15Z",
         "Date,Time,EUR/MWh\n2026-06-01,12:00 - 13:00,-12.34\n2026-06-01,13:00 - 14:00,80",
         'Date (GMT+2),Day Ahead Auction (AT)\n,"Price (EUR/MWh, EUR/tCO2)"\n'
         "2026-06-01T12:00+02:00,-12.34\n2026-06-01T13:00+02:00,80",
@@ -173,3 +175,13 @@ def test_an_older_download_of_entsoe_has_a_longer_header_and_a_row_for_the_skipp
 def test_sequence_chooses_the_auction(sequence):
     rows = [f'"01/06/2026 12:00:00 - 01/06/2026 12:15:00","BZN|AT","Sequence {n}","{n}"' for n in (2, 1)]
     assert read("\n".join([ENTSOE, *rows]), sequence=sequence) == {NOON: 1_000 * sequence}
+
+
+def test_smard_has_german_times_wherever_the_tariff_is():
+    text = "Start date;End date;Finland [€/MWh] Original resolutions\n"
+    text += "Jun 1, 2026 12:00 PM;Jun 1, 2026 12:15 PM;5"
+    assert read(text, time_zone("Europe/Helsinki")) == {NOON: 5_000}
+
+
+def test_start_and_end_may_be_unix_times():
+    assert read(f"from,to,EUR/MWh\n{NOON},{NOON + 1_800},5") == {NOON: 5_000, NOON + 900: 5_000}
