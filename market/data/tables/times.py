@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Mapping, Sequence
-from datetime import date, timedelta, tzinfo
+from datetime import UTC, date, timedelta, tzinfo
 from typing import NamedTuple
 
 from market.data.columns import Label
@@ -146,7 +146,7 @@ def _numbered_s(cells: Sequence[str]) -> int:
 
 
 class TimeCells:
-    """Reads a row's time from its cells at `places`; `zone` is where the days of numbered intervals begin.
+    """Reads a row's time from its cells at `places`; `zone` is that of times without an offset.
 
     Attributes
     ----------
@@ -197,8 +197,11 @@ class TimeCells:
             end = read_moment(until, self.order)
         if not has_no_date or len(self._zones) > 1:
             end = self._placed(end, cells, -1)
-        if end.offset_s is None or start.offset_s is None:
+        if end.offset_s is None:
             return end.clock_s - start.clock_s
+        if start.offset_s is None:
+            shown = local_time(end.clock_s - end.offset_s, self._zone)
+            return int(shown.replace(tzinfo=UTC).timestamp()) - start.clock_s
         return end.clock_s - end.offset_s - start.clock_s + start.offset_s
 
     def _placed(self, moment: Moment, cells: Sequence[str], which: int) -> Moment:

@@ -185,3 +185,4 @@ def test_smard_has_german_times_wherever_the_tariff_is():
 
 def test_start_and_end_may_be_unix_times():
     assert read(f"from,to,EUR/MWh\n{NOON},{NOON + 1_800},5") == {NOON: 5_000, NOON + 900: 5_000}
+    assert read(f"from,to,EUR/MWh\n2026-06-01 12:00,{NOON + 900},5") == {NOON: 5_000}
