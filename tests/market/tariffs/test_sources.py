@@ -3,6 +3,7 @@
 import json
 import threading
 import zipfile
+from datetime import datetime
 from decimal import Decimal
 from http.server import BaseHTTPRequestHandler, HTTPServer
 
@@ -12,6 +13,7 @@ from market.tariffs import sources
 from market.tariffs.errors import NoPrice
 from market.tariffs.sources import PriceSource
 from market.tariffs.spot import Spot, quarters_of
+from tests.market.data.tables.test_sources import workbook
 from tests.market.tariffs.spot_samples import JUNE, VIENNA, acknowledgement, document, table, time_series
 
 TOKEN = "0f9a-secret"
@@ -205,3 +207,13 @@ def test_a_zip_file_is_refused_as_a_whole(tmp_path, monkeypatch, members, told):
     pack(tmp_path / "prices.zip", members)
     with pytest.raises(NoPrice, match=told):
         source(tmp_path, ".").of_day(JUNE)
+
+
+def test_a_workbook_is_read_unless_it_is_in_a_zip_file(tmp_path):
+    times = (datetime.fromtimestamp(at_s, VIENNA) for at_s in QUARTERS)
+    rows = [[at.date(), at.time(), price / 1_000] for at, price in zip(times, PRICES, strict=True)]
+    file = workbook(tmp_path / "june.xlsx", Notes=[["By Ann"]], Prices=[["Date", "Time", "EUR/MWh"], *rows])
+    assert source(tmp_path, ".").of_day(JUNE).tolist() == PRICES
+    pack(tmp_path / "june.zip", {"june.xlsx": file.read_bytes()})
+    with pytest.raises(NoPrice, match="has a workbook in a zip file; unpack it"):
+        source(tmp_path, "june.zip").of_day(JUNE)
