@@ -22,10 +22,11 @@ from market.studies.day.trading import ORGANISATION, SESSION, Members, enrol
 from market.transactive.agent import HomeAgent, HomeSessionResult
 from market.transactive.sessions import SessionCoordinator
 from market.transactive.terms import offered_terms, registered_limit_wh
+from market.units import NANO
 from network.client import AsyncClient
 from network.gateway import GatewayThread
 from network.solo.folder import LedgerFolder
-from network.solo.sequencer import SoloEngine
+from network.solo.sequencer import SoloEngine, present_ns
 from network.solo.start import create_ledger
 from tests.market.tariffs.samples import tariff
 
@@ -107,6 +108,7 @@ class Marketplace:
     folder: LedgerFolder
     endpoint: Endpoint
     solvers: list[HomeSolver]
+    engine: SoloEngine
 
     @property
     def parties(self):
@@ -199,7 +201,7 @@ class Books:
 
 @asynccontextmanager
 async def marketplace(
-    path: Path, community: Community, *, heartbeat_s=1.0, **changes
+    path: Path, community: Community, *, heartbeat_s=1.0, clock=present_ns, **changes
 ) -> AsyncIterator[Marketplace]:
     """Serve a new ledger on which everybody is enrolled; `changes` are those of `offered_terms`."""
     start_s = int(time.time()) - 3_600
@@ -209,12 +211,14 @@ async def marketplace(
     terms = offered_terms(community, slot_start_s=(int(time.time()) // DAY_S + 2) * DAY_S, **changes)
     solvers = [HomeSolver(home) for home in community.homes]
     with (
-        SoloEngine(folder, heartbeat_s=heartbeat_s) as engine,
+        SoloEngine(folder, heartbeat_s=heartbeat_s, clock=clock) as engine,
         GatewayThread(engine, tls=TlsIdentity.load(folder.tls_path)) as gateway,
     ):
-        endpoint = Endpoint([gateway.address], TlsAuthority.load(folder.tls_path).ca_pem)
+        endpoint = Endpoint(
+            [gateway.address], TlsAuthority.load(folder.tls_path).ca_pem, lambda: clock() / NANO
+        )
         await enrol(community, members, endpoint, terms)
-        yield Marketplace(community, members, terms, folder, endpoint, solvers)
+        yield Marketplace(community, members, terms, folder, endpoint, solvers, engine)
 
 
 def cost_with_trading(outcome: HomeSessionResult) -> float:

@@ -1,6 +1,7 @@
 """Agents in sessions on a real ledger: those that answer, those that do not, and those that are overtaken."""
 
 import asyncio
+import time
 
 import numpy as np
 import pytest
@@ -10,7 +11,7 @@ from msgspec.structs import replace
 from chaincode.accounts.records import Amount
 from chaincode.api import Int64Array
 from chaincode.transactive.messages import Confirm, SessionId, SessionView, SubmitDecision
-from chaincode.transactive.records import Phase
+from chaincode.transactive.records import Phase, TradeStatus
 from chaincode.transactive.rounding import own_wh
 from chaincode.transactive.terms import Billing, Form
 from market.homes.checks import SolveFailed
@@ -19,7 +20,8 @@ from market.homes.solver import HomeSolver
 from market.studies.day.trading import SESSION
 from market.transactive.agent import LEDGER_MOVED_ON, plan_to_keep
 from market.transactive.terms import TermsDeclined, rounding_bound
-from market.units import from_pico
+from market.transactive.waiting import ENDED
+from market.units import NANO, from_pico
 from network.client import Refused
 from tests.market.homes.samples import SUN, prosumer
 from tests.market.transactive.marketplace import (
@@ -88,11 +90,36 @@ async def test_a_session_with_a_home_that_never_answers_ends_and_frees_all_money
     assert [account.free_nano for account in accounts] == market.paid_in_nano
 
 
-@pytest.mark.soak
+class StandingClock:
+    """A ledger's clock that only the test moves, so that a slow machine makes no home late."""
+
+    def __init__(self):
+        self.now_s = int(time.time())
+
+    def __call__(self):
+        return self.now_s * NANO
+
+    async def pass_deadlines(self, market, *, silent):
+        """Move on to the deadline whenever the session waits for the silent home alone."""
+        async with market.home(silent) as client:
+            while (progress := (view := await read(client)).progress).phase not in ENDED:
+                is_awaited = progress.phase is Phase.ITERATING or (
+                    progress.phase is Phase.CONFIRMING and view.own.trade_status is TradeStatus.AWAITED
+                )
+                if is_awaited and progress.present == progress.awaited - 1:
+                    self.now_s = progress.deadline_s + 1
+                    market.engine.notice_time()
+                await asyncio.sleep(0.02)  # a decision emits no event
+
+
+@pytest.mark.long
 async def test_the_others_trade_around_a_home_that_never_answers(tmp_path):
-    async with marketplace(tmp_path / "ledger", small_community(), **PROMPT) as market:
+    clock = StandingClock()
+    async with marketplace(tmp_path / "ledger", small_community(), clock=clock, round_s=10) as market:
         await market.open()
-        outcomes = await market.hold(kinds={0: Silent})
+        outcomes, _ = await asyncio.gather(
+            market.hold(kinds={0: Silent}), clock.pass_deadlines(market, silent=0)
+        )
         view, books = await market.view(), await market.books()
     assert view.progress.converged
     late = [residual.late for residual in books.residuals]
