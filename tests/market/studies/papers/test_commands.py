@@ -82,6 +82,7 @@ def test_a_place_that_cannot_be_written_is_one_sentence_before_anything_is_run(r
 def test_a_measured_day_of_every_paper_is_reproduced_and_nobody_loses_at_the_clearing_price(
     reproduce, tmp_path
 ):
+    """The short form without a mock is the scenario `studies` of `tests/releases/surface_printed.py`."""
     result = reproduce("--quick", "--data", SHARED)
     assert result.exit_code == 0, result.output
     document = json.loads((tmp_path / "build/reproduction/reproduction.json").read_text())
