@@ -22,13 +22,18 @@ class Block(NamedTuple):
 
 @dataclass(frozen=True)
 class Page:
-    """One Markdown file."""
+    """One Markdown file; `left_out` is the heading of a section to skip."""
 
     path: Path
+    left_out: str = ""
 
     @property
     def text(self) -> str:
-        return self.path.read_text("utf-8")
+        text = self.path.read_text("utf-8")
+        if not self.left_out:
+            return text
+        before, rest = text.split(f"\n## {self.left_out}\n")
+        return before + rest[rest.index("\n## ") :]
 
     @property
     def name(self) -> str:

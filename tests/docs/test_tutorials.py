@@ -48,11 +48,9 @@ def test_a_page_runs_as_it_is_written(path, tmp_path):
     run_as_written(path, tmp_path)
 
 
-@pytest.mark.soak  # it waits for two days of the demo
-@pytest.mark.timeout(LIMIT_S + 360)
-def test_a_home_with_home_assistant_gets_from_nothing_to_a_steered_battery_and_a_rebate(
-    tmp_path, monkeypatch
-):
+@pytest.fixture
+def home_assistant(tmp_path, monkeypatch):
+    """Run a real Home Assistant, and give the reader its URL, folder and token."""
     broker = Mosquitto(tmp_path / "mosquitto")
     theirs = RealHomeAssistant(tmp_path / "home-assistant", broker.port)
     with (theirs.folder / "configuration.yaml").open("a") as configuration:  # as the usual start has them
@@ -64,19 +62,34 @@ def test_a_home_with_home_assistant_gets_from_nothing_to_a_steered_battery_and_a
         shutil.copy(theirs.folder / "token", tmp_path / "token.txt")
         monkeypatch.setenv("HA_URL", theirs.url)
         monkeypatch.setenv("HA_CONFIG", str(theirs.folder))
-        run_as_written(AT_HOME, tmp_path)
-        bills = status_of(HomeFolder(tmp_path / "my-home")).bills
-        with theirs.api.commands() as ask:
-            since = {"start_time": "2026-01-01T00:00:00Z", "period": "hour", "types": ["sum"]}
-            [hours] = ask(
-                "recorder/statistics_during_period", statistic_ids=["wattloom:rebate"], **since
-            ).values()
+        yield theirs
+
+
+@pytest.mark.long
+@pytest.mark.timeout(LIMIT_S + 360)
+@pytest.mark.usefixtures("home_assistant")
+def test_a_home_with_home_assistant_gets_from_nothing_to_a_steered_battery_and_stops(tmp_path):
+    run_as_written(AT_HOME, tmp_path, left_out="6. Your first rebate")
+
+
+@pytest.mark.soak  # it waits for two days of the demo
+@pytest.mark.timeout(LIMIT_S + 360)
+def test_a_home_with_home_assistant_gets_from_nothing_to_a_steered_battery_and_a_rebate(
+    tmp_path, home_assistant
+):
+    run_as_written(AT_HOME, tmp_path)
+    bills = status_of(HomeFolder(tmp_path / "my-home")).bills
+    with home_assistant.api.commands() as ask:
+        since = {"start_time": "2026-01-01T00:00:00Z", "period": "hour", "types": ["sum"]}
+        [hours] = ask(
+            "recorder/statistics_during_period", statistic_ids=["wattloom:rebate"], **since
+        ).values()
     assert bills[-1].rebate_nano > 0
     assert hours[-1]["sum"] * NANO >= sum(each.rebate_nano for each in bills[:-1]) - 1_000 > 0
 
 
-def run_as_written(path, folder, prelude=""):
-    for block, said in walk(Page(path), folder, prelude):
+def run_as_written(path, folder, prelude="", left_out=""):
+    for block, said in walk(Page(path, left_out), folder, prelude):
         position = 0
         for line in block.text.splitlines():
             position = said.find(line, position)
