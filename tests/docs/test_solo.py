@@ -10,6 +10,7 @@ from network import transactions
 from network.application import application
 from network.gateway import load
 from network.gateway.errors import GatewayRefusal
+from network.gateway.service import AWAITED_S
 from network.solo import sequencer
 from network.state import world
 from network.transactions import LedgerRefusal
@@ -42,6 +43,7 @@ LIMITS = {
     "queries and proofs of one caller at a time": [load.DEFAULT_LIMITS.questions_per_caller],
     "calls that wait for their callers, or whose callers are unknown": [load.DEFAULT_LIMITS.idle_calls],
     "a caller that reads nothing is disconnected after": [int(load.DEFAULT_LIMITS.stall_s)],
+    "least time between wake-ups of a resting ledger for members who wait": [int(AWAITED_S)],
     "waiting in `CommitStatus`": [load.MAX_WAIT_MS],
     "heights whose state can be read and proven": [world.HISTORY_HEIGHTS],
     "lag of block time behind the clock": [sequencer.OLDEST_S],

@@ -37,6 +37,10 @@ class Flow(NamedTuple):
         """Whether each interval has a value."""
         return ~np.isnan(self.kwh)
 
+    def at(self, chosen: Ints | Bools) -> "Flow":
+        """Return the intervals at some places, or under a mask."""
+        return Flow(self.kwh[chosen], self.qualities[chosen], self.lines[chosen])
+
     def joined(self, count: int) -> "Flow":
         """Sum every `count` intervals into one, which gets the worst of their qualities."""
         if count == 1:

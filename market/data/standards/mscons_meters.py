@@ -153,7 +153,7 @@ def _latest(recording: Recording, meter: str, curves: Sequence[Curve], grid: ran
     for curve in _merged(curves):
         places, new, marks = _on_grid(curve.values, grid)
         number, recording.part = numbers.setdefault(curve.message, len(numbers)), curve.message.part
-        old = Flow(*(each[places] for each in flow))
+        old = flow.at(places)
         differs = old.known & new.known & (old.kwh != new.kwh)
         twice = differs & (writers[places] == number)
         twice[1:] |= (np.diff(places) == 0) & ~np.isclose(new.kwh[1:], new.kwh[:-1], 0, 0, equal_nan=True)
@@ -191,4 +191,4 @@ def _on_grid(values: Values, grid: range) -> tuple[Ints, Flow, Bools]:
     places = places[sources] + np.arange(sources.size) - (np.cumsum(shares) - shares)[sources]
     order = np.argsort(places, kind="stable")
     flow, sources = values.flow._replace(kwh=values.flow.kwh / shares), sources[order]
-    return places[order], Flow(*(each[sources] for each in flow)), values.corrected[sources]
+    return places[order], flow.at(sources), values.corrected[sources]

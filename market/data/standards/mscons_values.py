@@ -113,7 +113,7 @@ class Values(NamedTuple):
 
     def where(self, chosen: Bools) -> "Values":
         """Return some of the intervals."""
-        flow = Flow(*(each[chosen] for each in self.flow))
+        flow = self.flow.at(chosen)
         return Values(self.starts_s[chosen], self.lengths_s[chosen], flow, self.corrected[chosen])
 
 
