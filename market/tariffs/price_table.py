@@ -75,6 +75,7 @@ class _Table:
             return {}
         by_column = zip(*(cells for _, cells in self._rows), strict=False)
         samples = [list(filter(None, dict.fromkeys(column))) for column in by_column]
+        self._require_currency()
         columns = self._time_columns(samples)
         zone = self._zone(columns, samples)
         times = TimeCells(columns, self._names, samples, None, zone)
@@ -114,6 +115,15 @@ class _Table:
             return found[0], unit_in(self._names[found[0]], currency)
         except ValueError as error:
             raise self._fail(self._line, found[0], str(error), f"convert the prices to {currency}") from error
+
+    def _require_currency(self) -> None:
+        """Refuse a row whose own cell names another currency than the header does."""
+        currency = self._wanted.currency
+        for column in (at for at, name in enumerate(self._names) if fold(name) == "currency"):
+            for line, cells in self._rows:
+                if re.fullmatch("[A-Z]{3}", cells[column]) and cells[column] != currency:
+                    problem = f"is in {cells[column]}, the tariff in {currency}"
+                    raise self._fail(line, column, problem, f"convert the prices to {currency}")
 
     def _whole(self, rows: list[Line]) -> list[Line]:
         """Return the rows, unless one is cut or too wide; a header may end in a remark without cells."""
@@ -159,6 +169,9 @@ class _Table:
             raise self._fail(self._line, candidates[0].dates[0], "has days without times", remedy)
         if found is None:
             return TimeColumns(tuple(named[:1]) or (0,))  # reading its cells shows what is wrong
+        unused = [at for at in named if at in candidates[0].dates and at not in found.start]
+        if len(self._rows) == 1 and unused:
+            raise self._fail(self._line, unused[0], "has days without times", remedy)
         closes_days = not is_said and not found.end and any(map(_DAY_END.search, samples[found.start[-1]]))
         if found.label is Label.END or closes_days:
             raise self._fail(self._line, found.start[-1], "holds the ends of intervals", remedy)

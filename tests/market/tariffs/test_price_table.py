@@ -183,6 +183,17 @@ def test_smard_has_german_times_wherever_the_tariff_is():
     assert read(text, time_zone("Europe/Helsinki")) == {NOON: 5_000}
 
 
+def test_a_row_in_another_currency_than_its_header_is_refused():
+    with pytest.raises(DataError, match=r"line 3, column Currency: is in PLN, the tariff in EUR"):
+        read("start,EUR/MWh,Currency\n2026-06-01 12:00,5,EUR\n2026-06-01 13:00,20,PLN")
+
+
+@pytest.mark.parametrize("other", ["local", "local_time", "time"])
+def test_a_lone_start_without_a_time_does_not_give_way_to_another_column(other):
+    with pytest.raises(DataError, match="column start: has days without times"):
+        read(f"start,{other},EUR/MWh\n2026-06-01,2026-06-01 02:00,5")
+
+
 def test_start_and_end_may_be_unix_times():
     assert read(f"from,to,EUR/MWh\n{NOON},{NOON + 1_800},5") == {NOON: 5_000, NOON + 900: 5_000}
     assert read(f"from,to,EUR/MWh\n2026-06-01 12:00,{NOON + 900},5") == {NOON: 5_000}
