@@ -206,7 +206,7 @@ async def test_a_gateway_that_shows_fewer_participants_in_a_later_round_gets_no_
             view = await super().evaluate(function, argument, result)
             if view.round < 2:
                 return view
-            if result is not MaskedView:  # another phase makes the agent read the participants again
+            if not isinstance(view, MaskedView):  # another phase makes the agent read the participants again
                 return replace(view, progress=replace(view.progress, phase=Phase.JOINING))
             lies.append(view.round)
             keys = {each: key for each, key in view.masking.public_keys.items() if each != "town.dan"}
