@@ -1,4 +1,4 @@
-"""The payee's side: check that a payment is held before delivering, and prove that it was."""
+"""The payee's side: check before delivery that a payment is held, and prove the hold by ledger roots."""
 
 import time
 from contextlib import suppress

@@ -79,7 +79,10 @@ class FlowSolver:
 
     @cached_property
     def alone_kwh(self) -> FloatArray:
-        """The flows of the homes' plans without trade, (N, T); `SolveFailed` if a home has no plan at all."""
+        """The meter flows (N, T) of homes that trade only what exceeds their connection's limit.
+
+        Raises `SolveFailed` if a home has no plan at all.
+        """
         nothing = np.zeros((len(self.homes), self._slots))
         plans, proven = [np.zeros(0)] * len(self.homes), np.zeros(len(self.homes), dtype=np.bool_)
         if CommunitySolver.uses_batches:

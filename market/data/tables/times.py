@@ -111,7 +111,7 @@ class TimeCandidates:
 
 
 def label_in(name: str) -> Label | None:
-    """Return the end of an interval that a column's name says."""
+    """Tell by a column's name whether its times mark the start or the end of intervals; None if neither."""
     name = fold(name)
     return Label.START if START.search(name) else Label.END if END.search(name) else None
 

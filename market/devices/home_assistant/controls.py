@@ -119,7 +119,7 @@ class CarControl:
 
     @property
     def normal(self) -> Values:
-        """The values of the normal mode."""
+        """The entities' values while nobody steers: the configured set point, and the switch on, if any."""
         switch = self.entities.switch
         return {self.entities.set_point: self.entities.normal, **({switch: "on"} if switch else {})}
 
