@@ -83,6 +83,8 @@ FORMS = [
     Form("Smart-Grid Smart-City", "interval_end_aest,{id}", "{e:%Y-%m-%d %H:%M},{u}", "+10:00", 30),
     Form("New South Wales", "ts_local_edt,home_id,kind,load_kwh,pv_kwh", "{s:%Y-%m-%d %H:%M},{id},prosumer,{u},{g}", "+11:00", 60),
     Form("Fontana", "ts_local_pdt,home_id,load_kwh,pv_w_per_kw,pv_ok,pv_kwh_at_nominal", "{s:%Y-%m-%d %H:%M},{id},{u},9,1,{g}", "-07:00", 60),
+    Form("Elhub", "Fra;Til;Målenavn;Volum;Enhet;Kvalitet", "{s:ISO};{e:ISO};KWH 60 Forbruk;{u};kWh;Målt\n{s:ISO};{e:ISO};KWH 60 Produksjon;{g};kWh;Målt", "Europe/Oslo", 60),
+    Form("Elhub, a column for each direction", "Fra;Til;KWH 60 Forbruk;KWH 60 Produksjon;Kvalitet", FROM_TO + ";{u};{g};Målt", "Europe/Oslo", 60),
 ]  # fmt: skip
 
 
