@@ -193,7 +193,7 @@ class Engine(ABC):
         """Make blocks up to the present soon, although there is no work."""
 
     def wake_for(self, reader: bytes) -> None:  # noqa: ARG002 - for nodes that must ask others
-        """Make blocks soon for the member who signed `reader`, and waits for a height."""
+        """Make blocks soon for a member who waits for a height; `reader` is its signed request."""
         self.notice_time()
 
     def node(self) -> gateway_pb2.Node:

@@ -31,7 +31,7 @@ from chaincode.registry.clients import require_own
 from chaincode.registry.records import Home
 
 OLDEST_ARCHIVES = 100
-"""So many are read to tell whether any period is dropped."""
+"""Number of archives that are read to tell whether any period is dropped."""
 
 OVERSEERS = ["utility", "meter-agent"]
 """Roles that see an organisation's homes, each its own organisation's."""

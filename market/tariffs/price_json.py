@@ -7,7 +7,7 @@ from typing import Annotated, Final
 import msgspec
 
 from market.data.tables.table import DataError, NoReadings
-from market.tariffs.series import PriceSeries, Row, Wanted, series_of, to_nano, unit_in
+from market.tariffs.series import PriceRow, PriceSeries, Wanted, series_of, to_nano, unit_in
 
 _FIRST_S: Final = 631_152_000
 _LAST_S: Final = 4_133_980_800
@@ -29,10 +29,10 @@ class _Interval(msgspec.Struct):
 class _Awattar(msgspec.Struct):
     data: list[_Interval]
 
-    def rows(self, currency: str) -> list[Row]:
+    def rows(self, currency: str) -> list[PriceRow]:
         units = {name: unit_in(name, currency) for name in {each.unit for each in self.data}}
         return [
-            Row(
+            PriceRow(
                 None,
                 each.start_timestamp // 1_000,
                 (each.end_timestamp - each.start_timestamp) // 1_000 or -1,
@@ -47,12 +47,12 @@ class _EnergyCharts(msgspec.Struct):
     price: list[Decimal | None]
     unit: str
 
-    def rows(self, currency: str) -> list[Row]:
+    def rows(self, currency: str) -> list[PriceRow]:
         if len(self.unix_seconds) != len(self.price):
             raise ValueError(f"has {len(self.unix_seconds)} times and {len(self.price)} prices")
         unit = unit_in(self.unit, currency)
         return [
-            Row(None, at_s, None, None if price is None else to_nano(price, unit))
+            PriceRow(None, at_s, None, None if price is None else to_nano(price, unit))
             for at_s, price in zip(self.unix_seconds, self.price, strict=True)
         ]
 

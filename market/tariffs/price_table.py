@@ -30,8 +30,8 @@ from market.tariffs.series import (
     COUPLED,
     PER_MWH,
     STEPS_S,
+    PriceRow,
     PriceSeries,
-    Row,
     Wanted,
     has_unit,
     series_of,
@@ -87,7 +87,7 @@ class _Table:
         ):
             if start_s is not None:
                 rows.append(
-                    Row(
+                    PriceRow(
                         line,
                         start_s,
                         length_s if length_s is None else _step_s(start_s, length_s, zone),

@@ -42,7 +42,7 @@ class Wanted(NamedTuple):
     sequence: int = COUPLED
 
 
-class Row(NamedTuple):
+class PriceRow(NamedTuple):
     """One interval of a file; `line` and `length_s` are None if it has none, the price at a gap."""
 
     line: int | None
@@ -81,7 +81,7 @@ def put(series: PriceSeries, start_s: int, end_s: int, nano_per_wh: int) -> None
             raise ValueError(f"gives a second price for {local_time(at_s, UTC):%Y-%m-%d %H:%M} UTC")
 
 
-def series_of(file: Path, rows: Sequence[Row], zone: tzinfo) -> PriceSeries:
+def series_of(file: Path, rows: Sequence[PriceRow], zone: tzinfo) -> PriceSeries:
     """Return the prices of rows; one without a length takes the shortest step of its day in `zone`.
 
     Raises
@@ -107,7 +107,7 @@ def series_of(file: Path, rows: Sequence[Row], zone: tzinfo) -> PriceSeries:
     return series
 
 
-def _steps_s(rows: Sequence[Row], zone: tzinfo) -> dict[int, int]:
+def _steps_s(rows: Sequence[PriceRow], zone: tzinfo) -> dict[int, int]:
     """Return the shortest step on each local day: exchanges went over to quarter hours at a midnight."""
     days = ((local_time(start_s, zone).toordinal(), start_s) for start_s in {row.start_s for row in rows})
     steps_s: dict[int, int] = {}

@@ -46,7 +46,7 @@ MOST_CAUSES: Final = 3
 """Number of files that a message names."""
 
 
-class Reading(NamedTuple):
+class LoadedPrices(NamedTuple):
     """The prices of a source; and a sentence for each file that is faulty, or holds no prices."""
 
     series: PriceSeries
@@ -85,12 +85,12 @@ class PriceSource:
             return self.of_day(day)
         return None
 
-    def read_files(self) -> Reading:
+    def read_files(self) -> LoadedPrices:
         """Return the prices of the file or folder; files that disagree leave no price at all."""
         return self._read_files(None, self._wanted)
 
-    def _read_files(self, quarters: range | None, wanted: Wanted) -> Reading:
-        path, whole = self._folder / self._spot.prices, Reading({}, [], [])
+    def _read_files(self, quarters: range | None, wanted: Wanted) -> LoadedPrices:
+        path, whole = self._folder / self._spot.prices, LoadedPrices({}, [], [])
         for file in sorted(path.glob("[!.]*")) if path.is_dir() else [path]:
             if file != path and (file.suffix.lower() not in SUFFIXES or file.is_dir()):
                 whole.passed_over.append(
@@ -108,10 +108,12 @@ class PriceSource:
                 for at_s in found.series if quarters is None else filter(found.series.__contains__, quarters):
                     put(whole.series, at_s, at_s + QUARTER_S, found.series[at_s])
             except ValueError as error:
-                return Reading({}, [f"{file}: {error}, beside another file of the folder; leave one"], [])
+                return LoadedPrices(
+                    {}, [f"{file}: {error}, beside another file of the folder; leave one"], []
+                )
         return whole
 
-    def _cause(self, quarters: range, found: Reading, read: Callable[[Wanted], Reading]) -> str:
+    def _cause(self, quarters: range, found: LoadedPrices, read: Callable[[Wanted], LoadedPrices]) -> str:
         """Say why a day is not complete."""
         missing = [at_s for at_s in quarters if at_s not in found.series]
         causes, sequence = [*found.problems, *found.passed_over], self._wanted.sequence
@@ -137,7 +139,7 @@ class PriceSource:
             raise DataError(file=file, problem="is no token", remedy="write the token alone, on one line")
         return token
 
-    def _download(self, day: date) -> Callable[[Wanted], Reading]:
+    def _download(self, day: date) -> Callable[[Wanted], LoadedPrices]:
         """Ask the URL for a day; return a function that reads the answer."""
         quarters, url, name = quarters_of(day, self._zone), self._spot.prices, Path(self.name)
         values = {"day": str(day)}
@@ -149,16 +151,16 @@ class PriceSource:
                 url = url.replace(f"{{{key}}}", value)
             body = _get(url, name)
         except DataError as error:
-            failed = Reading({}, [str(error)], [])
+            failed = LoadedPrices({}, [str(error)], [])
             return lambda _: failed
         if is_secret := len(token) >= SECRET_LETTERS:
             body = body.replace(token.encode(), b"***")  # an answer may quote it, and messages quote answers
 
-        def read(wanted: Wanted) -> Reading:
+        def read(wanted: Wanted) -> LoadedPrices:
             series, problems, passed_over = _read(name, partial(io.BytesIO, body), wanted)
             # Packed or in UTF-16, the token is not masked yet.
-            told = [each.replace(token, "***") if is_secret else each for each in (*problems, *passed_over)]
-            return Reading(series, told, [])
+            masked = [each.replace(token, "***") if is_secret else each for each in (*problems, *passed_over)]
+            return LoadedPrices(series, masked, [])
 
         return read
 
@@ -173,13 +175,13 @@ def _stamp(file: Path) -> tuple[int, int]:
 
 
 @lru_cache(maxsize=8_192)  # ten years of daily files, for two auctions
-def _read_file(file: Path, _stamp: tuple[int, int], wanted: Wanted) -> Reading:
+def _read_file(file: Path, _stamp: tuple[int, int], wanted: Wanted) -> LoadedPrices:
     return _read(file, None, wanted)
 
 
-def _read(file: Path, content: Opener | None, wanted: Wanted) -> Reading:
+def _read(file: Path, content: Opener | None, wanted: Wanted) -> LoadedPrices:
     """Read each member of a zip file, each sheet of a workbook, or the file itself."""
-    found, count = Reading({}, [], []), 0
+    found, count = LoadedPrices({}, [], []), 0
     try:
         with reading(file):
             if content is None and file.stat().st_size > MAX_BYTES:
@@ -196,11 +198,11 @@ def _read(file: Path, content: Opener | None, wanted: Wanted) -> Reading:
                     problem = f"gives a second price for {local_time(differing[0], UTC):%Y-%m-%d %H:%M} UTC"
                     raise DataError(file=file, part=part.name, problem=problem, remedy="leave one")
     except DataError as error:
-        return Reading({}, [str(error)], [])
+        return LoadedPrices({}, [str(error)], [])
     return found
 
 
-def _read_part(name: Path, part: FilePart, wanted: Wanted, found: Reading) -> PriceSeries:
+def _read_part(name: Path, part: FilePart, wanted: Wanted, found: LoadedPrices) -> PriceSeries:
     """Return the prices of a part; if it holds something else, note that in `found`."""
     try:
         if isinstance(part.content, NoReadings):

@@ -28,7 +28,7 @@ FOLDER: Final = "backfill"
 """Of the second store, within the ledger's; backups leave it out."""
 
 HURRY_S: Final = 20.0
-"""So long it works without pauses, and callers are asked to wait for it: less than a client's patience."""
+"""Time for which the recovery runs without pauses and callers are asked to wait, s; below their timeout."""
 
 REPORT_EVERY_S: Final = 60.0
 RETRY_S: Final = 1.0

@@ -15,7 +15,7 @@ from market.data.columns import Channel
 from market.data.curves.recording import Recording
 from market.data.standards.edifact import AGAIN, MAX_SEGMENT, Segment, parse_segment, segment_texts, signs_of
 from market.data.standards.flows import MEANINGS, record_flows
-from market.data.standards.mscons_meters import Curve, Message, join_curves, register_of
+from market.data.standards.mscons_meters import EdifactMessage, RegisterCurve, join_curves, register_of
 from market.data.standards.mscons_values import (
     END,
     LENGTH,
@@ -47,8 +47,8 @@ class Mscons:
 
     def __init__(self, recording: Recording) -> None:
         self._recording, self._findings = recording, recording.findings
-        self._curves: dict[str, list[Curve]] = {}
-        self._messages: list[Message] = []
+        self._curves: dict[str, list[RegisterCurve]] = {}
+        self._messages: list[EdifactMessage] = []
         self._ignored: dict[str, str] = {}
         self._rows: dict[str, SegmentRows] = {}
         self._has_values = False
@@ -71,7 +71,7 @@ class Mscons:
             )
             raise NoReadings(file=recording.file, part=recording.part, problem=problem, remedy=LOAD_CURVES)
 
-    def _take(self, message: Message, item: "_Item") -> None:
+    def _take(self, message: EdifactMessage, item: "_Item") -> None:
         if message.kind != NAME or message.function == CANCELLATION:
             return
         recording, register = self._recording, register_of(item.product)
@@ -104,7 +104,7 @@ class Mscons:
             values = values.where(np.asarray(wanted))
         recording.count(values.starts_s.size)
         if values.starts_s.size:
-            curve = Curve(message, item.version_s or message.made_s, register, values)
+            curve = RegisterCurve(message, item.version_s or message.made_s, register, values)
             self._curves.setdefault(item.meter, []).append(curve)
 
     def _ignore(self, subject: str, reason: str) -> None:
@@ -129,9 +129,9 @@ class Mscons:
             has = [f"{subject}: {reason}" for subject, reason in self._ignored.items()][:3] or ["no values"]
             raise recording.fail(None, None, f"is MSCONS without load curves ({'; '.join(has)})", LOAD_CURVES)
 
-    def _cancelled(self) -> set[Message]:
+    def _cancelled(self) -> set[EdifactMessage]:
         """Return the messages that others cancel, by their sender and document number."""
-        documents, cancelled = dict[tuple[str, str], list[Message]](), set[Message]()
+        documents, cancelled = dict[tuple[str, str], list[EdifactMessage]](), set[EdifactMessage]()
         for message in self._messages:
             if message.function != CANCELLATION:
                 documents.setdefault((message.sender, message.document), []).append(message)
@@ -145,9 +145,9 @@ class Mscons:
                 self._findings.warn(f"message {name} is {self._ignored[f'message {name}']}")
         return cancelled
 
-    def _record(self, meter: str, curves: list[Curve]) -> None:
+    def _record(self, meter: str, curves: list[RegisterCurve]) -> None:
         recording = self._recording
-        by_channel = dict[Channel, list[Curve]]()
+        by_channel = dict[Channel, list[RegisterCurve]]()
         for curve in curves:
             by_channel.setdefault(curve.register.channel, []).append(curve)
         try:
@@ -195,10 +195,10 @@ class _Interchanges:
         self._recording, self._signs = recording, signs
         self._header: Segment | None = None
         self._counts = {"UNH": 0, "UNG": 0}
-        self._message: Message | None = None
+        self._message: EdifactMessage | None = None
         self._item = _Item()
 
-    def items(self, stream: IO[bytes], known: SegmentRows) -> Iterator[tuple[Message, _Item | None]]:
+    def items(self, stream: IO[bytes], known: SegmentRows) -> Iterator[tuple[EdifactMessage, _Item | None]]:
         """Yield each line item that has values, and each message with None at its end; raise `DataError`."""
         line = 0
         for first, texts in segment_texts(self._recording, stream, self._signs):
@@ -214,12 +214,12 @@ class _Interchanges:
             lacks = "UNZ" if self._message is None else "UNT"
             raise self._recording.fail(line - 1, None, f"is cut off: the closing {lacks} is missing", AGAIN)
 
-    def _inside(self, line: int, what: str) -> Message:
+    def _inside(self, line: int, what: str) -> EdifactMessage:
         if self._message is None:
             raise self._recording.fail(line, None, f"{what} stands outside of any message", AGAIN)
         return self._message
 
-    def _segment(self, line: int, text: str) -> Iterator[tuple[Message, _Item | None]]:
+    def _segment(self, line: int, text: str) -> Iterator[tuple[EdifactMessage, _Item | None]]:
         if len(text) > MAX_SEGMENT:
             raise self._recording.fail(line, None, f"has a segment of over {MAX_SEGMENT:,} characters", AGAIN)
         segment = parse_segment(text, self._signs)
@@ -261,9 +261,12 @@ class _Interchanges:
         if tag == "UNH":
             sender, made_s = ("", 0) if header is None else (header.at(2), _prepared_s(header))
             part, kind = self._recording.part, segment.at(2)[:6]
-            self._message, self._item = Message(line, part, segment.at(1), kind, sender, made_s), _Item()
+            self._message, self._item = (
+                EdifactMessage(line, part, segment.at(1), kind, sender, made_s),
+                _Item(),
+            )
 
-    def _check_count(self, line: int, trailer: Segment, message: Message) -> None:
+    def _check_count(self, line: int, trailer: Segment, message: EdifactMessage) -> None:
         """Leave out the meters of a message that has lost or gained segments."""
         count = line - message.line + 1
         if message.kind == NAME and trailer.at(1).lstrip("0") != str(count):
@@ -274,7 +277,7 @@ class _Interchanges:
             for meter in message.meters:
                 self._recording.leave_out(meter, fault)
 
-    def _detail(self, line: int, tag: str, segment: Segment, message: Message) -> None:
+    def _detail(self, line: int, tag: str, segment: Segment, message: EdifactMessage) -> None:
         item, qualifier, value, fail = self._item, segment.at(1), segment.at(1, 1), self._recording.fail
         if tag == "BGM":
             message.document, message.function = segment.at(2), segment.at(3)

@@ -63,7 +63,7 @@ def register_of(product: str) -> Register | str:
 
 
 @dataclass(slots=True, eq=False)
-class Message:
+class EdifactMessage:
     """The head of one message.
 
     Attributes
@@ -85,10 +85,10 @@ class Message:
     meters: list[str] = field(default_factory=list)
 
 
-class Curve(NamedTuple):
+class RegisterCurve(NamedTuple):
     """The values of one line item; `version_s` is the time of their version, DTM+293, else the message's."""
 
-    message: Message
+    message: EdifactMessage
     version_s: int
     register: Register
     values: Values
@@ -103,7 +103,7 @@ class Joined(NamedTuple):
     corrected_s: Ints
 
 
-def join_curves(recording: Recording, meter: str, curves: Sequence[Curve]) -> Joined:
+def join_curves(recording: Recording, meter: str, curves: Sequence[RegisterCurve]) -> Joined:
     """Return one curve for all of a direction, in the longest of their intervals; raise `DataError`."""
     lengths_s = np.concatenate([each.values.lengths_s for each in curves])
     starts_s = np.concatenate([each.values.starts_s for each in curves])
@@ -113,7 +113,7 @@ def join_curves(recording: Recording, meter: str, curves: Sequence[Curve]) -> Jo
     if (end_s - first_s) // fine_s > max(MOST_SPARSE * starts_s.size, 100_000):
         line = int(np.concatenate([each.values.flow.lines for each in curves])[starts_s.argmax()])
         raise recording.fail(line, "QTY", f"is far away from other values of {meter}", AGAIN)
-    grid, by_register = range(first_s, end_s, fine_s), dict[Register, list[Curve]]()
+    grid, by_register = range(first_s, end_s, fine_s), dict[Register, list[RegisterCurve]]()
     for curve in sorted(curves, key=lambda each: each.version_s):
         by_register.setdefault(curve.register, []).append(curve)
     if len(by_register) > MAX_REGISTERS:
@@ -146,10 +146,12 @@ def _sum(tariffs: list[Flow]) -> Flow:
     return total
 
 
-def _latest(recording: Recording, meter: str, curves: Sequence[Curve], grid: range) -> tuple[Flow, Bools]:
+def _latest(
+    recording: Recording, meter: str, curves: Sequence[RegisterCurve], grid: range
+) -> tuple[Flow, Bools]:
     """Lay a register's curves over each other, the oldest first; return also where values are corrections."""
     flow, corrected = Flow.blank(len(grid)), np.zeros(len(grid), dtype=bool)
-    writers, numbers = np.full(len(grid), -1), dict[Message, int]()
+    writers, numbers = np.full(len(grid), -1), dict[EdifactMessage, int]()
     for curve in _merged(curves):
         places, new, marks = _on_grid(curve.values, grid)
         number, recording.part = numbers.setdefault(curve.message, len(numbers)), curve.message.part
@@ -173,7 +175,7 @@ def _latest(recording: Recording, meter: str, curves: Sequence[Curve], grid: ran
     return flow, corrected
 
 
-def _merged(curves: Sequence[Curve]) -> Sequence[Curve]:
+def _merged(curves: Sequence[RegisterCurve]) -> Sequence[RegisterCurve]:
     """Return curves as one if they follow each other, as daily messages do; that is much faster."""
     starts_s, lengths_s, flows, corrected = zip(*(each.values for each in curves), strict=True)
     flow = Flow(*map(np.concatenate, zip(*flows, strict=True)))

@@ -12,7 +12,15 @@ from typing import Final, NamedTuple, TypeVar
 import msgspec
 
 from chaincode.transactive.grid_records import MAX_WINDOWS, Window
-from market.grid.openadr.timing import FOREVER_S, Event, Period, Span, is_zero, lifespan, spans_of
+from market.grid.openadr.timing import (
+    FOREVER_S,
+    IntervalPeriod,
+    OpenAdrEvent,
+    Span,
+    is_zero,
+    lifespan,
+    spans_of,
+)
 from market.grid.operator import GridError
 from wattloom import DAY_S
 
@@ -86,11 +94,11 @@ def read_event(
     ------
     GridError : names the field; it is a `RefusedEvent` if the event's time can be read
     """
-    event = _converted("the event", document, Event)
+    event = _converted("the event", document, OpenAdrEvent)
     if not any(each.payloads for each in event.intervals or ()):
         if event.report_descriptors:
             raise GridError("reportDescriptors: an event that only asks for reports is not followed")
-        if not is_zero(event.duration or (event.interval_period or Period()).duration):
+        if not is_zero(event.duration or (event.interval_period or IntervalPeriod()).duration):
             raise GridError("intervals: has none with a payload")
     if not (spans := spans_of(event)):
         return []
@@ -110,7 +118,7 @@ def read_event(
 
 def is_cancelled(document: object) -> bool:
     """Tell whether a readable event's period cancels it; intervals with their own times go on regardless."""
-    return (msgspec.convert(document, Event).interval_period or Period()).cancels
+    return (msgspec.convert(document, OpenAdrEvent).interval_period or IntervalPeriod()).cancels
 
 
 def windows_of(limits: Sequence[Asked], now_s: int) -> tuple[list[Window], int]:
@@ -144,7 +152,7 @@ def windows_of(limits: Sequence[Asked], now_s: int) -> tuple[list[Window], int]:
 
 
 def _values(
-    event: Event, spans: dict[int, Span], allowed: Sequence[Payload], descriptors: object
+    event: OpenAdrEvent, spans: dict[int, Span], allowed: Sequence[Payload], descriptors: object
 ) -> Iterator[Asked]:
     """Yield each value with its time; several values of a payload share their interval evenly."""
     units = {
@@ -214,7 +222,7 @@ def _repeated(asked: list[Asked], whole: Span, cycle_s: int, from_s: int) -> lis
     )
 
 
-def _names_any(event: Event, place: int, allowed: Sequence[Payload]) -> bool:
+def _names_any(event: OpenAdrEvent, place: int, allowed: Sequence[Payload]) -> bool:
     payloads = (event.intervals or [])[place].payloads
     listed = payloads if isinstance(payloads, list) else []
     return any(isinstance(each, dict) and each.get("type") in allowed for each in listed)

@@ -28,7 +28,7 @@ class Span(NamedTuple):
     end_s: int
 
 
-class Period(msgspec.Struct, rename="camel"):
+class IntervalPeriod(msgspec.Struct, rename="camel"):
     """An `intervalPeriod`."""
 
     start: str | None = None
@@ -50,15 +50,15 @@ class Interval(msgspec.Struct, rename="camel"):
     """An interval; its payloads are checked apart, so that an event with a bad one still has a time."""
 
     payloads: object = None
-    interval_period: Period | None = None
+    interval_period: IntervalPeriod | None = None
 
 
-class Event(msgspec.Struct, rename="camel"):
+class OpenAdrEvent(msgspec.Struct, rename="camel"):
     """The fields of an event that are read."""
 
     created_date_time: object = None
     intervals: list[Interval] | None = None
-    interval_period: Period | None = None
+    interval_period: IntervalPeriod | None = None
     duration: str | None = None
     payload_descriptors: object = None
     report_descriptors: object = None
@@ -69,14 +69,14 @@ def is_zero(duration: str | None) -> bool:
     return re.fullmatch(r"PT?(0+(\.0+)?[YMWDHS]T?)+", duration or "") is not None
 
 
-def spans_of(event: Event) -> dict[int, Span]:
+def spans_of(event: OpenAdrEvent) -> dict[int, Span]:
     """Return the time of each interval that has one, by its place; raise `GridError` with the field."""
-    usual, spans = event.interval_period or Period(), dict[int, Span]()
+    usual, spans = event.interval_period or IntervalPeriod(), dict[int, Span]()
     if is_zero(event.duration):
         return spans
     end: datetime | None = None
     for place, interval in enumerate(event.intervals or ()):
-        own, field = interval.interval_period or Period(), f"intervals[{place}].intervalPeriod"
+        own, field = interval.interval_period or IntervalPeriod(), f"intervals[{place}].intervalPeriod"
         duration = own.duration or usual.duration
         if own.start and not own.is_in_year_one:
             start = _moment(f"{field}.start", own.start)
@@ -100,7 +100,7 @@ def spans_of(event: Event) -> dict[int, Span]:
     return spans
 
 
-def lifespan(event: Event, spans: dict[int, Span]) -> Span:
+def lifespan(event: OpenAdrEvent, spans: dict[int, Span]) -> Span:
     """Return the whole time of an event with intervals; its own `duration` cuts or repeats them."""
     start_s = min(each.start_s for each in spans.values())
     if event.duration is None:
