@@ -44,6 +44,9 @@ ANOTHER_START = 0.25
 MARGIN = 2
 """Homes meet the session's tolerances with this margin: the ledger rounds their trades to 1e-9 kWh."""
 
+TRADING_S = 6 * 3600
+"""Least time from a session's terms to its delivery, s: the ledger stops iterating just before delivery."""
+
 
 class CoordinationName(StrEnum):
     """How homes find their trades."""
@@ -98,8 +101,8 @@ def run_day(
 ) -> DayResult:
     """Trade one day of a community on a new ledger in `folder`, and check the result.
 
-    By the ledger's clock the day is tomorrow, whenever its data were measured. `tell` is called with each
-    step in words, `progress` with the session after each of its events.
+    By the ledger's clock the day is still to come, whenever its data were measured. `tell` is called with
+    each step in words, `progress` with the session after each of its events.
 
     Raises
     ------
@@ -152,8 +155,8 @@ def trade_on(
 
 
 def tomorrow_s(zone: tzinfo = UTC) -> int:
-    """Return when tomorrow begins in a time zone, Unix seconds."""
-    return day_after(int(time.time()), zone)
+    """Return the first midnight in a time zone that leaves a session `TRADING_S`, Unix seconds."""
+    return day_after(int(time.time()) + TRADING_S, zone)
 
 
 def _result(

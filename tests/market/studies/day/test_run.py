@@ -4,6 +4,7 @@ import json
 import os
 import subprocess
 import sys
+import time
 from itertools import pairwise
 
 import numpy as np
@@ -15,7 +16,7 @@ from market.coordination.homes import Homes, HomeSide
 from market.coordination.questions import BadQuestion, QuestionKind
 from market.homes.community_solver import solve_central
 from market.studies.day.report import as_json
-from market.studies.day.run import CoordinationName, off_ledger, run_day, second_order
+from market.studies.day.run import CoordinationName, off_ledger, run_day, second_order, tomorrow_s
 from market.studies.day.trading import OffLedger, trade
 from network.solo.folder import LedgerFolder, LedgerFolderError
 from network.solo.verify import verify_ledger
@@ -25,6 +26,15 @@ from tests.market.transactive.marketplace import marketplace, small_community
 
 def silent(_):
     pass
+
+
+@pytest.mark.parametrize(("before_midnight_s", "days_later"), [(12 * 3600, 0), (90, 1)])
+def test_a_day_that_is_traded_just_before_midnight_is_delivered_a_day_later(
+    monkeypatch, before_midnight_s, days_later
+):
+    midnight_s = 20_000 * 86_400
+    monkeypatch.setattr(time, "time", lambda: midnight_s - before_midnight_s)
+    assert tomorrow_s() == midnight_s + days_later * 86_400
 
 
 def test_every_check_of_a_day_holds(kept):
