@@ -13,6 +13,9 @@ from wattloom.form import WrongField
 HOME_ASSISTANT: Final = "home-assistant"
 MQTT: Final = "mqtt"
 
+SUPERVISOR_PATH: Final = "core"
+"""The only path that a URL may have: an add-on reaches Home Assistant at http://supervisor/core."""
+
 
 def _entity(domains: str, example: str) -> Meta:
     return Meta(
@@ -192,7 +195,12 @@ def url_mistake(url: str) -> str | None:
         is_whole = False
     if not is_whole or not url.isascii() or not url.isprintable() or " " in url:
         return f"is no http or https URL; {remedy}"
-    if "@" in parts.netloc or parts.path.strip("/") or parts.query or parts.fragment:
+    if (
+        "@" in parts.netloc
+        or parts.path.strip("/") not in ("", SUPERVISOR_PATH)
+        or parts.query
+        or parts.fragment
+    ):
         return f"has more than scheme, host and port; {remedy}"
     return None
 

@@ -165,7 +165,7 @@ class HomeAssistant:
     def _exchange(
         self, method: str, path: str, body: bytes | None, headers: dict[str, str]
     ) -> tuple[int, bytes]:
-        self._connection.request(method, path, body, headers)
+        self._connection.request(method, urlsplit(self._url).path + path, body, headers)
         with self._connection.getresponse() as answer:
             self._date = answer.getheader("Date", "")
             return answer.status, answer.read(MAX_ANSWER_BYTES)

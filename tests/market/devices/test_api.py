@@ -67,6 +67,14 @@ def test_a_wrong_answer_is_named_and_neither_followed_nor_quoted(token, status, 
     assert "hunter2" not in str(refusal.value)
 
 
+def test_the_supervisors_path_is_kept_and_that_of_a_dashboard_is_refused(token):
+    with answering(200, RUNNING) as (url, asked), closing(HomeAssistant(f"{url}/core/", token)) as api:
+        assert api.check() == "K"
+    assert asked == ["/core/api/config"]
+    with pytest.raises(DeviceError, match="has more than scheme, host and port"):
+        HomeAssistant(f"{url}/lovelace/0", token)
+
+
 def test_the_token_goes_only_to_a_server_with_a_trusted_certificate(token, tmp_path):
     authority = TlsAuthority.create("Test", not_before_s=int(time.time()) - 60)
     server = authority.issue_server([LOOPBACK], not_before_s=int(time.time()) - 60)
