@@ -7,7 +7,7 @@ from typing import Annotated, Final
 import cvxpy as cp
 import msgspec
 import numpy as np
-from msgspec import Meta
+from msgspec import UNSET, Meta, UnsetType
 
 from market.homes import checks
 from market.homes.checks import FloatArray
@@ -16,6 +16,7 @@ from market.homes.devices.hvac import Hvac
 from market.local_time import Ints, local_time
 from market.units import WH_PER_KWH
 from wattloom import DAY_S
+from wattloom.form import WrongField
 
 SATURDAY: Final = 5
 
@@ -75,13 +76,27 @@ class CarWish(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=T
 
 
 class HomeCar(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """An electric car that comes home each day, and takes `need_kwh` before it leaves again."""
+    """An electric car that comes home each day, and takes `need_kwh` before it leaves again.
+
+    It does not charge below `min_power_kw`. Unset, that field is left out of JSON, so that earlier releases
+    can read the rest.
+    """
 
     need_kwh: Annotated[float, Meta(gt=0, le=200)] = 8.0
     power_kw: Annotated[float, Meta(gt=0, le=100)] = 3.7
     returns: time = time(17)
     leaves: time = time(7)
     leaves_at_weekends: time = time(10)
+    min_power_kw: Annotated[float, Meta(ge=0, le=100)] | UnsetType = UNSET
+
+    def __post_init__(self) -> None:
+        if self.min_power_kw is not UNSET and self.min_power_kw > self.power_kw:
+            raise WrongField("min_power_kw", f"is above power_kw; write {self.power_kw:g} or less")
+
+    @property
+    def least_w(self) -> float:
+        """The lowest power at which the car charges, W."""
+        return 0.0 if self.min_power_kw is UNSET else float(round(1_000 * self.min_power_kw))
 
     def departures(self, outlook: Outlook) -> Ints:
         """Return the car's next departure after each slot, (T,) Unix seconds; 0 if it is away in the slot."""

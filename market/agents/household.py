@@ -6,7 +6,7 @@ from typing import Annotated, NamedTuple
 
 import msgspec
 import numpy as np
-from msgspec import Meta
+from msgspec import UNSET, Meta, UnsetType
 
 from chaincode.transactive.congestion import WORTH
 from market.agents.consent import ON_JOINING, Consent, Purpose
@@ -25,13 +25,23 @@ from market.units import WH_PER_KWH
 
 
 class HomeBattery(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """A battery that the agent may charge and discharge; it keeps `reserve_share` once it has it."""
+    """A battery that the agent may charge and discharge; it keeps `reserve_share` once it has it.
+
+    With `modes_only` it takes no power, only normal, hold and charge. Unset, that field is left out of JSON,
+    so that earlier releases can read the rest.
+    """
 
     capacity_kwh: Annotated[float, Meta(gt=0, le=1_000)]
     power_kw: Annotated[float, Meta(gt=0, le=100)]
     efficiency: Annotated[float, Meta(gt=0, le=1)] = 0.95
     wear_per_kwh: Annotated[float, Meta(ge=0, le=1)] = 0.01
     reserve_share: Annotated[float, Meta(ge=0, le=1)] = 0.0
+    modes_only: bool | UnsetType = UNSET
+
+    @property
+    def has_modes_only(self) -> bool:
+        """Whether it cannot be forced to discharge, and charges from the grid at full power or not at all."""
+        return self.modes_only is True
 
 
 class Boldness(StrEnum):

@@ -11,7 +11,8 @@ from typing import Annotated, Final
 
 import msgspec
 import numpy as np
-from msgspec import Meta
+from msgspec import UNSET, Meta
+from msgspec.structs import replace
 
 from market.agents.devices import HeatPump, HomeCar
 from market.agents.household import Boldness, HomeBattery, Household
@@ -101,7 +102,15 @@ class HomeEquipment(msgspec.Struct, frozen=True, kw_only=True):
     @classmethod
     def of(cls, household: Household) -> "HomeEquipment":
         """Return the equipment of a household."""
-        return cls(**{name: getattr(household, name) for name in cls.__struct_fields__})
+        return cls(**{name: getattr(household, name) for name in cls.__struct_fields__}).portable()
+
+    def portable(self) -> "HomeEquipment":
+        """Return the model without the facts of its device link, which earlier releases would refuse."""
+        return replace(
+            self,
+            battery=self.battery and replace(self.battery, modes_only=UNSET),
+            car=self.car and replace(self.car, min_power_kw=UNSET),
+        )
 
 
 class MemberFacts(msgspec.Struct, frozen=True, kw_only=True):

@@ -82,7 +82,7 @@ def start(folder: HomeFolder, settings: HomeSettings, tell: Callable[[str], None
 def leave(folder: HomeFolder) -> None:
     """Hand the agent back to the utility, with the model of the home's devices."""
     settings, facts = folder.settings(), folder.facts()
-    utility_of(folder, settings, facts.member.home).call(pairing.LEAVE, settings.model, Nothing)
+    utility_of(folder, settings, facts.member.home).call(pairing.LEAVE, settings.model.portable(), Nothing)
     folder.store(settings, facts).put_note(HAS_LEFT, value=True)
 
 

@@ -28,6 +28,8 @@ REMARKS: Final = {
     "efficiency": "one way, 0 to 1",
     "wear_per_kwh": "what a kWh through the battery costs you, in the tariff's currency",
     "reserve_share": "the part that always stays in it, 0 to 1",
+    "modes_only": "it takes no power, only normal, hold and charge",
+    "min_power_kw": "the charger's lowest power: 6 A are 1.38 kW on each phase",
     "need_kwh": "what it takes on a usual day",
     "low_c": "rooms stay between these two temperatures",
     "listen": "address of your page; 0.0.0.0:8380 opens it to your network, behind an access code",
@@ -113,7 +115,7 @@ def settings_text(settings: HomeSettings) -> str:
 def _fields(record: msgspec.Struct, *, without: set[str]) -> list[str]:
     lines = []
     for name, value in msgspec.structs.asdict(record).items():
-        if name not in without:
+        if name not in without and value is not msgspec.UNSET:
             text = value.isoformat() if isinstance(value, time) else msgspec.json.encode(value).decode()
             line = f"{name} = {text}"
             lines.append(f"{line:<28} # {REMARKS[name]}" if name in REMARKS else line)

@@ -60,6 +60,8 @@ def _battery_w(
     above_reserve_wh = (now.stored_wh - battery.reserve_share * capacity_wh) * battery.efficiency
     most_in_w = _stepped(min((capacity_wh - now.stored_wh) / hours, may_draw_w), rated_w)
     most_out_w = _stepped(min(above_reserve_wh / hours, may_feed_w), rated_w)
+    if battery.has_modes_only:  # it charges at full power, and stops by itself when it is full
+        return None if power_w < 0 else rated_w if power_w > 0 and may_draw_w >= rated_w else 0.0
     return min(max(power_w, -most_out_w), most_in_w) + 0.0  # without a negative zero
 
 
@@ -70,11 +72,11 @@ def _car_w(
     if car is None or power_w is None or not now.car_is_plugged_in or now.car_w is None:
         return None
     rated_w = 1_000 * car.power_kw
-    most_w = _stepped(free_w, rated_w)
+    most_w = max(_stepped(free_w, rated_w), car.least_w) if free_w >= car.least_w else 0.0
     for due_s, need_wh in _needs(car, household.car_wish, now.at_s, zone):
         if need_wh - car_wh > max(most_w * (due_s - wanted.until_s - SPARE_S) / 3_600, 0.0):
             return None if most_w == rated_w else most_w  # normal mode keeps charging even if the agent dies
-    return min(max(power_w, 0.0), most_w)
+    return min(power_w, most_w) if power_w >= car.least_w else 0.0
 
 
 def _needs(car: HomeCar, wish: CarWish | None, at_s: int, zone: tzinfo) -> list[tuple[float, float]]:

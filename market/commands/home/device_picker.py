@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 import typer
-from msgspec.structs import asdict
+from msgspec import to_builtins
 
 from market.agents.pairing import HomeEquipment
 from market.at_home.settings import HomeError
@@ -35,6 +35,15 @@ MODEL: Final = {
     "heat_pump.power_kw": "Most electric power of the heat pump, in kW",
 }
 """The values that plans need of each device, and the question for each."""
+
+UNASKED: Final = {
+    "battery.efficiency",
+    "battery.wear_per_kwh",
+    "battery.reserve_share",
+    "battery.modes_only",
+    "car.min_power_kw",
+}
+"""The values of the model that only an option sets."""
 
 
 class Picker:
@@ -68,7 +77,7 @@ class Picker:
         tables = _tables(models)
         for device in tables.keys() & DEVICES.keys():
             if (before := getattr(known, device)) is not None:
-                tables[device] = asdict(before) | tables[device]
+                tables[device] = to_builtins(before) | tables[device]
         try:
             model = fill_record(tables | {"boldness": known.boldness.value}, HomeEquipment)
             return fill_record(_tables(entities) | dict(link), HomeAssistantSettings), model
@@ -182,8 +191,7 @@ class Picker:
 
 
 def _is_of_model(name: str) -> bool:
-    device, _, field = name.partition(".")
-    return name in MODEL or (device == "battery" and field in {"efficiency", "wear_per_kwh", "reserve_share"})
+    return name in MODEL or name in UNASKED
 
 
 def _tables(answers: Mapping[str, str]) -> dict[str, Any]:
