@@ -158,8 +158,10 @@ class Agent:
             self._read_fault = self._steer_fault = ""
 
     def answering(self) -> Household:
-        """Return a copy of the household without the devices that send no telemetry now."""
+        """Return a copy of the household without the devices that send no telemetry or are left out."""
         home, seen = self.household, self.telemetry
+        if seen is not None and seen.left_out:
+            home = replace(home, **dict.fromkeys(seen.left_out))
         return replace(
             home,
             battery=None if seen is None or seen.stored_wh is None else home.battery,

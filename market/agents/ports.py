@@ -27,6 +27,9 @@ class Telemetry(msgspec.Struct, frozen=True, kw_only=True):
     stored_wh : energy in the battery
     by_hand : devices that a person has taken over: "battery", "car" or "heat_pump"
     notes : sentences for the family about readings that are missing
+    ages_s : real seconds since a reading was reported, by its field's name, where the link knows that
+    faults : a sentence for each device that the link can read but not steer
+    left_out : devices that the guard does not steer now, so that no plan or promise counts on them
     """
 
     at_s: int
@@ -42,6 +45,9 @@ class Telemetry(msgspec.Struct, frozen=True, kw_only=True):
     outdoor_c: float | None = None
     by_hand: tuple[str, ...] = ()
     notes: tuple[str, ...] = ()
+    ages_s: dict[str, float] = {}
+    faults: dict[str, str] = {}
+    left_out: tuple[str, ...] = ()
 
     @property
     def load_w(self) -> float:

@@ -1,12 +1,13 @@
-"""Helpers shared by all device links: device names, secrets, TLS and the clock check."""
+"""Helpers shared by all device links: device names, traits, faults, secrets, TLS and the clock check."""
 
 import ssl
 import time
+from collections.abc import Callable, Iterable, Mapping
 from datetime import datetime
 from pathlib import Path
 from typing import Annotated, Final
 
-from msgspec import Meta
+from msgspec import Meta, Struct
 
 from market.agents.ports import DeviceError
 from wattloom.form import FieldError, read_text
@@ -34,6 +35,64 @@ SunForecast = dict[Moment, Annotated[float, Meta(ge=0, le=1_000_000)]]
 
 class Misbehaves(DeviceError):
     """A device answers but ignores its set point. Retrying at once would only wear it out."""
+
+
+class LinkDown(DeviceError):
+    """The server behind a link is away or refuses us, which is no single device's fault."""
+
+
+class DeviceFaults(DeviceError):
+    """Some devices cannot be steered, and the link has served the others; `reasons` is by device."""
+
+    def __init__(self, reasons: Mapping[str, str]) -> None:
+        super().__init__("; ".join(dict.fromkeys(reasons.values())))
+        self.reasons = dict(reasons)
+
+
+class DeviceTraits(Struct, frozen=True, kw_only=True):
+    """What the guard must know of a device. A link may return them by device from a method `traits()`.
+
+    Fields
+    ------
+    delay_s : real seconds from a write until the device follows it
+    reading_s : longest time between two readings, in real seconds
+    writes_per_day : budget of commands, each a changed set point or a release; None: no limit
+    renewal_is_write : renewing an unchanged set point counts as a command too
+    has_timeout : the device drops a set point by itself, also while its link is down
+    is_steered : False for a device that is only read
+    has_power : False for a battery that takes modes only
+    can_discharge : the battery can be forced to discharge
+    takes_sun : while it is held or charged, the battery may also take spare solar power
+    min_w : a charger's least power
+    profile : name of the profile that steers it; such a device is steered only after a passed check
+    digest : identifies the set-up; when it changes, the check is due again
+    """
+
+    delay_s: float = 60
+    reading_s: float = 120
+    writes_per_day: int | None = None
+    renewal_is_write: bool = False
+    has_timeout: bool = True
+    is_steered: bool = True
+    has_power: bool = True
+    can_discharge: bool = True
+    takes_sun: bool = False
+    min_w: float = 0
+    profile: str = ""
+    digest: str = ""
+
+
+def faults_of(devices: Iterable[str], act: Callable[[str], object]) -> dict[str, str]:
+    """Act on every device, and return the sentence of each that fails. `LinkDown` ends it at once."""
+    faults = {}
+    for device in devices:
+        try:
+            act(device)
+        except LinkDown:
+            raise
+        except DeviceError as error:
+            faults[device] = str(error)
+    return faults
 
 
 def device_label(device: str) -> str:

@@ -1,0 +1,62 @@
+"""What the guard remembers across restarts, in a home's folder: passed checks, and the writes left."""
+
+from pathlib import Path
+from typing import Final
+
+import msgspec
+
+from identity import files
+from market.agents.ports import DeviceError
+from market.devices.budget import WriteBudget
+from market.devices.links import DeviceTraits
+
+RECORD_FILE: Final = "devices.json"
+
+
+class _Remembered(msgspec.Struct):
+    """By device: the set-up that has passed the check, and the writes left with their time."""
+
+    checked: dict[str, str] = {}
+    writes: dict[str, tuple[float, float]] = {}
+
+
+class DeviceRecord:
+    """The file `devices.json`. If it is damaged, no check counts as passed and the budgets start empty."""
+
+    def __init__(self, folder: Path) -> None:
+        self._file, self._is_damaged = folder / RECORD_FILE, False
+        try:
+            self._known = msgspec.json.decode(self._file.read_bytes(), type=_Remembered)
+        except (OSError, msgspec.DecodeError, UnicodeError) as error:
+            self._known, self._is_damaged = _Remembered(), not isinstance(error, FileNotFoundError)
+
+    def has_passed(self, device: str, traits: DeviceTraits) -> bool:
+        """Tell whether a device has passed the check with its present set-up."""
+        return self._known.checked.get(device) == _set_up(traits)
+
+    def note_check(self, device: str, traits: DeviceTraits, *, has_passed: bool) -> None:
+        """Store the result of a device's check."""
+        self._known.checked.pop(device, None)
+        if has_passed:
+            self._known.checked[device] = _set_up(traits)
+        self._save()
+
+    def budget(self, device: str, per_day: int, at_s: float) -> WriteBudget:
+        """Return a device's budget as it was left."""
+        unknown = (0.0, at_s) if self._is_damaged else ()
+        return WriteBudget(per_day, *self._known.writes.get(device, unknown))
+
+    def note_budget(self, device: str, budget: WriteBudget) -> None:
+        """Store what is left of a device's budget."""
+        self._known.writes[device] = budget.left, budget.at_s
+        self._save()
+
+    def _save(self) -> None:
+        try:
+            files.replace(self._file, msgspec.json.encode(self._known), mode=files.PRIVATE)
+        except OSError as error:
+            raise DeviceError(f"{self._file} cannot be written ({error.strerror}); check its disk") from None
+
+
+def _set_up(traits: DeviceTraits) -> str:
+    return f"{traits.profile}:{traits.digest}"
