@@ -8,7 +8,7 @@ from datetime import date
 from msgspec.structs import replace
 
 from market.billing.bank.camt import BankStatement
-from market.billing.bank.duplicates import Repeats, identified
+from market.billing.bank.duplicates import Repeats, identified, proven_twice
 from market.billing.bank.items import Claim, Receivables
 from market.billing.bank.journal import Decision, Doubt, JournalStep, Movement, MovementSource, Summary
 from market.billing.bank.matching import Matcher, share_out
@@ -33,37 +33,83 @@ class StatementImport:
 
 def plan_statements(books: Receivables, statements: Sequence[BankStatement], today: date) -> StatementImport:
     """Return the journal step for some statements, and apply it to `books` in memory."""
-    before, repeats, batches = books.journal, Repeats(books.journal), _batches(books)
-    new, twins, lumps, known = dict[Movement, list[Movement]](), dict[str, str](), set[str](), 0
-    for movement in (each for statement in statements for each in identified(statement, batches)):
-        if repeats.is_known(movement):
-            known += 1
-        elif (twin := repeats.pair(movement)) is not None:
-            twins[movement.movement_id], known = twin.movement_id, known + 1
-        else:
-            if (lump := repeats.take_lump(movement)) is not None:
-                twins[movement.movement_id] = lump.movement_id
-                lumps.add(lump.movement_id)
-            new[movement] = repeats.lookalikes(movement)
-            repeats.add(movement)
-    unsure = {
-        movement.movement_id
-        for movement, lookalikes in new.items()
-        if not repeats.has_twin(movement) and not all(map(repeats.has_twin, lookalikes))
-    }
+    before, batches, found = books.journal, _batches(books), _Sorting(books)
+    for statement in statements:
+        found.add(list(identified(statement, batches)))
     summaries = dict.fromkeys(each.summary for each in statements if each.summary not in before.statements)
     step = JournalStep(
         booked_on=today,
         statements=tuple(summaries),
-        movements=tuple(new),
-        repeats=twins,
-        decisions=tuple(Decision(movement_id=each) for each in sorted(lumps)),  # their details count instead
+        movements=tuple(found.new),
+        repeats=found.twins,
+        decisions=tuple(Decision(movement_id=each) for each in sorted(found.lumps)),
     )
     books.follow(before.after(step))
-    decided = _decide(books, [each for each in new if each.movement_id not in lumps], unsure)
+    decided = _decide(books, found.undecided(), found.unsure())
     step = replace(step, decisions=(*step.decisions, *decided))
     books.follow(before.after(step))
-    return StatementImport(step, known, [each for each in books.journal.after_gaps() if each in summaries])
+    return StatementImport(
+        step, found.known, [each for each in books.journal.after_gaps() if each in summaries]
+    )
+
+
+class _Sorting:
+    """Sorts the movements of documents into known and new ones.
+
+    Attributes
+    ----------
+    new : each with its lookalikes in the other kind of document
+    lumps : ids of the lump sums whose details count instead
+    """
+
+    def __init__(self, books: Receivables) -> None:
+        self.new: dict[Movement, list[Movement]] = {}
+        self.twins: dict[str, str] = {}
+        self.lumps: set[str] = set()
+        self.known = 0
+        self._orders, self._decisions = books.orders, books.journal.decisions
+        self._repeats = Repeats(books.journal)
+        self._maybe_again: set[str] = set()
+        self._proven: list[Movement] = []
+
+    def add(self, document: Sequence[Movement]) -> None:
+        repeats, overlap, shown = self._repeats, self._repeats.overlap(document), list[Movement]()
+        for movement in document:
+            if repeats.is_known(movement) or overlap.take_order(movement, self._orders):
+                self.known += 1
+            elif (twin := repeats.pair(movement)) is not None:
+                self.twins[movement.movement_id] = twin.movement_id
+                self.known += 1
+                shown += (
+                    [twin] if movement.source is MovementSource.STATEMENT and not movement.is_lump else []
+                )
+            else:
+                if (lump := repeats.take_lump(movement)) is not None:
+                    self.twins[movement.movement_id] = lump.movement_id
+                    self.lumps.add(lump.movement_id)
+                if overlap.take_lookalike(movement):
+                    self._maybe_again.add(movement.movement_id)
+                self.new[movement] = repeats.lookalikes(movement)
+                repeats.add(movement)
+        self._proven += proven_twice(shown)
+
+    def undecided(self) -> list[Movement]:
+        """Return the new movements, and those in doubt that a statement has shown to be no repeats."""
+        cleared = [
+            each
+            for each in self._proven
+            if each not in self.new and self._decisions[each.movement_id].doubt is Doubt.MAYBE_TWICE
+        ]
+        return [each for each in (*cleared, *self.new) if each.movement_id not in self.lumps]
+
+    def unsure(self) -> set[str]:
+        """Return the ids of the new movements that may be repeats."""
+        has_twin = self._repeats.has_twin
+        return (self._maybe_again - {each.movement_id for each in self._proven}) | {
+            movement.movement_id
+            for movement, lookalikes in self.new.items()
+            if not has_twin(movement) and not all(map(has_twin, lookalikes))
+        }
 
 
 def _batches(books: Receivables) -> dict[str, list[Order]]:

@@ -23,7 +23,7 @@ KINDS: Final = {
     "BkToCstmrDbtCdtNtfctn/Ntfctn": MovementSource.NOTIFICATION,
 }
 
-AMOUNT: Final = re.compile(r"\+?(?=\.?[0-9])([0-9]{0,13})(?:\.([0-9]{0,2})0*)?")
+AMOUNT: Final = re.compile(r"\+?(?=\.?[0-9])0{0,30}([0-9]{0,13})(?:\.([0-9]{0,2})0*)?")
 NO_REFERENCE: Final = {"NOTPROVIDED", "NONREF", "N/A"}
 LONGEST_TEXT: Final = 1_000
 

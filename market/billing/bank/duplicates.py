@@ -3,11 +3,14 @@
 Within one kind of document a movement's id follows from its content, the bank's reference, and how many equal
 ones precede it in its statement. So two equal payments stay two. Between the two kinds each movement has one
 twin at most, because banks need not give it the same reference in both.
+
+A second download may change references and wording, and so the ids. `Overlap` finds those repeats.
 """
 
 import hashlib
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
+from datetime import date
 from typing import Final
 
 from msgspec.structs import replace
@@ -56,6 +59,7 @@ class Repeats:
 
     def __init__(self, journal: Journal) -> None:
         self._known = journal.movements.keys() | journal.repeats.keys()
+        self._twins = dict(journal.repeats)
         self._paired = set(journal.repeats.values())
         self._detailed: set[tuple[object, ...]] = set()
         self._by_amount: dict[int, list[Movement]] = defaultdict(list)
@@ -82,7 +86,21 @@ class Repeats:
         if twin is not None:
             self._known.add(movement.movement_id)
             self._paired.add(twin.movement_id)
+            self._twins[movement.movement_id] = twin.movement_id
         return twin
+
+    def overlap(self, document: Sequence[Movement]) -> "Overlap":
+        """Return what documents of the same kind have shown of a document's days; call it before `add`."""
+        ids = {each.movement_id for each in document}
+        ids |= {self._twins[each] for each in ids if each in self._twins}
+        days, sources = {each.day for each in document}, {each.source for each in document}
+        return Overlap(
+            each
+            for cents in {each.cents for each in document}
+            for each in self._by_amount[cents]
+            if each.day in days and each.movement_id not in ids
+            if each.source in sources or self.has_twin(each)
+        )
 
     def take_lump(self, movement: Movement) -> Movement | None:
         """Find the known lump sum that contains a movement, and mark it as paired; once per bank entry."""
@@ -124,6 +142,53 @@ class Repeats:
     def _is_entry_of(self, movement: Movement, known: Movement) -> bool:
         is_other_view = known.source is not movement.source or known.entry_ref == movement.entry_ref != ""
         return is_other_view and known.day == movement.day and known.movement_id not in self._paired
+
+
+class Overlap:
+    """Earlier movements that a document may show again under new ids; each explains one repeat at most."""
+
+    def __init__(self, earlier: Iterable[Movement]) -> None:
+        self._left: dict[tuple[date, int], list[Movement]] = defaultdict(list)
+        for each in earlier:
+            self._left[each.day, each.cents].append(each)
+
+    def take_order(self, movement: Movement, orders: Container[str]) -> bool:
+        """Tell whether a movement is surely a repeat: a bank carries out or returns an order once."""
+        if movement.end_to_end_id not in orders or (movement.is_transfer and not movement.reason):
+            return False
+        return self._take(
+            movement,
+            lambda each: (
+                (each.end_to_end_id, each.is_reversal) == (movement.end_to_end_id, movement.is_reversal)
+                and not _differ(each.entry_ref, movement.entry_ref)
+            ),
+        )
+
+    def take_lookalike(self, movement: Movement) -> bool:
+        """Tell whether a movement may be a repeat. Notifications with two references are two payments."""
+
+        def is_alike(each: Movement) -> bool:
+            if _differ(each.entry_ref, movement.entry_ref):
+                return movement.source is MovementSource.STATEMENT and _content(each) == _content(movement)
+            return _may_be_same(each, movement)
+
+        return self._take(movement, is_alike)
+
+    def _take(self, movement: Movement, fits: Callable[[Movement], bool]) -> bool:
+        left = self._left[movement.day, movement.cents]
+        found = min(filter(fits, left), key=lambda each: _content(each) != _content(movement), default=None)
+        if found is not None:
+            left.remove(found)
+        return found is not None
+
+
+def proven_twice(shown: Iterable[Movement]) -> Iterator[Movement]:
+    """Yield those of a statement's twins that equal an earlier one: they are payments of their own."""
+    seen = set[tuple[object, ...]]()
+    for each in shown:
+        if (marks := (each.day, each.cents, *_content(each))) in seen:
+            yield each
+        seen.add(marks)
 
 
 def _are_same(one: Movement, other: Movement) -> bool:

@@ -1,7 +1,8 @@
 """Match bank movements to invoices. Uncertain cases are left to the clerk, with a suggestion.
 
 A direct debit or payout is known by its end-to-end ID. A transfer must name its invoice, and since the
-utility's other business has invoices too, its amount or its payer must fit as well.
+utility's other business has invoices too, its amount or its payer must fit as well. Anybody can put our ID
+on a transfer, so a return needs more evidence than that.
 """
 
 import re
@@ -40,6 +41,9 @@ class Matcher:
     def __init__(self, books: Receivables) -> None:
         self._books = books
         self._batches = {each.batch_id for each in books.orders.values()} - {""}
+        self._orders_by_iban: dict[str, list[Order]] = defaultdict(list)
+        for order in books.orders.values():
+            self._orders_by_iban[order.iban].append(order)
         self._by_iban: dict[str, list[int]] = defaultdict(list)
         for number, head in books.heads.items():
             if head.customer.iban:
@@ -64,12 +68,13 @@ class Matcher:
         claim, decision = self._books.claims[order.number], _for_order(movement, order)
         if decision is None:
             return self._in_doubt(movement, Doubt.OTHER_AMOUNT, [order.number])
+        if decision.is_return and not _proves_return(movement, order, decision.fee_cents):
+            return self._in_doubt(movement, Doubt.OTHER_PAYER, [order.number])
         name = order.end_to_end_id
         if decision.is_return:
             is_again = name in claim.undone
         else:
-            shown_in = claim.answered.get(name, movement.source)
-            is_again = shown_in is not movement.source and name not in claim.implied | claim.undone
+            is_again = name in claim.answered and name not in claim.implied | claim.undone
         return self._in_doubt(movement, Doubt.MAYBE_TWICE, [order.number]) if is_again else decision
 
     def _is_sure(self, movement: Movement, named: Sequence[Claim]) -> bool:
@@ -88,8 +93,32 @@ class Matcher:
 
     def _in_doubt(self, movement: Movement, doubt: Doubt, named: Sequence[int] = ()) -> Decision:
         own = (each for each in self._by_iban.get(movement.iban, ()) if self._books.claims[each].unpaid_cents)
-        suggested = tuple(dict.fromkeys([*named, *own]))[:MOST_SUGGESTED]
+        suggested = tuple(dict.fromkeys([*named, *self._maybe_returned(movement), *own]))[:MOST_SUGGESTED]
         return Decision(movement_id=movement.movement_id, doubt=doubt, suggested=suggested)
+
+    def _maybe_returned(self, movement: Movement) -> list[int]:
+        """Return the invoices whose orders a movement may undo: exact amounts first, then the latest."""
+        orders = self._orders_by_iban.get(movement.iban, []) if movement.iban else []
+        if not orders and movement.reason:  # the bank names no account, or the utility's own
+            orders = [
+                each
+                for each in self._books.orders.values()
+                if -each.cents == movement.cents + movement.fee_cents
+            ]
+        found = []
+        for order in orders:
+            decision = _for_order(movement, order)
+            is_undone = order.end_to_end_id in self._books.claims[order.number].undone
+            if (
+                decision
+                and decision.is_return
+                and not is_undone
+                and _proves_amount(movement, decision.fee_cents)
+            ):
+                found.append(
+                    (decision.fee_cents != movement.fee_cents, abs(movement.day - order.day), order.number)
+                )
+        return [number for *_, number in sorted(found)]
 
 
 def share_out(movement: Movement, claims: Sequence[Claim]) -> Decision:
@@ -98,9 +127,15 @@ def share_out(movement: Movement, claims: Sequence[Claim]) -> Decision:
     If it fits an invoice's order, it counts as that order or its return: the bank may have dropped our ID.
     """
     if len(claims) == 1 and claims[0].orders:
-        order = claims[0].orders[-1]
+        named = [each for each in claims[0].orders if each.end_to_end_id == movement.end_to_end_id]
+        order = named[0] if named and movement.cents < 0 else claims[0].orders[-1]
         decision = _for_order(movement, order)
-        if decision is not None and decision.is_return and (movement.reason or not decision.fee_cents):
+        has_fee = movement.reason or (named and movement.cents < 0)
+        if (
+            decision is not None
+            and decision.is_return
+            and (has_fee or decision.fee_cents in {0, movement.fee_cents})
+        ):
             return decision
         is_own_transfer = movement.is_transfer and order.cents > 0
         if decision is not None and not decision.is_return and claims[0].awaited and not is_own_transfer:
@@ -132,6 +167,22 @@ def _for_order(movement: Movement, order: Order) -> Decision | None:
         order=order.end_to_end_id,
         is_return=is_return,
     )
+
+
+def _proves_return(movement: Movement, order: Order, fee_cents: int) -> bool:
+    """Tell whether the amount fits, and the bank marks a return or names the order's account."""
+    is_marked = bool(movement.reason) or movement.is_reversal
+    return (is_marked or movement.iban == order.iban) and _proves_amount(movement, fee_cents)
+
+
+def _proves_amount(movement: Movement, fee_cents: int) -> bool:
+    """Tell whether a return's difference to its order can be taken for a fee.
+
+    If money comes in, the utility owes the whole payout again. So a payee must not get that for one cent.
+    """
+    if fee_cents in {0, movement.fee_cents} or movement.cents < 0:
+        return True
+    return (bool(movement.reason) or movement.is_reversal) and fee_cents < movement.cents
 
 
 def _is_customer(movement: Movement, claim: Claim) -> bool:
