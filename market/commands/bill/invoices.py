@@ -15,6 +15,7 @@ from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.issuer import make_month
 from market.billing.invoicing.numbering import LOST, require_resumed, writing
 from market.billing.pdf.particulars import missing_particulars
+from market.commands.bill.guard import refuse_market_with_invoices
 from market.commands.bill.ledger import TariffName, read_record
 from market.tariffs.files import read_tariff
 from market.units import WH_PER_KWH, money
@@ -58,6 +59,7 @@ def invoices(
     from market.billing.bank.files import write_bank_files
     from market.billing.invoicing.documents import read_issued, remove_unsent, write_invoice
 
+    refuse_market_with_invoices(ledger, statements, to=to)
     gap = require_resumed(to)
     if f"{month:%Y-%m}" in gap.lost_months:
         fail(f"--month {month:%Y-%m}: {LOST}")

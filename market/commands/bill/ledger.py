@@ -19,6 +19,7 @@ from market.billing.bills.proof import MOST_BYTES, MOST_PERIODS, NEWEST_FORMAT, 
 from market.billing.bills.settlement import make_statements, settle
 from market.billing.bills.signed_readings import read_signed, salts_of, vouch
 from market.billing.bills.statement import BillCheck, Statement, audit, check_bill
+from market.commands.bill.guard import refuse_market_with_invoices
 from market.commands.bill.proof_report import check_offline, write_proof
 from market.commands.meter_file_options import Connections, Layouts
 from market.commands.tariff import days_of
@@ -167,6 +168,7 @@ def collect(folder: Statements, ledger: LedgerOptions, as_json: AsJson = False) 
 
     `wattloom bill received` takes the output of --json.
     """
+    refuse_market_with_invoices(ledger, folder)
     homes = sorted({each.party_id for each in _read_statements(folder)})
     found = ledger.run(lambda client: make_collection(client, homes))
     if as_json:
