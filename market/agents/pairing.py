@@ -19,6 +19,7 @@ from market.agents.household import Boldness, HomeBattery, Household
 from market.agents.store import Reading
 from market.grid.baselines import Baseline
 from market.local_time import Ints, SlotCalendar, time_zone
+from market.tariffs.invoice_share import InvoiceShare
 from market.tariffs.tariff import Tariff
 
 PAIR, START, LEAVE = "/agent/pair", "/agent/start", "/agent/leave"
@@ -196,6 +197,8 @@ class SettledDay(msgspec.Struct, frozen=True, kw_only=True):
     tariff_nano : the utility's price of the day's metered energy
     total_nano : what the home pays, with the rebate taken off
     services_nano : what the day's services to the grid cost, beside that; negative: they have earned
+    on_invoice : what the day adds to the invoice, with VAT; a utility of release 0.2.0 does not say
+    self_billed : whether the home gets VAT for what it supplies
     """
 
     day: date
@@ -206,6 +209,8 @@ class SettledDay(msgspec.Struct, frozen=True, kw_only=True):
     total_nano: list[int]
     rebate_nano: list[int]
     services_nano: int = 0
+    on_invoice: InvoiceShare | None = None
+    self_billed: bool = False
 
 
 class KnownBills(msgspec.Struct, frozen=True, kw_only=True):

@@ -5,6 +5,7 @@ from contextlib import suppress
 from datetime import date
 
 import msgspec
+import numpy as np
 from msgspec.structs import asdict, replace
 
 from market.agents.consent import Purpose
@@ -16,6 +17,7 @@ from market.at_home.page.status import AgentStatus, PageBackend
 from market.portal.today.figures import PowerNow, TodayPage
 from market.portal.today.home_day import home_day, live_days
 from market.portal.today.why import LATE_SLOTS
+from market.tariffs.invoice_share import InvoiceShare, VatRates
 from market.tariffs.tariff import NoPrice
 
 
@@ -29,6 +31,8 @@ class BilledDay(msgspec.Struct, frozen=True, kw_only=True):
         and on one that was run with the utility's model of the devices
     devices_nano : the part of it that comes from steering the devices, battery wear included
     services_nano : what the day's services to the grid cost, beside `paid_nano`; negative: they have earned
+    on_invoice : what the day adds to the invoice, with VAT; None if the utility has not said
+    saved_vat_nano : the VAT that the home saves beside `saved_nano`
     """
 
     day: date
@@ -38,6 +42,8 @@ class BilledDay(msgspec.Struct, frozen=True, kw_only=True):
     saved_nano: int | None
     devices_nano: int | None = None
     services_nano: int = 0
+    on_invoice: InvoiceShare | None = None
+    saved_vat_nano: int = 0
 
 
 class Rebates(msgspec.Struct, frozen=True, kw_only=True):
@@ -108,13 +114,20 @@ def _moment(seen: Telemetry) -> PowerNow:
 
 def _cost(source: PageBackend, household: Household, bill: SettledDay) -> BilledDay:
     paid_nano, rebate_nano, devices_nano = sum(bill.total_nano), sum(bill.rebate_nano), None
+    vat_nano = 0
     # A private trade lowers the bill by an amount paid elsewhere, and looks like any other trade here. So
     # estimate the saving only for a day without trades.
     if bill.tariff_nano == paid_nano + rebate_nano and bill.start_s > source.handed_over_s:
         with suppress(NoPrice):
             slots = source.calendar.slots_of(bill.day)
-            prices = source.tariff().prices(slots)
-            devices_nano = steering_nano(household, source.store, slots, prices.utility, prices.feed_in)
+            tariff = source.tariff()
+            prices, rates = tariff.prices(slots), VatRates.of(tariff, self_billed=bill.self_billed)
+            devices_nano, devices_gross_nano = (
+                steering_nano(household, source.store, slots, *each)
+                for each in ((prices.utility, prices.feed_in), rates.gross(prices.utility, prices.feed_in))
+            )
+            vat_nano = rates.on(np.array(bill.rebate_nano), np.array(bill.metered_wh))
+            vat_nano += rates.on_services(-bill.services_nano) + devices_gross_nano - devices_nano
     return BilledDay(
         day=bill.day,
         paid_nano=paid_nano,
@@ -123,6 +136,8 @@ def _cost(source: PageBackend, household: Household, bill: SettledDay) -> Billed
         saved_nano=None if devices_nano is None else rebate_nano + devices_nano - bill.services_nano,
         devices_nano=devices_nano,
         services_nano=bill.services_nano,
+        on_invoice=bill.on_invoice,
+        saved_vat_nano=vat_nano,
     )
 
 

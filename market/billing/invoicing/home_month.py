@@ -10,6 +10,7 @@ from datetime import date
 from fractions import Fraction
 
 import numpy as np
+from numpy.typing import NDArray
 
 from chaincode.api import Record
 from chaincode.metering.billing import HomeEnergy
@@ -19,7 +20,7 @@ from market.billing.bills.services import ServicePayment, lines_of
 from market.billing.bills.slot_bills import SlotBills, slot_bills
 from market.local_time import Ints, local_time
 from market.tariffs.invoice_lines import NANO_PER_CENT, SERVICES, Delivered, Invoice, make_invoice
-from market.tariffs.tariff import Tariff
+from market.tariffs.tariff import SlotPrices, Tariff
 
 MOST_ROUNDING_NANO = 2 * NANO_PER_CENT
 """Largest rounding difference: charges, VAT and income are each rounded by at most half a cent."""
@@ -124,37 +125,8 @@ def bill_month(tariff: Tariff, billed: Sequence[BilledPeriod]) -> HomeMonth:
         [np.arange(each.period.slot_start_s, each.period.end_s, first.slot_s) for each in billed]
     )
     by_meter = np.concatenate([np.full(each.period.slots, bool(each.period.by_meter)) for each in billed])
-    prices, neighbours_wh = tariff.prices(starts), slots.neighbours_wh
-    neighbours_nano = slots.agreed_nano + slots.shared_wh * slots.inside_nano_per_wh
-    plain = Delivered(
-        slot_start_s=first.slot_start_s,
-        slot_s=first.slot_s,
-        metered_wh=slots.metered_wh,
-        neighbours_wh=neighbours_wh,
-        neighbours_nano=np.where(neighbours_wh == 0, 0, neighbours_nano),
-        places=(starts - first.slot_start_s) // first.slot_s,
-        not_flowed_nano=int(slots.unkept_nano.sum()),
-        private_nano=int(slots.private_nano.sum()),
-    )
-    bought_wh = np.maximum(neighbours_wh, 0)
-    on_trades = np.where(
-        by_meter,
-        (prices.neighbours - slots.fee_nano_per_wh) * bought_wh,  # a period without sharing has no fee
-        prices.neighbours * (bought_wh - np.maximum(slots.shared_wh, 0)),
-    )
-    by_tariff = (
-        plain.from_utility_wh * prices.utility
-        - plain.fed_in_wh * prices.feed_in
-        + bought_wh * prices.neighbours
-    )
-    named = by_tariff + plain.neighbours_nano + slots.unkept_nano + slots.private_nano
-    missing = slots.total_nano + on_trades - named
-    agreed = slots.agreed_wh + slots.private_wh
-    beyond = slots.metered_wh - agreed
-    # A smaller amount is rounding within one Wh.
-    unkept = ~by_meter & (agreed * beyond < 0) & (missing > prices.utility)
-    unkept_wh = np.where(unkept, np.minimum(np.abs(agreed), np.abs(beyond)), 0)
-    delivered = _with_parts_of_wh(_with_losses(plain, missing * ~by_meter, unkept_wh), missing * by_meter)
+    prices = tariff.prices(starts)
+    delivered, on_trades = delivered_of(slots, prices, starts, slot_s=first.slot_s, by_meter=by_meter)
     served = [each for period in billed for each in period.served]
     invoice = make_invoice(tariff, delivered, lines_of(served))
     reconciliation = reconcile(
@@ -186,6 +158,47 @@ def bill_month(tariff: Tariff, billed: Sequence[BilledPeriod]) -> HomeMonth:
         rebates_nano=slots.rebate_nano,
         served=served,
     )
+
+
+def delivered_of(
+    slots: SlotBills, prices: SlotPrices, starts: Ints, *, slot_s: int, by_meter: NDArray[np.bool_]
+) -> tuple[Delivered, Ints]:
+    """Return the energy that an invoice prices, and the charges on traded energy that the bills lack, (T,).
+
+    `by_meter` tells for each slot whether its period is settled by the meter.
+    """
+    neighbours_wh = slots.neighbours_wh
+    neighbours_nano = slots.agreed_nano + slots.shared_wh * slots.inside_nano_per_wh
+    plain = Delivered(
+        slot_start_s=int(starts[0]),
+        slot_s=slot_s,
+        metered_wh=slots.metered_wh,
+        neighbours_wh=neighbours_wh,
+        neighbours_nano=np.where(neighbours_wh == 0, 0, neighbours_nano),
+        places=(starts - starts[0]) // slot_s,
+        not_flowed_nano=int(slots.unkept_nano.sum()),
+        private_nano=int(slots.private_nano.sum()),
+    )
+    bought_wh = np.maximum(neighbours_wh, 0)
+    on_trades = np.where(
+        by_meter,
+        (prices.neighbours - slots.fee_nano_per_wh) * bought_wh,  # a period without sharing has no fee
+        prices.neighbours * (bought_wh - np.maximum(slots.shared_wh, 0)),
+    )
+    by_tariff = (
+        plain.from_utility_wh * prices.utility
+        - plain.fed_in_wh * prices.feed_in
+        + bought_wh * prices.neighbours
+    )
+    named = by_tariff + plain.neighbours_nano + slots.unkept_nano + slots.private_nano
+    missing = slots.total_nano + on_trades - named
+    agreed = slots.agreed_wh + slots.private_wh
+    beyond = slots.metered_wh - agreed
+    # A smaller amount is rounding within one Wh.
+    unkept = ~by_meter & (agreed * beyond < 0) & (missing > prices.utility)
+    unkept_wh = np.where(unkept, np.minimum(np.abs(agreed), np.abs(beyond)), 0)
+    delivered = _with_parts_of_wh(_with_losses(plain, missing * ~by_meter, unkept_wh), missing * by_meter)
+    return delivered, on_trades
 
 
 def slot_figures(period: Period, sums: Sums, home: HomeEnergy) -> Ints:

@@ -12,7 +12,7 @@ from market.billing.wording import Wording, later
 from market.tariffs.invoice_lines import InvoiceLine
 from market.units import NANO
 
-LINES: Final = (84, 31, 25, 30), "LRRR"
+LINES: Final = (74, 29, 41, 26), "LRRR"
 METERS: Final = (96, 37, 37), "LRR"
 """Widths in mm, and alignments, of the columns of two tables."""
 
@@ -196,11 +196,13 @@ class _Details:
             self._line(line, sign=sign)
 
     def _line(self, line: InvoiceLine, *, sign: int = 1) -> None:
-        """Write a line; a price that varies by slot is shown as its mean."""
+        """Write a line; a price that varies by slot is shown as its mean, and each price with its unit."""
         words = self.words
         price = "" if line.price is None else words.exact(line.price, least_digits=2)
         if line.price is None and line.mean_price is not None:
             price = words.say("avg. %(price)s", price=words.number(line.mean_price, 4))
+        if price:
+            price += f" {words.currency}/{words.name(line.unit.removesuffix('s'))}"
         digits = 0 if line.quantity == line.quantity.to_integral() and line.unit != "kWh" else 3
         unit = words.name(line.unit.removesuffix("s") if line.quantity == 1 else line.unit)
         quantity = f"{words.number(line.quantity, digits)} {unit}" if unit else ""

@@ -95,12 +95,15 @@ def correction_sentences(issued: IssuedInvoice, words: Wording) -> Iterator[str]
     """Yield what a correction changes, a line each; nothing for a month's first invoice."""
     if issued.corrects is None:
         return
-    yield words.say(
-        "This corrects invoice %(number)s. The month makes %(total)s in place of %(before)s.",
-        number=issued.corrects,
-        total=words.money(issued.invoice.total_cents),
-        before=words.money(issued.before_cents),
-    )
+    values = {"number": issued.corrects, "total": words.money(issued.invoice.total_cents)}
+    if issued.invoice.total_cents == issued.before_cents:
+        yield words.say("This corrects invoice %(number)s. Its total stays %(total)s.", **values)
+    else:
+        yield words.say(
+            "This corrects invoice %(number)s. The month makes %(total)s in place of %(before)s.",
+            before=words.money(issued.before_cents),
+            **values,
+        )
     now, earlier = ({each.day for each in days} for days in (issued.days, issued.before_days))
     if days := words.days(earlier - now):
         yield words.say("Days taken off: %(days)s", days=days)

@@ -32,7 +32,7 @@ from market.agents.pairing import (
 from market.agents.store import Source
 from market.portal.context import Portal, the_portal
 from market.portal.home import custody, moving
-from market.portal.money.home_bills import earned_by_day, slot_figures
+from market.portal.money.home_bills import earned_by_day, share_of, slot_figures, vat_rates
 from market.portal.people.access import public
 from market.portal.people.passwords import network_may_try
 from network.client import ClientError
@@ -130,6 +130,7 @@ def bills() -> Response:
         day, mark = portal.local(bill.slot_start_s).date(), f"{bill.version}/{bill.amount_nano}"
         mark += f"/{earned_nano[day]}" if earned_nano[day] else ""  # an event may be paid after its bill
         if known.marks.get(day) != mark and (slots := slot_figures(portal, household.home, bill)):
+            rates = vat_rates(portal, household, day)
             days.append(
                 SettledDay(
                     day=day,
@@ -140,6 +141,8 @@ def bills() -> Response:
                     total_nano=slots.total_nano.tolist(),
                     rebate_nano=slots.rebate_nano.tolist(),
                     services_nano=-earned_nano[day],
+                    on_invoice=share_of(portal, household, bill, rates, earned_nano[day]),
+                    self_billed=bool(rates.supplied),
                 )
             )
     return answer(pairing.NewBills(days=days))

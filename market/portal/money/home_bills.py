@@ -1,24 +1,31 @@
 """A home's bills in figures: by month, day and slot, each line with its energy and what it cost.
 
-Energy is in whole Wh, positive: bought; money in 1e-9 of the currency (nano), positive: paid. All is without
-VAT and fixed charges.
+Energy is in whole Wh, positive: bought; money in 1e-9 of the currency (nano), positive: paid. All but
+`on_invoice` is without VAT and fixed charges.
 """
 
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from datetime import date, timedelta
 from enum import StrEnum
 from functools import lru_cache
 
 import msgspec
 import numpy as np
+from msgspec.structs import replace
 
 from chaincode.services.records import PROOF_S
 from market.agents.household import Household
+from market.billing.bills.key import BillingError
 from market.billing.bills.slot_bills import SlotBills, slot_bills
+from market.billing.invoicing.home_month import delivered_of
+from market.billing.invoicing.self_billing import vat_status
 from market.local_time import Ints
+from market.office.customers import customer_of
 from market.portal.context import Portal
 from market.store.records import BillRecord, Fact, MovementKind
+from market.tariffs.invoice_share import InvoiceShare, VatRates, invoice_share
+from market.tariffs.tariff import NoPrice, SlotPrices
 from wattloom import DAY_S
 
 
@@ -72,6 +79,7 @@ class DayBill(msgspec.Struct, frozen=True, kw_only=True):
     services_nano : what the day's services to the grid cost, beside the total; negative: they have earned
     is_estimated : whether its reading is an estimate, in whole or in part
     takes_part : False for a day that the home has lost by a move
+    on_invoice : what the day adds to the invoice; None while the bill is being corrected
     """
 
     day: date
@@ -87,14 +95,19 @@ class DayBill(msgspec.Struct, frozen=True, kw_only=True):
     services_nano: int = 0
     is_estimated: bool = False
     takes_part: bool = True
+    on_invoice: InvoiceShare | None = None
 
 
 class DayTotal(msgspec.Struct, frozen=True, kw_only=True):
-    """A day's cost, and whether its reading is an estimate."""
+    """A day's cost, and whether its reading is an estimate.
+
+    `on_invoice_nano` is what it adds to the invoice, with VAT; only a `MonthWithRebate` has it.
+    """
 
     day: date
     total_nano: int
     is_estimated: bool = False
+    on_invoice_nano: int | None = None
 
 
 class MonthBill(msgspec.Struct, frozen=True, kw_only=True):
@@ -113,10 +126,12 @@ class MonthWithRebate(MonthBill, frozen=True, kw_only=True):
     """A month with the rebate that its total includes; None while a bill is being corrected.
 
     `services_nano` is what its services to the grid cost, beside the total; negative: they have earned.
+    `on_invoice` is what its billed days add to the invoice; None while a bill is being corrected.
     """
 
     rebate_nano: int | None
     services_nano: int = 0
+    on_invoice: InvoiceShare | None = None
 
 
 class _NotKnown(Exception):
@@ -142,6 +157,7 @@ def day_bill(portal: Portal, household: Household, day: date) -> DayBill | None:
     else:
         slots = _slots(figures, starts, by_meter=by_meter)
         tariff_nano, rebate_nano = int(figures.tariff_nano.sum()), int(figures.rebate_nano.sum())
+    earned_nano = earned_by_day(portal, household, starts.start, starts.stop)[day]
     return DayBill(
         day=day,
         total_nano=bill.amount_nano
@@ -154,9 +170,10 @@ def day_bill(portal: Portal, household: Household, day: date) -> DayBill | None:
         paid=bill.paid,
         lines=sum_up(line for slot in slots for line in slot.lines),
         slots=slots,
-        services_nano=-earned_by_day(portal, household, starts.start, starts.stop)[day],
+        services_nano=-earned_nano,
         is_estimated=bool(_estimated(portal, household, starts)),
         takes_part=household.takes_part(day),
+        on_invoice=share_of(portal, household, bill, vat_rates(portal, household, day), earned_nano),
     )
 
 
@@ -200,16 +217,72 @@ def _estimated(portal: Portal, household: Household, starts: range) -> set[int]:
 
 
 def with_rebate(portal: Portal, household: Household, month: MonthBill) -> MonthWithRebate:
-    """Return a month with the sum of its bills' rebates, and its services to the grid."""
+    """Return a month with its bills' rebates, its services to the grid, and what it adds to the invoice."""
     from_s, until_s = (portal.slots_of(day).start for day in (month.month, month_end(month.month)))
     bills = portal.views.bills(portal.town.party(household.home), from_s, until_s)
     try:
         rebate_nano = sum(_rebate_nano(portal, household.home, bill) for bill in bills)
     except _NotKnown:
         rebate_nano = None
-    services_nano = -earned_by_day(portal, household, from_s, until_s).total()
+    earned_nano = earned_by_day(portal, household, from_s, until_s)
+    rates, by_day = (
+        vat_rates(portal, household, month.month),
+        {portal.local(bill.slot_start_s).date(): bill for bill in bills},
+    )
+    found = (
+        share_of(portal, household, by_day[each.day], rates, earned_nano[each.day]) for each in month.days
+    )
+    shares, days, on_invoice = list(filter(None, found)), month.days, None
+    if len(shares) == len(days):
+        days = [replace(day, on_invoice_nano=each.total_nano) for day, each in zip(days, shares, strict=True)]
+        on_invoice = InvoiceShare.summed(shares)
     return MonthWithRebate(
-        month=month.month, days=month.days, rebate_nano=rebate_nano, services_nano=services_nano
+        month=month.month,
+        days=days,
+        rebate_nano=rebate_nano,
+        services_nano=-earned_nano.total(),
+        on_invoice=on_invoice,
+    )
+
+
+def vat_rates(portal: Portal, household: Household, day: date) -> VatRates:
+    """Return the VAT rates of a home's invoice for a day."""
+    try:
+        customer = customer_of(portal.town, portal.records, household.home)
+    except BillingError:  # a mistake in customers.yaml is the clerk's, and must not close a family's pages
+        customer = None
+    self_billed = customer is not None and vat_status(customer, day.replace(day=1), None).owes_vat
+    return VatRates.of(portal.tariff, self_billed=self_billed)
+
+
+def share_of(
+    portal: Portal, household: Household, bill: BillRecord, rates: VatRates, earned_nano: int
+) -> InvoiceShare | None:
+    """Return what a bill's day adds to the invoice; None while it is being corrected, or has no prices."""
+    if not household.takes_part(portal.local(bill.slot_start_s).date()):
+        return InvoiceShare.summed([])
+    try:
+        return _share(portal, household.home, bill, rates, earned_nano, portal.prices)
+    except (_NotKnown, NoPrice):
+        return None
+
+
+@lru_cache(32_000)  # as for rebates; another tariff brings another function `prices`
+def _share(
+    portal: Portal,
+    home: str,
+    bill: BillRecord,
+    rates: VatRates,
+    earned_nano: int,
+    prices: Callable[[range], SlotPrices],
+) -> InvoiceShare:
+    slots, by_meter = _figures(portal, home, bill)
+    starts = portal.slots_of(portal.local(bill.slot_start_s).date())
+    delivered, _ = delivered_of(
+        slots, prices(starts), np.array(starts), slot_s=starts.step, by_meter=np.full(len(starts), by_meter)
+    )
+    return invoice_share(
+        portal.tariff, delivered, rates, rebate_nano=slots.rebate_nano, earned_nano=earned_nano
     )
 
 

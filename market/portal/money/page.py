@@ -203,9 +203,15 @@ def short_day(day: date) -> str:
 
 
 @bp.app_template_global()
+def shown_nano(day: DayTotal) -> int:
+    """Return what a day adds to the invoice; its bill while that is not known."""
+    return day.total_nano if day.on_invoice_nano is None else day.on_invoice_nano
+
+
+@bp.app_template_global()
 def day_bars(month: MonthBill) -> list[tuple[str, int]]:
     """Return a label and the cost of each day of a month; every fifth day has a label."""
-    costs = {each.day.day: each.total_nano for each in month.days}
+    costs = {each.day.day: shown_nano(each) for each in month.days}
     days = range(1, (month_end(month.month) - month.month).days + 1)
     return [(str(day) if day == 1 or day % 5 == 0 else "", costs.get(day, 0)) for day in days]
 

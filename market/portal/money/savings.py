@@ -1,11 +1,11 @@
 """A home's estimated saving from the community, in 1e-9 of the currency; negative for a loss.
 
-VAT, fixed charges and peak charges are left out, as on a day's bill.
+Fixed and peak charges are left out. VAT stands apart, in `vat_nano`.
 """
 
 from collections import defaultdict
 from datetime import date
-from functools import lru_cache
+from functools import cache, lru_cache, partial
 
 import msgspec
 import numpy as np
@@ -14,8 +14,9 @@ from msgspec.structs import replace
 from market.agents.household import Household
 from market.agents.saving import steering_nano
 from market.portal.context import Portal
-from market.portal.money.home_bills import earned_by_day, slot_figures
+from market.portal.money.home_bills import earned_by_day, slot_figures, vat_rates
 from market.store.records import BillRecord
+from market.tariffs.invoice_share import VatRates
 
 
 class Saved(msgspec.Struct, frozen=True, kw_only=True):
@@ -23,11 +24,12 @@ class Saved(msgspec.Struct, frozen=True, kw_only=True):
 
     Fields
     ------
-    saved_nano : beside the home alone with the same devices and forecasts; the sum of the other four
+    saved_nano : beside the home alone with the same devices and forecasts; the sum of the next four
     rebate_nano : as on its bills
     trades_nano : what orders and firm trades have gained beside the tariff; private trades are left out
     devices_nano : estimate of what devices gained at the tariff by running otherwise, battery wear included
     earned_nano : by services to the grid, less penalties; what devices cost for them is in `devices_nano`
+    vat_nano : the VAT that the home saves besides
     """
 
     saved_nano: int
@@ -35,6 +37,7 @@ class Saved(msgspec.Struct, frozen=True, kw_only=True):
     trades_nano: int
     devices_nano: int
     earned_nano: int = 0
+    vat_nano: int = 0
 
 
 class SavedDay(Saved, frozen=True, kw_only=True):
@@ -76,14 +79,21 @@ def savings_of(portal: Portal, household: Household, first_s: int, end_s: int) -
         return None
     by_month, corrected = defaultdict[date, list[SavedDay]](list), []
     earned_nano = earned_by_day(portal, household, first_s, end_s)  # may be paid days after the bill
+    rates_in = cache(partial(vat_rates, portal, household))
     for bill in bills:
         day = portal.local(bill.slot_start_s).date()
+        rates = rates_in(day.replace(day=1))
         try:
-            saved = _saved_on(portal, household, day, bill)
+            saved = _saved_on(portal, household, day, bill, rates)
         except _BeingCorrected:
             corrected.append(day)
             continue
-        saved = replace(saved, saved_nano=saved.saved_nano + earned_nano[day], earned_nano=earned_nano[day])
+        saved = replace(
+            saved,
+            saved_nano=saved.saved_nano + earned_nano[day],
+            earned_nano=earned_nano[day],
+            vat_nano=saved.vat_nano + rates.on_services(earned_nano[day]),
+        )
         by_month[day.replace(day=1)].append(saved)
     months = [SavedMonth(month=month, days=days, **_sums(days)) for month, days in by_month.items()]
     return Savings(months=months[::-1], corrected=corrected, **_sums(months))
@@ -96,23 +106,28 @@ def saved_in(portal: Portal, household: Household, first: date, end: date) -> Sa
 
 
 @lru_cache(32_000)  # a month of 1,000 homes; a day is lived again alone before it is billed
-def _saved_on(portal: Portal, household: Household, day: date, bill: BillRecord) -> SavedDay:
+def _saved_on(portal: Portal, household: Household, day: date, bill: BillRecord, rates: VatRates) -> SavedDay:
     slots, basis = slot_figures(portal, household.home, bill), portal.views.basis(bill)
     if slots is None or basis is None:
         raise _BeingCorrected
     buy, sell = slots.shortfall_nano_per_wh, slots.surplus_nano_per_wh
     private_nano = slots.private_wh * np.where(slots.private_wh > 0, buy - slots.fee_nano_per_wh, sell)
-    on_bill_nano = int((slots.tariff_nano - slots.total_nano - private_nano + slots.private_nano).sum())
+    by_slot_nano = slots.tariff_nano - slots.total_nano - private_nano + slots.private_nano
     if not basis.period.by_meter:  # rules 1 leave this fee to the invoice
-        on_bill_nano -= int(np.maximum(slots.agreed_wh, 0) @ slots.fee_nano_per_wh)
-    rebate_nano = int(slots.rebate_nano.sum())
-    devices_nano = steering_nano(household, portal.records, portal.slots_of(day), buy, sell)
+        by_slot_nano -= np.maximum(slots.agreed_wh, 0) * slots.fee_nano_per_wh
+    on_bill_nano, rebate_nano = int(by_slot_nano.sum()), int(slots.rebate_nano.sum())
+    devices_nano, devices_gross_nano = (
+        steering_nano(household, portal.records, portal.slots_of(day), *prices)
+        for prices in ((buy, sell), rates.gross(buy, sell))
+    )
+    energy_vat_nano = rates.on(by_slot_nano + slots.unkept_nano, slots.metered_wh)  # unkept trades have none
     return SavedDay(
         day=day,
         saved_nano=on_bill_nano + devices_nano,
         rebate_nano=rebate_nano,
         trades_nano=on_bill_nano - rebate_nano,
         devices_nano=devices_nano,
+        vat_nano=energy_vat_nano + devices_gross_nano - devices_nano,
     )
 
 

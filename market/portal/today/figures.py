@@ -10,6 +10,7 @@ import msgspec
 from market.portal.today.battery import BatteryNow
 from market.portal.today.car import Car
 from market.portal.today.why import Why
+from market.tariffs.invoice_share import InvoiceShare
 
 
 class PowerNow(msgspec.Struct, frozen=True, kw_only=True):
@@ -81,6 +82,8 @@ class Saving(msgspec.Struct, frozen=True, kw_only=True):
     saved_nano : estimate of what the home is better off than without the community; negative: a loss
     devices_nano : the part of it that comes from devices that ran otherwise, battery wear included
     services_nano : what the day's services to the grid cost, beside `paid_nano`; negative: they have earned
+    on_invoice : what the day adds to the invoice, with VAT; None while its bill is being corrected
+    saved_vat_nano : the VAT that the home saves beside `saved_nano`
     """
 
     day: date
@@ -96,6 +99,8 @@ class Saving(msgspec.Struct, frozen=True, kw_only=True):
     saved_nano: int | None = None
     devices_nano: int | None = None
     services_nano: int = 0
+    on_invoice: InvoiceShare | None = None
+    saved_vat_nano: int = 0
 
 
 class TodayPage(msgspec.Struct, frozen=True, kw_only=True):

@@ -10,7 +10,7 @@ from chaincode.metering.firm_trades import Trade
 from market.agents.household import Household
 from market.agents.store import Source
 from market.portal.context import Portal
-from market.portal.money.home_bills import DayBill, day_bill, earned_by_day
+from market.portal.money.home_bills import DayBill, day_bill, earned_by_day, vat_rates
 from market.portal.money.savings import saved_in
 from market.portal.today.co2 import avoided_g
 from market.portal.today.figures import Saving
@@ -29,7 +29,8 @@ def saving_of(portal: Portal, household: Household, today: date) -> Saving | Non
         return None
     earned_nano = earned_by_day(portal, household, bill.slot_start_s, bill.end_s).total()
     known = _SAVINGS.setdefault(portal, {})
-    basis = bill, earned_nano, household, portal.tariff, portal.town.settings
+    rates = vat_rates(portal, household, portal.local(bill.slot_start_s).date())
+    basis = bill, earned_nano, household, portal.tariff, portal.town.settings, rates
     if party in known and known[party][0] == basis:
         return known[party][1]
     saving = _saving_by(portal, household, bill)
@@ -85,6 +86,8 @@ def _saving_by(portal: Portal, household: Household, bill: BillRecord) -> Saving
         saved_nano=None if saved is None else saved.saved_nano,
         devices_nano=None if saved is None else saved.devices_nano,
         services_nano=billed.services_nano,
+        on_invoice=billed.on_invoice,
+        saved_vat_nano=0 if saved is None else saved.vat_nano,
     )
 
 

@@ -63,13 +63,13 @@ def flow_sentence(now: PowerNow) -> str:
     )
     come = [words % {"power": power(watts)} for watts, words, _ in ways if watts >= LEAST_W]
     go = [words % {"power": power(watts)} for watts, _, words in ways if watts <= -LEAST_W]
-    sentences = [gettext("Your home uses %(power)s.", power=power(now.use_w))]
+    sentences = [gettext("Your home uses %(power)s.", power=power(now.rest_w))]
     parts = (
         (now.car_w, gettext("%(power)s for the car")),
         (now.heat_pump_w, gettext("%(power)s for the heat pump")),
     )
     if steered := [words % {"power": power(watts)} for watts, words in parts if watts >= LEAST_W]:
-        sentences.append(gettext("This includes %(ways)s.", ways=_all_of(steered)))
+        sentences.append(gettext("On top of that, it needs %(ways)s.", ways=_all_of(steered)))
     if come:
         sentences.append(gettext("It gets %(ways)s.", ways=_all_of(come)))
     if go:

@@ -32,3 +32,9 @@ def test_every_sentence_has_a_translation_and_no_translation_is_left_over():
 def test_translations_keep_their_values():
     for english, german in catalogue("de").items():
         assert set(re.findall(VALUE, german)) == set(re.findall(VALUE, english))
+
+
+def test_german_has_one_word_for_battery():
+    for english, german in catalogue("de").items():
+        if "batter" in english.lower():
+            assert not re.search("Akku|[a-z ]Speicher|speicher\\b", german), german

@@ -107,7 +107,7 @@ def test_a_day_can_be_printed(sign_in):
     assert browser.get("/money/day/2024-06-01.pdf").status_code == 404
 
 
-@pytest.mark.parametrize(("home", "words"), [("home0001", "earned"), ("home0002", "cost")])
+@pytest.mark.parametrize(("home", "words"), [("home0001", "Taken off"), ("home0002", "Added to")])
 def test_every_page_has_the_same_one_number_and_rebate_and_no_minus(sign_in, portal, day, home, words):
     browser = sign_in(home)
     [bill] = portal.views.bills(portal.town.party(home), 0, 2**40)
@@ -116,12 +116,16 @@ def test_every_page_has_the_same_one_number_and_rebate_and_no_minus(sign_in, por
     tariff_nano = 10_000 * sum(wh * each for wh, each in zip(metered_wh, cents, strict=True))
     rebate_nano = tariff_nano - bill.amount_nano
     assert rebate_nano > 10**7
+    lines = browser.get(f"/money/day/{day}.json").json["lines"]
+    gross_nano = sum(each["amount_nano"] * (1.2 if each["energy_wh"] > 0 else 1) for each in lines)
     for path in ("/today", "/money", f"/money/month/{day:%Y-%m}", f"/money/day/{day}"):
         page = browser.get(path).text
-        assert re.findall(r'Your energy (\w+)<br><span class="big[ a-z]*">€([\d.]+)', page) == [
-            (words, f"{abs(bill.amount_nano) / 1e9:.2f}")
-        ]
-        assert f"a rebate of €{rebate_nano / 1e9:.2f}." in page
+        card, _, parts = page.partition("<details")
+        assert re.findall(
+            r'(\w+ \w+) your invoice, with VAT<br><span class="big[ a-z]*">€([\d.]+)', card
+        ) == [(words, f"{abs(gross_nano) / 1e9:.2f}")]
+        assert card.count("€") == 2  # that figure, and one saving
+        assert f"a rebate of €{rebate_nano / 1e9:.2f} " in parts
         assert "-€" not in page
         assert "Orders and trades made" not in page
     assert "-€" not in browser.get("/history").text
@@ -198,7 +202,7 @@ def test_earnings_by_services_count_on_their_events_day_in_the_saving_and_on_eac
     for page in (f"/money/day/{day}", f"/money/month/{day[:7]}"):
         assert browser.get(f"{page}.json").json["services_nano"] == -11 * 10**8
     for page in ("/today", "/money", f"/money/day/{day}", f"/money/month/{day[:7]}"):
-        assert re.search(r"You also earned \S*1\.10", browser.get(page).text), page
+        assert re.search(r"Services to the grid</dt>.*you get €1\.10", browser.get(page).text), page
 
 
 def test_earnings_by_services_are_shown_without_opening_the_account(sign_in, portal, monkeypatch):

@@ -6,6 +6,7 @@ import pytest
 from msgspec import structs
 
 from market.agents.store import Source
+from market.billing.customers import Customer
 from tests.market.portal.conftest import copy_of
 
 CENTS = {hour: 35 if 16 <= hour < 21 else 20 for hour in range(24)}
@@ -48,6 +49,20 @@ def test_a_battery_home_saves_what_its_day_alone_would_have_cost_more(sign_in, p
     [month] = browser.get("/money/savings.json").json["months"]
     expected_nano = alone_nano + worn_nano(alone) - today["paid_nano"] - worn_nano(lived)
     assert today["saved_nano"] == month["days"][0]["saved_nano"] == expected_nano < today["rebate_nano"]
+    bought_alone_nano = sum(10_000 * wh * CENTS[hour] for hour, wh in enumerate(alone.net_wh) if wh > 0)
+    assert today["saved_vat_nano"] == pytest.approx(
+        bought_alone_nano / 5 - today["on_invoice"]["vat_nano"], abs=100
+    )
+
+
+def test_a_self_billed_home_sees_the_vat_on_what_it_supplies(sign_in, own_portal):
+    browser = sign_in("home0001")
+    plain = browser.get("/today.json").json["saving"]
+    own_portal.records.put_households([], customers={"home0001": Customer(name="Ann", owes_vat=True)})
+    own_portal.pages.forget("home0001")
+    taxed = browser.get("/today.json").json["saving"]
+    assert taxed["on_invoice"]["total_nano"] == pytest.approx(1.2 * taxed["paid_nano"], abs=100)
+    assert taxed["on_invoice"]["total_nano"] < plain["on_invoice"]["total_nano"] < 0
 
 
 def test_a_loss_is_shown_on_every_page(sign_in, own_portal):
@@ -55,8 +70,8 @@ def test_a_loss_is_shown_on_every_page(sign_in, own_portal):
     better = structs.replace(told["home0001"], net_wh=[-3_000] * 24, load_wh=[0] * 24, sun_wh=[3_000] * 24)
     own_portal.records.put_readings(start_s, {"home0001": better}, source=Source.ALONE)
     browser, day = sign_in("home0001"), own_portal.local(start_s).date()
-    lost = -browser.get("/money/savings.json").json["saved_nano"] / 1e9
-    devices = -browser.get("/money/savings.json").json["devices_nano"] / 1e9
+    saved = browser.get("/money/savings.json").json
+    lost, devices = -(saved["saved_nano"] + saved["vat_nano"]) / 1e9, -saved["devices_nano"] / 1e9
     for path in ("/today", "/money", f"/money/day/{day}", f"/money/month/{day:%Y-%m}", "/money/savings"):
         page = browser.get(path).text
         assert f"€{lost:.2f} worse off" in page, path

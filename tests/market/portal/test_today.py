@@ -68,7 +68,7 @@ def test_a_home_without_devices_sees_its_usual_day_by_its_meter(sign_in, portal)
 def test_pages_speak_german(sign_in):
     text = sign_in("home0001").get("/today", headers={"Accept-Language": "de-AT,de;q=0.9"}).text
     assert '<html lang="de">' in text
-    assert "Akku" in text
+    assert "Batterie" in text
 
 
 def test_the_page_says_since_when_a_home_is_silent(sign_in, portal, app):

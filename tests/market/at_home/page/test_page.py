@@ -15,6 +15,7 @@ from market.agents.store import Source
 from market.at_home.balance_link import BalanceStatus
 from market.at_home.page.status import SessionDay
 from market.tariffs.files import read_tariff
+from market.tariffs.invoice_share import InvoiceShare
 from market.transactive.participant import Standing
 from tests.market.at_home.page.family import CALENDAR, DAY, Family, at, reading
 from tests.market.replay.days import TARIFF as DEAR_EVENINGS
@@ -43,7 +44,7 @@ def test_the_flow_shows_car_and_heat_pump_apart_and_adds_up(browser):
     page = browser.get("/", follow_redirects=True).text
     nodes = dict(re.findall(r'<text class="name"[^>]*>(.*?)</text>\s*<text[^>]*>(.*?)</text>', page))
     assert (nodes["Home"], nodes["Car"], nodes["Heating"]) == ("0.5 kW", "3.0 kW", "0.7 kW")
-    assert "This includes 3.0 kW for the car and 0.7 kW for the heat pump." in page
+    assert "Your home uses 0.5 kW. On top of that, it needs 3.0 kW for the car and 0.7 kW for the" in page
     assert "Charges with sun that you have to spare." in page
 
 
@@ -95,16 +96,24 @@ def test_the_family_is_told_whether_it_took_part_in_either_language(family, brow
 
 def test_the_newest_bill_and_the_sum_of_rebates_are_shown(browser):
     page = browser.get("/today").text
-    assert "€2.40" in page
-    assert "This includes a rebate of €0.25." in page
+    assert re.search("Your energy cost, before VAT.*€2.40", page)  # all that an older utility tells
+    assert "includes a rebate of €0.25 " in page
     assert "Your rebates since Monday, 8 June add up to €0.75." in page
+
+
+def test_the_day_leads_with_what_it_adds_to_the_invoice(family, browser):
+    parts = {"energy_nano": 24 * 10**8, "services_nano": 0, "fixed_nano": 10**8, "vat_nano": 5 * 10**8}
+    share = InvoiceShare(total_nano=3 * 10**9, rebate_nano=3 * 10**8, **parts)
+    family.bills = [replace(each, on_invoice=share) for each in family.bills]
+    card = browser.get("/today").text.partition("<details")[0]
+    assert re.findall(r"€[\d.]+", card) == ["€3.00", "€0.30"]
 
 
 def test_the_saving_counts_earnings_by_services(family, browser):
     before = browser.get("/today.json").json["bill"]["saved_nano"]
     family.bills = [replace(each, services_nano=-(10**9)) for each in family.bills]
     assert browser.get("/today.json").json["bill"]["saved_nano"] == before + 10**9
-    assert "You also earned €1.00 by services" in browser.get("/today").text
+    assert re.search("Services to the grid</dt>.*you get €1.00", browser.get("/today").text)
 
 
 def test_the_saving_counts_what_steering_has_cost_and_is_left_out_on_a_day_with_trades(family, browser):
@@ -113,7 +122,7 @@ def test_the_saving_counts_what_steering_has_cost_and_is_left_out_on_a_day_with_
     family.store.put_readings(at(0) - 86_400, {"ours": alone}, source=Source.ALONE)
     assert browser.get("/today.json").json["bill"]["saved_nano"] == 250_000_000 - 800 * 294_118 + 8_000_000
     page = browser.get("/today").text
-    assert "€0.02 better off" in page
+    assert "€0.03 better off" in page  # with VAT on the rebate and on the 0.8 kWh
     assert "€0.23 that your devices cost you" in page
     family.bills = [replace(each, tariff_nano=each.tariff_nano + 10**9) for each in family.bills]
     assert browser.get("/today.json").json["bill"]["saved_nano"] is None

@@ -100,7 +100,8 @@ def test_services_bear_the_producers_vat_and_penalties_and_reversals_do_not(tmp_
             "Invoice 17 · Self-billing",
             "VAT ID ATU13585627",
             "Charges without VAT 84.51 VAT 20 % 16.90 Charges with VAT 101.41 EUR",
-            "Energy fed in 336.000 kWh 0.08 26.88 Demand response 3.000 kWh avg. 1.0400 3.12 "
+            "Energy fed in 336.000 kWh 0.08 EUR/kWh 26.88 "
+            "Demand response 3.000 kWh avg. 1.0400 EUR/kWh 3.12 "
             "Supplies without VAT 30.00 VAT 20 % 6.00 Supplies with VAT 36.00 EUR",
             "Supplies with VAT -36.00 Promised to the grid and not delivered 1.00 "
             "Private trades reversed -1.00 Total 65.41 EUR",

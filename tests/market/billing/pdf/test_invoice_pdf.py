@@ -67,11 +67,11 @@ def test_no_debit_is_announced_that_the_bank_does_not_get(tmp_path, mandate, cur
 def test_lines_whose_price_changed_have_their_days_and_others_have_none(tmp_path):
     assert not lacking(
         printed(sample(tmp_path)),
-        "Energy, 1 to 10 March 2026 90.000 kWh 0.30 27.00",
-        "Energy, 11 to 28 March 2026 162.000 kWh 0.255 41.31",
-        "Grid 252.000 kWh 0.05 12.60",
-        "Metering, 1 to 20 March 2026 20 days 0.10 2.00",
-        "Metering, 21 to 28 March 2026 8 days 0.20 1.60",
+        "Energy, 1 to 10 March 2026 90.000 kWh 0.30 EUR/kWh 27.00",
+        "Energy, 11 to 28 March 2026 162.000 kWh 0.255 EUR/kWh 41.31",
+        "Grid 252.000 kWh 0.05 EUR/kWh 12.60",
+        "Metering, 1 to 20 March 2026 20 days 0.10 EUR/day 2.00",
+        "Metering, 21 to 28 March 2026 8 days 0.20 EUR/day 1.60",
     )
 
 
@@ -144,7 +144,7 @@ def test_many_lines_and_long_names_go_on_to_further_pages_whole(tmp_path):
     )
     invoice = make_invoice(*march(tmp_path, tariff=TARIFF.replace("feed_in:", f"{more}feed_in:")))
     text = printed(issued_for(invoice, customer=replace(ANN, name="W" * 70, address=("Long Lane " * 7,) * 5)))
-    assert text.count("252.000 kWh 0.01 2.52") == 60
+    assert text.count("252.000 kWh 0.01 EUR/kWh 2.52") == 60
     assert not lacking(text, "W" * 70, "59", "Invoice 17 · 4", "Please ask us first")
 
 
@@ -209,3 +209,9 @@ def test_numbers_follow_the_language_and_the_tariffs_own_names_stay():
     words = Wording(Language.GERMAN, "EUR")
     assert words.money(-123_456) == "-1.234,56 EUR"
     assert words.name("Energy fed in, Total") == "Eingespeiste Energie, Total"
+
+
+def test_a_correction_that_keeps_the_total_says_so(tmp_path):
+    text = printed(sample(tmp_path, corrects=9, before_cents=7_453))
+    assert "This corrects invoice 9. Its total stays 74.53 EUR." in text
+    assert "in place of" not in text
