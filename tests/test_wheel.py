@@ -13,6 +13,7 @@ import zipfile
 from importlib.metadata import packages_distributions
 from pathlib import Path
 
+import grimp
 import pytest
 from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
@@ -30,8 +31,8 @@ EXTRAS = {
     "identity/hardware.py": "identity",
     "identity/service/": "identity",
     "loadtest/": "loadtest",
-    "market/at_home/": "portal",
-    "market/commands/home/": "portal",
+    "market/at_home/": "home",
+    "market/commands/home/": "home",
     "market/commands/market/portal.py": "portal",
     "market/portal/": "portal",
     "market/": "market",
@@ -196,6 +197,24 @@ def test_each_file_imports_only_what_its_extra_names():
             if not declared[extra] & set(map(canonicalize_name, providers[package])):
                 lacking.add((path, package))
     assert lacking == set()
+
+
+def test_an_agent_at_home_imports_only_its_own_extra_and_no_database_driver_or_pdf_library():
+    graph = grimp.build_graph(
+        *ROOMS, "wattloom", include_external_packages=True, exclude_type_checking_imports=True, cache_dir=None
+    )
+    never_called = {"identity.hardware", "market.homes.batch.batches"}  # keys in hardware; many homes at once
+    found, todo = set(), {"market.commands.home.main", *graph.find_descendants("market.at_home")}
+    while todo:
+        found.add(module := todo.pop())
+        above = {module.rpartition(".")[0]} - {""}
+        todo |= (graph.find_modules_directly_imported_by(module) | above) - found - never_called
+    providers, own = packages_distributions(), set(required("home"))
+    packages = {each.partition(".")[0] for each in found} - {*ROOMS, *sys.stdlib_module_names}
+    assert {"cvxpy", "flask", "websocket"} <= packages
+    assert {each for each in packages if not own & set(map(canonicalize_name, providers[each]))} == set()
+    assert not own & {"alembic", "fonttools", "fpdf2", "matplotlib", "numba", "psycopg", "sqlalchemy"}
+    assert own < set(required("portal"))  # with which releases were installed at home
 
 
 def imported_by(file):

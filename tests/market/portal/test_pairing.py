@@ -80,6 +80,7 @@ def test_an_agent_moves_home_with_its_limits_and_model_and_the_utility_keeps_nei
     family,
 ):
     confirm(family, "/home/keys/limits", LIMITS, **KNOWN)
+    assert "While fewer than three homes have their own agent" in family.get("/home/agent").text
     computer, hosted, before = Computer(app), portal.town.agent(HOME).key, portal.records.household(HOME)
     welcome = msgspec.json.decode(computer.pair(code_of(family).lower()).data, type=Welcome)
     assert welcome.model.battery == before.battery is not None
