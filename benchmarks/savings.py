@@ -115,6 +115,7 @@ class TownInMemory:
         live_balance: bool = False,
         restless: bool = False,
         may_raise_peak: bool = False,
+        modes_only: bool = False,
         limits: Sequence[Window] = (),
     ) -> None:
         self.replayed, self.settings = replayed, replayed.town.settings
@@ -124,6 +125,11 @@ class TownInMemory:
         self.homes = [
             replace(each, consents=WITH_BALANCE) if live_balance else each for each in records.households()
         ]
+        if modes_only:
+            self.homes = [
+                replace(each, battery=each.battery and replace(each.battery, modes_only=True))
+                for each in self.homes
+            ]
         self.ticks = measured.slot_s // RESTLESS_S if restless else TICKS
         self.signal_of = partial(signal_in, BalanceAggregator())
         self.store = MemoryStore(self.homes)
@@ -261,6 +267,7 @@ def main(
         typer.Option(help="Add noise within each slot, and steer by readings that are five minutes old."),
     ] = False,
     may_raise_peak: Annotated[bool, typer.Option(help="Plan without the peak rule.")] = False,
+    modes_only: Annotated[bool, typer.Option(help="Give batteries only normal, hold and charge.")] = False,
 ) -> None:
     """Print a line of JSON for each month, and one for all of them."""
     with tempfile.TemporaryDirectory(prefix="wattloom-") as scratch:
@@ -271,6 +278,7 @@ def main(
             live_balance=live_balance,
             restless=restless,
             may_raise_peak=may_raise_peak,
+            modes_only=modes_only,
         )
         months = []
         for first, result in town.months():

@@ -15,6 +15,7 @@ from market.agents.consent import Purpose
 from market.agents.control.balance import BalanceReport, Signal
 from market.agents.control.set_points import report_of, set_points
 from market.agents.control.slot_energy import SlotEnergy, whole_wh
+from market.agents.control.switching import car_can_w
 from market.agents.control.targets import SlotTargets
 from market.agents.devices import DeviceState, Outlook
 from market.agents.forecast.history import DayForecast
@@ -94,7 +95,8 @@ class Agent:
         """The home's present report to the live balance; None without consent or telemetry."""
         if self.telemetry is None or not self.household.allows(Purpose.BALANCE):
             return None
-        return report_of(self.targets, self.telemetry)
+        targets = self.targets
+        return report_of(targets, self.telemetry, self.open_slots.get(targets.start_s) if targets else None)
 
     @property
     def faults(self) -> list[AgentFault]:
@@ -133,9 +135,8 @@ class Agent:
             return
         signal = signal if self.household.allows(Purpose.BALANCE) else None
         until_s = at_s + self.hold_s if until_s is None else until_s
-        points = set_points(
-            targets, seen, signal, until_s=until_s, energy=self.open_slots.get(targets.start_s)
-        )
+        energy = self.open_slots.get(targets.start_s)
+        points = set_points(targets, seen, signal, until_s=until_s, energy=energy, before=self.set_points)
         if (car_w := self._at_once_w(targets, seen, at_s)) is not None:
             points = replace(points, car_w=car_w)
         self.set_points = points  # a call that fails may have set some of them
@@ -232,7 +233,7 @@ class Agent:
         if targets.car is None or targets.car.planned_w <= 0:
             return None
         others_w = seen.load_w + (seen.heat_pump_w or 0.0) + max(seen.battery_w or 0.0, 0.0) - seen.sun_w
-        return max(min(car.power_kw * WH_PER_KWH, targets.connection_w - others_w), 0.0)
+        return car_can_w(targets.car, min(car.power_kw * WH_PER_KWH, targets.connection_w - others_w))
 
     def _release(self) -> None:
         if self.devices is not None and self.set_points is not None:

@@ -202,6 +202,11 @@ def build_home_problem(
         has = household.battery
         start_share = float(np.clip(state.stored_wh / WH_PER_KWH / has.capacity_kwh, 0.0, 1.0))
         low_share = min(has.reserve_share, start_share)
+        held_kwh = _held_kwh(has, held_wh, start_share, free_kwh=free_kwh, slot_s=slot_s)
+        if has.has_modes_only:
+            others_kwh = steered_kwh - has.power_kw * slot_s / 3600
+            normal_kwh = _normal_levels_kwh(has, net_kwh + others_kwh, start_share, slot_s=slot_s)
+            held_kwh = normal_kwh if held_kwh is None else np.maximum(held_kwh, normal_kwh)
         devices.append(
             Battery(
                 capacity_kwh=has.capacity_kwh,
@@ -213,7 +218,7 @@ def build_home_problem(
                 start_share=start_share,
                 wear_per_kwh=has.wear_per_kwh,
                 end_share=low_share,
-                held_kwh=_held_kwh(has, held_wh, start_share, free_kwh=free_kwh, slot_s=slot_s),
+                held_kwh=held_kwh,
             )
         )
     peak_per_kwh = tariff.peak_price_per_kw * 3600 / slot_s
@@ -228,8 +233,11 @@ def build_home_problem(
         wish = household.car_wish
         devices.append(car.over(outlook, state, wish, free_kwh=free_kwh, dearest_per_kwh=dearest))
     own_sun = None
-    if household.battery is not None and not resale and (trades_wh is None or trades_wh.min() < 0):
-        names = tuple(each.name for each in devices if not isinstance(each, MustRun | Renewable))
+    names = tuple(each.name for each in devices if not isinstance(each, MustRun | Renewable))
+    if household.battery is not None and household.battery.has_modes_only:
+        # With an account that stays empty, the battery serves its own home alone.
+        own_sun = OwnSun(np.maximum(net_kwh, 0.0), 0.0, household.battery.efficiency, steered=names)
+    elif household.battery is not None and not resale and (trades_wh is None or trades_wh.min() < 0):
         own_sun = OwnSun(net_kwh, state.own_sun_wh / WH_PER_KWH, household.battery.efficiency, steered=names)
     return Home(
         household.home,
@@ -253,6 +261,18 @@ def _held_kwh(
     reached_kwh = np.minimum(start_share * has.capacity_kwh + rises_kwh.cumsum(), has.capacity_kwh)
     wanted_kwh = np.where(held_wh > 0, has.reserve_share * has.capacity_kwh + held_wh / WH_PER_KWH, 0.0)
     return np.asarray(np.minimum(wanted_kwh, reached_kwh) - SLACK_KWH)
+
+
+def _normal_levels_kwh(
+    has: HomeBattery, need_kwh: FloatArray, start_share: float, *, slot_s: int
+) -> FloatArray:
+    """Return a battery's levels in normal mode, (T,). Hold and charge can only raise them."""
+    most_kwh, level_kwh, levels_kwh = has.power_kw * slot_s / 3600, start_share * has.capacity_kwh, []
+    for taken_kwh in np.clip(-need_kwh, -most_kwh, most_kwh).tolist():
+        rise_kwh = min(taken_kwh * has.efficiency, taken_kwh / has.efficiency)
+        level_kwh = min(max(level_kwh + rise_kwh, 0.0), has.capacity_kwh)
+        levels_kwh.append(level_kwh)
+    return np.array(levels_kwh) - SLACK_KWH
 
 
 def _bounds(

@@ -2,6 +2,7 @@
 
 They obey set points as far as physics allows. In normal mode the battery follows an inverter's
 self-consumption rule, the car charges as soon as it is home, and the heat pump keeps the low end of its band.
+A battery with modes only charges at full power, and still stores spare sun while it holds.
 """
 
 import math
@@ -133,12 +134,16 @@ class SimulatedDevices:
         car_w = self._car_w(points.car_w, for_s / 3600)
         pump_w = self._pump_w(points.heat_pump_c)
         spare_w = self._sun_w - self._load_w - car_w - pump_w
-        battery_w = self._battery_w(spare_w if points.battery_w is None else points.battery_w, for_s / 3600)
+        battery_w = self._battery_w(points.battery_w, spare_w, for_s / 3600)
         return self._load_w, self._sun_w, battery_w, car_w, pump_w
 
-    def _battery_w(self, asked_w: float, hours: float) -> float:
+    def _battery_w(self, asked_w: float | None, spare_w: float, hours: float) -> float:
         if (battery := self._home.battery) is None:
             return 0.0
+        if asked_w is None:
+            asked_w = spare_w
+        elif battery.has_modes_only:
+            asked_w = math.inf if asked_w > 0 else spare_w if asked_w < 0 else max(spare_w, 0.0)
         capacity_wh, most_w = battery.capacity_kwh * WH_PER_KWH, battery.power_kw * WH_PER_KWH
         room_w = max(capacity_wh - self._stored_wh, 0.0) / battery.efficiency / hours
         left_w = max(self._stored_wh - battery.reserve_share * capacity_wh, 0.0) * battery.efficiency / hours
@@ -146,7 +151,7 @@ class SimulatedDevices:
 
     def _car_w(self, asked_w: float | None, hours: float) -> float:
         car, wish = self._home.car, self._home.car_wish
-        if car is None or not self._is_plugged_in:
+        if car is None or not self._is_plugged_in or (asked_w is not None and asked_w < car.least_w):
             return 0.0
         wished_wh = wish.need_wh if wish is not None and wish.holds(self._at_s) else 0
         room_w = (max(car.need_kwh * WH_PER_KWH, wished_wh) - self._car_wh) / hours

@@ -78,7 +78,8 @@ def levels_of(
     """Return the levels of N batteries at each of their first slot's four prices.
 
     Between slots of one price a battery buys from the grid and feeds in late, when more is known. It stores
-    spare energy and covers a need at once, because a later chance may not come.
+    spare energy and covers a need at once, because a later chance may not come. With modes only it never
+    feeds in, and always stores spare energy.
 
     Parameters
     ----------
@@ -89,6 +90,7 @@ def levels_of(
     specs = [(b.efficiency, b.wear_per_kwh, b.power_kw, b.capacity_kwh, b.reserve_share) for b in batteries]
     efficiency, wear, power_kw, capacity_kwh, reserve_share = np.array(specs).T[:, :, None]
     most_kwh, full_wh = power_kw * slot_h, WH_PER_KWH * capacity_kwh
+    takes_power = np.array([not each.has_modes_only for each in batteries])[:, None]
     now, buy, sell = map(np.array, zip(*prices, strict=True))
     filling = (now + wear + TIE_PER_KWH * np.array([1, -1, -1, -1])) / efficiency
     keeping = (now + TIE_PER_KWH * np.array([1, -1, 1, 1])) * efficiency
@@ -98,9 +100,10 @@ def levels_of(
 
     def rise_wh(value: FloatArray) -> FloatArray:
         sells_above, buys_below = value / efficiency, value * efficiency - wear
-        out_kwh = np.where(sell > sells_above, most_kwh, lack_kwh * (buy > sells_above))
+        out_kwh = np.where(takes_power & (sell > sells_above), most_kwh, lack_kwh * (buy > sells_above))
         share = np.where(buy < buys_below - 2 * TIE_PER_KWH, 1.0, EASY_SHARE * (buy < buys_below))
-        taken_kwh = np.maximum(most_kwh * share, spare_kwh * (sell < buys_below)) - out_kwh
+        stores_spare = ~takes_power | (sell < buys_below)
+        taken_kwh = np.maximum(most_kwh * share, spare_kwh * stores_spare) - out_kwh
         taken_kwh = np.minimum(np.maximum(taken_kwh, least_kwh), room_up_kwh)
         return np.asarray(
             WH_PER_KWH * np.minimum(taken_kwh * efficiency, taken_kwh / efficiency).mean(axis=0)

@@ -16,6 +16,7 @@ from market.agents.control.balance import BalanceReport, Signal
 from market.agents.control.levels import Levels
 from market.agents.control.limiting import Reach, Steered
 from market.agents.control.slot_energy import SlotEnergy
+from market.agents.control.switching import ModeChoice, car_can_w, car_goes_on_w, for_rest_of_slot
 from market.agents.control.targets import BatteryTargets, PowerBounds, SlotTargets
 from market.agents.grid.promises import MORE_USE
 from market.agents.ports import SetPoints, Telemetry
@@ -46,11 +47,16 @@ class _Choices(NamedTuple):
     car: _Choice | None
 
 
-def report_of(targets: SlotTargets | None, telemetry: Telemetry) -> BalanceReport:
+def report_of(
+    targets: SlotTargets | None, telemetry: Telemetry, energy: SlotEnergy | None = None
+) -> BalanceReport:
     """Return a home's report to the live balance. It does not depend on how the home follows the signal."""
     if targets is None:
         return BalanceReport(draw_w=float(round(telemetry.grid_w)))
+    targets = for_rest_of_slot(targets, energy, left_h=_hours_left(targets, telemetry))
     rest_w, battery, car = found = _choices(targets, telemetry)
+    if battery is not None and _has_modes_only(targets):  # it cannot follow a share, so it offers nothing
+        battery = _Choice(*[telemetry.battery_w or 0.0] * 3)
     bounds = targets.bounds if _applies(targets, telemetry) else None
     choices = [each for each in (battery, car) if each is not None]
     return BalanceReport(
@@ -68,32 +74,74 @@ def set_points(
     *,
     until_s: int,
     energy: SlotEnergy | None = None,
+    before: SetPoints | None = None,
 ) -> SetPoints:
     """Return the set points for now. With targets of another slot, devices stay in normal mode.
 
     `energy` is the slot's energy so far; during a call, the set points make up for any shortfall in it.
+    `before` are the set points in force; a battery with modes only keeps its mode while it can.
     """
     if not _applies(targets, telemetry):
         return SetPoints(until_s=until_s)
+    targets = for_rest_of_slot(targets, energy, left_h=_hours_left(targets, telemetry))
     rest_w, battery, car = found = _choices(targets, telemetry)
     signal = signal if signal is not None and signal.is_fresh(telemetry.at_s) else None
     share = None if signal is None else _clip(signal.share, -1.0, 1.0)
-    car_w = None if car is None else car.at(share or 0.0)
+    car_w = None if car is None else car_can_w(targets.car, car.at(share or 0.0))
     battery_w = None
     if battery is not None:
         planned_w = _clip(targets.aim_w - rest_w, battery.least_w, battery.most_w)
-        battery_w = planned_w if share is None else battery.at(share)
+        battery_w = planned_w if share is None or _has_modes_only(targets) else battery.at(share)
     if targets.bounds is not None or targets.duty is not None:
         kept_w = _constrained_w(targets, telemetry, found, (battery_w or 0.0, car_w or 0.0), signal, energy)
-        battery_w, car_w = None if battery is None else kept_w[0], None if car is None else kept_w[1]
+        battery_w = None if battery is None else kept_w[0]
+        car_w = None if car is None else car_can_w(targets.car, kept_w[1])
         if car is not None and car_w is not None:
             rest_w += min(telemetry.car_w or 0.0, car_w, car.own_w) - min(telemetry.car_w or 0.0, car.own_w)
             car = car._replace(own_w=min(car_w, car.own_w))
     if battery_w is not None and targets.battery is not None:
         car_more_w = car_w - min(telemetry.car_w or 0.0, car.own_w) if car and car_w else 0.0
-        if abs(battery_w - _usual_w(targets.battery, telemetry, rest_w + car_more_w)) <= SAME_W:
+        if _has_modes_only(targets):
+            battery_w = _mode_w(targets, telemetry, battery_w, rest_w + car_more_w, until_s, before)
+        elif abs(battery_w - _usual_w(targets.battery, telemetry, rest_w + car_more_w)) <= SAME_W:
             battery_w = None
     return SetPoints(until_s=until_s, battery_w=battery_w, car_w=car_w, heat_pump_c=targets.heat_pump_c)
+
+
+def _has_modes_only(targets: SlotTargets) -> bool:
+    return targets.battery is not None and targets.battery.battery.has_modes_only
+
+
+def _mode_w(
+    targets: SlotTargets,
+    telemetry: Telemetry,
+    wanted_w: float,
+    rest_w: float,
+    until_s: int,
+    before: SetPoints | None,
+) -> float | None:
+    """Return the set point of a battery with modes only. Grid limits and calls hold at every moment."""
+    assert targets.battery is not None  # noqa: S101 - for the type checker
+    battery, most_w = targets.battery.battery, targets.connection_w
+    if targets.bounds is not None and targets.bounds.groups:
+        most_w = min(most_w, targets.bounds.upper_w)
+    if targets.duty is not None and targets.duty.most_w is not None:
+        most_w = min(most_w, targets.duty.most_w)
+    normal_w, full_w = _usual_w(targets.battery, telemetry, rest_w), 1_000 * battery.power_kw
+    reserve_wh = 1_000 * battery.capacity_kwh * battery.reserve_share
+    # An inverter in normal mode does not know the family's reserve.
+    next_wh = (telemetry.stored_wh or 0.0) + normal_w / battery.efficiency * SHORTEST_S / 3600
+    is_at_reserve = reserve_wh > 0 and normal_w < 0 and next_wh < reserve_wh
+    mode_w = ModeChoice(
+        normal_w=normal_w,
+        charge_w=full_w if rest_w + full_w <= most_w else None,
+        before_w=None if before is None else before.battery_w,
+        left_s=3600 * _hours_left(targets, telemetry),
+        step_s=until_s - telemetry.at_s,
+    ).set_point_w(wanted_w)
+    if is_at_reserve:
+        return mode_w or 0.0
+    return None if rest_w > most_w else mode_w
 
 
 def _constrained_w(
@@ -176,8 +224,10 @@ def _choices(targets: SlotTargets, telemetry: Telemetry) -> _Choices:
         drawn_w = telemetry.car_w or 0.0
         rest_w -= drawn_w
         own_w = _clip(targets.firm_w - rest_w, targets.car.planned_w, targets.car.with_sun_w)
-        own_w = _clip(targets.connection_w - rest_w, 0.0, own_w)
-        most_w = max(min(targets.car.with_neighbours_w, targets.peak_w - rest_w), own_w)
+        own_w = car_goes_on_w(targets.car, own_w, drawn_w)
+        own_w = car_can_w(targets.car, _clip(targets.connection_w - rest_w, 0.0, own_w))
+        most_w = min(targets.car.with_neighbours_w, targets.peak_w - rest_w)
+        most_w = max(car_can_w(targets.car, most_w), own_w)
         car = _Choice(own_w, own_w, own_w if telemetry.car_w is None else most_w)
         rest_w += min(drawn_w, own_w)  # a full car draws nothing, whatever its set point
     if has_battery and targets.battery is not None:

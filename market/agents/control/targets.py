@@ -12,6 +12,7 @@ import numpy as np
 from msgspec.structs import replace
 
 from market.agents.control.levels import HorizonPrices, Levels, floors_wh, levels_of
+from market.agents.devices import HomeCar
 from market.agents.grid.envelopes import Envelopes
 from market.agents.grid.promises import Obligation
 from market.agents.household import HomeBattery, Household
@@ -50,7 +51,8 @@ class BatteryTargets(msgspec.Struct, frozen=True, kw_only=True):
 class CarTargets(msgspec.Struct, frozen=True, kw_only=True):
     """A car's planned power, and the highest power that pays with the home's own sun or neighbours' energy.
 
-    To keep a limit, it may charge `can_wait_w` less than planned, or up to `most_w`.
+    To keep a limit, it may charge `can_wait_w` less than planned, or up to `most_w`. Below `least_w` it does
+    not charge.
     """
 
     planned_w: float
@@ -58,6 +60,7 @@ class CarTargets(msgspec.Struct, frozen=True, kw_only=True):
     with_neighbours_w: float
     can_wait_w: float = 0.0
     most_w: float = 0.0
+    least_w: float = 0.0
 
 
 class PowerBounds(msgspec.Struct, frozen=True, kw_only=True):
@@ -191,7 +194,7 @@ def targets_of(
         if home.battery is not None:
             battery = _battery(home.battery, levels[row], planned, may_resell=may_resell, slot_h=slot_h)
         if home.car is not None and planned.car_wh:
-            car = _car(planned, prices[row], most_w=1_000 * home.car.power_kw, slot_h=slot_h)
+            car = _car(home.car, planned, prices[row], slot_h=slot_h)
         indoor_c = planned.indoor_c
         return replace(
             plain[row],
@@ -278,13 +281,14 @@ def _battery(
 ) -> BatteryTargets:
     buying, feeding_in, taking, giving = levels
     own_sun_w = planned.start.own_sun_wh * battery.efficiency / slot_h
+    export_w = 1_000 * battery.power_kw if may_resell else own_sun_w
     return BatteryTargets(
         battery=battery,
         buying=buying,
         feeding_in=feeding_in,
         taking=taking,
         giving=giving,
-        export_w=1_000 * battery.power_kw if may_resell else own_sun_w,
+        export_w=0.0 if battery.has_modes_only else export_w,
     )
 
 
@@ -314,13 +318,13 @@ def _left_to_battery(
     return lower_kwh - scenarios_kwh, most_kwh
 
 
-def _car(planned: SolvedPlan, prices: HorizonPrices, *, most_w: float, slot_h: float) -> CarTargets:
+def _car(car: HomeCar, planned: SolvedPlan, prices: HorizonPrices, *, slot_h: float) -> CarTargets:
     """Return a car's targets. It may charge now what its plan buys at a higher price later in this stay."""
     levels_wh = np.array([planned.start.car_wh, *planned.car_wh])
     has_left = np.diff(levels_wh) < 0
     taken_wh = np.where(has_left, levels_wh[1:], np.diff(levels_wh))
     bought_wh = np.clip(planned.beyond_wh, 0, taken_wh)[1:] * (np.cumsum(has_left[1:]) == 0)
-    later_per_kwh = prices.buy[1:]
+    later_per_kwh, most_w = prices.buy[1:], 1_000 * car.power_kw
 
     def power_w(price_per_kwh: float) -> float:
         return min(float(taken_wh[0] + bought_wh[later_per_kwh > price_per_kwh].sum()) / slot_h, most_w)
@@ -331,4 +335,5 @@ def _car(planned: SolvedPlan, prices: HorizonPrices, *, most_w: float, slot_h: f
         with_neighbours_w=power_w(prices.now.taking),
         can_wait_w=planned.car_can_wait_wh / slot_h,
         most_w=most_w,
+        least_w=car.least_w,
     )

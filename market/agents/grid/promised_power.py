@@ -209,6 +209,9 @@ def _with_battery_reserve(
     if promise.is_reserve:  # in the slot before a call the meter shows zero, or the spare sun
         most_wh = np.minimum(most_wh, np.minimum(usual_wh[np.maximum(places - 1, 0)], 0.0))
     most_wh -= promise.slot_wh
+    can_reach = not battery.has_modes_only or (not promise.is_reserve and most_wh.min() >= 0)
+    if battery.has_modes_only:  # it brings the meter to zero: no lower, and not only part of the way
+        most_wh = np.zeros_like(most_wh)
     given_wh, exported_wh = (
         np.sort(np.maximum(each - most_wh, 0.0))[-(promise.longest_s // starts.step) :]
         for each in (need_wh[places], np.minimum(need_wh[places], 0.0))
@@ -218,7 +221,7 @@ def _with_battery_reserve(
     most_slot_wh = battery.power_kw * WH_PER_KWH * starts.step / 3600
     spare_wh = LESS_SUN_BEFORE * np.clip(-usual_wh[: max(first, 0)], 0.0, most_slot_wh).sum()
     fits = given_wh.max() <= most_slot_wh and own_sun_wh <= state.own_sun_wh + spare_wh * battery.efficiency
-    return replace(promise, hold_wh=hold_wh, own_sun_wh=own_sun_wh), bool(fits)
+    return replace(promise, hold_wh=hold_wh, own_sun_wh=own_sun_wh), bool(fits and can_reach)
 
 
 def _delivers(obligation: Obligation | None, planned: SolvedPlan, flow_wh: Ints, home: Household) -> bool:

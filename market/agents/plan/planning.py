@@ -1,6 +1,6 @@
 """Solve each home's plan from the state of its devices, the forecasts and its firm trades."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 import msgspec
 import numpy as np
@@ -10,6 +10,7 @@ from market.agents.devices import Charger, DeviceState, Outlook
 from market.agents.grid.envelopes import Envelopes
 from market.agents.grid.promises import Obligation
 from market.agents.household import Household, build_home_problem
+from market.agents.plan.min_power import with_min_power
 from market.agents.plan.reasons import Action, actions_of
 from market.homes.checks import BadHome, FloatArray, SolveFailed
 from market.homes.home import Home, Schedule, SlotTariff
@@ -97,7 +98,7 @@ def plan_on(
             )
         except BadHome as refusal:
             _mark_failed(found[row], households[row], str(refusal))
-    for row, plan in zip(homes, _solve(list(homes.values())), strict=True):
+    for row, plan in _solve_for_chargers(homes, households).items():
         if isinstance(plan, SolveFailed):
             _mark_failed(found[row], households[row], str(plan))
             continue
@@ -115,6 +116,20 @@ def plan_on(
             obligation=obligations[row],
         )
     return found
+
+
+def _solve_for_chargers(
+    homes: Mapping[int, Home], households: Sequence[Household]
+) -> dict[int, Schedule | SolveFailed]:
+    """Return each row's plan; one that charges a car below its minimum power is solved again."""
+    plans = dict(zip(homes, _solve(list(homes.values())), strict=True))
+    again = {
+        row: home
+        for row, plan in plans.items()
+        if (car := households[row].car) is not None and not isinstance(plan, SolveFailed)
+        if (home := with_min_power(homes[row], plan, car.least_w)) is not None
+    }
+    return plans | dict(zip(again, _solve(list(again.values())), strict=True))
 
 
 def _solve(homes: Sequence[Home]) -> list[Schedule | SolveFailed]:

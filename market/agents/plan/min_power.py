@@ -1,0 +1,55 @@
+"""Plans for a charger with a minimum power, which a convex problem cannot state.
+
+The plan without that minimum is gathered into fewer slots, and the home is solved again with these alone.
+"""
+
+from dataclasses import replace
+from typing import Final
+
+import numpy as np
+
+from market.agents.devices import Charger
+from market.homes.checks import FloatArray
+from market.homes.home import Home, Schedule
+
+NOISE_KWH: Final = 0.002
+
+
+def with_min_power(home: Home, plan: Schedule, least_w: float) -> Home | None:
+    """Return the home with its car's energy in slots of the minimum power or more; None if the plan has that.
+
+    A car's last slot before it is due may have less: it charges at the minimum for a part of that slot.
+    """
+    charger = next((each for each in home.devices if isinstance(each, Charger)), None)
+    if charger is None or not least_w:
+        return None
+    planned_kwh, least_kwh = plan.net_demand_kwh[charger.name], least_w / 1_000 * home.slot_s / 3600
+    if not ((planned_kwh > NOISE_KWH) & (planned_kwh < least_kwh - NOISE_KWH)).any():
+        return None
+    most_kwh = _gathered_kwh(charger, planned_kwh, least_kwh, home.tariff.energy_prices(home.slots))
+    fixed = replace(charger, most_kwh=most_kwh)
+    return replace(home, devices=tuple(fixed if each is charger else each for each in home.devices))
+
+
+def _gathered_kwh(
+    charger: Charger, planned_kwh: FloatArray, least_kwh: float, prices: FloatArray
+) -> FloatArray:
+    """Return the car's energy in each slot, (T,); it has as much as planned whenever something is due."""
+    found_kwh, slots = np.zeros(planned_kwh.size), np.arange(planned_kwh.size)
+    # What a slot lacks of the minimum is bought in it. Among equal slots, the fuller and earlier come first.
+    added_cost = np.maximum(least_kwh - planned_kwh, 0.0) * (prices - prices[charger.most_kwh > 0].min())
+    ranked = np.lexsort((slots, -planned_kwh.round(2), added_cost.round(4)))
+    ranked = ranked[charger.most_kwh[ranked] >= least_kwh - NOISE_KWH]
+    for stay in np.split(slots, np.flatnonzero(charger.stays[1:] == 0) + 1):
+        for last in (*stay[charger.due_kwh[stay] > 0], stay[-1]):
+            span = slice(stay[0], last + 1)
+            due_kwh, usable = planned_kwh[span].sum(), ranked[(ranked >= stay[0]) & (ranked <= last)]
+            for slot in usable:
+                if found_kwh[span].sum() < due_kwh - NOISE_KWH:
+                    found_kwh[slot] = max(found_kwh[slot], planned_kwh[slot], least_kwh)
+            for slot in usable:  # where some slots have no room for the minimum, the others take more
+                if (lacks_kwh := due_kwh - found_kwh[span].sum()) > NOISE_KWH:
+                    found_kwh[slot] = min(found_kwh[slot] + lacks_kwh, charger.most_kwh[slot])
+        taken_kwh = np.minimum(found_kwh[stay].cumsum(), planned_kwh[stay].sum())
+        found_kwh[stay] = np.maximum(np.diff(taken_kwh, prepend=0.0), 0.0)
+    return found_kwh
