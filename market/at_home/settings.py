@@ -12,7 +12,7 @@ from market.agents.devices import HeatPump, HomeCar
 from market.agents.household import Boldness, HomeBattery
 from market.agents.pairing import HomeEquipment
 from market.at_home.page.settings import PageSettings
-from market.devices.settings import DevicesSettings, as_toml
+from market.devices.settings import EVCC, DevicesSettings, as_toml
 from market.tariffs.spot import is_loopback
 from wattloom.errors import WattloomError
 from wattloom.form import FieldError, WrongField, read_text
@@ -35,6 +35,9 @@ REMARKS: Final = {
     "listen": "address of your page; 0.0.0.0:8380 opens it to your network, behind an access code",
     "names": "host names under which you open it, such as pi.local",
 }
+
+EVCC_TICK_S: Final = 30
+"""Longest tick with evcc, which drops a mode that is not repeated within a minute."""
 
 
 class HomeError(WattloomError):
@@ -66,6 +69,11 @@ class HomeSettings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fie
         if self.devices is not None and 2 * self.tick_s > self.devices.timeout_s:
             remedy = f"write {self.devices.timeout_s // 2} or less, or raise devices.timeout_s"
             raise WrongField("tick_s", f"lets set points expire between two looks; {remedy}")
+        if self.devices is not None and self.devices.link == EVCC and self.battery is not None:
+            if not self.battery.has_modes_only:
+                raise WrongField("battery", "evcc sets a battery's mode, but no power; add modes_only = true")
+            if self.tick_s > EVCC_TICK_S:
+                raise WrongField("tick_s", f"lets evcc drop the battery's mode; write {EVCC_TICK_S} or less")
 
     @property
     def model(self) -> HomeEquipment:

@@ -11,12 +11,13 @@ from typing import TYPE_CHECKING, Final
 
 from market.agents.ports import DeviceError, Devices
 from market.devices.broker import Broker
+from market.devices.evcc_link import Evcc, EvccDevices
 from market.devices.guard import Guard, describe_unexpected
 from market.devices.home_assistant.api import HomeAssistant
 from market.devices.home_assistant.link import HomeAssistantDevices
 from market.devices.mqtt import MqttDevices
 from market.devices.sensors import Figures, show_sensors
-from market.devices.settings import HOME_ASSISTANT, MQTT, DevicesSettings, HomeAssistantSettings
+from market.devices.settings import EVCC, HOME_ASSISTANT, MQTT, DevicesSettings, HomeAssistantSettings
 from market.devices.statistics import SettledSlot, record_statistics
 
 if TYPE_CHECKING:
@@ -48,6 +49,8 @@ class HomeDevices(Guard):
         link: Devices | None = None
         if settings.link == HOME_ASSISTANT and (named := settings.home_assistant) is not None:
             link = HomeAssistantDevices(connect(named, folder), named, lambda: self.household, pace=pace)
+        elif settings.link == EVCC and settings.evcc is not None:
+            link = EvccDevices(Evcc(settings.evcc, folder), lambda: self.household, pace=pace)
         elif settings.link != MQTT:
             link = _plug_in(settings, household, folder)
         self._broker = None
@@ -102,7 +105,7 @@ def connect(settings: HomeAssistantSettings, folder: Path) -> HomeAssistant:
 def _plug_in(settings: DevicesSettings, household: Household, folder: Path) -> Devices:
     installed = entry_points(group=GROUP)
     if settings.link not in installed.names:
-        known = ", ".join([HOME_ASSISTANT, MQTT, *sorted(installed.names)])
+        known = ", ".join([HOME_ASSISTANT, MQTT, EVCC, *sorted(installed.names)])
         raise DeviceError(
             f"the link {settings.link!r} is unknown; install its plug-in, or write one of {known}"
         )

@@ -12,6 +12,7 @@ from wattloom.form import WrongField
 
 HOME_ASSISTANT: Final = "home-assistant"
 MQTT: Final = "mqtt"
+EVCC: Final = "evcc"
 
 SUPERVISOR_PATH: Final = "core"
 """The only path that a URL may have: an add-on reaches Home Assistant at http://supervisor/core."""
@@ -160,27 +161,41 @@ class BrokerSettings(_Table, frozen=True, kw_only=True):
             raise WrongField("ca", 'has no effect with security = "none"; remove one of them')
 
 
+class EvccSettings(_Table, frozen=True, kw_only=True):
+    """The address of evcc; `ca` is a PEM file of its root certificate, if the system lacks it."""
+
+    url: Annotated[str, Meta(max_length=300, description="a URL such as http://evcc.local:7070")]
+    ca: str = ""
+
+    def __post_init__(self) -> None:
+        if mistake := url_mistake(self.url):
+            raise WrongField("url", f"{mistake.partition(';')[0]}; write it as http://evcc.local:7070")
+
+
 class DevicesSettings(_Table, frozen=True, kw_only=True):
     """How an agent reaches its home's devices.
 
     Fields
     ------
-    link : "home-assistant", "mqtt", or the name of a plug-in
+    link : "home-assistant", "evcc", "mqtt", or the name of a plug-in
     timeout_s : a set point expires after this time at the latest
     options : a plug-in's own settings
     """
 
     link: Annotated[
-        str, Meta(min_length=1, max_length=64, description='"home-assistant", "mqtt" or a plug-in')
+        str, Meta(min_length=1, max_length=64, description='"home-assistant", "evcc", "mqtt" or a plug-in')
     ]
     timeout_s: Annotated[int, Meta(ge=5, le=900)] = 180
     home_assistant: HomeAssistantSettings | None = None
     mqtt: BrokerSettings | None = None
     options: dict[str, bool | int | float | str] = {}
+    evcc: EvccSettings | None = None
 
     def __post_init__(self) -> None:
         if self.link == HOME_ASSISTANT and self.home_assistant is None:
             raise WrongField("link", "needs the table [devices.home_assistant]; add it")
+        if self.link == EVCC and self.evcc is None:
+            raise WrongField("link", "needs the table [devices.evcc]; add it")
         if self.link == MQTT and self.mqtt is None:
             raise WrongField("link", "needs the table [devices.mqtt]; add it")
 

@@ -50,6 +50,6 @@ def _gathered_kwh(
             for slot in usable:  # where some slots have no room for the minimum, the others take more
                 if (lacks_kwh := due_kwh - found_kwh[span].sum()) > NOISE_KWH:
                     found_kwh[slot] = min(found_kwh[slot] + lacks_kwh, charger.most_kwh[slot])
-        taken_kwh = np.minimum(found_kwh[stay].cumsum(), planned_kwh[stay].sum())
-        found_kwh[stay] = np.maximum(np.diff(taken_kwh, prepend=0.0), 0.0)
+            taken_kwh = np.minimum(found_kwh[span].cumsum(), due_kwh)
+            found_kwh[span] = np.maximum(np.diff(taken_kwh, prepend=0.0), 0.0)
     return found_kwh

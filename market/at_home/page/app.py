@@ -88,10 +88,11 @@ def skip() -> ResponseReturnValue:
 
 @bp.get("/evcc/<any(grid, feedin):kind>")
 def evcc(kind: str) -> Response:
-    """Return the expected price per kWh of import or export, until the end of tomorrow."""
+    """Return the expected price per kWh of import or export, until the end of tomorrow.
+
+    Without prices the list is empty: evcc gives a tariff up for good if its first request fails.
+    """
     starts, buy, sell = expected_prices(_source())
-    if not starts:
-        abort(503)
     return jsonify(tariff_forecast(starts, buy if kind == "grid" else sell))
 
 

@@ -102,7 +102,6 @@ def remedy(code: int) -> str:
             "Add the name to “names” in the table [page] of home.toml."
         ),
         500: gettext("Try again in a minute. If this stays, read the agent's log."),
-        503: gettext("Your agent has no prices for today. Ask your utility to enter its tariff."),
     }
     return sentences.get(code, "")
 

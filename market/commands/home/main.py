@@ -47,6 +47,13 @@ def init(
             "terminal no devices are linked."
         ),
     ] = "",
+    evcc: Annotated[
+        str,
+        typer.Option(
+            help="URL of evcc, such as http://evcc.local:7070, to steer the battery through it instead. "
+            "Default: none."
+        ),
+    ] = "",
     token_file: Annotated[
         Path | None,
         typer.Option(
@@ -96,7 +103,9 @@ def init(
     from market.at_home.page.settings import PageSettings
 
     may_ask, given = sys.stdin.isatty() if ask is None else ask, _pairs(answers or [])
-    if (given or token_file) and not (home_assistant or may_ask):
+    if evcc and (home_assistant or token_file):
+        fail("--evcc takes the place of --home-assistant and --token-file; leave one side out")
+    if (given or token_file) and not (home_assistant or evcc or may_ask):
         fail("--set and --token-file need --home-assistant URL as well")
     settings = _first_settings(folder, portal, gateway or [], portal_ca, may_ask=may_ask)
     if page:
@@ -111,11 +120,15 @@ def init(
         is_new = not joining.is_paired(home, settings)
         if is_new:
             settings = joining.pair(home, settings, code or _asked("Pairing code", "--code", may_ask=may_ask))
-        if may_ask and not home_assistant:
+        if may_ask and not (home_assistant or evcc):
             question = "URL of Home Assistant, such as http://homeassistant.local:8123 (Enter for none)"
             home_assistant = typer.prompt(question, default="", show_default=False)
         if home_assistant:
             settings = _with_devices(home, settings, home_assistant, token_file, given, may_ask=may_ask)
+        elif evcc:
+            from market.commands.home.evcc_setup import with_evcc
+
+            settings = with_evcc(settings, home.path, evcc, given, may_ask=may_ask)
         if not home.settings_file.exists() or settings != home.settings():
             home.put_settings(settings)
         if is_new:
@@ -284,6 +297,7 @@ def _say_what_is_next(home: "HomeFolder", settings: "HomeSettings") -> None:
     typer.echo(f"{home.settings_file}: read it, and change what does not fit")
     if settings.devices is None:
         typer.echo("no devices are linked, so the home only shares; to link some, add --home-assistant URL")
+        typer.echo("  or --evcc URL")
     elif (entities := settings.devices.home_assistant) is not None:
         package = release_package(entities)
         files.replace(home.path / PACKAGE, package.encode(), mode=files.PUBLIC)

@@ -161,7 +161,8 @@ def test_without_prices_the_page_says_so_and_still_shows_the_devices(family, bro
     page = browser.get("/today").text
     assert "no prices for today" in page
     assert "It is set to charge" in page
-    assert "no prices for today" in browser.get("/evcc/grid").json["remedy"]
+    answers = [browser.get(f"/evcc/{kind}") for kind in ("grid", "feedin")]
+    assert [(each.status_code, each.json) for each in answers] == [(200, [])] * 2  # or evcc gives up for good
 
 
 def test_charge_now_adds_to_what_the_car_has_taken_and_lapses(family, browser):

@@ -11,10 +11,12 @@ from unittest.mock import patch
 import pytest
 from werkzeug.serving import make_server
 
+from market.agents.household import HomeBattery
 from market.agents.store import Source
 from market.at_home.folder import HomeFolder
 from market.portal.app import create_app
 from tests.market.at_home.harness import pairing_code, wattloom_home
+from tests.market.devices.evcc_stand_in import running_evcc
 from tests.market.portal.conftest import billed_town, copy_of, portal, with_ledger  # noqa: F401
 from wattloom.ports import LOOPBACK, free_ports
 
@@ -78,10 +80,25 @@ def test_init_changes_nothing_until_it_reaches_the_ledger_and_goes_on_with_the_s
     assert "holds the data of town.home0001" in wattloom_home(*init, of_another).output
 
 
+@pytest.mark.long
+def test_init_links_evcc_and_the_utility_gets_back_a_battery_that_any_release_reads(portal, url, tmp_path):
+    folder, code = tmp_path / "home", pairing_code(url, portal.accounts, HOME)
+    with running_evcc() as evcc, patch("market.at_home.link.PATIENCE_S", 60):
+        options = "--portal", url, "--code", code, "--evcc", evcc.url, "--set", "battery.power_kw=4"
+        done = wattloom_home("init", folder, *options)
+    assert done.exit_code == 0, done.output
+    settings = HomeFolder(folder).settings()
+    assert settings.devices.evcc.url == evcc.url
+    assert settings.battery == HomeBattery(capacity_kwh=10, power_kw=4, modes_only=True)
+    assert wattloom_home("leave", folder).exit_code == 0
+    assert portal.records.household(HOME).battery == HomeBattery(capacity_kwh=10, power_kw=4)
+
+
 @pytest.mark.parametrize(
     ("words", "sentence"),
     [
         ((), "add --portal"),
+        (("--evcc", "http://127.0.0.1:1", "--home-assistant", "http://127.0.0.1:2"), "leave one side out"),
         (("--portal", "http://example.org"), "write https://"),
         (("--portal", "example.org"), "is not a portal's address"),
         (("--portal", "https://example.org", "--page", "here"), "--page: 'here' is not an IP address"),

@@ -1,0 +1,198 @@
+"""A home's meter and battery through the REST API of evcc, which sets a battery's mode but no power.
+
+evcc drops a mode after a minute, so the link repeats it at each reading, and a dead agent leaves nothing set.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from contextlib import closing
+from http import HTTPStatus
+from http.client import HTTPConnection, HTTPException, HTTPSConnection
+from pathlib import Path
+from typing import TYPE_CHECKING, Final, TypeVar
+from urllib.parse import urlsplit
+
+import msgspec
+
+from market.agents.ports import DeviceError, SetPoints, Telemetry
+from market.devices.links import BATTERY, TIMEOUT_S, DeviceFaults, DeviceTraits, LinkDown, tls_context
+from market.devices.settings import EvccSettings
+
+if TYPE_CHECKING:
+    from market.agents.household import Household
+
+T = TypeVar("T")
+
+MODES: Final = {"unknown": 0, "hold": 2, "charge": 3}
+"""The numbers with which evcc answers a mode; under "unknown" it decides for itself."""
+
+WRITES_PER_DAY: Final = 96
+"""Changes of the mode a day: evcc passes each on to the inverter, which may keep it in flash memory."""
+
+FROZEN_S: Final = 900
+"""evcc keeps the last grid power when its meter fails, and tells no age. No home is steady for so long."""
+
+MAX_ANSWER_BYTES: Final = 8 << 20
+
+NO_CONTROL: Final = "evcc cannot control the battery; choose a template with battery control in evcc"
+
+
+class EvccMeter(msgspec.Struct, frozen=True):
+    """A meter in evcc's state. Power is positive for import and for discharge; capacity is in kWh."""
+
+    power: float
+    soc: float | None = None
+    capacity: float | None = None
+    controllable: bool = False
+
+
+class EvccBattery(msgspec.Struct, frozen=True):
+    """All batteries together; `soc` is in per cent."""
+
+    power: float = 0.0
+    soc: float = 0.0
+    devices: tuple[EvccMeter, ...] = ()
+
+    @property
+    def is_controllable(self) -> bool:
+        """Whether every battery follows a mode; one that did not would discharge into the others."""
+        return bool(self.devices) and all(each.controllable for each in self.devices)
+
+
+class EvccState(msgspec.Struct, frozen=True, rename="camel"):
+    """The part of evcc's state that we read; `interval` is the length of its cycle, s."""
+
+    loadpoints: msgspec.Raw  # evcc requires it, so another server's JSON is not taken for an empty home
+    grid: EvccMeter | None = None
+    pv_power: float | None = None
+    battery: EvccBattery | list[EvccMeter] | None = None
+    battery_mode_external: str = "unknown"
+    interval: float = 30.0
+
+
+class Evcc:
+    """A client of evcc. It follows no redirect and uses no proxy; each fault is a `LinkDown`."""
+
+    def __init__(self, settings: EvccSettings, folder: Path) -> None:
+        self._url, self._tls = settings.url.rstrip("/"), None
+        if urlsplit(settings.url).scheme == "https":
+            self._tls = tls_context(folder / settings.ca if settings.ca else None)
+
+    def state(self) -> tuple[EvccState, EvccMeter, EvccBattery]:
+        """Return evcc's state, its grid meter and its batteries."""
+        state = self._request("GET", "/api/state", EvccState)
+        if isinstance(state.battery, list):
+            raise LinkDown(f"evcc at {self._url} reports its battery in an older form; update evcc")
+        if state.grid is None:
+            raise LinkDown(f"evcc at {self._url} reports no grid power; give it a grid meter, or see its log")
+        return state, state.grid, state.battery or EvccBattery()
+
+    def set_mode(self, mode: str) -> bool:
+        """Set the batteries' mode for a minute; return whether evcc took it, since it answers 200 anyway."""
+        method, path = ("DELETE", "") if mode == "unknown" else ("POST", f"/{mode}")
+        return self._request(method, f"/api/batterymode{path}", int) == MODES[mode]
+
+    def _request(self, method: str, path: str, kind: type[T]) -> T:
+        address = urlsplit(self._url).netloc
+        connection = (
+            HTTPConnection(address, timeout=TIMEOUT_S)
+            if self._tls is None
+            else HTTPSConnection(address, timeout=TIMEOUT_S, context=self._tls)
+        )
+        try:
+            with closing(connection):
+                connection.request(method, path)
+                with connection.getresponse() as answer:
+                    if answer.status == HTTPStatus.OK:
+                        return msgspec.json.decode(answer.read(MAX_ANSWER_BYTES), type=kind)
+                    problem = f"answers {path} with HTTP status {answer.status}; check the URL, and its log"
+        except OSError as error:
+            reason = error.strerror or "no answer in time"
+            problem = f"cannot be reached ({reason}); check the URL, and that it runs"
+        except (HTTPException, msgspec.MsgspecError, UnicodeError):
+            problem = f"does not answer {path} as evcc 0.313 does; check the URL, and evcc's version"
+        raise LinkDown(f"evcc at {self._url} {problem}")
+
+
+class EvccDevices:
+    """The `Devices` of a home that runs evcc. Chargers stay evcc's own, and count as the home's use.
+
+    `pace` is the agent's seconds per real second.
+    """
+
+    def __init__(self, api: Evcc, household: Callable[[], Household], *, pace: float = 1.0) -> None:
+        self._api, self._household, self._pace = api, household, pace
+        self._mode, self._until_s, self._cycle_s = "unknown", 0, 30.0
+        self._grid: tuple[int, float] | None = None
+
+    def traits(self) -> Mapping[str, DeviceTraits]:
+        """Return the battery's traits: evcc sets a mode in one cycle, and measures the effect in the next."""
+        battery = DeviceTraits(
+            delay_s=2 * self._cycle_s + 30,
+            reading_s=2 * self._cycle_s,
+            writes_per_day=WRITES_PER_DAY,
+            has_power=False,
+            can_discharge=False,
+        )
+        return {} if self._household().battery is None else {BATTERY: battery}
+
+    def read(self, at_s: int) -> Telemetry:
+        """Return evcc's readings, and repeat the mode in force."""
+        state, grid, batteries = self._api.state()
+        self._check_grid(grid.power, at_s)
+        self._cycle_s = min(max(state.interval, 1.0), 300.0)
+        is_taken_over = state.battery_mode_external not in ("unknown", self._mode)
+        if is_taken_over:
+            self._mode = "unknown"
+        elif at_s >= self._until_s:
+            self.release()
+        faults, notes, stored_wh = {}, [], None
+        if (battery := self._household().battery) is not None:
+            if batteries.devices and all(each.soc is not None for each in batteries.devices):
+                stored_wh = 10 * batteries.soc * battery.capacity_kwh
+            else:
+                notes.append("evcc reports no state of charge, so the battery is not steered; see its log")
+            is_lost = self._mode != "unknown" and not self._api.set_mode(self._mode)
+            if is_lost or (batteries.devices and not batteries.is_controllable):
+                faults[BATTERY] = NO_CONTROL
+        return Telemetry(
+            at_s=at_s,
+            grid_w=grid.power,
+            sun_w=state.pv_power or 0.0,
+            battery_w=0.0 - batteries.power if batteries.devices else None,
+            stored_wh=stored_wh,
+            by_hand=(BATTERY,) if is_taken_over else (),
+            notes=tuple(notes),
+            faults=faults,
+        )
+
+    def apply(self, set_points: SetPoints) -> None:
+        """Charge at a positive set point, hold at zero, and leave the battery to evcc at any other."""
+        power_w = set_points.battery_w
+        if power_w is None or power_w < 0:
+            self.release()
+            return
+        mode = "charge" if power_w else "hold"
+        self._mode, self._until_s = mode, set_points.until_s  # a call that fails may have set it
+        if not self._api.set_mode(mode):
+            self._mode = "unknown"
+            raise DeviceFaults({BATTERY: NO_CONTROL})
+
+    def release(self) -> None:
+        """Leave the battery to evcc. Another program's mode stays; an earlier agent's lapses by itself."""
+        mode, self._mode = self._mode, "unknown"
+        if mode != "unknown":
+            self._api.set_mode("unknown")
+
+    def close(self) -> None:
+        """End the link; it keeps no connection."""
+
+    def _check_grid(self, power_w: float, at_s: int) -> None:
+        """Refuse a frozen reading. Zero may last: a battery in normal mode keeps the meter there."""
+        if self._grid is None or self._grid[1] != power_w or not power_w:
+            self._grid = at_s, power_w
+        elif at_s - self._grid[0] > FROZEN_S * self._pace:
+            raise DeviceError(
+                f"evcc's grid power stays at {power_w:,.0f} W; check its grid meter and its log"
+            )

@@ -1,0 +1,157 @@
+"""The link to evcc behind the guard, against a stand-in; it has not met a running evcc."""
+
+from datetime import UTC
+
+import pytest
+from msgspec.structs import replace
+
+from market.agents.devices import HomeCar
+from market.agents.household import HomeBattery, Household
+from market.agents.ports import DeviceError, SetPoints
+from market.at_home.settings import HomeError, HomeSettings, read_settings, settings_text
+from market.commands.home.evcc_setup import with_evcc
+from market.devices.evcc_link import FROZEN_S, Evcc, EvccDevices
+from market.devices.links import DeviceFaults, LinkDown
+from market.devices.opening import open_devices
+from market.devices.settings import DevicesSettings, EvccSettings
+from tests.market.devices.evcc_stand_in import running_evcc
+
+BATTERY = HomeBattery(capacity_kwh=10, power_kw=4, modes_only=True)
+HOME = Household(home="anna", meter="1", battery=BATTERY)
+PAIRED = HomeSettings(portal="https://energy.example.org")
+START_S = 1_772_474_400
+
+
+@pytest.fixture
+def site():
+    with running_evcc() as site:
+        yield site
+
+
+@pytest.fixture
+def link(site, tmp_path):
+    return EvccDevices(Evcc(EvccSettings(url=site.url), tmp_path), lambda: HOME)
+
+
+@pytest.fixture
+def devices(site, tmp_path):
+    settings = DevicesSettings(link="evcc", evcc=EvccSettings(url=site.url))
+    return open_devices(settings, HOME, folder=tmp_path, zone=UTC)
+
+
+def steer(devices, site, battery_w, *, ticks):
+    for _ in range(ticks):
+        seen = devices.read(START_S + site.now_s)
+        devices.apply(SetPoints(until_s=seen.at_s + 180, battery_w=battery_w))
+        site.home_w += 1
+        site.wait(20)
+    return seen
+
+
+def test_readings_have_our_signs_and_units(site, link):
+    site.pv_w = 5_600
+    site.wait(30)
+    seen = link.read(0)
+    assert (seen.grid_w, seen.sun_w, seen.battery_w, seen.load_w) == (-1_000, 5_600, 4_000, 600)
+    assert seen.stored_wh == pytest.approx(5_000 + 4_000 * 30 / 3_600)
+
+
+def test_a_mode_lasts_beyond_evccs_minute_and_reaches_the_inverter_once(site, devices):
+    assert steer(devices, site, 4_000, ticks=30).battery_w == 4_000
+    assert steer(devices, site, 0, ticks=30).battery_w == 0
+    assert steer(devices, site, -2_000, ticks=5).grid_w == 0
+    assert site.inverter_writes == ["charge", "hold", "normal"]
+
+
+def test_a_stopped_agent_releases_at_once_and_a_killed_ones_mode_lapses(site, devices):
+    steer(devices, site, 0, ticks=3)
+    site.wait(90)
+    assert site.inverter_writes == ["hold", "normal"]
+    steer(devices, site, 0, ticks=3)
+    devices.close()
+    assert (site.mode, site.external) == ("hold", "unknown")
+
+
+def test_an_expired_set_point_is_not_repeated(site, link):
+    link.apply(SetPoints(until_s=40, battery_w=0))
+    link.read(40)
+    assert site.external == "unknown"
+
+
+def test_another_programs_mode_is_left_alone(site, devices):
+    steer(devices, site, 0, ticks=2)
+    site.answer("POST", "/api/batterymode/holdcharge")
+    assert steer(devices, site, 0, ticks=2).by_hand == ("battery",)
+    devices.close()
+    assert site.external == "holdcharge"
+
+
+def test_a_battery_without_control_is_named_although_evcc_answers_200(site, link):
+    site.is_controllable = False
+    with pytest.raises(DeviceFaults, match="evcc cannot control the battery"):
+        link.apply(SetPoints(until_s=180, battery_w=0))
+    site.wait(30)
+    assert "cannot control" in link.read(30).faults["battery"]
+
+
+def test_readings_that_evcc_only_keeps_are_not_believed(site, link):
+    site.has_soc, site.pv_w = False, 5_000
+    site.wait(30)
+    seen = link.read(0)
+    assert (seen.stored_wh, "no state of charge" in seen.notes[0]) == (None, True)
+    with pytest.raises(DeviceError, match="grid power stays at -400 W"):
+        link.read(FROZEN_S + 1)
+
+
+@pytest.mark.parametrize(
+    ("answer", "sentence"),
+    [
+        ((502, ""), "HTTP status 502"),
+        ((302, ""), "HTTP status 302"),
+        ((200, "<html>"), "does not answer /api/state as evcc"),
+        ((200, {"result": {"loadpoints": [], "gridPower": 1}}), "evcc's version"),
+        ((200, {"loadpoints": [], "grid": {"power": 1}, "battery": [{"power": 1}]}), "update evcc"),
+        ((200, {"loadpoints": [], "grid": None, "battery": None}), "give it a grid meter"),
+    ],
+)
+def test_a_wrong_answer_is_named(site, link, answer, sentence):
+    site.instead = answer
+    with pytest.raises(LinkDown, match=sentence):
+        link.read(0)
+
+
+def test_an_evcc_that_has_stopped_is_named(tmp_path):
+    with running_evcc() as site:
+        api = Evcc(EvccSettings(url=site.url), tmp_path)
+    with pytest.raises(LinkDown, match="cannot be reached"):
+        api.state()
+
+
+def test_set_up_takes_the_capacity_from_evcc_and_writes_settings_that_read_back(site, tmp_path):
+    before = replace(PAIRED, car=HomeCar(), tick_s=60)
+    found = with_evcc(before, tmp_path, site.url, {"battery.power_kw": "4"}, may_ask=False)
+    assert (found.battery, found.car, found.tick_s) == (BATTERY, None, 30)
+    file, text = tmp_path / "home.toml", settings_text(found)
+    file.write_text(text)
+    assert read_settings(file) == found
+    for old, new, sentence in [
+        ("modes_only", "# modes_only", "add modes_only = true"),
+        ("tick_s = 30", "tick_s = 60", "write 30 or less"),
+    ]:
+        file.write_text(text.replace(old, new))
+        with pytest.raises(HomeError, match=sentence):
+            read_settings(file)
+
+
+@pytest.mark.parametrize(
+    ("path", "given", "sentence"),
+    [
+        ("", {}, "add --set battery.power_kw=VALUE"),
+        ("", {"battery.power_kw": "4,5"}, "--set battery.power_kw: .* with a point"),
+        ("", {"grid": "sensor.grid"}, "--set grid: is unknown with --evcc"),
+        ("/api", {}, "--evcc: has more than scheme, host and port"),
+    ],
+)
+def test_set_up_guesses_nothing(site, tmp_path, path, given, sentence):
+    with pytest.raises(HomeError, match=sentence):
+        with_evcc(PAIRED, tmp_path, site.url + path, given, may_ask=False)
