@@ -19,6 +19,7 @@ MOVED: dict[str, str] = {
         "agenda clock last_backup ledger membership periods proofs refusals settings town>folder",
     ),
     **_modules("market.service.health", "market.town", "heartbeat"),
+    **_modules("market.portal.notices", "market.town", "mail"),
     **_modules("market.service", "market.town", "records"),
     **_modules(
         "market.service",

@@ -17,6 +17,8 @@ from market.billing.invoicing.documents import read_issued
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.months import months_later
 from market.billing.invoicing.numbering import BANK, ISSUED, Gap
+from market.billing.letters.outbox import MAIL, doubt_unsent
+from market.billing.letters.reminders import REMINDERS
 from market.local_time import local_time
 from market.office.invoice_runs.plan import MONTHS
 from market.office.invoice_runs.report import last_run
@@ -85,6 +87,7 @@ def resume(town: Town, last_invoice: int, *, copy: Path | None = None) -> Resume
         lost_months=tuple(sorted({*gap.lost_months, *months})),
         unbooked=gap.unbooked,
     )
+    doubt_unsent(folder, town.settings.mail.invoices_from if town.settings.mail else None)
     numbering.write_gap(folder, resumed)
     return Resumed(last_invoice + 1, len(found), lost, months, unbanked)
 
@@ -154,7 +157,8 @@ def _paid_out(copy: Path, found: list[IssuedInvoice]) -> list[IssuedInvoice]:
 
 def _names_in(copy: Path) -> list[Path]:
     """Return the files of a copy, invoices last and by number: with those they count as sent."""
-    found = [file for pattern in ("????-??/*", f"{BANK}/*") for file in copy.glob(pattern) if file.is_file()]
+    patterns = ("????-??/*", f"{BANK}/*", f"{REMINDERS}/*", f"{MAIL}/*.json")
+    found = [file for pattern in patterns for file in copy.glob(pattern) if file.is_file()]
     found = [file for file in found if file.name != WAITING]  # the two lists are joined
     found += [copy / ISSUED / f"{number}.json" for number in sorted(numbering.issued_numbers(copy))]
     return [file.relative_to(copy) for file in found]

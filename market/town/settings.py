@@ -116,7 +116,13 @@ class TradingSettings(_Section, frozen=True, kw_only=True):
 
 
 class MailSettings(_Section, frozen=True, kw_only=True):
-    """The SMTP server that takes the portal's notices; `ca` names its root, if the system lacks it."""
+    """The SMTP server that takes notices and invoices.
+
+    Fields
+    ------
+    ca : names its root certificate, if the system lacks it
+    invoices_from : invoices and reminders written from this day on are sent by e-mail; None: only by a clerk
+    """
 
     host: str
     sender: Annotated[str, Meta(pattern=MAIL_ADDRESS, description="an address such as energy@example.org")]
@@ -125,6 +131,7 @@ class MailSettings(_Section, frozen=True, kw_only=True):
     user: str = ""
     password_file: str = "keys/mail.password"  # noqa: S105 - a file's name
     ca: str = ""
+    invoices_from: date | None = None
 
     def __post_init__(self) -> None:
         if self.security == "none" and self.host not in {"localhost", "127.0.0.1", "::1"}:
@@ -285,6 +292,7 @@ estimate_after_days = 3       # when their readings are so late, and in any case
 # host = "smtp.example.org"   # on port 587, with STARTTLS
 # sender = "energy@example.org"
 # user = "energy"             # its password stands in keys/mail.password
+# invoices_from = 2026-06-01  # e-mail the invoices and reminders that are written from this day on
 """)
 
 

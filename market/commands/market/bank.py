@@ -49,7 +49,7 @@ def statement(
     handed in. The exit code is 1 if the ledger has not taken all that was booked.
     """
     contents = [(str(each), read_file(each)) for each in files]
-    _show_outcome(_at_desk(folder, lambda desk: desk.statement(contents, book=book)), as_json=as_json)
+    _show_outcome(at_desk(folder, lambda desk: desk.statement(contents, book=book)), as_json=as_json)
 
 
 def assign(
@@ -65,7 +65,7 @@ def assign(
 
     This also corrects a movement that is booked already.
     """
-    _show_outcome(_at_desk(folder, lambda desk: desk.assign(movement, invoices, book=book)), as_json=as_json)
+    _show_outcome(at_desk(folder, lambda desk: desk.assign(movement, invoices, book=book)), as_json=as_json)
 
 
 def set_aside(
@@ -78,7 +78,7 @@ def set_aside(
     as_json: AsJson = False,
 ) -> None:
     """Set aside movements of the bank that belong to no invoice."""
-    _show_outcome(_at_desk(folder, lambda desk: desk.set_aside(movements, book=book)), as_json=as_json)
+    _show_outcome(at_desk(folder, lambda desk: desk.set_aside(movements, book=book)), as_json=as_json)
 
 
 def mark_paid(
@@ -89,7 +89,7 @@ def mark_paid(
     as_json: AsJson = False,
 ) -> None:
     """Close invoices without the bank, as for cash or a write-off."""
-    _show_outcome(_at_desk(folder, lambda desk: desk.settle(invoices, note, book=book)), as_json=as_json)
+    _show_outcome(at_desk(folder, lambda desk: desk.settle(invoices, note, book=book)), as_json=as_json)
 
 
 def arrears(
@@ -104,7 +104,7 @@ def arrears(
         lines = lines_of(Receivables(Town(folder).invoices))
         (show_json if as_json else _show_lines)(lines)
         return
-    found, problem = _at_desk(folder, BankDesk.arrears)
+    found, problem = at_desk(folder, BankDesk.arrears)
     if problem:
         warn(f"payments that only the ledger knows may be missing: {problem}")
     for each in found.after_gap[-3:]:
@@ -136,7 +136,7 @@ def collect_again(
 
     It uses the customers' present accounts and mandates, and is dated after the period of notice.
     """
-    found = _at_desk(folder, lambda desk: desk.order(invoices, is_debit=True, anyway=anyway, write=write))
+    found = at_desk(folder, lambda desk: desk.order(invoices, is_debit=True, anyway=anyway, write=write))
     _show_orders(folder, found, as_json=as_json)
     if write:
         tell(f"tell these customers today: amount, day, mandate, and the creditor ID {found.creditor_id}")
@@ -146,7 +146,7 @@ def refund(
     folder: Folder, invoices: Numbers, anyway: Anyway = False, write: Write = False, as_json: AsJson = False
 ) -> None:
     """Write a bank file that refunds overpayments, credit notes and returned payouts."""
-    found = _at_desk(folder, lambda desk: desk.order(invoices, is_debit=False, anyway=anyway, write=write))
+    found = at_desk(folder, lambda desk: desk.order(invoices, is_debit=False, anyway=anyway, write=write))
     _show_orders(folder, found, as_json=as_json)
 
 
@@ -156,7 +156,8 @@ def add_to(app: Commands) -> None:
         app.command(command.__name__.replace("_", "-"))(command)
 
 
-def _at_desk(folder: Path, act: Callable[[BankDesk], Awaitable[T]]) -> T:
+def at_desk(folder: Path, act: Callable[[BankDesk], Awaitable[T]]) -> T:
+    """Do something at the bank desk of today."""
     town = Town(folder)
     endpoint = endpoint_of(town)
     try:

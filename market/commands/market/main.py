@@ -19,6 +19,7 @@ from market.commands.market import practice as practice_commands
 from market.commands.market.bank_files import bank_files, bookkeeping
 from market.commands.market.homes import change_home, readings, require_connection
 from market.commands.market.invoices import invoices
+from market.commands.market.letters import mail, remind
 from market.commands.market.moves import change_meter, move
 from market.commands.market.proof import proof
 from market.commands.market.replay import replay
@@ -58,6 +59,7 @@ app = Commands(
             "refund",
             "mark-paid",
         ),
+        "Letters to customers": ("remind", "mail"),
         "Backups and keys": ("backup", "verify-backup", "restore", "resume-invoices", "renew-keys"),
     },
 )
@@ -67,6 +69,8 @@ customer_commands.add_to(app)
 practice_commands.add_to(app)
 backup_commands.add_to(app)
 bank_commands.add_to(app)
+app.command()(remind)
+app.command()(mail)
 
 Folder = Annotated[Path, typer.Argument(help="Folder of the market, such as town.")]
 

@@ -10,11 +10,11 @@ from flask.typing import ResponseReturnValue
 from market.portal.answers import PageResponse, show
 from market.portal.context import the_account, the_portal
 from market.portal.language import gettext, language
-from market.portal.notices.mail import MailError, connected, send
 from market.portal.notices.subscriptions import Subscription, Topic, new_code
 from market.portal.people.access import guests_too
 from market.portal.people.accounts import OFFICE
 from market.portal.people.passwords import require_password
+from market.town.mail import MailError, connected, send
 from market.town.settings import MAIL_ADDRESS, MailSettings
 from wattloom.logs import log
 

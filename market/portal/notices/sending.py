@@ -7,8 +7,8 @@ from flask import Flask, url_for
 from market.portal.context import Portal
 from market.portal.language import gettext
 from market.portal.notices.due import FRESH_S, due_notices
-from market.portal.notices.mail import NoMailServer, NotSent, connected, send
 from market.portal.notices.subscriptions import Subscription
+from market.town.mail import NoMailServer, NotSent, connected, send
 from market.town.settings import MailSettings
 from wattloom.errors import WattloomError
 from wattloom.health import Part, State

@@ -130,14 +130,14 @@ def return_reason(code: str) -> str:
 
 
 def _figures() -> Bank:
-    arrears, problem = _at_desk(BankDesk.arrears)
+    arrears, problem = at_desk(BankDesk.arrears)
     waiting = waiting_numbers(the_portal().town.invoices)
     return Bank(arrears=arrears, problem=problem, in_no_file=sorted(waiting))
 
 
 def _book(act: Callable[[BankDesk], Awaitable[BookingResult]], **words: object) -> ResponseReturnValue:
     try:
-        outcome = _at_desk(act)
+        outcome = at_desk(act)
     except BillingError as error:
         return _refused(error)
     return render_template("bank_booking.html", outcome=outcome, shown=SHOWN, **words)
@@ -146,7 +146,7 @@ def _book(act: Callable[[BankDesk], Awaitable[BookingResult]], **words: object) 
 def _order(*, is_debit: bool) -> ResponseReturnValue:
     anyway, write = "anyway" in request.form, _is_confirmed()
     try:
-        found = _at_desk(lambda desk: desk.order(_numbers(), is_debit=is_debit, anyway=anyway, write=write))
+        found = at_desk(lambda desk: desk.order(_numbers(), is_debit=is_debit, anyway=anyway, write=write))
     except BillingError as error:
         return _refused(error)
     return render_template("bank_orders.html", found=found, is_debit=is_debit)
@@ -158,7 +158,8 @@ def _refused(error: BillingError) -> ResponseReturnValue:
     return render_template("bank.html", figures=_figures(), ages=AGES, shown=SHOWN, refusal=refusal), 422
 
 
-def _at_desk(act: Callable[[BankDesk], Awaitable[T]]) -> T:
+def at_desk(act: Callable[[BankDesk], Awaitable[T]]) -> T:
+    """Do something at the bank desk of today."""
     portal = the_portal()
     town, today, by = portal.town, portal.today(), the_account().name
     return as_bank(town, portal.ledger(), lambda bank: act(BankDesk(town, portal.records, bank, today, by)))

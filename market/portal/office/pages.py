@@ -12,7 +12,17 @@ from market.portal.console.ledger import unanswered
 from market.portal.console.pages import refusal
 from market.portal.console.words import ConsoleError
 from market.portal.context import the_account, the_portal
-from market.portal.office import bank, bank_files, customer, importing, invitations, invoices, moves, readings
+from market.portal.office import (
+    bank,
+    bank_files,
+    customer,
+    importing,
+    invitations,
+    invoices,
+    letters,
+    moves,
+    readings,
+)
 from market.portal.office.uploads import LONGEST_UPLOAD, too_large
 from market.portal.people.access import require_office
 from market.portal.people.accounts import Role
@@ -28,6 +38,7 @@ PAGES: Final[tuple[Blueprint, ...]] = (
     invoices.bp,
     bank.bp,
     bank_files.bp,
+    letters.bp,
 )
 
 bp = Blueprint("office", __name__, template_folder="templates")

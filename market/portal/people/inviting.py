@@ -16,9 +16,9 @@ from market.office.customers import customers_in_file, homes_customers
 from market.office.home_table import write_table
 from market.office.homes import HomeState, state_of
 from market.portal.language import PORTAL
-from market.portal.notices.mail import MailError, NoMailServer, NotSent, connected, send
 from market.portal.people.accounts import INVITED_S, Accounts
 from market.town.folder import Town
+from market.town.mail import MailError, NoMailServer, NotSent, connected, send
 from market.town.records import Records
 from market.translation import translate
 

@@ -9,6 +9,8 @@ import market.portal
 from market.at_home.balance_link import BalanceStatus
 from market.billing.bank.journal import Doubt
 from market.billing.bank.reasons import REASONS, UNKNOWN
+from market.billing.letters.outbox import MailState
+from market.billing.letters.reminders import Hindrance
 from market.portal.language import LOCALES, catalogue
 from market.town.refusals import RefusalReason
 from market.transactive.participant import Standing
@@ -22,7 +24,7 @@ def test_every_sentence_has_a_translation_and_no_translation_is_left_over():
     folders = [Path(each.__file__).parent for each in (market.portal, market.at_home.page, market.office)]
     sentences = {found[2] for each in folders for found in extract_from_dir(each, READERS, keywords=WORDS)}
     sentences |= {each.sentence for each in (*Standing, *BalanceStatus)}
-    sentences |= {*REASONS.values(), UNKNOWN, *(each.sentence for each in Doubt)}
+    sentences |= {*REASONS.values(), UNKNOWN, *(each.sentence for each in (*Doubt, *Hindrance, *MailState))}
     sentences |= {each.value for each in RefusalReason}
     assert len(sentences) > 50
     for language in LOCALES.keys() - {"en"}:

@@ -1,6 +1,7 @@
 """Hands e-mail to the utility's mail server. An error names the stage, which decides whether to try again.
 
-MailError         the message may have left, or is refused for good: never send it again
+MailError         the message may have left: never send it again
+  MailRefused     it is refused for good
   NotSent         the server cannot take it now
     NoMailServer  it cannot be reached, is not trusted, or refuses the password
 """
@@ -8,7 +9,7 @@ MailError         the message may have left, or is refused for good: never send 
 import re
 import smtplib
 import ssl
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, closing, contextmanager, suppress
 from email.message import EmailMessage
 from email.utils import formatdate, make_msgid
@@ -29,6 +30,10 @@ NO_MAILBOX: Final = re.compile(rb"5\.1\.(1|2|3|6|10)\b")
 
 class MailError(WattloomError):
     """A message may not have been delivered; the error text contains no recipient's address."""
+
+
+class MailRefused(MailError):
+    """The server will never take the message."""
 
 
 class NotSent(MailError):
@@ -66,13 +71,23 @@ def connected(settings: MailSettings, folder: Path) -> Iterator[smtplib.SMTP]:
             server.quit()
 
 
-def send(server: smtplib.SMTP, *, sender: str, to: str, subject: str, text: str) -> None:
-    """Send one message; raise `NotSent`, or `MailError` if it must not be tried again."""
+def send(
+    server: smtplib.SMTP,
+    *,
+    sender: str,
+    to: str,
+    subject: str,
+    text: str,
+    pdfs: Mapping[str, bytes] | None = None,
+) -> None:
+    """Send a message with `pdfs` by file name; raise `NotSent`, or `MailError` if it must not be retried."""
     message = EmailMessage()
     message["From"], message["To"], message["Subject"] = sender, to, subject
     message["Date"], message["Message-ID"] = formatdate(), make_msgid(domain=sender.partition("@")[2])
     message["Auto-Submitted"] = "auto-generated"
     message.set_content(text, cte="quoted-printable")
+    for name, content in (pdfs or {}).items():
+        message.add_attachment(content, maintype="application", subtype="pdf", filename=name)
     try:
         server.send_message(message)
     except smtplib.SMTPSenderRefused as error:
@@ -81,9 +96,9 @@ def send(server: smtplib.SMTP, *, sender: str, to: str, subject: str, text: str)
         # A server also refuses here what its operator can mend, such as relaying or the sender.
         [(code, reason)] = error.recipients.values()
         is_final = code >= PERMANENT and NO_MAILBOX.match(reason)
-        raise (MailError if is_final else NotSent)(f"the mail server answers {code}") from error
+        raise (MailRefused if is_final else NotSent)(f"the mail server answers {code}") from error
     except smtplib.SMTPDataError as error:
         code = error.smtp_code
-        raise (NotSent if code < PERMANENT else MailError)(f"the mail server answers {code}") from error
+        raise (NotSent if code < PERMANENT else MailRefused)(f"the mail server answers {code}") from error
     except OSError as error:
         raise MailError("the mail server did not say whether it took the message") from error

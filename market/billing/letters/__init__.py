@@ -1,0 +1,1 @@
+"""Letters to customers: reminders, and what has been sent by e-mail."""

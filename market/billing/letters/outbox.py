@@ -1,0 +1,133 @@
+"""What became of each document's e-mail: `mail/invoice-17.json` or `mail/reminder-3.json`.
+
+A document is recorded as `UNSURE` before the server gets it. So a crash cannot send it twice, and the clerk
+sees that it may not have left.
+"""
+
+import re
+from collections.abc import Iterator
+from contextlib import contextmanager
+from datetime import date
+from enum import StrEnum
+from pathlib import Path
+from typing import Final
+
+from chaincode.api import Record
+from chaincode.api.records import MalformedRecord, decode, encode
+from identity import files
+from market.billing.bank.planning import read_invoices
+from market.billing.bills.key import BillingError
+from market.billing.invoicing.numbering import issued_numbers
+from market.billing.letters.reminders import read_reminder, reminder_numbers
+from wattloom.formats import read_stated
+
+MAIL: Final = "mail"
+DOCUMENT: Final = re.compile(r"(invoice|reminder)-([1-9][0-9]{0,8})")
+
+
+class MailState(StrEnum):
+    """How far a document's e-mail has come."""
+
+    WAITING = "waiting"
+    SENT = "sent"
+    BY_POST = "by-post"
+    REFUSED = "refused"
+    UNSURE = "unsure"
+    OUTDATED = "outdated"
+
+    @property
+    def sentence(self) -> str:
+        """The state in words, with what the clerk has to do."""
+        return {
+            MailState.WAITING: "It waits to be sent.",
+            MailState.SENT: "The mail server has taken it.",
+            MailState.BY_POST: "The customer has no valid e-mail address. Send it by post.",
+            MailState.REFUSED: "The mail server refuses it. Correct the address and resend it, or post it.",
+            MailState.UNSURE: "It may have left. Ask the customer before you send it again.",
+            MailState.OUTDATED: "It is not sent: its amounts have changed, or its deadline has passed.",
+        }[self]
+
+
+class Mailing(Record, frozen=True, kw_only=True):
+    """The state of one document's e-mail.
+
+    Fields
+    ------
+    document : such as invoice-17
+    first_s, last_s : the first and the latest attempt, Unix seconds; 0 before the first
+    reason : the server's answer, if it did not take the message
+    """
+
+    format: int = 1
+    document: str
+    state: MailState = MailState.WAITING
+    address: str = ""
+    first_s: int = 0
+    last_s: int = 0
+    reason: str = ""
+
+
+class MailBusy(BillingError):
+    """Another process or thread is sending."""
+
+    def __init__(self) -> None:
+        super().__init__("e-mail is being sent; try again when that has ended")
+
+
+@contextmanager
+def sending(folder: Path) -> Iterator[None]:
+    """Hold the lock of the one sender; raise `MailBusy`."""
+    files.make_folder(folder / MAIL)
+    try:
+        lock = files.lock(folder / MAIL / "sending.lock")
+    except BlockingIOError:
+        raise MailBusy from None
+    with lock:
+        yield
+
+
+def read_mailings(folder: Path, since: date | None) -> dict[str, Mailing]:
+    """Return the recorded e-mails, and a waiting one for each other document written from `since` on."""
+    found = {}
+    for file in (folder / MAIL).glob("*.json"):
+        try:
+            read_stated(data := file.read_bytes(), file, known=1)
+            found[file.stem] = decode(data, Mailing)
+        except (OSError, MalformedRecord) as error:
+            raise BillingError(f"{file}: is damaged: {error}; restore it from a backup") from error
+    for kind, numbers in (("invoice", issued_numbers(folder)), ("reminder", reminder_numbers(folder))):
+        for number in sorted(numbers, reverse=True) if since else ():
+            if (name := f"{kind}-{number}") not in found:
+                written = (
+                    read_reminder(folder, number)
+                    if kind == "reminder"
+                    else read_invoices(folder, [number])[0]
+                )
+                if written.issued_on < (since or date.max):
+                    break  # lower numbers are older
+                found[name] = Mailing(document=name)
+    return {name: found[name] for name in sorted(found, key=split_name)}
+
+
+def split_name(document: str) -> tuple[str, int]:
+    """Return kind and number of a name such as invoice-17; raise `BillingError`."""
+    if (found := DOCUMENT.fullmatch(document)) is None:
+        raise BillingError(f"{document[:30]!r} names no document; write such as invoice-17 or reminder-3")
+    return found[1], int(found[2])
+
+
+def record(folder: Path, mailing: Mailing) -> Mailing:
+    """Store a document's state durably, and return it."""
+    files.replace(folder / MAIL / f"{mailing.document}.json", encode(mailing), mode=files.PRIVATE)
+    files.sync_folder(folder / MAIL)
+    return mailing
+
+
+def doubt_unsent(folder: Path, since: date | None) -> None:
+    """After a restore, hold back what waits: the lost machine may have sent it."""
+    for each in read_mailings(folder, since).values():
+        if each.state is MailState.WAITING:
+            record(
+                folder,
+                Mailing(document=each.document, state=MailState.UNSURE, reason="restored from a backup"),
+            )

@@ -1,0 +1,208 @@
+"""Reminders of overdue invoices: who is due one, and `reminders/K.json` with each that was written.
+
+A reminder asks for nothing new, so it has its own numbers and is no entry of the customer's account.
+"""
+
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from datetime import date, timedelta
+from enum import StrEnum
+from pathlib import Path
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+
+from chaincode.api import Record
+from chaincode.api.records import MalformedRecord, decode, encode
+from identity import files
+from market.billing.bank.items import OpenItem, Receivables, State
+from market.billing.bank.planning import read_invoices
+from market.billing.bank.rules import banking_day
+from market.billing.bank.waiting import waiting_numbers
+from market.billing.bills.key import BillingError
+from market.billing.customers import Customer, Customers, Utility
+from market.billing.invoicing.issued import IssuedInvoice
+from wattloom.formats import read_stated
+
+REMINDERS: Final = "reminders"
+
+GRACE: Final = timedelta(days=7)
+"""Time after a due date in which a payment may still be on its way; also the greatest age of statements."""
+
+
+class ReminderLine(Record, frozen=True, kw_only=True):
+    """An overdue invoice, or with negative cents a credit that is deducted."""
+
+    number: int
+    issued_on: date
+    due_on: date
+    open_cents: int
+
+
+class Reminder(Record, frozen=True, kw_only=True):
+    """A reminder as it was written, or with the number 0 as it would be.
+
+    Fields
+    ------
+    level : 1 for the first reminder of these invoices
+    statements_until : payments after this day are unknown to it
+    fee_cents, fee_number : its fee, and the document that charges it; `lines` do not include it
+    by : the account of the clerk; empty for a command
+    """
+
+    format: int = 1
+    number: int = 0
+    home: str
+    level: int
+    issued_on: date
+    pay_by: date
+    statements_until: date | None
+    utility: Utility
+    customer: Customer
+    currency: str
+    lines: tuple[ReminderLine, ...]
+    fee_cents: int = 0
+    fee_number: int | None = None
+    by: str = ""
+
+    @property
+    def total_cents(self) -> int:
+        """The amount to transfer."""
+        return sum(each.open_cents for each in self.lines)
+
+
+class Hindrance(StrEnum):
+    """Why a home with overdue invoices gets no reminder now."""
+
+    REMINDED = "reminded"
+    IN_DOUBT = "in-doubt"
+    STATEMENTS = "statements"
+
+    @property
+    def sentence(self) -> str:
+        """The reason in words, with its remedy."""
+        return {
+            Hindrance.REMINDED: "It has had a reminder. The next is due a week after that one's deadline.",
+            Hindrance.IN_DOUBT: "A movement in doubt may be its payment. Assign that or set it aside.",
+            Hindrance.STATEMENTS: "It may have paid. Hand in the bank's statements up to this week.",
+        }[self]
+
+
+class DueReminder(msgspec.Struct, frozen=True):
+    """The reminder that a customer would get today, unless there is a `hindrance`."""
+
+    reminder: Reminder
+    hindrance: Hindrance | None
+
+
+def due_reminders(books: Receivables, customers: Customers, today: date) -> list[DueReminder]:
+    """Return a reminder for each customer who is late with more than all credits cover, by home."""
+    journal, earlier = books.journal, defaultdict[int, list[Reminder]](list)
+    for reminder in read_reminders(books.folder):
+        for line in reminder.lines:
+            earlier[line.number] += [reminder] if line.open_cents > 0 else []
+    in_doubt = {number for each in journal.decisions.values() for number in each.suggested}
+    found = []
+    for (home, _), (customer, items) in sorted(_by_customer(books, customers, today).items()):
+        if sum(each.open_cents for each in items) <= 0:
+            continue
+        before = [reminder for each in items for reminder in earlier[each.number]]
+        deadline = max([*(each.due_on for each in items if each.open_cents > 0), *(e.pay_by for e in before)])
+        hindrance = None
+        if any(today <= each.pay_by + GRACE for each in before):
+            hindrance = Hindrance.REMINDED
+        elif in_doubt.intersection(each.number for each in items):
+            hindrance = Hindrance.IN_DOUBT
+        elif (journal.last_day or date.min) < max(deadline, today - GRACE) or _has_gap(books, items):
+            hindrance = Hindrance.STATEMENTS
+        reminder = Reminder(
+            home=home,
+            level=1 + max((each.level for each in before), default=0),
+            issued_on=today,
+            pay_by=banking_day(today + timedelta(days=customers.utility.pay_within_days)),
+            statements_until=journal.last_day,
+            utility=customers.utility,
+            customer=customer,
+            currency=books.heads[items[0].number].invoice.currency,
+            lines=tuple(_line(books, each) for each in items),
+        )
+        found.append(DueReminder(reminder, hindrance))
+    return found
+
+
+def _by_customer(
+    books: Receivables, customers: Customers, today: date
+) -> dict[tuple[str, str], tuple[Customer, list[OpenItem]]]:
+    """Return overdue invoices and credits by home and name; a home may have had several tenants."""
+    found: dict[tuple[str, str], tuple[Customer, list[OpenItem]]] = {}
+    items = list(_late_or_credit(books, today))
+    for item, issued in zip(items, read_invoices(books.folder, (e.number for e in items)), strict=True):
+        customer = customer_today(customers, issued) or issued.customer
+        found.setdefault((item.home, customer.name), (customer, []))[1].append(item)
+    return found
+
+
+def _late_or_credit(books: Receivables, today: date) -> Iterator[OpenItem]:
+    """Yield by number; a debit that is with the bank or waits for its file is not the customer's delay."""
+    waiting = waiting_numbers(books.folder)
+    for item in books.items():
+        is_ours = item.state is State.COLLECTING or item.number in waiting
+        if item.open_cents < 0 or (item.open_cents and not is_ours and item.due_on + GRACE < today):
+            yield item
+
+
+def _has_gap(books: Receivables, items: Sequence[OpenItem]) -> bool:
+    first = min(books.heads[each.number].issued_on for each in items)
+    return any((each.last_day or first) >= first for each in books.journal.after_gaps())
+
+
+def _line(books: Receivables, item: OpenItem) -> ReminderLine:
+    issued_on = books.heads[item.number].issued_on
+    return ReminderLine(
+        number=item.number, issued_on=issued_on, due_on=item.due_on, open_cents=item.open_cents
+    )
+
+
+def customer_today(customers: Customers, issued: IssuedInvoice) -> Customer | None:
+    """Return an invoice's customer with today's address, never a later tenant; None if it was removed."""
+    found = customers.homes.get(issued.home)
+    is_other = found and (found.since or date.min) > issued.last and found.name != issued.customer.name
+    return issued.customer if is_other else found
+
+
+def reminder_numbers(folder: Path) -> set[int]:
+    """Return the numbers of the reminders in a folder of invoices."""
+    return {int(file.stem) for file in (folder / REMINDERS).glob("*.json") if file.stem.isdecimal()}
+
+
+def read_reminder(folder: Path, number: int) -> Reminder:
+    """Read one reminder; raise `BillingError`."""
+    file = folder / REMINDERS / f"{number}.json"
+    try:
+        read_stated(data := file.read_bytes(), file, known=1)
+        return decode(data, Reminder)
+    except (OSError, MalformedRecord) as error:
+        raise BillingError(f"{file}: is not a reminder: {error}; restore it from a backup") from error
+
+
+def read_reminders(folder: Path) -> list[Reminder]:
+    """Read all reminders, by number; raise `BillingError`."""
+    return [read_reminder(folder, each) for each in sorted(reminder_numbers(folder))]
+
+
+def pdf_of(folder: Path, number: int) -> Path:
+    """Return the path of a reminder's PDF."""
+    return folder / REMINDERS / f"{number}.pdf"
+
+
+def write_reminder(folder: Path, draft: Reminder) -> Reminder:
+    """Store a reminder under the next number, its JSON last. The caller holds `writing(folder)`."""
+    from market.billing.letters.reminder_pdf import draw_reminder  # loads slowly
+
+    reminder = replace(draft, number=max(reminder_numbers(folder), default=0) + 1)
+    pdf = pdf_of(folder, reminder.number)
+    files.replace(pdf, draw_reminder(reminder), mode=files.PRIVATE)
+    files.replace(pdf.with_suffix(".json"), encode(reminder), mode=files.PRIVATE)
+    files.sync_folder(pdf.parent)
+    return reminder

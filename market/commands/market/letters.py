@@ -1,0 +1,135 @@
+"""Commands of `wattloom market` that write to customers: reminders, and documents by e-mail."""
+
+import time
+from collections import Counter
+from collections.abc import Sequence
+from contextlib import closing
+from typing import Annotated
+
+import typer
+
+from market.billing.letters.outbox import Mailing, MailState
+from market.billing.letters.reminders import REMINDERS, read_reminders
+from market.commands.market.bank import Folder, at_desk
+from market.office.bank import BankDesk
+from market.office.reminders import ListedReminder, ReminderRun, listed, preview_reminders, write_reminders
+from market.office.today import market_now_s
+from market.town.folder import Town
+from market.town.mail import NoMailServer
+from market.units import money
+from wattloom.terminal import AsJson, fail, show_json, show_table, tell, warn
+
+
+def remind(
+    folder: Folder,
+    homes: Annotated[
+        list[str] | None, typer.Argument(help="Homes to remind, such as ann bob. Default: all that are due.")
+    ] = None,
+    anyway: Annotated[
+        bool, typer.Option("--anyway", help="Remind although statements are missing: no payment is.")
+    ] = False,
+    write: Annotated[
+        bool, typer.Option("--write", help="Write the reminders. Default: only show them.")
+    ] = False,
+    list_all: Annotated[
+        bool, typer.Option("--list", help="List the reminders written so far instead.")
+    ] = False,
+    as_json: AsJson = False,
+) -> None:
+    """Write reminders, as PDF, to customers whose invoices have been overdue for more than a week.
+
+    Running it again reminds nobody twice: the next reminder is due a week after the last one's deadline.
+    """
+    invoices = Town(folder).invoices
+    if list_all:
+        (show_json if as_json else _show_reminders)([listed(each) for each in read_reminders(invoices)])
+        return
+
+    async def act(desk: BankDesk) -> ReminderRun:
+        if write:
+            return await write_reminders(desk, homes or (), anyway=anyway)
+        return preview_reminders(desk.town, desk.records, desk.today, homes or (), anyway=anyway)
+
+    run = at_desk(folder, act)
+    for each in run.held:
+        warn(f"{each.home} is not reminded. {each.hindrance and each.hindrance.sentence}")
+    if as_json:
+        show_json(run)
+        return
+    _show_reminders(run.reminders)
+    if run.reminders:
+        tell(f"the PDFs are in {invoices / REMINDERS}" if write else "nothing is written yet; add --write")
+
+
+def mail(
+    folder: Folder,
+    documents: Annotated[
+        list[str] | None,
+        typer.Argument(help="Documents, such as invoice-17 reminder-3. Default: all that wait to be sent."),
+    ] = None,
+    send: Annotated[
+        bool, typer.Option("--send", help="Send them. Default: only show what became of them.")
+    ] = False,
+    again: Annotated[
+        bool, typer.Option("--again", help="Send named documents even if the customer may have got them.")
+    ] = False,
+    as_json: AsJson = False,
+) -> None:
+    """Send invoices and reminders by e-mail with their PDF, each once, or show which have not left.
+
+    The service does this by itself if `invoices_from` is set under [mail] in market.toml. With --send, the
+    exit code is 1 if the mail server has not taken one.
+    """
+    from market.office.mailing import PostRoom, mailings_of  # loads slowly
+
+    town, found, problem = Town(folder), list[Mailing](), ""
+    with closing(town.records()) as records:
+        room = PostRoom(town, records, market_now_s(town, records) if town.is_simulated else int(time.time()))
+        if send:
+            try:
+                for each in room.send(documents or (), again=again):
+                    found.append(each)  # an error must not lose those before it
+            except NoMailServer as error:
+                problem = str(error)
+        else:
+            known = {each.document: each for each in mailings_of(town)}
+            named = room.chosen(documents, again=True) if documents else known.values()
+            found = [known.get(each.document, each) for each in named]
+    if as_json:
+        show_json(found)
+    else:
+        _show_mailings(found, is_named=bool(documents))
+    if problem:
+        fail(f"the rest is not sent: {problem}", exit_code=1)
+    if not send and any(each.state is MailState.WAITING for each in found):
+        tell("nothing is sent now; add --send")
+    if send and any(each.reason for each in found):
+        raise typer.Exit(1)
+
+
+def _show_reminders(reminders: Sequence[ListedReminder]) -> None:
+    if not reminders:
+        typer.echo("no reminders")
+        return
+    rows = [
+        (
+            e.number or "",
+            e.home,
+            e.name,
+            e.level,
+            ", ".join(map(str, e.invoices)),
+            money(e.cents),
+            money(e.fee_cents),
+            e.pay_by,
+        )
+        for e in reminders
+    ]
+    show_table(("reminder", "home", "name", "level", "invoices", "open", "fee", "pay by"), rows)
+
+
+def _show_mailings(found: Sequence[Mailing], *, is_named: bool) -> None:
+    if shown := [each for each in found if is_named or each.state is not MailState.SENT]:
+        rows = [(each.document, each.address, each.state.sentence, each.reason) for each in shown]
+        show_table(("document", "address", "state", "reason"), rows)
+    counts = Counter(each.state for each in found)
+    typer.echo(", ".join(f"{count} {state}" for state, count in counts.items()) or "no e-mail waits")

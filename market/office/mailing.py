@@ -1,0 +1,164 @@
+"""Send invoices and reminders by e-mail, each once. Only a clerk sends one again."""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from datetime import date
+from functools import cached_property
+from pathlib import Path
+from re import match
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from market.billing.bank.items import Receivables
+from market.billing.bank.planning import read_invoices
+from market.billing.bills.key import BillingError
+from market.billing.customers import Customer, Customers
+from market.billing.invoicing.numbering import issued_numbers, require_resumed
+from market.billing.letters import outbox, reminders
+from market.billing.letters.outbox import Mailing, MailState
+from market.billing.letters.texts import mail_text, reminder_title
+from market.billing.pdf.invoice_sentences import title_of
+from market.billing.wording import Wording
+from market.office.customers import customers_of
+from market.town.folder import Town
+from market.town.mail import MailError, MailRefused, NoMailServer, NotSent, connected, send
+from market.town.records import Records
+from market.town.settings import MAIL_ADDRESS, MailSettings
+from wattloom import DAY_S
+
+RETRY_AFTER_S: Final = 1_800
+"""Pause before the service offers a deferred message again. Source: RFC 5321, 4.5.4.1."""
+
+GIVE_UP_AFTER_S: Final = 7 * DAY_S
+
+
+class _Letter(NamedTuple):
+    customer: Customer
+    address: str
+    title: str
+    words: Wording
+    pdf: Path
+    is_outdated: bool = False
+
+
+def mailings_of(town: Town) -> list[Mailing]:
+    """Return the e-mail of each document that has been sent or is to be; raise `BillingError`."""
+    return list(
+        outbox.read_mailings(
+            town.invoices, town.settings.mail.invoices_from if town.settings.mail else None
+        ).values()
+    )
+
+
+@dataclass
+class PostRoom:
+    """Sends documents at one time. Its methods raise `BillingError` before they send anything."""
+
+    town: Town
+    records: Records
+    now_s: int
+
+    def chosen(self, documents: Sequence[str] = (), *, again: bool = False) -> list[Mailing]:
+        """Return the named documents, or else all that wait. One that may have left needs `again`."""
+        known, folder = {each.document: each for each in mailings_of(self.town)}, self.town.invoices
+        if not documents:
+            return [each for each in known.values() if each.state is MailState.WAITING]
+        numbers, found = (
+            {"invoice": issued_numbers(folder), "reminder": reminders.reminder_numbers(folder)},
+            [],
+        )
+        for name in dict.fromkeys(documents):
+            kind, number = outbox.split_name(name)
+            if number not in numbers[kind]:
+                raise BillingError(f"there is no {kind} {number}; compare the number with the list")
+            if not again and name in known and known[name].state in {MailState.SENT, MailState.UNSURE}:
+                raise BillingError(
+                    f"{name}: may have reached the customer; confirm a second e-mail (--again)"
+                )
+            found.append(Mailing(document=name))
+        return found
+
+    def send(
+        self, documents: Sequence[str] = (), *, again: bool = False, pause_s: int = 0
+    ) -> Iterator[Mailing]:
+        """Send what `chosen` returns, except what was deferred within `pause_s`; yield each result.
+
+        Raises
+        ------
+        NoMailServer : the rest stays as it was
+        """
+        if (settings := self.town.settings.mail) is None:
+            raise BillingError("there is no mail server; name one under [mail] in market.toml")
+        require_resumed(self.town.invoices)
+        with outbox.sending(self.town.invoices):
+            for each in self.chosen(documents, again=again):
+                if not each.last_s or abs(self.now_s - each.last_s) >= pause_s:
+                    yield outbox.record(self.town.invoices, self._send(settings, each))
+
+    def _send(self, settings: MailSettings, before: Mailing) -> Mailing:
+        letter, utility = self._letter(*outbox.split_name(before.document)), self._customers.utility
+        mailing = replace(before, first_s=before.first_s or self.now_s, last_s=self.now_s, reason="")
+        if letter.is_outdated:
+            return replace(mailing, state=MailState.OUTDATED)
+        if not match(MAIL_ADDRESS, letter.address):
+            return replace(mailing, state=MailState.BY_POST, address="")
+        mailing = replace(mailing, address=letter.address)
+        try:
+            pdf = letter.pdf.read_bytes()
+        except OSError as error:  # one lost file must not hold up the others
+            return replace(mailing, reason=f"{letter.pdf.name}: {error.strerror}; see `wattloom bill draw`")
+        subject = " ".join(f"{utility.name}: {letter.title}".split())
+        text = mail_text(letter.title, letter.customer, utility, letter.words)
+        # A connection of its own: on one that the server has closed, a failure would look like a lost answer.
+        with connected(settings, self.town.path) as server:
+            outbox.record(self.town.invoices, replace(mailing, state=MailState.UNSURE))
+            try:
+                attached = {f"{before.document}.pdf": pdf}
+                send(
+                    server,
+                    sender=settings.sender,
+                    to=letter.address,
+                    subject=subject,
+                    text=text,
+                    pdfs=attached,
+                )
+            except NoMailServer:
+                outbox.record(self.town.invoices, before)
+                raise
+            except NotSent as error:
+                is_over = self.now_s - mailing.first_s > GIVE_UP_AFTER_S
+                return replace(
+                    mailing, state=MailState.REFUSED if is_over else MailState.WAITING, reason=str(error)
+                )
+            except MailError as error:
+                state = MailState.REFUSED if isinstance(error, MailRefused) else MailState.UNSURE
+                return replace(mailing, state=state, reason=str(error))
+        return replace(mailing, state=MailState.SENT)
+
+    def _letter(self, kind: str, number: int) -> _Letter:
+        folder = self.town.invoices
+        reminder = reminders.read_reminder(folder, number) if kind == "reminder" else None
+        [issued] = read_invoices(folder, [reminder.lines[0].number if reminder else number])
+        today = reminders.customer_today(self._customers, issued)
+        customer, address = today or issued.customer, today.email if today else ""
+        words = Wording((reminder or issued).customer.language, issued.invoice.currency)
+        if reminder is None:
+            pdf = folder / issued.month / f"{issued.home}-{number}.pdf"
+            return _Letter(customer, address, title_of(issued, words), words, pdf)
+        has_changed = any(self._open_cents.get(each.number) != each.open_cents for each in reminder.lines)
+        is_outdated = has_changed or self._today > reminder.pay_by
+        title = reminder_title(reminder, words)
+        return _Letter(customer, address, title, words, reminders.pdf_of(folder, number), is_outdated)
+
+    @cached_property
+    def _customers(self) -> Customers:
+        return customers_of(self.town, self.records)
+
+    @cached_property
+    def _open_cents(self) -> dict[int, int]:
+        return {each.number: each.open_cents for each in Receivables(self.town.invoices).items()}
+
+    @property
+    def _today(self) -> date:
+        return self.town.settings.calendar.day(self.now_s)

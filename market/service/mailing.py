@@ -1,0 +1,48 @@
+"""The service's task that e-mails new invoices and reminders."""
+
+import asyncio
+import threading
+from contextlib import suppress
+from typing import Final
+
+from market.billing.invoicing.numbering import InvoicesHeld
+from market.billing.letters.outbox import MailBusy, MailState
+from market.office.mailing import RETRY_AFTER_S, PostRoom
+from market.service.market import Market
+from wattloom.health import Part, State
+from wattloom.logs import log
+from wattloom.supervision import Supervisor, Task
+
+LOOK_S: Final = 300
+
+MAILING: Final = Task(
+    Part.MARKET,
+    "mailing",
+    "Customers: their invoices and reminders wait, and so does the notice of a direct debit.",
+    "See that the server under [mail] in market.toml runs and takes the password. They then leave.",
+    does="e-mails new invoices and reminders",
+    fails_as=State.WARNING,
+)
+
+
+async def keep_mailing(market: Market, tasks: Supervisor) -> None:
+    """Send what waits every `LOOK_S` until cancelled, if the market has chosen that."""
+    mail, stop = market.settings.mail, threading.Event()
+    if mail is None or mail.invoices_from is None:
+        return
+
+    def send() -> None:
+        room = PostRoom(market.town, market.records, int(market.clock.seconds()))
+        with suppress(MailBusy, InvoicesHeld):  # a clerk is sending; a restore has its own check
+            for each in room.send(pause_s=RETRY_AFTER_S):
+                if each.state not in {MailState.SENT, MailState.BY_POST}:
+                    log.warning(
+                        "an e-mail is not sent", document=each.document, reason=each.reason or each.state
+                    )
+                if stop.is_set():
+                    return
+
+    try:
+        await tasks.repeat(MAILING, lambda: asyncio.to_thread(send), every_s=LOOK_S)
+    finally:
+        stop.set()  # the process waits for the thread, which ends after the message in hand

@@ -1,0 +1,215 @@
+"""Invoices and reminders reach a real SMTP server, each once; `office.py` has the invoices."""
+
+import asyncio
+import os
+import signal
+import subprocess
+import sys
+from contextlib import closing
+from datetime import UTC, date, datetime
+from types import SimpleNamespace
+
+import msgspec
+import pytest
+from msgspec.structs import replace
+
+from market.backup import lost_invoices
+from market.billing.bills.key import BillingError
+from market.billing.invoicing.numbering import Gap, write_gap
+from market.billing.letters.outbox import MailBusy
+from market.billing.letters.reminders import pdf_of
+from market.office.mailing import RETRY_AFTER_S, PostRoom, mailings_of
+from market.office.reminders import write_reminders
+from market.service.mailing import keep_mailing
+from market.town.mail import NoMailServer
+from tests.market.billing.bank.office import ACCOUNTS, CUSTOMERS, issue
+from tests.market.billing.bank.statements import transfer
+from tests.market.portal.test_notices import mail_server
+from wattloom import DAY_S
+from wattloom.supervision import Supervisor, running
+
+NOW_S = int(datetime(2026, 4, 1, 12, tzinfo=UTC).timestamp())
+WRITTEN = date(2026, 3, 4)
+
+
+@pytest.fixture
+def inbox(office, tmp_path):
+    """Ann and Tom have addresses, Bob has one that is none."""
+    addresses = {
+        "ann": "ann@example.org",
+        "tom": "tom@example.org",
+        "bob": "bob@example.org\nBcc: x@example.org",
+    }
+    for home, address in addresses.items():
+        move_address(office, home, address)
+    with mail_server(office.town, tmp_path, invoices_from=WRITTEN) as inbox:
+        yield inbox
+
+
+def move_address(office, home, address):
+    office.records.put_households((), customers={home: replace(CUSTOMERS[home], email=address)})
+
+
+def send(office, *documents, after_s=0, **more):
+    return list(PostRoom(office.town, office.records, NOW_S + after_s).send(documents, **more))
+
+
+def states(office):
+    return [each.state for each in mailings_of(office.town) if each.document in {"invoice-1", "invoice-4"}]
+
+
+def set_mail(office, **changes):
+    office.town.settings = replace(office.town.settings, mail=replace(office.town.settings.mail, **changes))
+
+
+async def test_each_invoice_leaves_once_with_its_pdf_and_the_rest_is_listed_for_the_post(
+    office, inbox, sample
+):
+    assert [each.state for each in send(office)] == ["sent", "by-post", "by-post", "sent", "by-post"]
+    assert (send(office, after_s=DAY_S), [each["To"] for each in inbox]) == (
+        [],
+        ["ann@example.org", "tom@example.org"],
+    )
+    [pdf] = inbox[1].iter_attachments()
+    assert (pdf.get_filename(), pdf.get_content_type()) == ("invoice-4.pdf", "application/pdf")
+    assert pdf.get_content() == (office.folder / sample.month / "tom-4.pdf").read_bytes()
+    assert inbox[1]["Subject"] == "Stadtwerke: Invoice 4"
+    assert "Hello Tom Müller," in inbox[1].get_body().get_content()
+    with pytest.raises(BillingError, match="may have reached the customer"):
+        send(office, "invoice-2", "invoice-4")
+    send(office, "invoice-4", again=True)
+    assert len(inbox) == 3
+
+
+@pytest.mark.parametrize("since", [None, date(2026, 3, 5)])
+async def test_earlier_invoices_leave_only_if_a_clerk_names_them(office, inbox, sample, since):
+    set_mail(office, invoices_from=since)
+    issue(office.folder, replace(sample, issued_on=date(2026, 3, 5)), 6, "tom", 100, 0)
+    assert [each.document for each in send(office)] == (["invoice-6"] if since else [])
+    assert [each.state for each in send(office, "invoice-1")] == ["sent"]
+    for name, words in (("invoice-9", "no invoice 9"), ("../17", "names no document")):
+        with pytest.raises(BillingError, match=words):
+            send(office, name)
+
+
+@pytest.mark.parametrize(
+    ("stage", "answer", "state", "count"),
+    [
+        ("recipient_answer", "450 4.2.0 Greylisted", "waiting", 2),
+        ("recipient_answer", "554 5.7.1 Relay access denied", "waiting", 2),
+        ("answer", "451 4.3.0 Try again", "waiting", 2),
+        ("recipient_answer", "550 5.1.1 No such user", "refused", 0),
+        ("answer", "552 5.3.4 Too big", "refused", 0),
+        ("answer", None, "unsure", 2),
+    ],
+)
+async def test_only_what_surely_has_not_left_is_tried_again(office, inbox, stage, answer, state, count):
+    setattr(inbox, stage, answer)
+    send(office)
+    assert states(office) == [state] * 2
+    setattr(inbox, stage, "250 OK")
+    assert send(office, after_s=60, pause_s=RETRY_AFTER_S) == []
+    send(office, after_s=RETRY_AFTER_S, pause_s=RETRY_AFTER_S)
+    assert len(inbox) == count
+
+
+async def test_after_a_week_of_deferrals_the_clerk_corrects_the_address(office, inbox):
+    inbox.recipient_answer = "450 4.1.2 Domain not found"
+    send(office)
+    send(office, after_s=8 * DAY_S)
+    assert states(office) == ["refused"] * 2
+    inbox.recipient_answer = "250 OK"
+    move_address(office, "tom", "tom@example.net")
+    send(office, "invoice-4")
+    assert [each["To"] for each in inbox] == ["tom@example.net"]
+
+
+async def test_a_wrong_password_and_a_lost_pdf_lose_nothing(office, inbox, sample):
+    user = office.town.settings.mail.user
+    set_mail(office, user="")
+    with pytest.raises(NoMailServer):
+        send(office)
+    assert states(office) == ["waiting"] * 2
+    set_mail(office, user=user)
+    (office.folder / sample.month / "ann-1.pdf").unlink()
+    send(office)
+    assert states(office) == ["waiting", "sent"]
+
+
+async def test_two_senders_do_not_send_at_once(office, inbox):
+    with closing(PostRoom(office.town, office.records, NOW_S).send()) as first:
+        next(first)
+        with pytest.raises(MailBusy):
+            send(office)
+    send(office)
+    assert len(inbox) == 2
+
+
+SENDER = """
+import sys, msgspec, pathlib
+from market.office.mailing import PostRoom
+from market.town.folder import Town
+from market.town.settings import MailSettings
+town = Town(pathlib.Path(sys.argv[1]))
+mail = msgspec.json.decode(sys.argv[2], type=MailSettings)
+town.settings = msgspec.structs.replace(town.settings, mail=mail)
+sys.stdin.read()
+list(PostRoom(town, town.records(), 1).send())
+"""
+
+
+@pytest.mark.long
+async def test_a_sender_that_is_killed_during_the_handover_sends_nothing_twice(office, inbox):
+    words = [sys.executable, "-c", SENDER, office.town.path, msgspec.json.encode(office.town.settings.mail)]
+    with subprocess.Popen(words, stdin=subprocess.PIPE) as sender:
+
+        def keep_and_kill(message):
+            list.append(inbox, message)
+            os.kill(sender.pid, signal.SIGKILL)
+
+        inbox.append = keep_and_kill
+        sender.communicate()
+    del inbox.append
+    send(office)
+    assert (sender.returncode, states(office), len(inbox)) == (-signal.SIGKILL, ["unsure", "sent"], 2)
+
+
+async def test_after_a_restore_what_waited_may_have_left(office, inbox):
+    write_gap(office.folder, Gap(held_since_s=NOW_S))
+    with pytest.raises(BillingError, match="held since the restore"):
+        send(office)
+    lost_invoices.resume(office.town, 5)
+    assert (send(office), states(office), inbox) == ([], ["unsure"] * 2, [])
+
+
+@pytest.mark.parametrize(
+    ("paid_cents", "after_days", "state"), [(0, 0, "sent"), (100, 0, "outdated"), (0, 15, "outdated")]
+)
+async def test_a_reminder_is_sent_while_it_is_true(office, inbox, paid_cents, after_days, state):
+    set_mail(office, invoices_from=date(2026, 4, 1))
+    await write_reminders(office.desk(date(2026, 4, 1)), anyway=True)
+    await office.book(transfer(paid_cents, "Invoice 4", iban=ACCOUNTS["tom"]))
+    assert [(each.document, each.state) for each in send(office, after_s=after_days * DAY_S)] == [
+        ("reminder-1", state)
+    ]
+    pdfs = [part.get_content() for each in inbox for part in each.iter_attachments()]
+    assert pdfs == [pdf_of(office.folder, 1).read_bytes()] * (state == "sent")
+
+
+async def test_the_service_warns_of_a_refusing_server_and_sends_once_it_is_mended(office, inbox):
+    town, user, reports = office.town, office.town.settings.mail.user, asyncio.Queue()
+
+    class Watched(Supervisor):
+        def report(self, check):
+            reports.put_nowait(check.state)
+            return super().report(check)
+
+    set_mail(office, user="")
+    clock = SimpleNamespace(seconds=lambda: NOW_S)
+    market = SimpleNamespace(town=town, records=office.records, settings=town.settings, clock=clock)
+    async with running(keep_mailing(market, Watched())):
+        assert await reports.get() == "warning"
+        set_mail(office, user=user)
+        while await reports.get() != "ok":
+            pass
+    assert (states(office), len(inbox)) == (["sent"] * 2, 2)

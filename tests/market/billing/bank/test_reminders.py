@@ -1,0 +1,114 @@
+"""Reminders; `office.py` has the table of amounts, which are due on 18 March."""
+
+from datetime import date
+
+import pytest
+from msgspec.structs import replace
+
+from market.billing.bank.files import write_bank_files
+from market.billing.bank.items import Receivables
+from market.billing.bills.key import BillingError
+from market.billing.customers import Language
+from market.billing.letters.reminders import due_reminders, pdf_of, read_reminders
+from market.office.customers import customers_of
+from market.office.reminders import preview_reminders, write_reminders
+from tests.market.billing.bank.office import ACCOUNTS, CUSTOMERS, collected, issue, returned
+from tests.market.billing.bank.statements import transfer
+from tests.market.billing.papers import read_pdf
+
+APRIL_1 = date(2026, 4, 1)
+TOM = {"iban": ACCOUNTS["tom"]}
+
+
+def due(office, today=APRIL_1, **more):
+    run = preview_reminders(office.town, office.records, today, **more)
+    return {each.home: each.hindrance or each.cents for each in (*run.reminders, *run.held)}
+
+
+def printed(office, number):
+    return read_pdf(pdf_of(office.folder, number).read_bytes())
+
+
+async def test_only_what_the_customer_is_late_with_is_reminded(office):
+    await office.book(day="2026-03-31")
+    assert due(office, date(2026, 3, 25)) == {}
+    assert due(office) == {"tom": 5_200}  # the others' debits are with the bank
+    await office.book(collected(), returned(), transfer(1_200, "Invoice 4", **TOM), day="2026-03-31")
+    assert due(office) == {"ann": 2_600, "tom": 4_000}
+    await office.desk(APRIL_1).order([1], is_debit=True, anyway=False, write=True)
+    assert due(office) == {"tom": 4_000}
+    with pytest.raises(BillingError, match="bob: is no home that owes"):
+        await write_reminders(office.desk(APRIL_1), ["tom", "bob"])
+    assert read_reminders(office.folder) == []
+
+
+@pytest.mark.parametrize(("credit_cents", "expected"), [(200, {"tom": 5_000}), (5_200, {}), (6_000, {})])
+async def test_a_credit_on_the_account_is_deducted(office, sample, credit_cents, expected):
+    issue(office.folder, sample, 6, "tom", -credit_cents, 0)
+    await office.book(day="2026-03-31")
+    assert due(office) == expected
+
+
+async def test_a_debit_that_waits_for_its_bank_file_is_not_the_customers_delay(office, sample):
+    issue(office.folder, sample, 6, "bob", 900, 0)
+    customers = office_customers(office, bob=replace(CUSTOMERS["bob"], mandate=None))
+    await write_bank_files(office.folder, office.client, today=date(2026, 3, 5), customers=customers)
+    await office.book(day="2026-03-31")
+    assert (office.item(6).state, due(office)) == ("open", {"tom": 5_200})
+
+
+def office_customers(office, **changed):
+    office.records.put_households((), customers=changed)
+    return customers_of(office.town, office.records)
+
+
+async def test_nobody_is_reminded_who_may_have_paid(office):
+    assert (due(office), due(office, anyway=True)) == ({"tom": "statements"}, {"tom": 5_200})
+    await office.book(day="2026-03-20")
+    assert due(office) == {"tom": "statements"}
+    await office.book(name="after a gap", opening=77, day="2026-03-31")
+    assert due(office) == {"tom": "statements"}
+    await office.book(transfer(5_200, "Thanks", **TOM), day="2026-03-31")
+    assert due(office, anyway=True) == {"tom": "in-doubt"}
+
+
+async def test_a_payment_that_only_the_ledger_knows_stops_the_reminder(office):
+    await office.book(day="2026-03-31")
+    await office.bill_received()
+    assert (await write_reminders(office.desk(APRIL_1))).reminders == []
+
+
+async def test_the_next_reminder_waits_until_a_week_after_the_deadline(office):
+    await office.book(day="2026-03-31")
+    [first] = (await write_reminders(office.desk(APRIL_1))).reminders
+    assert (first.number, first.level, first.pay_by) == (1, 1, date(2026, 4, 15))
+    await office.book(name="S-2", day="2026-04-21")
+    for day in (APRIL_1, date(2026, 4, 22)):
+        run = await write_reminders(office.desk(day), anyway=True)
+        assert (run.reminders, [each.hindrance for each in run.held]) == ([], ["reminded"])
+    [second] = (await write_reminders(office.desk(date(2026, 4, 23)))).reminders
+    assert (second.number, second.level, second.cents) == (2, 2, 5_200)
+    assert "Payment reminder no. 2" in printed(office, 2)
+
+
+async def test_a_transfer_as_the_reminder_words_it_settles_its_invoices(office, sample):
+    issue(office.folder, sample, 6, "tom", 1_000, 0)
+    issue(office.folder, sample, 7, "tom", -200, 0)
+    office_customers(office, tom=replace(CUSTOMERS["tom"], language=Language.GERMAN, address=("Neuweg 7",)))
+    await office.book(day="2026-03-31")
+    await write_reminders(office.desk(APRIL_1))
+    text = printed(office, 1)
+    assert "Tom Müller Neuweg 7 Zahlungserinnerung" in text
+    assert "60,00 EUR bis 15. April 2026" in text.replace("bis zum", "bis")
+    assert "AT48 3200 0000 1234 5864" in text
+    reference = text.partition("Verwendungszweck: ")[2].partition(" Zahlungen bis")[0]
+    await office.book(transfer(6_000, reference, day="2026-04-02"))
+    assert [office.item(number).open_cents for number in (4, 6, 7)] == [0, 0, 0]
+
+
+async def test_a_later_tenant_is_not_reminded_of_the_former_ones_debt(office):
+    await office.book(day="2026-03-31")
+    customers = office_customers(office)
+    homes = customers.homes | {"tom": replace(CUSTOMERS["tom"], name="New Tenant", since=APRIL_1)}
+    [found] = due_reminders(Receivables(office.folder), replace(customers, homes=homes), APRIL_1)
+    assert found.reminder.customer.name == "Tom Müller"

@@ -1,0 +1,78 @@
+"""The pages Reminders and E-mail and their commands, on a real ledger and a real SMTP server."""
+
+import json
+from contextlib import ExitStack
+from datetime import date
+
+import pytest
+from msgspec.structs import replace
+
+from market.portal.people.accounts import Role
+from tests.market.billing.bank.office import CUSTOMERS
+from tests.market.portal.conftest import hidden_fields
+from tests.market.portal.test_bank import COLLECTED, RETURNED, confirmed, open_office, run, signed_in, upload
+from tests.market.portal.test_notices import mail_server
+
+pytestmark = pytest.mark.long
+
+
+@pytest.fixture
+def office(tmp_path, monkeypatch):
+    """Ann's debit of 26 euros has come back."""
+    with ExitStack() as stack:
+        office = open_office(stack, tmp_path, monkeypatch)
+        ann = replace(CUSTOMERS["ann"], name="<i>Ann</i>", email="ann@example.org")
+        office.portal.records.put_households((), customers={"ann": ann})
+        office.staff = signed_in(office, Role.STAFF)
+        confirmed(office.staff, "statement", file=upload(COLLECTED, RETURNED))
+        office.inbox = stack.enter_context(mail_server(office.town, tmp_path, invoices_from=date(2024, 5, 1)))
+        yield office
+
+
+def test_a_clerk_reminds_and_sends_and_a_second_click_repeats_nothing(office):
+    staff = office.staff
+    assert "&lt;i&gt;Ann" in staff.get("/office/reminders").text
+    for count in (1, 0):
+        assert f"Reminders written: {count}" in staff.post("/office/reminders", data={"home": "ann"}).text
+    [written] = staff.get("/office/reminders.json").json["written"]
+    assert (written["cents"], written["invoices"]) == (2_600, [1])
+    assert staff.get("/office/reminders/1.pdf").data.startswith(b"%PDF")
+    assert staff.get("/office/reminders/2.pdf").status_code == 404
+    assert "Es wurde schon gemahnt" in staff.get("/office/reminders", headers={"Accept-Language": "de"}).text
+
+    for count in (2, 0):
+        page = staff.post("/office/mail")
+        assert f"E-mails sent: {count}" in page.text
+    assert "Send it by post." in page.text
+    again = hidden_fields(page) | {"kind": "invoice", "number": "1"}
+    assert staff.post("/office/mail", data=again).status_code == 422
+    assert [staff.post("/office/mail", data=again | {"again": 1}).status_code for _ in "12"] == [200, 409]
+    assert [each["Subject"][12:] for each in office.inbox] == ["Invoice 1", "Payment reminder", "Invoice 1"]
+
+    for browser, status in (
+        (signed_in(office, Role.AUDITOR), 403),
+        (signed_in(office, Role.HOME, "bob"), 404),
+    ):
+        for path in ("reminders.json", "reminders/1.pdf", "mail.json"):
+            assert browser.get(f"/office/{path}").status_code == status
+        assert browser.post("/office/mail").status_code == status
+
+
+def test_commands_preview_write_and_send(office):
+    assert "there is no mail server" in run(office, "mail", "--send").output
+    mail = office.town.settings.mail
+    with (office.town.path / "market.toml").open("a") as file:
+        file.write("[mail]\n")
+        for name in ("host", "port", "sender", "user", "password_file", "ca"):
+            file.write(f"{name} = {json.dumps(getattr(mail, name))}\n")
+        file.write("invoices_from = 2024-05-01\n")
+    assert "add --write" in run(office, "remind").output
+    assert json.loads(run(office, "remind", "--list", "--json").stdout) == []
+    assert json.loads(run(office, "remind", "--write", "--json").stdout)["reminders"][0]["cents"] == 2_600
+    assert "has had a reminder" in " ".join(run(office, "remind", "ann", "--write").output.split())
+    assert ("3 waiting" in run(office, "mail").output, office.inbox) == (True, [])
+    office.inbox.answer = "451 4.3.0 Try again"
+    assert run(office, "mail", "invoice-1", "--send").exit_code == 1
+    office.inbox.answer = "250 OK"
+    assert run(office, "mail", "invoice-1", "--send").exit_code == 0
+    assert (run(office, "mail", "invoice-1", "--send").exit_code, len(office.inbox)) == (2, 1)
