@@ -57,6 +57,7 @@ nav:
       - how-to/utility/invoice-contents.md
       - how-to/utility/bank-files.md
       - how-to/utility/bank.md
+      - how-to/utility/letters.md
       - how-to/utility/portal.md
       - how-to/utility/console.md
       - how-to/utility/monitoring.md

@@ -10,7 +10,7 @@ from market.billing.bank import posting
 from market.billing.bank.items import Receivables
 from market.billing.bills.key import BillingError
 from market.billing.invoicing.numbering import require_resumed, writing
-from market.billing.letters.reminders import DueReminder, Hindrance, Reminder, due_reminders, write_reminder
+from market.billing.letters.reminders import DueReminder, Hindrance, Reminder, due_reminders
 from market.office.bank import PATIENCE_S, BankDesk
 from market.office.customers import customers_of
 from market.town.folder import Town
@@ -69,6 +69,8 @@ def preview_reminders(
 
 async def write_reminders(desk: BankDesk, homes: Sequence[str] = (), *, anyway: bool = False) -> ReminderRun:
     """Write the reminders of some homes, or of all; raise `BillingError`, or `ClientError` before any is."""
+    from market.billing.letters.reminder_pdf import write_reminder  # loads slowly
+
     require_resumed(desk.folder)
     with writing(desk.folder, patience_s=PATIENCE_S):
         books = Receivables(desk.folder)

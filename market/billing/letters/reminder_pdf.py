@@ -1,11 +1,15 @@
-"""A reminder as a PDF, for an envelope with a window."""
+"""Store a reminder with its PDF, which fits an envelope with a window."""
 
 from datetime import UTC, datetime, time
+from pathlib import Path
 from typing import Final
 
 import msgspec
+from msgspec.structs import replace
 
-from market.billing.letters.reminders import Reminder
+from chaincode.api.records import encode
+from identity import files
+from market.billing.letters.reminders import Reminder, pdf_of, reminder_numbers
 from market.billing.letters.texts import reminder_title
 from market.billing.pdf.fonts import printable
 from market.billing.pdf.invoice_pdf import NEIGHBOURS
@@ -14,6 +18,16 @@ from market.billing.pdf.paper import PALE, PdfDocument
 from market.billing.wording import Wording
 
 WIDTHS: Final = (60, 40, 40, 30)
+
+
+def write_reminder(folder: Path, draft: Reminder) -> Reminder:
+    """Store a reminder under the next number, its JSON last. The caller holds `writing(folder)`."""
+    reminder = replace(draft, number=max(reminder_numbers(folder), default=0) + 1)
+    pdf = pdf_of(folder, reminder.number)
+    files.replace(pdf, draw_reminder(reminder), mode=files.PRIVATE)
+    files.replace(pdf.with_suffix(".json"), encode(reminder), mode=files.PRIVATE)
+    files.sync_folder(pdf.parent)
+    return reminder
 
 
 def draw_reminder(reminder: Reminder) -> bytes:

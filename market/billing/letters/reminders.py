@@ -11,11 +11,9 @@ from pathlib import Path
 from typing import Final
 
 import msgspec
-from msgspec.structs import replace
 
 from chaincode.api import Record
-from chaincode.api.records import MalformedRecord, decode, encode
-from identity import files
+from chaincode.api.records import MalformedRecord, decode
 from market.billing.bank.items import OpenItem, Receivables, State
 from market.billing.bank.planning import read_invoices
 from market.billing.bank.rules import banking_day
@@ -194,15 +192,3 @@ def read_reminders(folder: Path) -> list[Reminder]:
 def pdf_of(folder: Path, number: int) -> Path:
     """Return the path of a reminder's PDF."""
     return folder / REMINDERS / f"{number}.pdf"
-
-
-def write_reminder(folder: Path, draft: Reminder) -> Reminder:
-    """Store a reminder under the next number, its JSON last. The caller holds `writing(folder)`."""
-    from market.billing.letters.reminder_pdf import draw_reminder  # loads slowly
-
-    reminder = replace(draft, number=max(reminder_numbers(folder), default=0) + 1)
-    pdf = pdf_of(folder, reminder.number)
-    files.replace(pdf, draw_reminder(reminder), mode=files.PRIVATE)
-    files.replace(pdf.with_suffix(".json"), encode(reminder), mode=files.PRIVATE)
-    files.sync_folder(pdf.parent)
-    return reminder
