@@ -55,6 +55,8 @@ class Market:
     reader : runs the utility's queries that each slot repeats; a replay keeps their answers
     lacks_days : whether one of the coming days could not be opened
     spot_asked : when the source of spot prices was last asked without success, and the reason
+    late_asked_s : when it was last asked for the days that have got a substitute
+    tariff_seen : the day on which the tariff file was last looked at, and its time of change
     """
 
     def __init__(
@@ -82,6 +84,8 @@ class Market:
         self.invoicing: Invoicing | None = None
         self.lacks_days = False
         self.spot_asked = 0.0, ""
+        self.late_asked_s = 0.0
+        self.tariff_seen = date.min, 0
         self.tariff = town.tariff()
         self.utility: Final = endpoint.client(town.member("utility"))
         self.reader: LedgerClient = self.utility

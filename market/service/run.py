@@ -8,7 +8,7 @@ from market.office.bank import catch_up
 from market.service.duties.grid_limits import check_limits
 from market.service.duties.monthly_invoices import write_held_back, write_invoices
 from market.service.duties.morning import run_morning
-from market.service.duties.opening import gather, open_days, prepare
+from market.service.duties.opening import gather, keep_up, open_days, prepare
 from market.service.duties.sessions import agree_on_day
 from market.service.duties.slots import live_slot
 from market.service.duties.spot_prices import PricesAwaited, await_prices, set_prices
@@ -96,6 +96,7 @@ async def _perform(market: Market, event: Event, *, until_s: int) -> str:
     while market.clock.seconds() <= event.latest_s:
         try:
             await _await_ledger(market, event)
+            await keep_up(market)
             await gather(market, market.day(event.subject_s))
             result = result_of(await DUTIES[event.duty](market, event))
         except PricesAwaited as awaited:

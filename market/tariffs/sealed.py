@@ -46,7 +46,7 @@ def seal(tariff: Tariff, first: date, days: int = 1) -> str:
         if known is not None and tariff.follows_spot(day) and (prices := known.of_day(day)) is not None:
             spot[day] = prices.tolist()
     if tariff.spot is not None:
-        tariff = replace(tariff, spot=replace(tariff.spot, prices=WITHHELD, token_file=""))
+        tariff = replace(tariff, spot=tariff.spot.with_source(WITHHELD))
     tree = _with_values(msgspec.to_builtins(_Sealed(tariff, spot)))
     return json.dumps(tree, sort_keys=True, separators=(",", ":"))
 

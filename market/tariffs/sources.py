@@ -55,10 +55,17 @@ class LoadedPrices(NamedTuple):
 
 
 class PriceSource:
-    """The `SpotPrices` that a tariff file names; `folder` is where that file lies. It reads a day once."""
+    """The `SpotPrices` that a tariff file names; `folder` is where that file lies. It reads a day once.
+
+    Attributes
+    ----------
+    second : the source that is asked for a day that this one lacks, if the tariff names one
+    """
 
     def __init__(self, spot: Spot, folder: Path, *, zone: tzinfo, currency: str) -> None:
-        self._spot, self._folder, self._zone = spot, folder, zone
+        self._spot, *others = spot.sources()
+        self._folder, self._zone = folder, zone
+        self.second = PriceSource(others[0], folder, zone=zone, currency=currency) if others else None
         self._wanted, self._series = Wanted(zone, currency, spot.sequence), PriceSeries()
 
     @property
@@ -67,10 +74,33 @@ class PriceSource:
         spot = self._spot
         return str(urlsplit(spot.prices).hostname if spot.is_url else self._folder / spot.prices)
 
+    @property
+    def is_url(self) -> bool:
+        """Whether the prices are downloaded."""
+        return self._spot.is_url
+
     def of_day(self, day: date) -> Ints:
-        """Return the price of each quarter hour of a local day, (Q,); raise `NoPrice` unless it has all."""
+        """Return the price of each quarter hour of a local day, (Q,), all from one source; or `NoPrice`."""
+        if self.second is not None and self.second.has_read(day):
+            return self.second.of_day(day)
+        try:
+            return self._own(day)
+        except NoPrice as error:
+            if self.second is None:
+                raise
+            try:
+                return self.second.of_day(day)
+            except NoPrice as other:
+                cause = str(other).partition(": ")[2]
+                raise NoPrice(f"{error}; second source: {cause}") from other
+
+    def has_read(self, day: date) -> bool:
+        """Tell whether this source itself has given all prices of a day."""
+        return all(at_s in self._series for at_s in quarters_of(day, self._zone))
+
+    def _own(self, day: date) -> Ints:
         quarters = quarters_of(day, self._zone)
-        if not all(at_s in self._series for at_s in quarters):
+        if not self.has_read(day):
             read = self._download(day) if self._spot.is_url else partial(self._read_files, quarters)
             found = read(self._wanted)
             if not all(at_s in found.series for at_s in quarters):

@@ -9,7 +9,7 @@ from urllib.parse import urlsplit
 
 import msgspec
 import numpy as np
-from msgspec import Meta
+from msgspec import UNSET, Meta, UnsetType
 
 from market.local_time import Ints, day_start_s
 from market.tariffs.charges import CENT_PER_KWH, HIGHEST_CENTS, whole_units
@@ -22,6 +22,8 @@ LATEST_WAIT: Final = "22:00"
 """Latest allowed `wait_until`: the session needs time before the day begins."""
 
 PLACEHOLDERS: Final = ("{start}", "{end}", "{start_ms}", "{end_ms}", "{day}", "{token}")
+
+_Place = Annotated[str, Meta(min_length=1, max_length=2_000, description="a file, a folder or a URL")]
 
 
 class IfMissing(StrEnum):
@@ -37,7 +39,8 @@ class Spot(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True
     Fields
     ------
     prices : a file or a folder, relative to the tariff file, or a URL
-    token_file : holds the text for `{token}` in the URL
+    second_prices : the same, for days that `prices` lacks; left out if unset, for earlier releases' sake
+    token_file : holds the text for `{token}` in the URLs
     sequence : which auction to take of an ENTSO-E file that has several
     hourly : whether each hour has the mean of its quarter hours
     wait_until : how long a market waits for tomorrow's prices, by the tariff's clock
@@ -45,7 +48,8 @@ class Spot(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True
     fallback_cents_per_kwh : the spot price of such a day, where no previous day takes its place
     """
 
-    prices: Annotated[str, Meta(min_length=1, max_length=2_000, description="a file, a folder or a URL")]
+    prices: _Place
+    second_prices: _Place | UnsetType = UNSET
     fallback_cents_per_kwh: Decimal
     if_missing: IfMissing = IfMissing.PREVIOUS_DAY
     wait_until: Annotated[
@@ -60,10 +64,21 @@ class Spot(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True
         whole_units("fallback_cents_per_kwh", fallback, per_unit=CENT_PER_KWH, highest=HIGHEST_CENTS)
         if self.wait_until > LATEST_WAIT:
             raise WrongField("wait_until", f"leaves no time for the session; write {LATEST_WAIT} or earlier")
-        if self.is_url:
-            _check_url(self.prices)
-        if ("{token}" in self.prices) != bool(self.token_file):
+        places = {"prices": self.prices, "second_prices": self.second_prices or ""}
+        for field, place in places.items():
+            if "://" in place:
+                _check_url(field, place)
+        if any("{token}" in place for place in places.values()) != bool(self.token_file):
             raise WrongField("token_file", "belongs to {token} in the URL of prices; give both or neither")
+
+    def sources(self) -> list["Spot"]:
+        """Return a copy for each source, with that alone, in the order in which they are asked."""
+        return [self.with_source(place) for place in (self.prices, self.second_prices) if place]
+
+    def with_source(self, place: str) -> "Spot":
+        """Return a copy with this source alone."""
+        token_file = self.token_file if "{token}" in place else ""
+        return msgspec.structs.replace(self, prices=place, second_prices=UNSET, token_file=token_file)
 
     @property
     def is_url(self) -> bool:
@@ -121,18 +136,18 @@ def is_loopback(url: str) -> bool:
         return False
 
 
-def _check_url(url: str) -> None:
+def _check_url(field: str, url: str) -> None:
     plain = url
     for name in PLACEHOLDERS:
         plain = plain.replace(name, "0")
     if "{" in plain or "}" in plain:
-        raise WrongField("prices", f"has an unknown placeholder; write {', '.join(PLACEHOLDERS)}")
+        raise WrongField(field, f"has an unknown placeholder; write {', '.join(PLACEHOLDERS)}")
     try:
         parts = urlsplit(plain)
         is_whole = bool(parts.hostname) and parts.port != 0 and "@" not in parts.netloc
     except ValueError:
         is_whole = False
     if not is_whole or not all("!" <= letter <= "~" for letter in plain):
-        raise WrongField("prices", "is no URL; write such as https://example.org/prices, without spaces")
+        raise WrongField(field, "is no URL; write such as https://example.org/prices, without spaces")
     if parts.scheme != "https" and not (parts.scheme == "http" and is_loopback(plain)):
-        raise WrongField("prices", "could be changed on its way; write https://, or http:// for this machine")
+        raise WrongField(field, "could be changed on its way; write https://, or http:// for this machine")

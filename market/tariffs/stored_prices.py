@@ -3,6 +3,7 @@
 DAY.provisional.csv   the fallback price, with which the day was opened
 DAY.pending.csv       prices on their way to the ledger; a stop in between loses nothing
 DAY.csv               the final prices, and where they came from
+DAY.late.csv          the exchange's prices, which came after a substitute was final; for invoices alone
 """
 
 import csv
@@ -32,6 +33,7 @@ class Stage(StrEnum):
     PROVISIONAL = ".provisional.csv"
     PENDING = ".pending.csv"
     FINAL = ".csv"
+    LATE = ".late.csv"
 
 
 class Origin(StrEnum):
@@ -86,6 +88,11 @@ class StoredPrices:
     def waiting_days(self) -> list[date]:
         """Return the days whose prices are not final, in order."""
         return self.days(Stage.PROVISIONAL)
+
+    def substituted_days(self, since: date) -> list[date]:
+        """Return the days from `since` on whose final prices are a substitute, and that lack late ones."""
+        days = sorted({day for day in self.days(Stage.FINAL) if day >= since} - set(self.days(Stage.LATE)))
+        return [day for day in days if (found := self.read(day)) and found.origin is not Origin.EXCHANGE]
 
     def days(self, stage: Stage) -> list[date]:
         """Return the days that have prices at a stage, in order; other files are left alone."""

@@ -83,12 +83,14 @@ class DaySettings(_Section, frozen=True, kw_only=True):
     invoices_on : on this day of the month, the month before gets its invoices
     bill_closed_days_from : days that the ledger never opened are invoiced by the tariff from this one on;
         None: from the market's first day
+    correct_spot_prices : whether invoices bill a day with substitute spot prices by its own, once they come
     """
 
     session: ClockTime = "12:00"
     bills: ClockTime = "08:00"
     invoices_on: Annotated[int, Meta(ge=2, le=28)] = 5
     bill_closed_days_from: date | None = None
+    correct_spot_prices: bool = False
 
 
 class TradingSettings(_Section, frozen=True, kw_only=True):
@@ -251,6 +253,7 @@ address = "$address"    # where homes and commands reach the ledger, which runs 
 session = "12:00"             # homes plan tomorrow together
 bills = "08:00"               # yesterday is shared among neighbours and billed
 invoices_on = 5               # day of the month on which the last month's invoices are written
+correct_spot_prices = true    # spot prices that come too late for a day's bills still count on the invoice
 # bill_closed_days_from = 2026-01-01  # invoice days before the first start, too, by the tariff
 
 [trading]

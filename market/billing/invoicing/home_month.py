@@ -10,6 +10,7 @@ from datetime import date
 from fractions import Fraction
 
 import numpy as np
+from msgspec import UNSET, UnsetType
 from numpy.typing import NDArray
 
 from chaincode.api import Record
@@ -36,6 +37,7 @@ class Reconciliation(Record, frozen=True, kw_only=True, omit_defaults=True):
     on_trades_nano : charges on traded energy from neighbours, such as for the grid, that the bills lack
     by_tariff_nano : the energy of days that the ledger cannot bill, at the tariff
     returned_nano : takes back what the ledger has moved for such days, and for days that are not the home's
+    late_prices_nano : what spot prices add that came after the ledger had billed by a substitute
     fixed_nano : fixed and peak charges
     vat_nano : on all charges
     income_vat_nano : the VAT that the home owes on its supplies, and is paid (negative)
@@ -48,6 +50,7 @@ class Reconciliation(Record, frozen=True, kw_only=True, omit_defaults=True):
     on_trades_nano: int
     by_tariff_nano: int = 0
     returned_nano: int = 0
+    late_prices_nano: int = 0
     fixed_nano: int
     vat_nano: int
     income_vat_nano: int = 0
@@ -66,6 +69,7 @@ class DayFigures(Record, frozen=True, kw_only=True):
     ------
     by_tariff_nano : what the day costs if it is billed by the tariff, off the ledger and without sharing
     estimated : whether its readings are the utility's estimate
+    late_prices_nano : what the invoice adds because the day's spot prices came late; unset on other days
     """
 
     day: date
@@ -78,6 +82,7 @@ class DayFigures(Record, frozen=True, kw_only=True):
     rebate_nano: int = 0
     by_tariff_nano: int | None = None
     estimated: bool = False
+    late_prices_nano: int | UnsetType = UNSET
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -247,6 +252,7 @@ def reconcile(
     on_trades_nano: int,
     by_tariff_nano: int = 0,
     returned_nano: int = 0,
+    late_prices_nano: int = 0,
 ) -> Reconciliation:
     """Return the reconciliation of these amounts with an invoice's total; the remainder is rounding."""
     net_nano = sum(line.amount_nano for line in invoice.charges)
@@ -254,7 +260,7 @@ def reconcile(
     vat_nano = round(Fraction(invoice.vat_percent) * net_nano / 100)
     services_nano = sum(line.amount_nano for line in invoice.income if line.part == SERVICES)
     known_nano = trades_nano + bills_nano + services_nano + on_trades_nano + fixed_nano + vat_nano
-    known_nano += by_tariff_nano + returned_nano
+    known_nano += by_tariff_nano + returned_nano + late_prices_nano
     return Reconciliation(
         trades_nano=trades_nano,
         bills_nano=bills_nano,
@@ -262,6 +268,7 @@ def reconcile(
         on_trades_nano=on_trades_nano,
         by_tariff_nano=by_tariff_nano,
         returned_nano=returned_nano,
+        late_prices_nano=late_prices_nano,
         fixed_nano=fixed_nano,
         vat_nano=vat_nano,
         rounding_nano=invoice.total_cents * NANO_PER_CENT - known_nano,

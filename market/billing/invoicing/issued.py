@@ -93,6 +93,11 @@ class IssuedInvoice(Record, frozen=True, kw_only=True):
         return [each.day for each in self.days if each.by_tariff_nano is not None]
 
     @property
+    def late_price_days(self) -> list[date]:
+        """The days that it bills by spot prices which came after the ledger's bills."""
+        return [each.day for each in self.days if each.late_prices_nano is not msgspec.UNSET]
+
+    @property
     def month(self) -> str:
         """The invoiced month, such as 2026-03."""
         return f"{self.first:%Y-%m}"
@@ -119,5 +124,6 @@ class IssuedInvoice(Record, frozen=True, kw_only=True):
         for after in self.days:
             earlier = before.get(after.day, after)
             alike = msgspec.structs.replace(earlier, rebate_nano=after.rebate_nano, estimated=after.estimated)
+            alike = msgspec.structs.replace(alike, late_prices_nano=after.late_prices_nano)
             if alike != after:  # older invoices state neither
                 yield earlier, after

@@ -10,6 +10,7 @@ from market.billing.bills.billed import BilledPeriod
 from market.billing.customers import Customer
 from market.billing.invoicing.corrections import InvoicedMonth
 from market.billing.invoicing.home_month import HomeMonth, bill_month
+from market.billing.invoicing.late_prices import with_late_prices
 from market.billing.invoicing.off_ledger_days import TariffDay, is_withdrawn, no_days, with_other_days
 from market.local_time import local_time
 from market.tariffs.tariff import Tariff
@@ -34,6 +35,7 @@ class Month:
     left_out : days that are billed only if an earlier invoice already has them
     due : days that the ledger is about to bill again
     organisation : that of the homes; needed with `by_tariff`
+    on_ledger : `tariff` with the substitutes by which the ledger has billed, if spot prices have come late
     """
 
     first: date
@@ -44,6 +46,7 @@ class Month:
     left_out: Container[date] = ()
     due: Container[date] = ()
     organisation: str = ""
+    on_ledger: Tariff | None = None
 
     def day(self, at_s: int) -> date:
         """Return the local day of a time."""
@@ -93,7 +96,8 @@ def bill_home(
     if obstacles := [*_gaps(month, lacking), *_faults(month, own, by_tariff, outside)]:
         return obstacles
     if own:
-        found = bill_month(month.tariff, own)
+        found = bill_month(month.on_ledger or month.tariff, own)
+        found = with_late_prices(month.tariff, month.on_ledger, found, own) if month.on_ledger else found
     elif by_tariff:
         found = no_days(month.tariff, f"{month.organisation}.{home}", by_tariff[0].slots.step)
     elif outside:

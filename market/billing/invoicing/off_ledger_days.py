@@ -117,6 +117,7 @@ def with_other_days(
             on_trades_nano=month.reconciliation.on_trades_nano,
             by_tariff_nano=sum(int(each.sum()) for each in costs_nano),
             returned_nano=kept_nano - trades_nano - bills_nano,
+            late_prices_nano=month.reconciliation.late_prices_nano,
         ),
         days=tuple(sorted(days, key=lambda each: each.day)),
         open_nano=month.open_nano + sum(each.bill.due_nano for each in outside),

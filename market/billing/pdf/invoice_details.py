@@ -23,6 +23,7 @@ RECONCILED: Final = {
     "on_trades_nano": later("Charges on traded energy"),
     "by_tariff_nano": later("Days billed by the tariff, off the ledger"),
     "returned_nano": later("Ledger amounts returned"),
+    "late_prices_nano": later("Exchange prices that came late"),
     "fixed_nano": later("Fixed charges"),
     "vat_nano": later("VAT"),
     "income_vat_nano": later("VAT on your supplies"),

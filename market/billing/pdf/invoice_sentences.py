@@ -87,6 +87,8 @@ def day_sentences(issued: IssuedInvoice, words: Wording) -> Iterator[str]:
         )
     if days := words.days(issued.tariff_days):
         yield words.say("Billed by the tariff alone, without sharing: %(days)s.", days=days)
+    if days := words.days(issued.late_price_days):
+        yield words.say("Billed by the exchange's prices, which came late: %(days)s.", days=days)
     if days := words.days(issued.left_out):
         yield words.say("This invoice leaves out these days: %(days)s.", days=days)
 

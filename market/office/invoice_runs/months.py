@@ -16,15 +16,14 @@ from market.billing.bank.collection import read_accounts
 from market.billing.bills.archive import WithArchive
 from market.billing.bills.billed import read_billed, read_trades_of
 from market.billing.bills.services import read_served
-from market.billing.invoicing.months import DAY, Month, days_of, months_later
+from market.billing.invoicing.months import Month, days_of, months_later
 from market.billing.invoicing.off_ledger_days import TariffDay
 from market.endpoint import LedgerClient
 from market.local_time import Ints
 from market.tariffs.errors import NoPrice
-from market.tariffs.sources import PriceSource
-from market.tariffs.spot import QUARTER_S, block_means
-from market.tariffs.stored_prices import DayPrices, Origin, StoredPrices
+from market.tariffs.stored_prices import DayPrices, Stage, StoredPrices
 from market.tariffs.tariff import Tariff
+from market.town.exchange_prices import ask_exchange, ask_late, days_to_correct
 from market.town.folder import Town
 from market.town.readings.day_readings import readings_of
 from market.town.records import Records
@@ -62,14 +61,29 @@ class Office:
 
 @dataclass(frozen=True, slots=True)
 class MorePrices:
-    """The stored `SpotPrices`, plus those that were `fetched` for days that were never opened."""
+    """The stored `SpotPrices`, and those that a run has asked for.
+
+    Attributes
+    ----------
+    fetched : of days that have no final prices, because the service was away
+    late : of days whose final prices are a substitute; stored or new
+    """
 
     kept: StoredPrices
     fetched: dict[date, DayPrices] = field(default_factory=dict)
+    late: dict[date, DayPrices] = field(default_factory=dict)
 
     def of_day(self, day: date, /) -> Ints | None:
         """Return a day's spot prices, nano per Wh, fetched or stored; None if it has none."""
-        return self.fetched[day].nano_per_wh if day in self.fetched else self.kept.of_day(day)
+        found = self.late.get(day) or self.fetched.get(day)
+        return self.kept.of_day(day) if found is None else found.nano_per_wh
+
+    def store(self) -> None:
+        """Store the prices that are new."""
+        for day, prices in self.fetched.items():
+            self.kept.finish(day, prices)
+        for day in self.late.keys() - self.kept.days(Stage.LATE):
+            self.kept.write(day, Stage.LATE, self.late[day])
 
     expected = of_day
 
@@ -138,8 +152,18 @@ async def read_month(
         for home, found in (await _tariff_days(office, day, unbilled, periods[day])).items():
             by_tariff[home][day] = found
     due = {calendar.day(start_s) for start_s in records.due_days()}
-    month = Month(first, tariff, billed, by_tariff, reasons, left_out, due, town.settings.organisation)
+    prices.late.update(late := await asyncio.to_thread(_late_prices, office, first))
+    on_ledger = tariff.with_spot(town.spot_prices) if late else None
+    organisation = town.settings.organisation
+    month = Month(first, tariff, billed, by_tariff, reasons, left_out, due, organisation, on_ledger)
     return TownMonth(month, never_opened)
+
+
+def _late_prices(office: Office, first: date) -> dict[date, DayPrices]:
+    """Return the prices that have come for a month's days with a substitute: stored, or asked for now."""
+    town, days = office.town, days_of(first)
+    stored = {day: found for day in days if (found := town.spot_prices.read(day, Stage.LATE))}
+    return stored | ask_late(town, [day for day in days_to_correct(town, office.today) if day in days])
 
 
 def _tariff_of(town: Town, first: date) -> Tariff:
@@ -167,14 +191,8 @@ def _ref(town: Town, day: date) -> PeriodRef:
 def _require_prices(town: Town, tariff: Tariff, day: date, prices: MorePrices) -> None:
     """Fetch a day's spot prices if it needs any; raise `NoPrice` without them, or without a tariff."""
     tariff.calendar(town.settings.slots_of(day))
-    if tariff.spot is None or not tariff.follows_spot(day) or prices.of_day(day) is not None:
-        return
-    spot = town.tariff(before=day + DAY).spot or tariff.spot
-    if stated := town.stated_tariff().spot:  # the source may have moved since
-        spot = replace(spot, prices=stated.prices, token_file=stated.token_file, sequence=stated.sequence)
-    folder = (town.path / town.settings.tariff).parent
-    found = PriceSource(spot, folder, zone=town.settings.zone, currency=tariff.currency).of_day(day)
-    prices.fetched[day] = DayPrices(block_means(found, town.settings.slot_s // QUARTER_S), Origin.EXCHANGE)
+    if tariff.follows_spot(day) and prices.kept.read(day) is None:  # provisional ones are not the day's
+        prices.fetched[day] = ask_exchange(town, day)
 
 
 async def _tariff_days(

@@ -1,4 +1,4 @@
-"""Compute the invoices and corrections that a run would write; nothing here stores anything."""
+"""Compute the invoices and corrections that a run would write; it stores no invoice and no price."""
 
 import asyncio
 from collections.abc import Callable, Iterator, Sequence
@@ -28,6 +28,7 @@ from market.office.invoice_runs.report import (
     RunReport,
     last_run,
 )
+from market.office.tariff_entry import follow_tariff_file
 from market.tariffs.tariff import Tariff
 from market.town.agenda import INCOMPLETE, Duty
 from market.town.folder import SETTINGS
@@ -57,6 +58,7 @@ async def make_plan(office: Office, customers: Customers, through: date, progres
     from market.billing.invoicing.documents import read_issued  # slow to import: PDF libraries
 
     town, folder, last = office.town, office.town.invoices, last_run(office.town)
+    await asyncio.to_thread(follow_tariff_file, town, office.today)  # the service may be away
     through = through if last is None else max(through, last.through)
     months, oldest = _months(through, last, customers), months_later(through, 1 - MONTHS)
     gap, issued = require_resumed(folder), await asyncio.to_thread(read_issued, folder, since=months[0])

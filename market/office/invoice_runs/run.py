@@ -27,7 +27,6 @@ from market.office.invoice_runs.report import (
     keep_run,
     last_change,
 )
-from market.tariffs.stored_prices import Stage
 from market.town.agenda import DONE, INCOMPLETE, Duty, DutyResult, Event
 from market.town.folder import Town
 from market.town.records import Records
@@ -81,8 +80,7 @@ async def write_run(
         earlier = await write_bank_files(folder, office.bank, today=office.today, customers=customers)
         # (2) Make all invoices, and say that the run has begun.
         plan = await make_plan(office, customers, through or _last_month(office), progress)
-        for day, prices in plan.prices.fetched.items():
-            town.spot_prices.write(day, Stage.FINAL, prices)
+        plan.prices.store()
         months = sorted({*plan.run.open_months, *(each.month for each in plan.run.invoices)})
         keep_run(town, replace(plan.run, is_finished=False, open_months=months))
         # (3) Write them in the order of their numbers, then the bank's files.

@@ -228,9 +228,7 @@ def _facts(portal: Portal, household: Household) -> MarketFacts:
         for day in (today + timedelta(days=more) for more in SPOT_DAYS):
             if (prices := portal.town.spot_prices.expected(day)) is not None:
                 spot[day] = prices.tolist()
-        tariff = replace(
-            tariff, spot=replace(tariff.spot, prices="portal", token_file="")
-        )  # a URL may be secret
+        tariff = replace(tariff, spot=tariff.spot.with_source("portal"))  # a URL may be secret
     return MarketFacts(
         organisation=settings.organisation,
         chain_id=settings.chain_id,

@@ -23,6 +23,7 @@ from market.data.curves.quality import Quality
 from market.holds.declarations import PrivateTrade
 from market.service.duties.opening import AHEAD, admit_late
 from market.service.duties.private_trades import trades_of_day
+from market.service.duties.spot_prices import PricesAwaited
 from market.service.market import Market
 from market.town.agenda import DONE, INCOMPLETE, DutyResult
 from market.town.periods import LATE_DAYS
@@ -48,7 +49,7 @@ async def bills_on_ledger(market: Market, day: date) -> dict[str, HomeBill]:
 
 
 async def bill_day(market: Market, day_start_s: int, private: Sequence[PrivateTrade]) -> DutyResult:
-    """Bill all homes that have complete readings for a day, or correct their bills."""
+    """Bill all homes that have complete readings for a day, or correct their bills; or `PricesAwaited`."""
     day = market.day(day_start_s)
     try:
         slots, period = market.slots_of(day), await market.period(day, to_bill=True)
@@ -66,6 +67,8 @@ async def bill_day(market: Market, day_start_s: int, private: Sequence[PrivateTr
         )
     if market.clock.seconds() + MARGIN_S > period.closes_s:
         return DutyResult(TOO_LATE, INCOMPLETE)
+    if period.provisional and day in market.town.spot_prices.waiting_days():
+        raise PricesAwaited("its spot prices are not set")  # a bill would make the fallback price final
     known, missing = await asyncio.to_thread(readings_of, market.town, market.records, day)
     warning = f"; no readings of {_some(['/'.join(each.meters) for each in missing])}" if missing else ""
     households, before = market.records.households(), await bills_on_ledger(market, day)

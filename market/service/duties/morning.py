@@ -17,6 +17,7 @@ from market.service.duties.bills import bill_day, bills_on_ledger
 from market.service.duties.erasure import erase_due
 from market.service.duties.grid_services import serve_grid
 from market.service.duties.private_trades import billed_otherwise, declared_trades
+from market.service.duties.spot_prices import PricesAwaited, fetch_late_prices, set_prices
 from market.service.market import Market
 from market.town.agenda import INCOMPLETE, DutyResult, Event
 from market.town.periods import LATE_DAYS
@@ -66,6 +67,12 @@ async def _import_meter_files(morning: Morning) -> list[DutyResult]:
 
 async def _erase_homes(morning: Morning) -> list[DutyResult]:
     notes = await asyncio.to_thread(erase_due, morning.market.town, morning.market.records, morning.today)
+    return list(map(DutyResult, notes))
+
+
+async def _set_spot_prices(morning: Morning) -> list[DutyResult]:
+    """Set the prices that a pause has left open, before any bill; and ask for those that were missing."""
+    notes = [*await set_prices(morning.market), *await fetch_late_prices(morning.market)]
     return list(map(DutyResult, notes))
 
 
@@ -148,6 +155,9 @@ async def _bill_due_days(morning: Morning) -> list[DutyResult]:
             market.records.make_due(start_s)
             note = f"the ledger refuses the bills: {refusal.code}; they are tried again tomorrow"
             result = DutyResult(note, INCOMPLETE)
+        except PricesAwaited as awaited:
+            market.records.make_due(start_s)
+            result = DutyResult(f"no bills: {awaited}; they are tried again tomorrow", INCOMPLETE)
         else:
             if start_s in due:
                 note_change(market.town, market.records, day)
@@ -169,6 +179,7 @@ async def _archive_closed_days(morning: Morning) -> list[DutyResult]:
 STEPS: Final[Sequence[Step]] = (
     _import_meter_files,
     _erase_homes,
+    _set_spot_prices,
     _estimate_savings,
     _mark_private_trades_due,
     _mark_missed_trades_due,

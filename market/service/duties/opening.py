@@ -1,6 +1,8 @@
 """Prepare the coming days on the ledger: register homes, and publish prices, sharing key and order books."""
 
+import asyncio
 from collections.abc import Awaitable, Iterator, Sequence
+from contextlib import suppress
 from datetime import date, timedelta
 from typing import Final
 
@@ -13,11 +15,13 @@ from chaincode.api.context import Mandate
 from chaincode.api.records import decode
 from chaincode.auction.matching import Pricing
 from chaincode.auction.messages import OpenMarket, SetTariff
+from chaincode.metering.errors import Archived
 from chaincode.registry import keys as registry_keys
 from chaincode.registry.errors import PartyBound
 from chaincode.registry.records import AgentKey, FormerHome, Home, HomeId, PageOfHomes
 from market.agents.household import Household
 from market.billing.bills.key import BillingError, make_period
+from market.office.tariff_entry import follow_tariff_file, note_opened, read_next
 from market.service.duties.settlement_mode import change_over, with_community_price
 from market.service.market import Market, in_turns, submit_once
 from market.tariffs.marketable import require_marketable, require_rules
@@ -84,27 +88,79 @@ async def open_days(market: Market) -> list[str]:
 
     Returns notes for the journal, such as a tariff change or the reason why a day stays closed.
     """
-    notes: list[str] = []
+    today, rules_version = _today(market), (await market.utility.describe()).rules_version
+    note_opened(market.town, await _last_opened(market), rules_version)
+    notes = await _follow_file(market)
     try:
         stated = await _stated_tariff(market)
     except TariffError as error:
-        stated = None
-        notes.append(f"the old tariff stays: {error}")
-    market.lacks_days, today = True, market.day(int(market.clock.seconds()))
+        noted = read_next(market.town)
+        stated = noted.waiting.tariff if noted and noted.waiting else None
+        stays = "the old tariff stays" if stated is None else f"the change to {stated.name} stays"
+        notes.append(f"{stays}: {error}")
+    market.lacks_days = True
     for day in (today + timedelta(days=ahead) for ahead in range(1, AHEAD + 1)):
         try:
             if await market.period(day) is None:
+                note_opened(market.town, day, rules_version)  # first, so that it is true after a crash
                 if await _open_day(market, day, stated):
                     notes.append(f"the changed tariff holds from {day} on")
                 notes += await change_over(market, day)
         except (TariffError, BillingError, Refused) as error:
             notes.append(f"the market is closed from {day} on: {error}")
+            note_opened(market.town, await _last_opened(market), rules_version)
             break  # the ledger takes days in their order, so to go on would lose this one for good
     else:
         market.lacks_days = False
     for note in notes:
         log.warning(note)
     return notes
+
+
+async def keep_up(market: Market) -> None:
+    """Before each duty: note a changed tariff file, and after a pause open the days that were left out."""
+    today, changed_ns = _today(market), 0
+    with suppress(OSError):  # such as of a published tariff
+        changed_ns = (market.town.path / market.settings.tariff).stat().st_ctime_ns
+    if market.tariff_seen == (today, changed_ns):
+        return
+    noted = read_next(market.town)
+    if noted is None or (noted.last_opened - today).days < AHEAD - 1:
+        await open_days(market)
+    else:
+        for note in await _follow_file(market):
+            log.warning(note)
+    market.tariff_seen = today, changed_ns
+
+
+def _today(market: Market) -> date:
+    return market.day(int(market.clock.seconds()))
+
+
+async def _follow_file(market: Market) -> list[str]:
+    try:
+        notes = await asyncio.to_thread(follow_tariff_file, market.town, _today(market))
+        if notes:
+            market.tariff = market.town.tariff()
+    except (TariffError, BillingError) as error:
+        return [f"a change of tariff cannot be noted: {error}"]
+    return notes
+
+
+async def _last_opened(market: Market) -> date:
+    """Return the last day that is open on the ledger, or the day before the market's first."""
+    noted, day = read_next(market.town), _today(market) + timedelta(days=AHEAD)
+    day = max(day, noted.last_opened) if noted else day  # the clock may have been set back
+    first = _today(market) + timedelta(days=1)
+    with suppress(TariffError):  # `_open_day` reports it
+        first = min(market.town.tariffs.first_days(), default=first)
+    try:
+        while day >= first and await market.period(day) is None:
+            day -= timedelta(days=1)
+    except Refused as refusal:
+        if refusal.code != Archived.code:
+            raise
+    return day
 
 
 async def _stated_tariff(market: Market) -> Tariff:

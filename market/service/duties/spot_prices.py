@@ -1,27 +1,27 @@
 """Spot prices: a day opens with the fallback price, and gets its own once, when the exchange has them.
 
 The market asks for them after each slot from the session's time on. What is not complete at the tariff's
-`wait_until` is replaced by the tariff's rule, so each day is traded and billed.
+`wait_until` is replaced by the tariff's rule, so each day is traded and billed. Prices that come later
+are kept for the invoices.
 """
 
 import asyncio
-from contextlib import suppress
+from collections.abc import Sequence
 from datetime import date, timedelta
 from typing import Final
 
-from msgspec.structs import replace
-
 from chaincode.metering.records import Period, SetPrices
 from market.billing.bills.key import BillingError, SharingKey, make_period
+from market.office.invoice_runs.report import note_change
 from market.service.duties.opening import set_book_prices
 from market.service.market import Market
 from market.tariffs.errors import NoPrice, TariffError
 from market.tariffs.sealed import digest_of
-from market.tariffs.sources import PriceSource
 from market.tariffs.spot import QUARTER_S, IfMissing, Spot, block_means
 from market.tariffs.stored_prices import DayPrices, Origin, Stage
 from market.tariffs.tariff import Tariff
 from market.town.agenda import moment_s
+from market.town.exchange_prices import ask_exchange, ask_late, days_to_correct
 from market.town.proofs import sealed_tariff
 from network.client import Refused
 from wattloom.errors import WattloomError
@@ -31,6 +31,9 @@ DAY: Final = timedelta(days=1)
 
 ASK_AGAIN_S: Final = 60
 """Pause before a source that lacked a day is asked again, s; after a restart many duties come at once."""
+
+ASK_LATE_S: Final = 3_600
+"""The same for days that have got a substitute; after a stop many mornings come at once."""
 
 CLOCKS_DIFFER: Final = {"TRANSACTION_EXPIRED", "VALIDITY_TOO_FAR"}
 """Refusals that say nothing about the prices, so the duty tries again."""
@@ -72,6 +75,22 @@ async def await_prices(market: Market, day: date) -> list[str]:
     return notes or ([] if found is None else [f"{day} goes by {BILLED_BY[found.origin]}"])
 
 
+async def fetch_late_prices(market: Market) -> list[str]:
+    """Keep the prices that have come for days with a substitute, and let invoices follow; return notes."""
+    town, now_s = market.town, market.clock.seconds()
+    if abs(now_s - market.late_asked_s) < ASK_LATE_S:
+        return []
+    try:
+        found = await asyncio.to_thread(ask_late, town, days_to_correct(town, market.day(int(now_s))))
+    except TariffError as error:
+        return [f"late spot prices cannot be asked for: {error}"]
+    for day, prices in found.items():
+        note_change(town, market.records, day)  # first, so that a stop in between loses no correction
+        town.spot_prices.write(day, Stage.LATE, prices)
+    market.late_asked_s = now_s
+    return [f"the spot prices of {day} have come, and count on its invoices" for day in found]
+
+
 async def _set_day(market: Market, day: date) -> list[str]:
     """Give a day its final prices; each step may have been done before a crash."""
     kept, notes = market.town.spot_prices, list[str]()
@@ -81,10 +100,15 @@ async def _set_day(market: Market, day: date) -> list[str]:
     tariff, period = market.town.tariff(before=day + DAY), await market.period(day)
     opening = kept.read(day, Stage.PROVISIONAL)
     if tariff.spot is None or period is None or opening is None:  # its opening did not come through
+        if period is None and market.clock.seconds() >= market.slots_of(day).start:
+            kept.forget(day, Stage.PROVISIONAL)  # nor will it: invoices ask for the day's prices
         return notes
     prices = kept.read(day) or kept.read(day, Stage.PENDING)
     if prices is None:
-        prices, notes = await _find(market, tariff, tariff.spot, day, opening)
+        prices, notes = await _find(market, tariff.spot, day, opening)
+        if not period.provisional:
+            substitute = _substitute(market, tariff.spot, day, opening)
+            prices = _on_ledger(market, period, [prices, substitute, opening])
         kept.write(day, Stage.PENDING, prices)
     if period.provisional:
         try:
@@ -105,38 +129,37 @@ async def _set_day(market: Market, day: date) -> list[str]:
     return notes
 
 
-async def _find(
-    market: Market, tariff: Tariff, spot: Spot, day: date, opening: DayPrices
-) -> tuple[DayPrices, list[str]]:
-    """Return a day's prices from the source, or substitutes with a note; raise `PricesAwaited`."""
+async def _find(market: Market, spot: Spot, day: date, opening: DayPrices) -> tuple[DayPrices, list[str]]:
+    """Return a day's prices from a source, or substitutes with a note; raise `PricesAwaited`."""
     town, now_s = market.town, market.clock.seconds()
-    with suppress(TariffError):  # a source that has moved or was mistyped is mended at once, not in a week
-        if stated := town.stated_tariff().spot:
-            spot = replace(spot, prices=stated.prices, token_file=stated.token_file, sequence=stated.sequence)
     until_s = moment_s(day - DAY, spot.wait_until, market.settings)
     if now_s < min(until_s, moment_s(day - DAY, market.settings.day.session, market.settings)):
         raise PricesAwaited(f"the spot prices of {day} are asked for at the session's time")
     asked_s, reason = market.spot_asked
-    if now_s >= min(until_s, asked_s + ASK_AGAIN_S):
-        folder = (town.path / market.settings.tariff).parent
-        source = PriceSource(spot, folder, zone=market.settings.zone, currency=tariff.currency)
+    if now_s >= until_s or abs(now_s - asked_s) >= ASK_AGAIN_S:  # the clock may have been set back
         try:
-            found = await asyncio.to_thread(source.of_day, day)
-            return _by_slot(market, DayPrices(found, Origin.EXCHANGE)), []
+            return await asyncio.to_thread(ask_exchange, town, day), []
         except NoPrice as error:
             reason = str(error)
             market.spot_asked = now_s, reason
     if now_s < until_s:
         raise PricesAwaited(f"{reason}; the session waits until {spot.wait_until}")
-    previous = town.spot_prices.previous(day) if spot.if_missing is IfMissing.PREVIOUS_DAY else None
-    prices = _by_slot(market, previous or opening)
+    prices = _substitute(market, spot, day, opening)
     return prices, [f"{day} goes by {BILLED_BY[prices.origin]}: {reason}"]
 
 
-def _by_slot(market: Market, prices: DayPrices) -> DayPrices:
-    """Return prices as they are billed: a slot has the mean of its quarter hours."""
-    means = block_means(prices.nano_per_wh, market.settings.slot_s // QUARTER_S)
-    return DayPrices(means, prices.origin)
+def _substitute(market: Market, spot: Spot, day: date, opening: DayPrices) -> DayPrices:
+    """Return the prices of the tariff's rule for missing ones; a slot has the mean of its quarter hours."""
+    previous = market.town.spot_prices.previous(day) if spot.if_missing is IfMissing.PREVIOUS_DAY else None
+    prices = previous or opening
+    return DayPrices(block_means(prices.nano_per_wh, market.settings.slot_s // QUARTER_S), prices.origin)
+
+
+def _on_ledger(market: Market, period: Period, candidates: Sequence[DayPrices]) -> DayPrices:
+    """Return the prices that a period has got before a restore; the first if none has its hash."""
+    day = market.day(period.slot_start_s)
+    digests = {digest_of(sealed_tariff(market.town, day, each)): each for each in reversed(candidates)}
+    return digests.get(period.tariff_digest or "", candidates[0])
 
 
 def _terms(market: Market, tariff: Tariff, prices: DayPrices, period: Period) -> SetPrices:

@@ -14,7 +14,10 @@ from market.agents.household import Household
 from market.billing.bills.key import BillingError
 from market.office.customers import CUSTOMERS, customers_in_file
 from market.service.health.moment import CheckMoment, some_of
+from market.tariffs.spot import Spot
 from market.tariffs.tariff import TariffError
+from market.town.agenda import moment_s
+from market.town.exchange_prices import days_to_correct
 from market.town.folder import OFFICERS, Town
 from market.town.last_backup import check_backup
 from market.town.readings.inbox import file_notes
@@ -22,6 +25,9 @@ from market.town.records import Records
 from wattloom.health import Check, Concern, Part, State, check_certificates, check_disks, state_by_days_left
 
 REFUSED_FILES: Final = 20
+
+WARN_FROM, WARN_AHEAD_S = "14:00", 2 * 3_600
+"""Tomorrow's spot prices are late from this time on, or so long before `wait_until` if that is earlier."""
 
 KEYS: Final = Concern(
     Part.MARKET,
@@ -38,8 +44,9 @@ TARIFF: Final = Concern(
 SPOT: Final = Concern(
     Part.MARKET,
     "spot_prices",
-    "All homes: they plan without the day's prices, and its bills wait for them.",
-    "See that the tariff's source of spot prices has these days. The journal says what it answered.",
+    "All homes: they plan without the day's prices, and the ledger bills it by a substitute.",
+    "See that a source of spot prices has these days, or name another in the tariff's `second_prices`. "
+    "The journal says what they answered.",
 )
 CUSTOMER_FILE: Final = Concern(
     Part.MARKET,
@@ -65,13 +72,37 @@ def check_files(moment: CheckMoment) -> Iterator[Check]:
         yield from check_backup(town, now_s=moment.now_s)
     if moment.last is not None or not town.is_simulated:  # else its day is unknown
         yield TARIFF.judge(partial(_tariff, moment))
-    if waiting := town.spot_prices.waiting_days():
-        late = [day for day in waiting if day <= moment.today]
-        yield SPOT.warning(f"no final prices for {some_of(late)}") if late else SPOT.ok("none are late")
+    if town.spot_prices.waiting_days():
+        yield SPOT.judge(partial(_spot_prices, moment))
     refused = [each.path.stem for each in file_notes(town, REFUSED_FILES)[0] if each.is_refused]
     yield (
         METER_FILES.warning(f"refused: {some_of(refused)}") if refused else METER_FILES.ok("none is refused")
     )
+
+
+def _spot_prices(moment: CheckMoment) -> Check:
+    town, today, problems = moment.town, moment.today, []
+    waiting, tomorrow = town.spot_prices.waiting_days(), today + timedelta(days=1)
+    try:
+        spot = town.tariff(before=tomorrow + timedelta(days=1)).spot if tomorrow in waiting else None
+        substituted = days_to_correct(town, today)
+    except TariffError as error:
+        return SPOT.warning(f"cannot be used: {error}")
+    if late := [day for day in waiting if day <= today]:
+        problems.append(f"no final prices for {some_of(late)}")
+    if spot is not None and moment.market_s >= _warns_at_s(town, spot, today):
+        problems.append(f"no prices for {tomorrow} yet; at {spot.wait_until} it gets a substitute")
+    if substituted:
+        problems.append(f"invoices have a substitute until the prices of {some_of(substituted)} come")
+    return SPOT.warning("; ".join(problems)) if problems else SPOT.ok("none are late")
+
+
+def _warns_at_s(town: Town, spot: Spot, today: date) -> int:
+    """Return when tomorrow's prices count as late; never before the service has asked for them."""
+    usual_s, until_s, session_s = (
+        moment_s(today, at, town.settings) for at in (WARN_FROM, spot.wait_until, town.settings.day.session)
+    )
+    return max(min(usual_s, until_s - WARN_AHEAD_S), session_s + town.settings.slot_s)
 
 
 def _keys(moment: CheckMoment) -> Check:

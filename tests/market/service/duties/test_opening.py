@@ -165,7 +165,7 @@ async def test_a_tariff_that_the_ledger_refuses_is_not_kept(tmp_path, monkeypatc
 
 async def test_a_damaged_copy_holds_up_new_days_until_it_is_mended(tmp_path):
     async with opened(town_of(tmp_path)) as market:
-        [copy] = market.town.tariffs.path.iterdir()
+        [copy] = market.town.tariffs.path.glob("*.yaml")
         state(market.town, DEARER)
         await open_on(market, 2)
         copy.write_text("[")

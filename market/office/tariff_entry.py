@@ -1,0 +1,133 @@
+"""Note a changed tariff file when it is first seen, so that it also holds on days that nobody opens.
+
+The service gives a day its tariff when it opens that day. If it is away, the change waits in
+`tariffs/next.json`, and whoever looks first after its first day has begun adds it to the history.
+"""
+
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from datetime import date
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+
+from identity import files
+from market.billing.invoicing.months import DAY, months_later
+from market.office.invoice_runs.report import last_run
+from market.tariffs.marketable import require_marketable, require_rules
+from market.tariffs.tariff import Tariff, TariffError
+from market.town.folder import Town
+from wattloom.logs import log
+
+NEXT: Final = "next.json"
+
+
+class WaitingChange(msgspec.Struct, frozen=True):
+    """A tariff that is entered and does not hold yet, and the earliest day on which it may."""
+
+    tariff: Tariff
+    first: date
+
+
+class NextDays(msgspec.Struct, frozen=True, kw_only=True):
+    """What the service last saw on the ledger, for those who cannot ask it; and the change that waits.
+
+    Fields
+    ------
+    last_opened : no later day is open on the ledger
+    """
+
+    last_opened: date
+    rules_version: int
+    waiting: WaitingChange | None = None
+
+
+def read_next(town: Town) -> NextDays | None:
+    """Return what is noted of the coming days; None until the service has noted it."""
+    file = town.tariffs.path / NEXT
+    try:
+        return msgspec.json.decode(file.read_bytes(), type=NextDays)
+    except FileNotFoundError:
+        return None
+    except msgspec.DecodeError as error:
+        log.warning(f"{file}: is damaged; the service makes it anew", reason=str(error))
+        return None
+
+
+def note_opened(town: Town, last_opened: date, rules_version: int) -> None:
+    """Note the last day that may be open on the ledger, and the ledger's rules."""
+    with _locked(town):
+        known = read_next(town)
+        noted = NextDays(last_opened=last_opened, rules_version=rules_version)
+        if known != (noted := replace(noted, waiting=known.waiting) if known else noted):
+            _write(town, noted)
+
+
+def follow_tariff_file(town: Town, today: date) -> list[str]:
+    """Note what the tariff file says now, and let a change begin that has missed its opening; return notes.
+
+    A file with a mistake changes nothing.
+
+    Raises
+    ------
+    TariffError, BillingError : a copy in the history, or the report of the last run of invoices, is damaged
+    """
+    if not town.tariffs.first_days() or read_next(town) is None:
+        return []
+    with _locked(town):
+        known = read_next(town)
+        assert known is not None, "it is replaced, never deleted"  # noqa: S101 - for the type checker
+        noted, before = _begin(town, known, today)
+        with suppress(TariffError):  # the service and the checks report it
+            noted = _with_file(town, noted, today)
+        noted, after = _begin(town, noted, today)
+        if noted != known:
+            _write(town, noted)
+    return before + after
+
+
+def first_day(town: Town, tariff: Tariff, last_opened: date, today: date) -> date:
+    """Return the day from which a tariff holds that is entered today: none that is opened or invoiced."""
+    kept, since = town.tariffs.newest() or tariff, max(town.tariffs.first_days(), default=date.min)
+    latest = max(last_opened, since).toordinal()
+    names_day = tariff.valid_from > kept.valid_from or tariff.lines_on(latest) == kept.lines_on(latest)
+    run = last_run(town)
+    free = max(months_later(run.through, 1) if run else date.min, date.min if names_day else today + DAY)
+    if kept.valid_until is not None and kept.valid_until < free:  # no invoice has days without a tariff
+        free = kept.valid_until + DAY
+    return max(tariff.valid_from, last_opened + DAY, since, free)
+
+
+def _with_file(town: Town, noted: NextDays, today: date) -> NextDays:
+    stated = town.stated_tariff()
+    if stated == town.tariffs.newest():
+        return replace(noted, waiting=None)
+    if noted.waiting is not None and noted.waiting.tariff == stated:
+        return noted
+    require_marketable(stated)
+    require_rules(stated, noted.rules_version)
+    return replace(noted, waiting=WaitingChange(stated, first_day(town, stated, noted.last_opened, today)))
+
+
+def _begin(town: Town, noted: NextDays, today: date) -> tuple[NextDays, list[str]]:
+    """Add the waiting change to the history if its first day has begun without being opened."""
+    if noted.waiting is None or noted.waiting.tariff == town.tariffs.newest():
+        return replace(noted, waiting=None), []
+    tariff = noted.waiting.tariff
+    first = max(noted.waiting.first, noted.last_opened + DAY, *town.tariffs.first_days())
+    if first > today or first.toordinal() >= tariff.end:
+        return noted, []
+    town.tariffs.add(tariff, first)
+    return replace(noted, waiting=None), [f"the changed tariff holds from {first} on"]
+
+
+@contextmanager
+def _locked(town: Town) -> Iterator[None]:
+    with files.lock(town.path / "tariff.lock", wait=True):
+        yield
+
+
+def _write(town: Town, noted: NextDays) -> None:
+    files.make_folder(town.tariffs.path)
+    files.replace(town.tariffs.path / NEXT, msgspec.json.encode(noted), mode=files.PUBLIC)
