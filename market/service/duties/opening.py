@@ -92,7 +92,7 @@ async def open_days(market: Market) -> list[str]:
     note_opened(market.town, await _last_opened(market), rules_version)
     notes = await _follow_file(market)
     try:
-        stated = await _stated_tariff(market)
+        stated: Tariff | None = await _stated_tariff(market)
     except TariffError as error:
         noted = read_next(market.town)
         stated = noted.waiting.tariff if noted and noted.waiting else None
