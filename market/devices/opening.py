@@ -45,10 +45,12 @@ class HomeDevices(Guard):
         car_wh: float = 0.0,
         pace: float = 1.0,
     ) -> None:
-        self._settings, self._folder = settings, folder
+        self._settings, self._folder, self.household = settings, folder, household
         link: Devices | None = None
         if settings.link == HOME_ASSISTANT and (named := settings.home_assistant) is not None:
-            link = HomeAssistantDevices(connect(named, folder), named, lambda: self.household, pace=pace)
+            link = HomeAssistantDevices(
+                connect(named, folder), named, lambda: self.household, folder=folder, pace=pace
+            )
         elif settings.link == EVCC and settings.evcc is not None:
             link = EvccDevices(Evcc(settings.evcc, folder), lambda: self.household, pace=pace)
         elif settings.link != MQTT:

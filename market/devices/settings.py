@@ -28,12 +28,21 @@ Sensor = Annotated[str, _entity("sensor|number|input_number", "sensor.grid_power
 Number = Annotated[str, _entity("number|input_number", "number.set_point")]
 Select = Annotated[str, _entity("select|input_select", "select.battery_mode")]
 Switch = Annotated[str, _entity("switch|input_boolean", "switch.charger")]
-Contact = Annotated[str, _entity("binary_sensor|input_boolean", "binary_sensor.car_plugged_in")]
+Contact = Annotated[str, _entity("binary_sensor|input_boolean|sensor", "binary_sensor.car_plugged_in")]
 Thermostat = Annotated[str, _entity("climate", "climate.living_room")]
 WeatherEntity = Annotated[str, _entity("weather", "weather.forecast_home")]
 Option = Annotated[
     str,  # Home Assistant would run what stands in braces as a template
     Meta(pattern=r"\A[^{}\x00-\x1f]{1,255}\Z", description="an option of the mode, without braces"),
+]
+AnyEntity = Annotated[str, _entity("[a-z_]{1,40}", "select.battery_mode")]
+Name = Annotated[str, Meta(pattern=r"\A[a-z][a-z0-9_]{0,39}\Z", description="a name such as charge_limit")]
+ProfileName = Annotated[
+    str,
+    Meta(
+        pattern=r"(?a)\A[\w-]{1,64}(\.yaml)?\Z",
+        description="a profile such as go-e, or a file in the home's folder such as my-battery.yaml",
+    ),
 ]
 Host = Annotated[
     str,
@@ -53,27 +62,66 @@ class _Table(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     """Base of the settings tables; it refuses unknown fields."""
 
 
-class BatteryEntities(_Table, frozen=True, kw_only=True):
+class DeviceEntities(_Table, frozen=True, kw_only=True):
+    """What every device in Home Assistant has. One that names no way to steer it is only read.
+
+    Fields
+    ------
+    profile : name of a shipped profile, or the family's own YAML file
+    entities : the entity for each name in the profile
+    first : the value that a release restores, for each name in the profile
+    device_id : the device in Home Assistant, for a profile whose actions need it
+    """
+
+    profile: ProfileName | None = None
+    entities: Annotated[dict[Name, AnyEntity], Meta(max_length=20)] = {}
+    first: Annotated[dict[Name, Option | float], Meta(max_length=20)] = {}
+    device_id: Annotated[str, Meta(pattern=r"\A[0-9a-zA-Z]{1,64}\Z", description="a device ID")] | None = None
+
+    def _require(self, *names: str) -> None:
+        for name in names:
+            if getattr(self, name) is None:
+                raise WrongField((), f"lacks {name}; add it")
+
+    def _is_mapped(self, *names: str) -> bool:
+        """Return whether any of these fields, which take the place of a profile, is given."""
+        given = [name for name in names if getattr(self, name) is not None]
+        if given and self.profile is not None:
+            raise WrongField(given[0], "does not go with a profile; remove one of them", other=("profile",))
+        if self.entities and self.profile is None:
+            raise WrongField("entities", "needs a profile; add `profile`")
+        return bool(given)
+
+
+class BatteryEntities(DeviceEntities, frozen=True, kw_only=True):
     """A battery in Home Assistant.
 
     Fields
     ------
+    power_minus : a second sensor for the other direction, which is subtracted
     level : state of charge, in %, Wh or kWh
     normal, charge, discharge : options of `mode`; the battery holds at `charge` with a set point of zero
     set_point_positive : the set point's sign, where one option serves both directions
     """
 
     power: Sensor
+    power_minus: Sensor | None = None
     power_positive: BatterySign
-    level: Sensor
-    mode: Select
-    normal: Option
-    charge: Option
-    discharge: Option
-    set_point: Number
+    level: Sensor | None = None
+    mode: Select | None = None
+    normal: Option | None = None
+    charge: Option | None = None
+    discharge: Option | None = None
+    set_point: Number | None = None
     set_point_positive: BatterySign | None = None
 
     def __post_init__(self) -> None:
+        mapping = ("mode", "normal", "charge", "discharge", "set_point")
+        if self.profile is not None:
+            self._require("level")
+        if not self._is_mapped(*mapping, "set_point_positive"):
+            return
+        self._require("level", *mapping)
         if self.normal in (self.charge, self.discharge):
             raise WrongField("normal", "is a forced mode too; name the option in which nobody steers")
         if self.charge == self.discharge and self.set_point_positive is None:
@@ -87,11 +135,12 @@ class BatteryEntities(_Table, frozen=True, kw_only=True):
             )
 
 
-class CarEntities(_Table, frozen=True, kw_only=True):
+class CarEntities(DeviceEntities, frozen=True, kw_only=True):
     """A charger in Home Assistant.
 
     Fields
     ------
+    plugged_in : a binary sensor, or a status sensor whose states the profile lists
     set_point : charging power in W or kW, or current in A
     normal : value of `set_point` when nobody steers, in its unit
     phases, volts : turn a current into power
@@ -99,20 +148,39 @@ class CarEntities(_Table, frozen=True, kw_only=True):
     """
 
     power: Sensor
-    plugged_in: Contact
-    set_point: Number
-    normal: Annotated[float, Meta(gt=0, le=100_000)]
+    plugged_in: Contact | None = None
+    set_point: Number | None = None
+    normal: Annotated[float, Meta(gt=0, le=100_000)] | None = None
     phases: Literal[1, 2, 3] | None = None
     volts: Annotated[int, Meta(ge=100, le=277)] = 230
     switch: Switch | None = None
 
+    def __post_init__(self) -> None:
+        if self._is_mapped("set_point", "normal", "switch"):
+            self._require("plugged_in", "set_point", "normal")
+        elif self.profile is not None:
+            self._require("plugged_in")
 
-class HeatPumpEntities(_Table, frozen=True, kw_only=True):
-    """A heat pump in Home Assistant; `normal` is the target temperature when nobody steers, in its unit."""
 
-    thermostat: Thermostat
-    normal: Annotated[float, Meta(ge=5, le=86)]
+class HeatPumpEntities(DeviceEntities, frozen=True, kw_only=True):
+    """A heat pump in Home Assistant.
+
+    Fields
+    ------
+    normal : the thermostat's target when nobody steers, in Home Assistant's unit
+    indoor : room temperature, if no thermostat gives it
+    """
+
+    thermostat: Thermostat | None = None
+    normal: Annotated[float, Meta(ge=5, le=86)] | None = None
+    indoor: Sensor | None = None
     power: Sensor | None = None
+
+    def __post_init__(self) -> None:
+        if self._is_mapped("thermostat", "normal"):
+            self._require("thermostat", "normal")
+        elif self.profile is None and self.power is None:
+            raise WrongField((), "lacks thermostat; add it, or a profile, or `power` to read it only")
 
 
 class HomeAssistantSettings(_Table, frozen=True, kw_only=True):
@@ -122,6 +190,7 @@ class HomeAssistantSettings(_Table, frozen=True, kw_only=True):
     token_file: str = "keys/home-assistant.token"  # noqa: S105 - a file's name
     ca: str = ""
     grid: Sensor
+    grid_minus: Sensor | None = None
     grid_positive: Literal["import", "export"]
     sun: Sensor | None = None
     outdoor: Sensor | None = None

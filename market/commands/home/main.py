@@ -23,7 +23,6 @@ app = Commands("home", help="Run a home's own agent, which plans privately and s
 
 Folder = Annotated[Path, typer.Argument(help="Folder of the home's agent, such as my-home.")]
 
-PACKAGE: Final = "home-assistant-package.yaml"
 TOKEN: Final = "keys/home-assistant.token"  # noqa: S105 - a file's name
 
 
@@ -258,9 +257,10 @@ def _with_devices(
     may_ask: bool,
 ) -> "HomeSettings":
     """Return settings with the devices that are picked in Home Assistant."""
-    from market.commands.home.device_picker import DEVICES, Picker
+    from market.commands.home.device_picker import pick_devices
     from market.devices.home_assistant.api import HomeAssistant
-    from market.devices.home_assistant.candidates import find_candidates
+    from market.devices.home_assistant.discovery import survey
+    from market.devices.home_assistant.setup import DEVICES
     from market.devices.settings import HOME_ASSISTANT, DevicesSettings, url_mistake
 
     if mistake := url_mistake(url):
@@ -275,20 +275,20 @@ def _with_devices(
     ca = given.get("ca")
     api = HomeAssistant(url, home.path / TOKEN, home.path / ca if ca else None)
     try:
-        candidates = find_candidates(api)
+        found = survey(api)
     finally:
         api.close()
-    entities, model = Picker(given, candidates, may_ask=may_ask).pick({"url": url}, settings.model)
+    entities, model = pick_devices(found, given, settings.model, home.path, {"url": url}, may_ask=may_ask)
     for name in DEVICES:
         if getattr(settings, name) and not getattr(model, name):
-            warn(f"no entities are picked for {DEVICES[name]}, so it is neither planned nor steered")
+            warn(f"no entities that steer {DEVICES[name]} are picked, so it is neither planned nor steered")
     before = settings.devices or DevicesSettings(link=HOME_ASSISTANT, home_assistant=entities)
     devices = msgspec.structs.replace(before, link=HOME_ASSISTANT, home_assistant=entities)
     return msgspec.structs.replace(settings, devices=devices, **msgspec.structs.asdict(model))
 
 
 def _say_what_is_next(home: "HomeFolder", settings: "HomeSettings") -> None:
-    from market.devices.home_assistant.release import release_package
+    from market.devices.home_assistant.release import PACKAGE, release_package
 
     facts = home.facts()
     typer.echo(
@@ -299,7 +299,7 @@ def _say_what_is_next(home: "HomeFolder", settings: "HomeSettings") -> None:
         typer.echo("no devices are linked, so the home only shares; to link some, add --home-assistant URL")
         typer.echo("  or --evcc URL")
     elif (entities := settings.devices.home_assistant) is not None:
-        package = release_package(entities)
+        package = release_package(entities, home.path)
         files.replace(home.path / PACKAGE, package.encode(), mode=files.PUBLIC)
         typer.echo(
             f"{home.path / PACKAGE}: save it as packages/wattloom.yaml of Home Assistant, and restart that;"

@@ -7,6 +7,7 @@ import ssl
 import time
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager, suppress
+from datetime import datetime
 from difflib import get_close_matches
 from email.utils import parsedate_to_datetime
 from http import HTTPStatus
@@ -20,7 +21,7 @@ import msgspec
 import websocket
 
 from market.agents.ports import DeviceError
-from market.devices.links import TIMEOUT_S, check_clock, read_secret, tls_context
+from market.devices.links import TIMEOUT_S, LinkDown, check_clock, read_secret, tls_context
 from market.devices.settings import url_mistake
 
 T = TypeVar("T")
@@ -39,6 +40,7 @@ class EntityState(msgspec.Struct, frozen=True):
     entity_id: str
     state: str
     attributes: dict[str, Any] = {}
+    last_reported: datetime | None = None
 
     @property
     def is_available(self) -> bool:
@@ -53,6 +55,18 @@ class EntityState(msgspec.Struct, frozen=True):
 
 class NotFound(DeviceError):
     """Home Assistant does not know an entity or a route."""
+
+
+class SlowAction(DeviceError):
+    """Home Assistant runs, but has not finished an action in time. It goes on with it."""
+
+
+class _TimedOut(LinkDown):
+    """No answer came in time."""
+
+
+class _Explanation(msgspec.Struct):
+    message: str
 
 
 class _Config(msgspec.Struct):
@@ -72,6 +86,7 @@ class HomeAssistant:
         self._refused_at: float | None = None
         self._connection = self._new_connection()
         self._date = ""
+        self._is_admin: bool | None = None
 
     def check(self, *, clock: bool = True) -> str:
         """Check that Home Assistant runs and its clock agrees with ours; return its temperature unit.
@@ -80,7 +95,7 @@ class HomeAssistant:
         """
         config = self._request("GET", "/api/config", _Config)
         if config.state != "RUNNING":
-            raise DeviceError(f"Home Assistant at {self._url} is starting or stopping")
+            raise LinkDown(f"Home Assistant at {self._url} is starting or stopping")
         with suppress(ValueError):  # a proxy may drop the header
             if clock:
                 check_clock(parsedate_to_datetime(self._date).timestamp(), "Home Assistant")
@@ -108,7 +123,26 @@ class HomeAssistant:
     def call(self, action: str, data: dict[str, Any], *, answers: bool = False) -> Any:  # noqa: ANN401 - JSON
         """Perform an action such as `timer.start`. Success does not prove that a device has obeyed."""
         path = f"/api/services/{action.replace('.', '/')}{'?return_response' if answers else ''}"
-        return self._request("POST", path, object, data)
+        try:
+            return self._request("POST", path, object, data)
+        except _TimedOut:
+            self.check(clock=False)  # it answers only when an action is done, which may wait for a cloud
+            raise SlowAction(f"Home Assistant takes long to perform {action}; see its log") from None
+
+    def ages_s(self, entity_ids: list[str]) -> list[float] | None:
+        """Return the seconds since each entity was last reported; None without an administrator's token.
+
+        A state's own `last_reported` comes from a cache, and stands still while the value does.
+        """
+        if self._is_admin is None:  # asked first, because a refused request counts as a failed login
+            with self.commands() as ask:
+                self._is_admin = bool(ask("auth/current_user").get("is_admin"))
+        if not self._is_admin:
+            return None
+        template = "[{% for each in ids %}{{ ',' * (not loop.first) }}"
+        template += "{{ (now() - states[each].last_reported).total_seconds() }}{% endfor %}]"
+        asked = {"template": template, "variables": {"ids": entity_ids}}
+        return self._request("POST", "/api/template", list[float], asked)
 
     @contextmanager
     def commands(self) -> Iterator[Callable[..., Any]]:
@@ -159,8 +193,18 @@ class HomeAssistant:
             self._refused_at = time.monotonic()
             raise self._refusal()
         what = f"{path} for {data['entity_id']}" if data and "entity_id" in data else path
+        if path.startswith("/api/services/") and (explanation := self._explanation(text)):
+            action = what.removeprefix("/api/services/").replace("/", ".", 1)
+            raise DeviceError(f"Home Assistant refuses {action}: {explanation}")
         error = NotFound if status == HTTPStatus.NOT_FOUND else DeviceError
         raise error(f"{self._url} answers {what} with HTTP status {status}; check the URL, and its log")
+
+    def _explanation(self, body: bytes) -> str:
+        try:
+            message = msgspec.json.decode(body, type=_Explanation).message
+        except (msgspec.MsgspecError, UnicodeError):
+            return ""
+        return "".join(filter(str.isprintable, message.replace(self._token, "")))[:300]
 
     def _exchange(
         self, method: str, path: str, body: bytes | None, headers: dict[str, str]
@@ -177,17 +221,16 @@ class HomeAssistant:
         except ssl.SSLCertVerificationError as error:
             self._connection.close()
             reason = f"is not trusted ({error.verify_message}); name its root certificate as `ca`"
-            raise DeviceError(f"the certificate of {self._url} {reason}") from None
+            raise LinkDown(f"the certificate of {self._url} {reason}") from None
         except OSError as error:
             self._connection.close()
             reason = error.strerror or "no answer in time"
             remedy = "check the URL, and that it runs"
-            raise DeviceError(
-                f"Home Assistant at {self._url} cannot be reached ({reason}); {remedy}"
-            ) from None
+            kind = _TimedOut if isinstance(error, TimeoutError) else LinkDown
+            raise kind(f"Home Assistant at {self._url} cannot be reached ({reason}); {remedy}") from None
         except (HTTPException, websocket.WebSocketException, msgspec.MsgspecError, UnicodeError):
             self._connection.close()
-            raise DeviceError(f"{self._url} does not answer as Home Assistant does; check the URL") from None
+            raise LinkDown(f"{self._url} does not answer as Home Assistant does; check the URL") from None
 
     def _new_connection(self) -> HTTPConnection:
         address = urlsplit(self._url).netloc
@@ -200,7 +243,7 @@ class HomeAssistant:
             token = self._read_token()
             if token == self._token and time.monotonic() < self._refused_at + REFUSED_TOKEN_RESTS_S:
                 raise self._refusal()
-            self._token, self._refused_at = token, None
+            self._token, self._refused_at, self._is_admin = token, None, None
         return self._token
 
     def _read_token(self) -> str:
@@ -210,7 +253,7 @@ class HomeAssistant:
         return token
 
     def _refusal(self) -> DeviceError:
-        return DeviceError(
+        return LinkDown(
             f"Home Assistant refuses the token: it is wrong, deleted or expired; write {_TOKEN}"
             f" into {self._token_file}"
         )

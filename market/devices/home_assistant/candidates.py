@@ -16,7 +16,6 @@ class Candidate(msgspec.Struct, frozen=True, kw_only=True):
 
     Fields
     ------
-    options : of a select
     positive : value for `grid_positive` or `power_positive`, if the energy dashboard states the sign
     is_likely : the energy dashboard or its name suggests it; the others only have the right kind and unit
     """
@@ -25,7 +24,6 @@ class Candidate(msgspec.Struct, frozen=True, kw_only=True):
     name: str
     state: str
     unit: str
-    options: tuple[str, ...] = ()
     positive: str | None = None
     is_likely: bool = False
 
@@ -49,6 +47,7 @@ ROLES: Final = {
     "battery.level": _Role("sensor", {"%", *WATT_HOURS}, f"{_BATTERY} soc state_of_charge"),
     "battery.mode": _Role("select input_select", None, _BATTERY),
     "battery.set_point": _Role("number input_number", WATTS, _BATTERY),
+    "heat_pump.indoor": _Role("sensor", DEGREES, "indoor inside room innen raum"),
     "car.power": _Role("sensor", WATTS, _CAR),
     "car.plugged_in": _Role("binary_sensor input_boolean", None, f"{_CAR} plug"),
     "car.set_point": _Role("number input_number", {"A", *WATTS}, _CAR),
@@ -66,10 +65,9 @@ _DASHBOARD_ROLES: Final = {
 """
 
 
-def find_candidates(api: HomeAssistant) -> dict[str, list[Candidate]]:
+def find_candidates(api: HomeAssistant, states: list[EntityState]) -> dict[str, list[Candidate]]:
     """Return the entities that fit each setting, such as "battery.level", the likeliest first."""
-    api.check()
-    states = [each for each in api.states() if ".wattloom_" not in each.entity_id]
+    states = [each for each in states if ".wattloom_" not in each.entity_id]
     stated: dict[tuple[str, str], str | None] = {}
     with suppress(DeviceError), api.commands() as ask:  # a home need not have an energy dashboard
         stated = dict(_on_dashboard(ask("energy/get_prefs")))
@@ -96,7 +94,6 @@ def _fitting(
             name=name,
             state=state.state,
             unit=state.unit,
-            options=tuple(map(str, state.attributes.get("options") or ())),
             positive=stated.get((setting, state.entity_id)),
             is_likely=is_stated or hits > 0,
         )

@@ -1,241 +1,235 @@
-"""How a set point becomes values of entities, for each kind of device; pure functions of their states."""
+"""How a set point becomes the actions of a profile's mode; pure functions of the entities' states."""
 
 from __future__ import annotations
 
-import json
 import math
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Final, Protocol
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from market.agents.ports import DeviceError
 from market.devices.home_assistant.api import EntityState
-from market.devices.home_assistant.units import WATTS, factor, from_celsius, number, to_celsius
-from market.devices.links import BATTERY, CAR, HEAT_PUMP
-from market.devices.settings import BatteryEntities, CarEntities, HeatPumpEntities, HomeAssistantSettings
+from market.devices.home_assistant.profile import ProfileStep
+from market.devices.home_assistant.units import WATTS, factor, from_celsius, measured, number, to_celsius
+from market.devices.home_assistant.values import Value, Values, action_for, domain_of, stepped, typed
+from market.devices.home_assistant.wiring import Wiring, reach
+from market.devices.links import BATTERY, CAR
+from market.devices.settings import CarEntities
 
 if TYPE_CHECKING:
     from market.agents.household import Household
 
-Value = float | str
-Values = dict[str, Value]
-"""Entity values by entity ID, in the order in which they are written."""
+BOOST_BAND_K: Final = 0.3
+"""A boost starts only this far below the target, so that its relay does not chatter."""
 
-States = Mapping[str, EntityState]
-
-PRECISION: Final = 0.01
-"""Tolerance for comparing numbers: some integrations store them with single precision."""
+_POWERS: Final = ("$power", "-$power", "$watts", "$amperes")
 
 
-class Control(Protocol):
-    """The interface that turns one device's set point into values of Home Assistant's entities."""
+class EntityWrite(NamedTuple):
+    """One action of a mode. `entity_id` will show `value` afterwards; it is empty if nothing shows."""
 
-    @property
-    def entity_ids(self) -> tuple[str, ...]:
-        """The IDs of the entities that this control writes."""
-
-    @property
-    def normal(self) -> Values:
-        """The values of the normal mode."""
-
-    @property
-    def is_forced(self) -> str:
-        """A Jinja expression: the device is in a state that we may have set."""
-
-    def values(self, set_point: float, states: States, household: Household, degrees: str, /) -> Values:
-        """Return the values for a set point; `degrees` is Home Assistant's unit of temperature."""
+    action: str
+    data: dict[str, Any]
+    entity_id: str = ""
+    value: Value = ""
+    again: bool = False
 
 
-def controls_of(settings: HomeAssistantSettings) -> dict[str, Control]:
-    """Return the control of each device that the settings name."""
-    found: dict[str, Control | None] = {
-        BATTERY: BatteryControl(settings.battery) if settings.battery else None,
-        CAR: CarControl(settings.car) if settings.car else None,
-        HEAT_PUMP: HeatPumpControl(settings.heat_pump) if settings.heat_pump else None,
-    }
-    return {device: control for device, control in found.items() if control is not None}
+def restoring(wiring: Wiring, normal: Values) -> list[EntityWrite]:
+    """Return the actions of a release: the profile's own, then each other entity, the last written first."""
+    steps = wiring.profile.modes.get("normal", ())
+    rest = [name for name in reversed(wiring.profile.restored) if all(each.set != name for each in steps)]
+    writes = []
+    for step in (*steps, *(ProfileStep(set=name) for name in rest)):
+        entity_id = wiring.entity_ids.get(step.set or "", "")
+        if entity_id in normal or entity_id not in wiring.restored:
+            writes.append(_write(wiring, step, {"$first": normal.get(entity_id, "")}))
+    return writes
 
 
 @dataclass(frozen=True)
-class BatteryControl:
-    """Steers a battery by mode and power.
+class Control:
+    """Turns one device's set point into actions.
 
-    Power is written first, so no forced mode starts with an old one.
+    Attributes
+    ----------
+    normal : the values that a release restores
+    degrees : Home Assistant's unit of temperature
     """
 
-    entities: BatteryEntities
+    wiring: Wiring
+    normal: Values
+    states: Mapping[str, EntityState]
+    household: Household
+    degrees: str = "°C"
+    indoor_c: float | None = None
+    is_steered: bool = False
 
-    @property
-    def entity_ids(self) -> tuple[str, ...]:
-        """The IDs of the entities that this control writes."""
-        return self.entities.set_point, self.entities.mode
+    def writes(self, set_point: float) -> list[EntityWrite] | None:
+        """Return the actions for a set point in W or °C; None if normal mode serves it best."""
+        self._check_entities()
+        modes = self.wiring.profile.modes
+        if self.wiring.device == BATTERY:
+            mode = "charge" if set_point > 0 else "discharge" if set_point < 0 else "hold"
+            if mode not in modes:
+                return None
+            return self._mode(mode, abs(set_point)) or self._mode("hold", 0.0)
+        if self.wiring.device == CAR:
+            return self._mode("charge", set_point) or self._mode("pause", 0.0)
+        if "heat" in modes:
+            return self._mode("heat", set_point)
+        return self._mode("boost", 0.0) if self._wants_boost(set_point) else None
 
-    @property
-    def normal(self) -> Values:
-        """The values of the normal mode."""
-        return {self.entities.mode: self.entities.normal}
+    def _mode(self, mode: str, set_point: float) -> list[EntityWrite]:
+        """Return a mode's actions; none if its power is less than the device can do."""
+        writes = []
+        for step in self.wiring.profile.modes[mode]:
+            entity = self.states.get(self.wiring.entity_ids.get(step.set or "", ""))
+            values = {name: self._variable(name, set_point, entity) for name in step.variables}
+            if mode in ("charge", "discharge") and 0 in (values.get(each) for each in _POWERS):
+                return []
+            writes.append(_write(self.wiring, step, {k: v for k, v in values.items() if v is not None}))
+        return writes
 
-    @property
-    def is_forced(self) -> str:
-        """A Jinja expression: the device is in a state that we may have set."""
-        options = json.dumps([self.entities.charge, self.entities.discharge], ensure_ascii=False)
-        return f"states('{self.entities.mode}') in {options}"
+    def _variable(self, name: str, set_point: float, entity: EntityState | None) -> Value | None:
+        if name == "$watts":
+            return math.floor(set_point) if self._is_enough(set_point) else 0
+        if name == "$amperes":
+            amperes = math.floor(1.01 * set_point / self._watts_per_ampere("the profile's set point"))
+            return amperes if amperes >= self.wiring.profile.min_a else 0
+        if entity is None:
+            return None
+        if name == "$temperature":
+            return self._temperature(entity, set_point)
+        if name == "$first":
+            return self.normal[entity.entity_id]
+        if name == "$least":
+            return number(entity, "min") or 0.0
+        if name.endswith("$power"):
+            return self._power(entity, -set_point if name[0] == "-" else set_point)
+        return None
 
-    def values(self, set_point: float, states: States, household: Household, _degrees: str) -> Values:
-        """Return the values of the power and mode entities for a set point in W, rounded towards zero."""
-        named, power = self.entities, states[self.entities.set_point]
-        options = states[named.mode].attributes.get("options", ())
-        for option in (named.normal, named.charge, named.discharge):
-            if option not in options:
-                raise DeviceError(f"{named.mode} has no option {option!r}; it has {', '.join(options)[:300]}")
-        watts = factor(power, WATTS)
-        if household.battery is not None:
-            _check_scale(power, watts, 1_000 * household.battery.power_kw)
-        if named.set_point_positive is not None and number(power, "min") == 0:
-            raise DeviceError(
-                f"{named.set_point} takes no negative value; name two options, for charge and discharge"
-            )
-        signed = {None: abs(set_point), "charging": set_point, "discharging": -set_point}
-        value = _stepped(power, signed[named.set_point_positive] / watts)
-        if value is None:
-            value = _stepped(power, 0.0)
-        if value is None:
-            raise DeviceError(
-                f"{named.set_point} cannot be set to 0; choose an entity that can hold the battery"
-            )
-        return {named.set_point: value, named.mode: named.discharge if set_point < 0 else named.charge}
-
-
-@dataclass(frozen=True)
-class CarControl:
-    """Steers a charger by power or current. An optional switch pauses it below its minimum."""
-
-    entities: CarEntities
-
-    @property
-    def entity_ids(self) -> tuple[str, ...]:
-        """The IDs of the entities that this control writes."""
-        return tuple(self.normal)
-
-    @property
-    def normal(self) -> Values:
-        """The entities' values while nobody steers: the configured set point, and the switch on, if any."""
-        switch = self.entities.switch
-        return {self.entities.set_point: self.entities.normal, **({switch: "on"} if switch else {})}
-
-    @property
-    def is_forced(self) -> str:
-        """A Jinja expression: the device is in a state that we may have set."""
-        named = self.entities
-        slowed = f"states('{named.set_point}') | float({named.normal}) < {named.normal} - {PRECISION}"
-        return f"{slowed} or is_state('{named.switch}', 'off')" if named.switch else slowed
-
-    def values(self, set_point: float, states: States, household: Household, _degrees: str) -> Values:
-        """Return the charger's entity values for a set point in W, rounded down and at most `normal`.
-
-        Without a switch it is at least the minimum.
-        """
-        named, entity = self.entities, states[self.entities.set_point]
-        if entity.unit == "A" and named.phases is None:
-            raise DeviceError(f"{named.set_point} is a current; add `phases` to [devices.home_assistant.car]")
-        watts = factor(entity, {**WATTS, "A": (named.phases or 0) * named.volts})
-        if household.car is not None:
-            _check_scale(entity, watts, 1_000 * household.car.power_kw)
-            if named.normal * watts < 0.9 * 1_000 * household.car.power_kw:
-                raise DeviceError(
-                    f"`normal` of the car is {named.normal:g} {entity.unit}, less than its power of"
-                    f" {household.car.power_kw:g} kW, so it would be late; correct one of them"
-                )
+    def _power(self, entity: EntityState, power_w: float) -> float:
+        """Return a power in an entity's unit, rounded towards zero; 0 if it is below the minimum."""
+        watts = self._watts_per_unit(entity)
+        if self.wiring.device != CAR:
+            return stepped(entity, power_w / watts) or 0.0
         # The rating of a charger is rounded: 11 kW are 15.94 A.
-        value = _stepped(
-            entity, min(1.01 * set_point / watts if entity.unit == "A" else set_point / watts, named.normal)
-        )
-        if named.switch is None:
-            return {named.set_point: float(entity.attributes.get("min", 0)) if value is None else value}
-        return {named.set_point: value, named.switch: "on"} if value else {named.switch: "off"}
+        wanted = (1.01 if entity.unit == "A" else 1.0) * power_w / watts
+        value = stepped(entity, min(wanted, float(self.normal.get(entity.entity_id, wanted)))) or 0.0
+        return value if self._is_enough(value * watts) else 0.0
 
+    def _is_enough(self, power_w: float) -> bool:
+        return power_w >= least_w(self.wiring) - 0.01
 
-@dataclass(frozen=True)
-class HeatPumpControl:
-    """Steers a thermostat's target, within `reach` of normal: a value further off is a person's setting."""
+    def _watts_per_unit(self, entity: EntityState) -> float:
+        if entity.unit == "A" and self.wiring.device == CAR:
+            return self._watts_per_ampere(entity.entity_id)
+        reference = self.states.get(self.wiring.entity_ids.get("full_power", ""))
+        full_w = self._rated_w if reference is None else measured(reference, WATTS)
+        return factor(entity, {**WATTS, "%": full_w / 100} if full_w else WATTS)
 
-    entities: HeatPumpEntities
-
-    @property
-    def entity_ids(self) -> tuple[str, ...]:
-        """The IDs of the entities that this control writes."""
-        return (self.entities.thermostat,)
-
-    @property
-    def normal(self) -> Values:
-        """The values of the normal mode."""
-        return {self.entities.thermostat: self.entities.normal}
+    def _watts_per_ampere(self, what: str) -> float:
+        named = self.wiring.named
+        if not isinstance(named, CarEntities) or named.phases is None:
+            raise DeviceError(f"{what} is a current; add `phases` to [devices.home_assistant.car]")
+        return named.phases * named.volts
 
     @property
-    def reach(self) -> float:
-        """How far from normal a target may be: 3 K, or about as much in °F."""
-        return 3.0 if self.entities.normal < 40 else 5.0
+    def _rated_w(self) -> float:
+        model = getattr(self.household, self.wiring.device)
+        return 0.0 if model is None else 1_000 * float(model.power_kw)
 
-    @property
-    def is_forced(self) -> str:
-        """A Jinja expression: the device is in a state that we may have set."""
-        target = f"state_attr('{self.entities.thermostat}', 'temperature') | float(0)"
-        return f"{PRECISION} < (({target}) - {self.entities.normal}) | abs <= {self.reach} + {PRECISION}"
-
-    def values(self, set_point: float, states: States, household: Household, degrees: str) -> Values:
-        """Return the thermostat's target: its step nearest to the set point, within the comfort band."""
-        named, pump = self.entities, household.heat_pump
-        normal_c = to_celsius(named.normal, degrees, named.thermostat)
+    def _temperature(self, entity: EntityState, target_c: float) -> float:
+        """Return the thermostat's step nearest to the target, within the comfort band and its own range."""
+        normal, pump, degrees = float(self.normal[entity.entity_id]), self.household.heat_pump, self.degrees
+        normal_c = to_celsius(normal, degrees, entity.entity_id)
         if pump is None or not pump.low_c - 0.3 <= normal_c <= pump.high_c + 0.3:
-            raise DeviceError(
-                f"`normal` of the heat pump, {named.normal:g} {degrees}, is outside the comfort band"
-            )
-        step = number(states[named.thermostat], "target_temp_step") or (0.5 if degrees == "°C" else 1.0)
-        low = max(from_celsius(pump.low_c, degrees), named.normal - self.reach)
-        high = min(from_celsius(pump.high_c, degrees), named.normal + self.reach)
+            raise DeviceError(f"`normal` of the heat pump, {normal:g} {degrees}, is outside the comfort band")
+        step = number(entity, "target_temp_step") or 0.5
+        if degrees == "°F":  # the step is in the device's own unit, and Home Assistant shows whole °F
+            step = math.ceil(step)
+        least, most = number(entity, "min_temp") or -math.inf, number(entity, "max_temp") or math.inf
+        low = max(from_celsius(pump.low_c, degrees), normal - reach(normal), least)
+        high = min(from_celsius(pump.high_c, degrees), normal + reach(normal), most)
         first, last = math.ceil(low / step - 1e-6), math.floor(high / step + 1e-6)
-        nearest = min(max(round(from_celsius(set_point, degrees) / step), first), last)
-        return {named.thermostat: round(nearest * step, 2) if first <= last else named.normal}
+        nearest = min(max(round(from_celsius(target_c, degrees) / step), first), last)
+        return float(round(nearest * step, 2)) if first <= last else normal
+
+    def _wants_boost(self, target_c: float) -> bool:
+        """Return whether the plan stores heat, and the rooms have not reached its target."""
+        pump = self.household.heat_pump
+        if pump is None or self.indoor_c is None or target_c < (pump.low_c + pump.high_c) / 2 + BOOST_BAND_K:
+            return False
+        return self.indoor_c < target_c - (0.0 if self.is_steered else BOOST_BAND_K)
+
+    def _check_entities(self) -> None:
+        """Refuse entities that could not carry out every mode, before the first is written."""
+        for _, step in self.wiring.profile.steps():
+            if step.set is None:
+                continue
+            entity = self.states[self.wiring.entity_ids[step.set]]
+            if domain_of(entity.entity_id) == "select":
+                _check_options(entity, [self.normal.get(entity.entity_id), *[step.to] * (not step.variables)])
+        for _, step in self.wiring.profile.steps():
+            if step.set is not None:
+                self._check_number(self.states[self.wiring.entity_ids[step.set]], step)
+
+    def _check_number(self, entity: EntityState, step: ProfileStep) -> None:
+        if step.to == "0" and domain_of(entity.entity_id) == "number" and (number(entity, "min") or 0) > 0:
+            raise DeviceError(f"{entity.entity_id} cannot be set to 0; choose an entity that can")
+        if not step.to.endswith("$power"):
+            return
+        watts, rated_w = self._watts_per_unit(entity), self._rated_w
+        if rated_w and entity.unit != "%":
+            _check_scale(entity, watts, rated_w)
+        if step.to[0] == "-" and number(entity, "min") == 0:
+            remedy = "correct the profile" if self.wiring.named.profile else "name two options"
+            raise DeviceError(
+                f"{entity.entity_id} takes no negative value; {remedy}, for charge and discharge"
+            )
+        normal = float(self.normal.get(entity.entity_id, math.inf))
+        if self.wiring.device == CAR and normal * watts < 0.9 * rated_w:
+            raise DeviceError(
+                f"`normal` of the car is {normal:g} {entity.unit}, less than its power of"
+                f" {rated_w / 1_000:g} kW, so it would be late; correct one of them"
+            )
 
 
-def shown(entity: EntityState) -> Value | None:
-    """Return the value that an entity was set to; None while it is unavailable."""
-    domain = entity.entity_id.partition(".")[0]
-    if domain == "climate":
-        target = number(entity, "temperature")
-        return entity.state if entity.state == "off" or (target is None and entity.is_available) else target
-    if domain.endswith("number"):
-        return number(entity)
-    return entity.state if entity.is_available else None
+def least_w(wiring: Wiring) -> float:
+    """Return the least power at which a charger charges; 0 if it is not known, and for other devices."""
+    named = wiring.named
+    return wiring.profile.min_a * (named.phases or 0) * named.volts if isinstance(named, CarEntities) else 0.0
 
 
-def is_same(one: Value | None, other: Value | None) -> bool:
-    """Tell whether two entity values are equal; numbers may differ by less than `PRECISION`."""
-    if isinstance(one, float | int) and isinstance(other, float | int):
-        return abs(one - other) < PRECISION
-    return one == other
+def _write(wiring: Wiring, step: ProfileStep, variables: Mapping[str, Value]) -> EntityWrite:
+    lasts_s = wiring.profile.lasts_s or 0
+    device_id = wiring.named.device_id or ""
+    variables = {"$device": device_id, "$seconds": lasts_s, "$minutes": math.ceil(lasts_s / 60), **variables}
+    if step.set is None:
+        filled = {k: variables.get(v, v) if isinstance(v, str) else v for k, v in step.data.items()}
+        # Some actions take whole numbers only.
+        data = {k: int(v) if isinstance(v, float) and v.is_integer() else v for k, v in filled.items()}
+        target = {"entity_id": wiring.entity_ids[step.entity]} if step.entity else {}
+        return EntityWrite(step.action or "", {**target, **data})
+    entity_id, entity = wiring.entity_ids[step.set], wiring.profile.entities[step.set]
+    value = typed(entity_id, variables.get(step.to, step.to))
+    if entity.written_by is None:
+        write = EntityWrite(*action_for(entity_id, value))
+    else:
+        write = _write(wiring, entity.written_by, {"$value": value})
+    return (
+        write if entity.is_write_only else write._replace(entity_id=entity_id, value=value, again=step.again)
+    )
 
 
-def action_for(entity_id: str, value: Value) -> tuple[str, dict[str, Any]]:
-    """Return the action that gives an entity a value, and its data."""
-    domain, data = entity_id.partition(".")[0], {"entity_id": entity_id}
-    if domain == "climate":
-        return "climate.set_temperature", {**data, "temperature": value}
-    if domain.endswith("number"):
-        return f"{domain}.set_value", {**data, "value": value}
-    if domain.endswith("select"):
-        return f"{domain}.select_option", {**data, "option": value}
-    return f"{domain}.turn_{value}", data
-
-
-def _stepped(entity: EntityState, value: float) -> float | None:
-    """Round towards zero to a step of a number entity; None if the result is below its minimum."""
-    low, high, step = (number(entity, name) for name in ("min", "max", "step"))
-    value = min(value, high) if high is not None else value
-    value = max(value, low) if low is not None and low < 0 else value
-    if step:
-        value = round(math.trunc(value / step + math.copysign(1e-6, value)) * step, 6) + 0.0
-    return None if low is not None and value < low else value
+def _check_options(entity: EntityState, wanted: list[Value | None]) -> None:
+    options = [str(each) for each in entity.attributes.get("options") or ()]
+    for option in wanted:
+        if option is not None and option not in options:
+            raise DeviceError(
+                f"{entity.entity_id} has no option {option!r}; it has {', '.join(options)[:300]}"
+            )
 
 
 def _check_scale(entity: EntityState, watts: float, rated_w: float) -> None:

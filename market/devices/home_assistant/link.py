@@ -3,17 +3,26 @@
 from __future__ import annotations
 
 import math
+import time
 from collections.abc import Callable, Mapping
+from contextlib import suppress
+from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
+from identity import files
 from market.agents.ports import DeviceError, SetPoints, Telemetry, Weather
-from market.devices.home_assistant.api import HomeAssistant, NotFound
-from market.devices.home_assistant.controls import controls_of
+from market.devices.home_assistant.api import EntityState, HomeAssistant
+from market.devices.home_assistant.controls import least_w
+from market.devices.home_assistant.first_values import FirstValues
+from market.devices.home_assistant.release import PACKAGE, release_package
 from market.devices.home_assistant.steering import Steering
 from market.devices.home_assistant.units import WATT_HOURS, WATTS, measured, number, to_celsius
+from market.devices.home_assistant.values import domain_of
 from market.devices.home_assistant.weather import read_weather
-from market.devices.links import BATTERY, CAR, HEAT_PUMP, SET_POINT_OF
+from market.devices.home_assistant.wiring import Wiring, digest, wirings_of
+from market.devices.links import BATTERY, CAR, HEAT_PUMP, SET_POINT_OF, DeviceFaults, DeviceTraits, faults_of
 from market.devices.settings import HomeAssistantSettings
+from wattloom.errors import WattloomError
 
 if TYPE_CHECKING:
     from market.agents.household import Household
@@ -23,8 +32,18 @@ SHORTEST_S: Final = 2
 """
 
 
+FRESH_S: Final = 60
+"""A reading that looks younger than this is taken at its word."""
+
+
 class HomeAssistantDevices:
-    """Reads and steers the entities that the settings name; `pace` is the agent's seconds per real second."""
+    """Reads and steers the entities that the settings name.
+
+    Parameters
+    ----------
+    folder : the home's; it holds the family's own profiles, the first values and the release package
+    pace : the agent's seconds per real second
+    """
 
     def __init__(
         self,
@@ -32,49 +51,72 @@ class HomeAssistantDevices:
         settings: HomeAssistantSettings,
         household: Callable[[], Household],
         *,
+        folder: Path,
         pace: float = 1.0,
     ) -> None:
         self._api, self._settings, self._household, self._pace = api, settings, household, pace
-        controls = controls_of(settings)
-        self._steerings = {device: Steering(api, device, control) for device, control in controls.items()}
+        self._folder, self._first = folder, FirstValues(folder)
+        self._wirings, battery = wirings_of(settings, folder), household().battery
+        has_modes_only = BATTERY in self._wirings and self._wirings[BATTERY].profile.modes_only
+        if has_modes_only and battery is not None and not battery.has_modes_only:
+            raise DeviceError("the battery takes no power; add modes_only = true to [battery] in home.toml")
+        self._steerings = {device: Steering(api, each, self._first) for device, each in self._wirings.items()}
+        self._traits = {
+            device: _traits(self._wirings[device])
+            if device in self._wirings
+            else DeviceTraits(is_steered=False)
+            for device in SET_POINT_OF
+            if getattr(settings, device) is not None
+        }
         self._at_s, self._degrees = 0, ""
+        self._room_c: float | None = None
         self._absent: list[str] = []
+        self._sources: dict[str, list[EntityState]] = {}
+        self._packaged: object = None
+
+    def traits(self) -> Mapping[str, DeviceTraits]:
+        """Return what the guard must know of each device."""
+        return self._traits
 
     def read(self, at_s: int) -> Telemetry:
         """Return the entities' present values. A device with an unavailable entity has no reading."""
-        self._at_s, self._degrees, self._absent = at_s, self._api.check(), []
+        self._at_s, self._degrees, self._absent, self._sources = at_s, self._api.check(), [], {}
         named, battery, car = self._settings, self._settings.battery, self._settings.car
-        for steering in self._steerings.values():
-            steering.read()
-            self._absent += steering.absent
-        grid_w = self._measure(named.grid, WATTS)
+        pump = named.heat_pump
+        faults = faults_of(self._steerings, lambda device: self._steerings[device].read())
+        self._renew_package()
+        grid_w = self._measure("grid_w", WATTS, named.grid, named.grid_minus)
         if grid_w is None:
-            raise DeviceError(f"{named.grid} is unavailable in Home Assistant; check the meter's connection")
-        battery_w = self._measure(battery.power, WATTS) if battery else None
+            raise DeviceError(
+                f"{self._absent[0]} is unavailable in Home Assistant; check the meter's connection"
+            )
+        battery_w = self._measure("battery_w", WATTS, battery.power, battery.power_minus) if battery else None
         if battery and battery_w and battery.power_positive == "discharging":
             battery_w = -battery_w
-        is_plugged_in = self._is_plugged_in()
-        by_hand = {
-            device: steering.notes
-            for device, steering in self._steerings.items()
-            if steering.is_by_hand and (device != CAR or is_plugged_in)  # some switch off when the car leaves
-        }
+        is_plugged_in, self._room_c = self._is_plugged_in(), self._indoor_c()
+        # Some chargers switch off, or their entities go, when the car leaves.
+        present = {k: v for k, v in self._steerings.items() if k != CAR or is_plugged_in is not False}
+        self._absent += [each for steering in present.values() for each in steering.absent]
+        by_hand = {k: v.notes for k, v in present.items() if v.is_by_hand and (k != CAR or is_plugged_in)}
         return Telemetry(
             at_s=at_s,
             grid_w=grid_w if named.grid_positive == "import" else -grid_w,
-            sun_w=self._measure(named.sun, WATTS) or 0.0,
+            sun_w=self._measure("sun_w", WATTS, named.sun) or 0.0,
             battery_w=battery_w,
             stored_wh=self._stored_wh(),
-            car_w=self._measure(car.power, WATTS) if car else None,
+            car_w=self._measure("car_w", WATTS, car.power if car else None),
             car_is_plugged_in=is_plugged_in,
-            heat_pump_w=self._measure(named.heat_pump.power, WATTS) if named.heat_pump else None,
-            indoor_c=self._indoor_c(),
-            outdoor_c=self._outdoor_c(),
+            heat_pump_w=self._measure("heat_pump_w", WATTS, pump.power if pump else None),
+            indoor_c=self._room_c,
+            outdoor_c=self._celsius(named.outdoor),
             by_hand=tuple(by_hand),
             notes=(
                 *(f"{each} is unavailable in Home Assistant" for each in dict.fromkeys(self._absent)),
                 *(note for notes in by_hand.values() for note in notes),
+                *(note for steering in self._steerings.values() for note in steering.warnings),
             ),
+            ages_s=self._ages_s(),
+            faults=faults,
         )
 
     def weather(self, at_s: int) -> Weather | None:  # noqa: ARG002 - the port names it
@@ -82,60 +124,123 @@ class HomeAssistantDevices:
         return read_weather(self._api, self._settings)
 
     def apply(self, set_points: SetPoints) -> None:
-        """Steer each device that has a set point, and release the others."""
+        """Steer each device that has a set point, and release the others; one's fault stops no other."""
         lasts_s = max(math.ceil((set_points.until_s - self._at_s) / self._pace), SHORTEST_S)
-        for device, steering in self._steerings.items():
+
+        def steer(device: str) -> None:
             if (value := getattr(set_points, SET_POINT_OF[device])) is None:
-                steering.release()
+                self._steerings[device].release()
             else:
-                steering.apply(value, lasts_s, self._household(), self._degrees)
+                self._steerings[device].apply(value, lasts_s, self._household(), self._degrees, self._room_c)
+
+        if faults := faults_of(self._steerings, steer):
+            raise DeviceFaults(faults)
 
     def release(self) -> None:
-        """Release every device. A missing entity raises `NotFound` only after the others are released."""
+        """Release every device; one's fault stops no other."""
         self._api.check(clock=False)
-        missing: list[NotFound] = []
-        for steering in self._steerings.values():
-            try:
-                steering.release()
-            except NotFound as error:
-                missing.append(error)
-        if missing:
-            raise missing[0]
+        if faults := faults_of(self._steerings, lambda device: self._steerings[device].release()):
+            raise DeviceFaults(faults)
 
     def close(self) -> None:
         """End the connection."""
         self._api.close()
 
-    def _measure(self, entity_id: str | None, units: Mapping[str, float]) -> float | None:
-        value = None if entity_id is None else measured(self._api.state(entity_id), units)
-        if entity_id is not None and value is None:
-            self._absent.append(entity_id)
-        return value
+    def _renew_package(self) -> None:
+        """Keep the package in the home's folder up to date, since warnings tell the family to install it."""
+        found = [self._first.of(device).values for device in self._steerings]
+        if found and found != self._packaged:
+            file, package = self._folder / PACKAGE, release_package(self._settings, self._folder).encode()
+            with suppress(OSError, WattloomError):  # a full disk must not end the readings
+                if not file.exists() or file.read_bytes() != package:
+                    files.replace(file, package, mode=files.PUBLIC)
+                self._packaged = found
+
+    def _measure(
+        self, field: str, units: Mapping[str, float], entity_id: str | None, minus: str | None = None
+    ) -> float | None:
+        """Return a sensor's value, less that of a second one; None while either is unavailable."""
+        sensors = [self._api.state(each) for each in (entity_id, minus) if each]
+        values = [value for each in sensors if (value := measured(each, units)) is not None]
+        self._absent += [each.entity_id for each in sensors if not each.is_available]
+        if not values or len(values) < len(sensors):
+            return None
+        self._sources[field] = sensors
+        return values[0] - sum(values[1:])
+
+    def _ages_s(self) -> dict[str, float]:
+        """Return each reading's age, as far as it is known. Of a pair, one sensor may rest at zero."""
+        ages_s = {
+            each.entity_id: max(time.time() - each.last_reported.timestamp(), 0.0)
+            for sensors in self._sources.values()
+            for each in sensors
+            if each.last_reported is not None
+        }
+        if old := [entity_id for entity_id, age_s in ages_s.items() if age_s > FRESH_S]:
+            ages_s = {entity_id: age_s for entity_id, age_s in ages_s.items() if age_s <= FRESH_S}
+            with suppress(DeviceError):
+                ages_s |= zip(old, self._api.ages_s(old) or (), strict=False)
+        known = {
+            field: [ages_s[each.entity_id] for each in sensors if each.entity_id in ages_s]
+            for field, sensors in self._sources.items()
+        }
+        return {field: min(each) for field, each in known.items() if each}
+
+    def _is_absent(self, device: str) -> bool:
+        return device in self._steerings and bool(self._steerings[device].absent)
 
     def _stored_wh(self) -> float | None:
         named, battery = self._settings.battery, self._household().battery
-        if named is None or battery is None or self._steerings[BATTERY].absent:
+        if named is None or battery is None or self._is_absent(BATTERY):
             return None
-        return self._measure(named.level, {**WATT_HOURS, "%": 10 * battery.capacity_kwh})
+        return self._measure("stored_wh", {**WATT_HOURS, "%": 10 * battery.capacity_kwh}, named.level)
 
     def _is_plugged_in(self) -> bool | None:
-        if self._settings.car is None:
+        if (car := self._settings.car) is None or car.plugged_in is None:
             return None
-        contact = self._api.state(self._settings.car.plugged_in)
+        unplugged = self._wirings[CAR].profile.unplugged if CAR in self._wirings else ("off",)
+        if domain_of(car.plugged_in) != "sensor":
+            unplugged = ("off",)
+        elif unplugged == ("off",):
+            raise DeviceError(
+                f"{car.plugged_in} needs a profile that lists its states; choose a binary sensor"
+            )
+        contact = self._api.state(car.plugged_in)
         if not contact.is_available:
             self._absent.append(contact.entity_id)
-        return contact.state == "on" if contact.is_available and not self._steerings[CAR].absent else None
+            return None
+        return False if contact.state in unplugged else None if self._is_absent(CAR) else True
 
     def _indoor_c(self) -> float | None:
         if (named := self._settings.heat_pump) is None:
             return None
-        value = number(self._steerings[HEAT_PUMP].states[named.thermostat], "current_temperature")
-        return None if value is None else to_celsius(value, self._degrees, named.thermostat)
+        if named.indoor is not None or HEAT_PUMP not in self._steerings:
+            return self._celsius(named.indoor)
+        for entity_id, state in self._steerings[HEAT_PUMP].states.items():
+            if (value := number(state, "current_temperature")) is not None:
+                return to_celsius(value, self._degrees, entity_id)
+        return None
 
-    def _outdoor_c(self) -> float | None:
-        if self._settings.outdoor is None:
+    def _celsius(self, entity_id: str | None) -> float | None:
+        if entity_id is None:
             return None
-        sensor = self._api.state(self._settings.outdoor)
+        sensor = self._api.state(entity_id)
         if (value := number(sensor)) is None:
             self._absent.append(sensor.entity_id)
         return None if value is None else to_celsius(value, sensor.unit, sensor.entity_id)
+
+
+def _traits(wiring: Wiring) -> DeviceTraits:
+    profile = wiring.profile
+    return DeviceTraits(
+        delay_s=profile.delay_s,
+        reading_s=profile.reading_s,
+        writes_per_day=profile.writes_per_day,
+        has_timeout=profile.lasts_s is not None,
+        has_power=not profile.modes_only,
+        can_discharge="discharge" in profile.modes,
+        takes_sun=profile.takes_sun,
+        min_w=least_w(wiring),
+        profile=wiring.named.profile or "",
+        digest=digest(wiring.named, profile.modes),
+    )

@@ -1,18 +1,34 @@
 """The package that makes Home Assistant release a device when its agent falls silent.
 
 Each device has a timer, which the agent starts before it writes a set point and restarts while it steers.
-When the timer runs out, or Home Assistant starts and has forgotten it, an automation restores normal mode.
+When the timer runs out, or Home Assistant starts and has forgotten it, an automation restores each entity.
+It performs each action in a script of its own run: before 2026.11, an error of a device's library ends the
+run in which it happens, whatever `continue_on_error` says.
 """
 
-import hashlib
+import json
+from pathlib import Path
 from typing import Any, Final
 
-import msgspec
 import yaml
 
-from market.devices.home_assistant.controls import Control, action_for, controls_of
-from market.devices.links import device_label
+from market.devices.home_assistant.api import EntityState, HomeAssistant
+from market.devices.home_assistant.controls import EntityWrite, restoring
+from market.devices.home_assistant.first_values import FirstValues
+from market.devices.home_assistant.values import NOT_HEATING, PRECISION, Values, domain_of
+from market.devices.home_assistant.wiring import Wiring, digest, reach, wirings_of
+from market.devices.links import BATTERY, CAR, device_label
 from market.devices.settings import HomeAssistantSettings
+
+PACKAGE: Final = "home-assistant-package.yaml"
+"""The package's file in a home's folder."""
+
+INSTALL: Final = (
+    f"install {PACKAGE} from the home's folder in Home Assistant as packages/wattloom.yaml, and restart it"
+)
+
+BLIND_ATTEMPTS: Final = 3
+"""How often the automation performs an action whose success no entity shows."""
 
 HEADER: Final = """\
 # Written by Wattloom: returns each device to its normal mode when the agent falls silent.
@@ -33,40 +49,124 @@ def automation_id(device: str) -> str:
     return f"automation.wattloom_release_{device}"
 
 
-def timer_name(device: str, control: Control) -> str:
-    """Return the timer's name.
+def script_id(device: str) -> str:
+    """Return the entity ID of the script that performs one action of a release."""
+    return f"script.wattloom_restore_{device}"
 
-    It includes a hash of the settings, so the agent detects an outdated package.
+
+def packaged_values(wiring: Wiring, first: FirstValues) -> Values:
+    """Return the values that the automation restores: never a doubtful one that the agent has only found."""
+    found = first.of(wiring.device).values
+    usual = {k: v for k, v in found.items() if k in wiring.restored and not wiring.is_doubtful(k, v)}
+    return usual | wiring.fixed
+
+
+def timer_name(wiring: Wiring, normal: Values) -> str:
+    """Return the timer's name. It has a hash of the release, so the agent detects an outdated package."""
+    whole = digest([(each.action, each.data, _is_ours(wiring, each)) for each in restoring(wiring, normal)])
+    return f"{_name_begins(wiring)}{'-' * bool(wiring.mode_digest)}{whole})"
+
+
+def release_package(settings: HomeAssistantSettings, folder: Path | None = None) -> str:
+    """Return the Home Assistant package (YAML) that restores every entity when the agent stops.
+
+    `folder` is the home's; it holds the family's own profiles, and the first values that the agent found.
     """
-    digest = hashlib.sha256(msgspec.json.encode([control.normal, control.is_forced])).hexdigest()
-    return f"Wattloom steers {device_label(device)} ({digest[:6]})"
+    package: dict[str, Any] = {"timer": {}, "script": {}, "automation": []}
+    first = FirstValues(folder)
+    for device, wiring in wirings_of(settings, folder).items():
+        normal = packaged_values(wiring, first)
+        writes = restoring(wiring, normal)
+        package["timer"][timer_id(device).partition(".")[2]] = {"name": timer_name(wiring, normal)}
+        if writes:
+            package["script"][script_id(device).partition(".")[2]] = _script(device, writes)
+            package["automation"].append(_automation(wiring, writes))
+    return HEADER + yaml.dump(package, Dumper=_Dumper, sort_keys=False, allow_unicode=True, width=1_000)
 
 
-def release_package(settings: HomeAssistantSettings) -> str:
-    """Return the Home Assistant package (YAML) that restores normal mode when the agent stops."""
-    controls = controls_of(settings)
-    package = {
-        "timer": {
-            timer_id(device).removeprefix("timer."): {"name": timer_name(device, control)}
-            for device, control in controls.items()
-        },
-        "automation": [_automation(device, control) for device, control in controls.items()],
-    }
-    return HEADER + yaml.safe_dump(package, sort_keys=False, allow_unicode=True, width=1_000)
+def package_problems(api: HomeAssistant, settings: HomeAssistantSettings, folder: Path) -> list[str]:
+    """Return a sentence for each device whose present automation is not loaded and switched on."""
+    first, problems = FirstValues(folder), []
+    for device, wiring in wirings_of(settings, folder).items():
+        timer, normal = api.find(timer_id(device)), packaged_values(wiring, first)
+        problem = package_problem(api, timer, wiring, normal)
+        if problem or is_outdated(timer, wiring, normal):
+            problems.append(f"{device_label(device)}: {problem or f'its automation is outdated; {INSTALL}'}")
+    return problems
 
 
-def _automation(device: str, control: Control) -> dict[str, Any]:
-    """Return an automation that retries until normal mode shows: actions on absent devices fail silently."""
-    is_free = f"is_state('{timer_id(device)}', 'idle')"
-    is_there = " and ".join(f"has_value('{entity_id}')" for entity_id in control.normal)
-    is_due = f"{is_free} and (not ({is_there}) or ({control.is_forced}))"
-    actions = [action_for(entity_id, value) for entity_id, value in control.normal.items()]
-    writes = [{"action": action, "data": data, "continue_on_error": True} for action, data in actions]
-    attempt = [
-        {"wait_template": _template(is_there)},
-        {"if": _template(is_due), "then": writes},
-        {"wait_template": _template(f"not ({is_due})"), "timeout": "{{ [5 * repeat.index, 300] | min }}"},
+def package_problem(api: HomeAssistant, timer: EntityState | None, wiring: Wiring, normal: Values) -> str:
+    """Return why a device must not be steered under the installed package; empty if it may."""
+    automation, name = api.find(automation_id(wiring.device)), _name_of(timer)
+    script = api.find(script_id(wiring.device)) if name == timer_name(wiring, normal) else automation
+    if (
+        not name
+        or automation is None
+        or script is None
+        or not (automation.is_available and script.is_available)
+    ):
+        return f"nothing would release it if the agent stopped; {INSTALL}"
+    if name != timer_name(wiring, normal) and not is_outdated(timer, wiring, normal):
+        return f"the automation that releases it was made for other settings; {INSTALL}"
+    return "" if automation.state == "on" else f"{automation.entity_id} is switched off; switch it on"
+
+
+def is_outdated(timer: EntityState | None, wiring: Wiring, normal: Values) -> bool:
+    """Return whether the installed automation restores the device's mode, but is not the present one."""
+    name = _name_of(timer)
+    is_alike = bool(wiring.mode_digest) and name.startswith(_name_begins(wiring))
+    return is_alike and name != timer_name(wiring, normal)
+
+
+class _Dumper(yaml.SafeDumper):
+    def ignore_aliases(self, data: object) -> bool:  # noqa: ARG002 - the base class names it
+        """Write repeated parts out, for people to read."""
+        return True
+
+
+def _name_begins(wiring: Wiring) -> str:
+    return f"Wattloom steers {device_label(wiring.device)} ({wiring.mode_digest}"
+
+
+def _name_of(timer: EntityState | None) -> str:
+    return str(timer.attributes.get("friendly_name", "")) if timer and timer.is_available else ""
+
+
+def _script(device: str, writes: list[EntityWrite]) -> dict[str, Any]:
+    choices = [
+        {"conditions": _template(f"step == {at}"), "sequence": [{"action": each.action, "data": each.data}]}
+        for at, each in enumerate(writes)
     ]
+    alias = f"Wattloom restore {device.replace('_', ' ')}"
+    return {"alias": alias, "mode": "restart", "sequence": [{"choose": choices}]}
+
+
+def _automation(wiring: Wiring, writes: list[EntityWrite]) -> dict[str, Any]:
+    """Return an automation that retries until normal mode shows: actions on absent devices fail silently."""
+    device, script = wiring.device, script_id(wiring.device)
+    is_free = f"is_state('{timer_id(device)}', 'idle')"
+    # Where no entity shows a write, the sensor of its power at least tells that the device is there.
+    witnesses = [each.entity_id for each in writes if each.entity_id] or [
+        getattr(wiring.named, "power", "") or ""
+    ]
+    is_there = " and ".join(f"has_value('{each}')" for each in witnesses if each) or "true"
+    is_forced = " or ".join(f"({ours})" for ours in dict.fromkeys(_is_ours(wiring, each) for each in writes))
+    shows_forced = " or ".join(f"({_is_ours(wiring, each)})" for each in writes if each.entity_id) or "false"
+    is_due = f"{is_free} and (not ({is_there}) or {is_forced})"
+    attempt: list[dict[str, Any]] = [{"wait_template": _template(f"({is_there}) or {shows_forced}")}]
+    is_ready = is_free
+    for at, write in enumerate(writes):
+        ours = _is_ours(wiring, write)
+        run = [
+            {"action": "script.turn_on", "data": {"entity_id": script, "variables": {"step": at}}},
+            {"wait_template": _template(f"not is_state('{script}', 'on')"), "timeout": 60},
+            *([{"wait_template": _template(f"not ({ours})"), "timeout": 5}] if write.entity_id else []),
+        ]
+        attempt.append({"if": _template(f"{is_ready} and ({ours})"), "then": run})
+        if device == BATTERY and write.entity_id:  # a limit lifted in a forced mode would mean full power
+            is_ready += f" and has_value('{write.entity_id}') and not ({ours})"
+    pause = "{{ [5 * repeat.index * repeat.index, 600] | min }}"
+    attempt.append({"wait_template": _template(f"not ({is_due})"), "timeout": pause})
     return {
         "id": f"wattloom_release_{device}",
         "alias": f"Wattloom release {device.replace('_', ' ')}",
@@ -81,6 +181,22 @@ def _automation(device: str, control: Control) -> dict[str, Any]:
         ],
         "actions": [{"repeat": {"while": _template(is_due), "sequence": attempt}}],
     }
+
+
+def _is_ours(wiring: Wiring, write: EntityWrite) -> str:
+    """Return a Jinja expression: a release's action is due, because we may have set what its entity shows."""
+    entity_id, normal = write.entity_id, write.value
+    if not entity_id:
+        return f"repeat.index <= {BLIND_ATTEMPTS}"
+    if domain_of(entity_id) == "climate":
+        off = f"((state_attr('{entity_id}', 'temperature') | float(0)) - {normal}) | abs"
+        is_heating = f"states('{entity_id}') not in {list(NOT_HEATING)}"
+        return f"{is_heating} and {PRECISION} < {off} <= {reach(float(normal))} + {PRECISION}"
+    if isinstance(normal, str):
+        options = [each for each in wiring.options(entity_id) if each != normal]
+        return f"states('{entity_id}') in {json.dumps(options, ensure_ascii=False)}"
+    less = f"{normal} - (states('{entity_id}') | float({normal}))"
+    return f"{less} > {PRECISION}" if wiring.device == CAR else f"({less}) | abs > {PRECISION}"
 
 
 def _template(expression: str) -> str:

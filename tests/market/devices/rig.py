@@ -72,6 +72,7 @@ ENTITIES = {
         "charge": house.CHARGE,
         "discharge": house.DISCHARGE,
         "set_point": "number.battery_set_point",
+        "first": {"set_point": 0},
     },
     "car": {
         "power": "sensor.charger_power",

@@ -3,25 +3,35 @@ import pytest
 
 from market.agents.ports import DeviceError
 from market.devices.home_assistant.api import EntityState
-from market.devices.home_assistant.controls import BatteryControl, CarControl, HeatPumpControl
+from market.devices.home_assistant.controls import Control
+from market.devices.home_assistant.values import shown
+from market.devices.home_assistant.wiring import wiring_of
 from market.devices.settings import BatteryEntities, CarEntities, HeatPumpEntities
 from tests.market.devices.rig import ENTITIES
 from tests.market.devices.test_guard import HOUSEHOLD
 
 
-def values(control, set_point, degrees="°C", **attributes):
+def values(wiring, set_point, degrees="°C", **attributes):
     attributes = {"options": ["Self-consumption", "Manual"], **attributes}
-    states = {each: EntityState(each, "0", attributes) for each in control.entity_ids}
-    return list(control.values(set_point, states, HOUSEHOLD, degrees).values())
+    states = {each: EntityState(each, "0", attributes) for each in wiring.entity_ids.values()}
+    return [
+        each.value for each in Control(wiring, wiring.fixed, states, HOUSEHOLD, degrees).writes(set_point)
+    ]
 
 
 def battery(**changes):
     signed = {"charge": "Manual", "discharge": "Manual", "set_point_positive": "discharging"}
-    return BatteryControl(msgspec.convert(ENTITIES["battery"] | signed | changes, BatteryEntities))
+    return wiring_of(
+        "battery", msgspec.convert(ENTITIES["battery"] | signed | changes, BatteryEntities), None
+    )
 
 
 def car(**changes):
-    return CarControl(msgspec.convert(ENTITIES["car"] | {"phases": 2} | changes, CarEntities))
+    return wiring_of("car", msgspec.convert(ENTITIES["car"] | {"phases": 2} | changes, CarEntities), None)
+
+
+def thermostat(normal):
+    return wiring_of("heat_pump", HeatPumpEntities(thermostat="climate.a", normal=normal), None)
 
 
 @pytest.mark.parametrize(
@@ -40,7 +50,7 @@ def test_a_signed_set_point_has_the_unit_sign_step_and_range_of_its_entity(power
         (battery(), {"unit_of_measurement": "W", "min": 0}, "takes no negative value"),
         (battery(normal="Auto"), {}, "has no option 'Auto'; it has Self-consumption, Manual"),
         (car(phases=1), {"unit_of_measurement": "A"}, "is 16 A, less than its power of 7.4 kW"),
-        (HeatPumpControl(HeatPumpEntities(thermostat="climate.a", normal=68)), {}, "68 °C, is outside"),
+        (thermostat(68), {}, "68 °C, is outside"),
     ],
 )
 def test_entities_that_contradict_the_settings_are_named(control, attributes, sentence):
@@ -56,5 +66,27 @@ def test_a_charger_pauses_below_its_minimum_if_it_has_a_switch():
 
 
 def test_a_thermostat_in_fahrenheit_is_never_rounded_out_of_the_comfort_band():
-    control = HeatPumpControl(HeatPumpEntities(thermostat="climate.a", normal=69))
+    control = thermostat(69)
     assert [values(control, target_c, "°F") for target_c in (20, 21, 22)] == [[68], [70], [71]]
+
+
+def test_a_charger_is_never_given_a_current_at_which_no_car_charges():
+    from_zero = {"unit_of_measurement": "A", "min": 0, "max": 32, "step": 1}
+    assert [values(car(switch=None), each, **from_zero) for each in (2_000, 2_760)] == [[0], [6]]
+
+
+def test_a_thermostat_gets_only_what_it_takes_and_home_assistant_shows():
+    assert values(thermostat(21), 22, max_temp=21.5) == [21.5]
+    assert values(thermostat(21), 20, min_temp=20.5) == [20.5]
+    assert values(thermostat(69), 20.8, "°F", target_temp_step=0.5) == [69]
+
+
+def test_the_target_of_a_thermostat_that_cools_is_no_value_of_ours():
+    assert [shown(EntityState("climate.a", each, {"temperature": 21})) for each in ("heat", "cool")] == [
+        21,
+        "cool",
+    ]
+
+
+def test_per_cent_is_a_share_of_the_rated_power():
+    assert values(battery(), -2_490, unit_of_measurement="%", min=-100, max=100, step=1) == [49, "Manual"]

@@ -205,12 +205,8 @@ def test_a_device_that_ignores_its_set_point_is_named_and_left_in_peace(rig, ope
     devices = opened()
     steer(devices, battery_w=2_000)
     settle(rig)
-    with pytest.raises(
-        DeviceError, match="battery_mode was set to Forced charge, and shows Self-consumption"
-    ):
-        devices.read(EVENING_S + 10)
-    steer(devices, EVENING_S + 20, battery_w=2_000)
-    assert devices.status.set_points is None
+    faults = devices.read(EVENING_S + 10).faults
+    assert "battery_mode was set to Forced charge, and shows Self-consumption" in faults["battery"]
 
 
 def test_a_dry_run_writes_nothing(rig, opened):
@@ -248,7 +244,7 @@ def test_nothing_is_steered_while_the_automation_is_off(rig, opened):
     rig.home_assistant.api.call("automation.turn_off", automation)
     try:
         with pytest.raises(DeviceError, match="wattloom_release_battery is switched off"):
-            steer(opened(), **ALL)
+            steer(opened().link, battery_w=2_000)
     finally:
         rig.home_assistant.api.call("automation.turn_on", automation)
     assert rig.house.writes == []
@@ -344,7 +340,7 @@ def test_candidates_come_likeliest_first_with_the_signs_of_the_energy_dashboard(
     grid = {"type": "grid", "stat_rate": "sensor.grid_power", "cost_adjustment_day": 0}
     with api.commands() as ask:
         ask("energy/save_prefs", energy_sources=[grid])
-    found = find_candidates(api)
+    found = find_candidates(api, api.states())
     for device, entities in ENTITIES.items():
         for field, entity_id in entities.items():
             if f"{device}.{field}" in found:
@@ -354,7 +350,6 @@ def test_candidates_come_likeliest_first_with_the_signs_of_the_energy_dashboard(
         ("sensor.solar_power", None),
     ]
     assert found["battery.power"][0].positive is None
-    assert found["battery.mode"][0].options == (NORMAL, CHARGE, DISCHARGE)
 
 
 def test_solar_and_weather_forecasts_are_read_in_our_units(opened):

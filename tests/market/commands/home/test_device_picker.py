@@ -1,4 +1,5 @@
 from datetime import time
+from pathlib import Path
 
 import pytest
 from typer.testing import CliRunner
@@ -7,8 +8,10 @@ from market.agents.devices import HomeCar
 from market.agents.household import HomeBattery
 from market.agents.pairing import HomeEquipment
 from market.at_home.settings import HomeError, HomeSettings, read_settings, settings_text
-from market.commands.home.device_picker import Picker
+from market.commands.home.device_picker import pick_devices
+from market.devices.home_assistant.api import EntityState
 from market.devices.home_assistant.candidates import Candidate
+from market.devices.home_assistant.discovery import Survey
 from market.devices.settings import DevicesSettings
 
 LINK = {"url": "http://127.0.0.1:1"}
@@ -19,14 +22,28 @@ CANDIDATES = {
     "sun": POWERS,
     "battery.power": POWERS,
     "battery.level": [Candidate(entity_id="sensor.soc", name="Level", state="50", unit="%")],
-    "battery.mode": [
-        Candidate(entity_id="select.mode", name="Mode", state="a", unit="", options=("a", 'b"'))
-    ],
+    "battery.mode": [Candidate(entity_id="select.mode", name="Mode", state="a", unit="")],
     "battery.set_point": [Candidate(entity_id="number.watts", name="Watts", state="0", unit="W")],
     "car.power": POWERS,
     "car.plugged_in": [Candidate(entity_id="binary_sensor.plug", name="Plug", state="on", unit="")],
     "car.set_point": [Candidate(entity_id="number.amps", name="Amps", state="16", unit="A")],
 }
+FOUND = Survey(
+    {
+        each.entity_id: EntityState(
+            each.entity_id,
+            each.state,
+            {
+                "friendly_name": each.name,
+                "unit_of_measurement": each.unit,
+                "options": ["a", 'b"'] * each.entity_id.startswith("select"),
+            },
+        )
+        for fitting in CANDIDATES.values()
+        for each in fitting
+    },
+    CANDIDATES,
+)
 GIVEN = {
     "grid": "sensor.grid",
     "grid_positive": "import",
@@ -44,7 +61,7 @@ GIVEN = {
 
 
 def by_options(given):
-    return Picker(given, CANDIDATES, may_ask=False).pick(LINK, KNOWN)
+    return pick_devices(FOUND, given, KNOWN, Path(__file__).parent, LINK, may_ask=False)
 
 
 def test_options_change_what_the_portal_knew_and_only_picked_devices_are_planned():
@@ -54,15 +71,18 @@ def test_options_change_what_the_portal_knew_and_only_picked_devices_are_planned
 
 
 def test_questions_give_the_same_as_options_and_what_is_written_reads_back(tmp_path):
-    battery = ["y", "2", "2", "1", "1", "1", "2", "2", "1", "1", "10", ""]
-    car = ["", "1", "1", "1", "", "3", "", "11", "", "6:30", ""]
+    battery = ["y", "", "2", "2", "1", "1", "1", "2", "2", "1", "1", "5000", "10", ""]
+    car = ["", "", "1", "1", "1", "", "3", "", "11", "", "6:30", ""]
     typed = "\n".join(["sensor.gird", "1", "9", "1", "3", *battery, *car, "n", ""])
     with CliRunner().isolation(input=typed) as (said, *_):
-        entities, model = Picker({}, CANDIDATES, may_ask=True).pick(LINK, KNOWN)
+        entities, model = pick_devices(FOUND, {}, KNOWN, tmp_path, LINK, may_ask=True)
         assert b"did you mean sensor.grid?" in said.getvalue()
-    assert (entities.battery, model.battery) == tuple(each.battery for each in by_options(GIVEN))
+        assert b"It is now 0; if it is a limit, 0 stops the device" in said.getvalue()
+    assert (entities.battery, model.battery) == tuple(
+        each.battery for each in by_options(GIVEN | {"battery.first.set_point": "5000"})
+    )
     assert (entities.car.phases, entities.car.normal) == (3, 16)
-    assert model.car == HomeCar(power_kw=11, leaves=time(6, 30))
+    assert model.car == HomeCar(power_kw=11, min_power_kw=4.14, leaves=time(6, 30))
     devices = DevicesSettings(link="home-assistant", home_assistant=entities)
     settings = HomeSettings(
         portal="https://example.org", battery=model.battery, car=model.car, devices=devices

@@ -1,0 +1,83 @@
+"""One look at a Home Assistant: its entities, and the profiles that fit their integrations."""
+
+import re
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+
+import msgspec
+
+from market.agents.ports import DeviceError
+from market.devices.home_assistant.api import EntityState, HomeAssistant
+from market.devices.home_assistant.candidates import Candidate, find_candidates
+from market.devices.home_assistant.profile import DeviceProfile, shipped_profiles
+from market.devices.home_assistant.release import timer_id
+from market.devices.home_assistant.values import domain_of
+
+
+class RegistryEntry(msgspec.Struct, frozen=True, kw_only=True):
+    """An entity in Home Assistant's registry; `platform` is its integration."""
+
+    entity_id: str
+    platform: str
+    unique_id: str | int = ""
+    translation_key: str | None = None
+    device_id: str | None = None
+
+
+@dataclass(frozen=True)
+class Survey:
+    """What set-up knows of a Home Assistant. A disabled entity is in the registry, but has no state."""
+
+    states: Mapping[str, EntityState]
+    candidates: Mapping[str, Sequence[Candidate]]
+    registry: Sequence[RegistryEntry] = ()
+
+    def matches(self, profile: DeviceProfile, role: str) -> list[str]:
+        """Return the entities of a profile's integrations that fit one of its names."""
+        if (wanted := profile.entities.get(role)) is None:
+            return []
+        return [
+            each.entity_id
+            for each in self.registry
+            if each.platform in profile.integrations
+            and domain_of(each.entity_id) == wanted.domain
+            and wanted.key in ("", each.translation_key)
+            and re.search(wanted.unique_id, str(each.unique_id))
+        ]
+
+    def profiles(self, device: str) -> list[str]:
+        """Return the shipped profiles whose device is there, even if its controls are not enabled yet."""
+        return [
+            name
+            for name, profile in shipped_profiles().items()
+            if profile.device == device
+            and self.matches(
+                profile, "level" if "level" in profile.entities else next(iter(profile.entities))
+            )
+        ]
+
+    def is_profiled(self, entity_id: str) -> bool:
+        """Return whether a shipped profile knows a sensor as its device's power."""
+        return any(entity_id in self.matches(each, "power") for each in shipped_profiles().values())
+
+    def device_of(self, entity_id: str) -> str | None:
+        """Return the ID of the device that an entity belongs to."""
+        return next((each.device_id for each in self.registry if each.entity_id == entity_id), None)
+
+    def is_steered(self, device: str) -> bool:
+        """Return whether an agent steers a device now, so that its values are not the family's."""
+        timer = self.states.get(timer_id(device))
+        return timer is not None and timer.state == "active"
+
+
+def survey(api: HomeAssistant) -> Survey:
+    """Look at a Home Assistant; raise `DeviceError` if it cannot be reached."""
+    api.check()
+    states, registry = api.states(), list[RegistryEntry]()
+    with (
+        suppress(DeviceError, msgspec.ValidationError),
+        api.commands() as ask,
+    ):  # then the family picks by hand
+        registry = msgspec.convert(ask("config/entity_registry/list"), list[RegistryEntry])
+    return Survey({each.entity_id: each for each in states}, find_candidates(api, states), registry)

@@ -1,0 +1,52 @@
+"""The values that entities had before the agent wrote them, where the settings do not state them."""
+
+from pathlib import Path
+from typing import Final
+
+import msgspec
+
+from identity import files
+from market.agents.ports import DeviceError
+from market.devices.home_assistant.values import Values
+from market.devices.settings import Option
+from wattloom.errors import WattloomError
+
+FILE: Final = "first-values.json"
+
+
+class FoundValues(msgspec.Struct, frozen=True, kw_only=True):
+    """One device's first values by entity ID; `is_written` from before a write until they are back."""
+
+    values: dict[str, Option | float] = {}
+    is_written: bool = False
+
+
+class FirstValues:
+    """The file of first values in a home's folder; without a folder there are none."""
+
+    def __init__(self, folder: Path | None) -> None:
+        self._file = None if folder is None else folder / FILE
+        self._found: dict[str, FoundValues] = {}
+        if self._file is not None and self._file.exists():
+            try:
+                self._found = msgspec.json.decode(self._file.read_bytes(), type=dict[str, FoundValues])
+            except (OSError, ValueError, msgspec.MsgspecError):
+                remedy = "give your devices their usual settings, and delete it"
+                raise DeviceError(f"{self._file} cannot be read; {remedy}") from None
+
+    def of(self, device: str) -> FoundValues:
+        """Return what is stored for a device."""
+        return self._found.get(device, FoundValues())
+
+    def store(self, device: str, values: Values, *, is_written: bool) -> None:
+        """Store a device's values durably, if they have changed; raise `DeviceError` if that fails."""
+        found = FoundValues(values=values, is_written=is_written)
+        if found == self.of(device) or self._file is None:
+            return
+        try:
+            content = msgspec.json.encode(self._found | {device: found})
+            msgspec.json.decode(content, type=dict[str, FoundValues])
+            files.replace(self._file, content, mode=files.PUBLIC)
+        except (OSError, WattloomError, msgspec.ValidationError) as error:
+            raise DeviceError(f"the first values of the devices cannot be stored: {error}") from None
+        self._found[device] = found

@@ -1,0 +1,413 @@
+"""Setting a home's devices up, as questions and answers that a terminal or a page can present.
+
+Answers are texts by the settings' names, such as `battery.level`. Nothing is guessed: what an integration
+settles is not asked, and all else is.
+"""
+
+import difflib
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from pathlib import Path
+from typing import Any, Final, NamedTuple
+
+import msgspec
+
+from market.agents.pairing import HomeEquipment
+from market.agents.ports import DeviceError
+from market.devices.home_assistant.api import EntityState
+from market.devices.home_assistant.discovery import Survey
+from market.devices.home_assistant.profile import SENSORS, DeviceProfile, load_profile, shipped_profiles
+from market.devices.home_assistant.values import as_text, domain_of, is_same, shown, typed
+from market.devices.home_assistant.wiring import wirings_of
+from market.devices.settings import HomeAssistantSettings
+from wattloom.form import WrongField
+from wattloom.form_fields import fill_record
+
+CUSTOM: Final = "custom"
+READ_ONLY: Final = "read-only"
+
+DEVICES: Final = {"battery": "a battery", "car": "a car's charger", "heat_pump": "a heat pump"}
+
+MODEL: Final = {
+    "battery.capacity_kwh": "Capacity of the battery, in kWh",
+    "battery.power_kw": "Most power of the battery, in kW",
+    "car.need_kwh": "Energy that the car takes on a usual day, in kWh",
+    "car.power_kw": "Most power of the charger, in kW",
+    "car.returns": "Time by which the car is back, such as 17:00",
+    "car.leaves": "Time at which it leaves on weekdays, such as 07:00",
+    "car.leaves_at_weekends": "Time at which it leaves at weekends, such as 10:00",
+    "heat_pump.low_c": "Lowest room temperature, in °C",
+    "heat_pump.high_c": "Highest room temperature, in °C",
+    "heat_pump.power_kw": "Most electric power of the heat pump, in kW",
+}
+"""The values that plans need of each device, and the question for each."""
+
+UNASKED: Final = {
+    "battery.efficiency",
+    "battery.wear_per_kwh",
+    "battery.reserve_share",
+    "battery.modes_only",
+    "car.min_power_kw",
+}
+"""The values of the model that only a profile or an answer given beforehand sets."""
+
+_CUSTOM: Final = {
+    "battery": ("Another, with one mode and one set point", ("mode", "set_point")),
+    "car": ("Another, with a set point and perhaps a switch", ("set_point",)),
+    "heat_pump": ("A thermostat, without a budget of writes", ("thermostat",)),
+}
+"""For a device without a profile: its label, and the answers that choose this way."""
+
+_ONE_WAY: Final = ("import", "export", "absorbed", "supplied", "bezug", "einspeis", "_charge", "discharge")
+"""Words in the ID of a power sensor that may measure one direction only."""
+
+
+class SetupChoice(NamedTuple):
+    """An answer that can be chosen, and what to show for it."""
+
+    value: str
+    label: str
+
+
+class SetupQuestion(msgspec.Struct, frozen=True, kw_only=True):
+    """One question; without choices, it takes any text.
+
+    Fields
+    ------
+    default : the answer to offer
+    is_assumed : the default holds where nobody can be asked
+    is_optional : an empty answer means none
+    problem : why the given answer is refused
+    advice : what the family must prepare for the chosen profile
+    """
+
+    name: str
+    text: str
+    choices: tuple[SetupChoice, ...] = ()
+    default: str | None = None
+    is_assumed: bool = False
+    is_optional: bool = False
+    problem: str = ""
+    advice: str = ""
+
+
+def next_question(
+    found: Survey, answers: Mapping[str, str], known: HomeEquipment, folder: Path
+) -> SetupQuestion | None:
+    """Return the first question without a valid answer; `known` is the model that gives the defaults."""
+    return _Dialogue(found, answers, known, folder).walk()
+
+
+def all_questions(
+    found: Survey, answers: Mapping[str, str], known: HomeEquipment, folder: Path
+) -> list[SetupQuestion]:
+    """Return the questions for a form, answered or not, up to the first open one that has no default."""
+    dialogue = _Dialogue(found, answers, known, folder, takes_defaults=True)
+    dialogue.walk()
+    return dialogue.asked
+
+
+def finish(
+    found: Survey, answers: Mapping[str, str], known: HomeEquipment, folder: Path, link: Mapping[str, str]
+) -> tuple[HomeAssistantSettings, HomeEquipment]:
+    """Return the entities beside `link`, and a model of the steered devices alone; raise `WrongField`."""
+    dialogue = _Dialogue(found, answers, known, folder)
+    if (question := dialogue.walk()) is not None:
+        raise WrongField(question.name, question.problem or "is not answered; answer it")
+    given = {
+        name: value
+        for name, value in dialogue.answers.items()
+        if value and name not in DEVICES and dialogue.answers.get(name.partition(".")[0]) != "no"
+        if not (name.endswith(".profile") and value in (CUSTOM, READ_ONLY))
+    }
+    of_model = MODEL.keys() | UNASKED
+    steered = {
+        k: v for k, v in given.items() if dialogue.answers.get(f"{k.split('.')[0]}.profile") != READ_ONLY
+    }
+    tables = _tables({name: value for name, value in steered.items() if name in of_model})
+    for device in tables.keys() & DEVICES.keys():
+        if (before := getattr(known, device)) is not None:
+            tables[device] = msgspec.to_builtins(before) | tables[device]
+    model = fill_record(tables | {"boldness": known.boldness.value}, HomeEquipment)
+    entities = _tables({name: value for name, value in given.items() if name not in of_model})
+    settings = fill_record(entities | dict(link), HomeAssistantSettings)
+    try:
+        wirings_of(settings, folder)
+    except DeviceError as error:
+        raise WrongField("devices", str(error)) from None
+    return settings, model
+
+
+class _Open(Exception):
+    """The dialogue has come to a question without a valid answer."""
+
+
+class _Dialogue:
+    """Goes through the questions from the start, with the answers so far."""
+
+    def __init__(
+        self,
+        found: Survey,
+        answers: Mapping[str, str],
+        known: HomeEquipment,
+        folder: Path,
+        *,
+        takes_defaults: bool = False,
+    ) -> None:
+        self._found, self._known, self._folder, self._takes_defaults = found, known, folder, takes_defaults
+        self.answers, self.asked, self._advice = dict(answers), list[SetupQuestion](), ""
+
+    def walk(self) -> SetupQuestion | None:
+        try:
+            self._power("grid", "Power at the grid connection", ("import", "export"))
+            self._entity("sun", "Solar power", is_optional=True)
+            for device in DEVICES:
+                self._device(device)
+        except _Open:
+            return self.asked[-1]
+        return None
+
+    def _device(self, device: str) -> None:
+        if any(name.startswith(f"{device}.") for name in self.answers):
+            self.answers.setdefault(device, "yes")
+        has = getattr(self._known, device) is not None or bool(self._found.profiles(device))
+        if (
+            self._choice(device, f"Is there {DEVICES[device]}?", ("yes", "no"), "yes" if has else "no")
+            == "no"
+        ):
+            return
+        chosen = self._profile(device)
+        profile = None if chosen in (CUSTOM, READ_ONLY) else load_profile(chosen, self._folder)
+        if profile is not None:
+            self._advice = profile.advice
+            self._settle(device, profile)
+        {"battery": self._battery, "car": self._car, "heat_pump": self._heat_pump}[device](chosen, profile)
+        for name, text in MODEL.items():
+            if chosen != READ_ONLY and name.startswith(f"{device}."):
+                before = getattr(getattr(self._known, device), name.partition(".")[2], None)
+                default = None if before is None else str(before)
+                self._ask(SetupQuestion(name=name, text=text, default=default, is_assumed=before is not None))
+
+    def _profile(self, device: str) -> str:
+        name, (custom, telling) = f"{device}.profile", _CUSTOM[device]
+        if any(f"{device}.{each}" in self.answers for each in telling):
+            self.answers.setdefault(name, CUSTOM)
+        found = self._found.profiles(device)
+        shipped = {k: each.title for k, each in shipped_profiles().items() if each.device == device}
+        labels = {each: f"{shipped[each]}, found in Home Assistant" for each in found}
+        labels |= {each.name: f"Your own, {each.name}" for each in self._own_profiles(device)}
+        labels |= {CUSTOM: custom, READ_ONLY: "Only read it, and do not steer it"}
+        labels |= {each: title for each, title in shipped.items() if each not in found}
+        problem = ""
+        if (given := self.answers.get(name, "")).endswith(".yaml") and Path(given).name == given:
+            try:
+                load_profile(given, self._folder)
+            except DeviceError as error:
+                problem = str(error)
+        question = SetupQuestion(
+            name=name,
+            text=f"Kind of {device.replace('_', ' ').replace('car', 'charger')}",
+            choices=tuple(SetupChoice(*each) for each in labels.items()),
+            default=found[0] if found else CUSTOM,
+            is_assumed=len(found) < 2,
+            problem=problem,
+        )
+        return self._ask(question)
+
+    def _own_profiles(self, device: str) -> list[Path]:
+        own = []
+        for file in sorted(self._folder.glob("*.yaml")):
+            with suppress(DeviceError):  # other files lie there too
+                own += [file] * (load_profile(file.name, self._folder).device == device)
+        return own
+
+    def _settle(self, device: str, profile: DeviceProfile) -> None:
+        """Answer what the integration leaves no doubt about."""
+        for role in profile.entities:
+            name = f"{device}.{role}" if role in SENSORS else f"{device}.entities.{role}"
+            matches = [each for each in self._found.matches(profile, role) if each in self._found.states]
+            if len(matches) == 1:
+                self.answers.setdefault(name, matches[0])
+        power = self.answers.get(f"{device}.power", "")
+        if profile.power_positive and power in self._found.matches(profile, "power"):
+            self.answers.setdefault(f"{device}.power_positive", profile.power_positive)
+
+    def _battery(self, chosen: str, profile: DeviceProfile | None) -> None:
+        self._power("battery.power", "Power of the battery", ("charging", "discharging"))
+        if chosen != READ_ONLY:
+            self._entity("battery.level", "State of charge")
+        if profile is not None:
+            self._roles("battery", profile)
+            self.answers.setdefault("battery.modes_only", "true" if profile.modes_only else "")
+        elif chosen == CUSTOM:
+            mode = self._found.states[self._entity("battery.mode", "Mode of the battery")]
+            options = [str(each) for each in mode.attributes.get("options") or ()]
+            self._choice("battery.normal", "Mode in which nobody steers", options)
+            charge = self._choice("battery.charge", "Mode that forces charging", options)
+            discharge = self._choice("battery.discharge", "Mode that forces discharging", options)
+            set_point = self._entity("battery.set_point", "Set point of its power")
+            if charge == discharge:
+                signs = ("charging", "discharging")
+                self._choice("battery.set_point_positive", "A positive set point means", signs)
+            self._first("battery.first.set_point", set_point, ("0",), is_optional=True)
+
+    def _car(self, chosen: str, profile: DeviceProfile | None) -> None:
+        self._entity("car.power", "Power of the charger")
+        if chosen == READ_ONLY:
+            return
+        has_status = profile is not None and profile.unplugged != ("off",)
+        among = self._fitting(profile, "plugged_in") if profile is not None and has_status else None
+        self._entity("car.plugged_in", "Whether the car is plugged in", among=among)
+        if profile is None:
+            set_point = self._found.states[self._entity("car.set_point", "Set point of its power or current")]
+            text = "Value of that set point when nobody steers"
+            self._ask(SetupQuestion(name="car.normal", text=text, default=set_point.state))
+            has_current = set_point.unit == "A"
+        else:
+            units = [each.unit for each in self._roles("car", profile)]
+            has_current = "A" in units or "$amperes" in profile.variables
+        if has_current:
+            phases = self._choice("car.phases", "Phases on which the car charges", ("1", "2", "3"))
+            with suppress(ValueError):  # a wrong voltage is named with the other settings
+                least_w = (
+                    (profile.min_a if profile else 6) * int(phases) * int(self.answers.get("car.volts", 230))
+                )
+                self.answers.setdefault("car.min_power_kw", as_text(least_w / 1_000) if least_w else "")
+        if profile is None:
+            self._entity("car.switch", "Switch that pauses charging", is_optional=True)
+
+    def _heat_pump(self, chosen: str, profile: DeviceProfile | None) -> None:
+        if chosen == CUSTOM:
+            self._entity("heat_pump.thermostat", "Thermostat")
+            self._ask(SetupQuestion(name="heat_pump.normal", text="Target temperature when nobody steers"))
+        elif profile is not None:
+            states = self._roles("heat_pump", profile)
+            if not any(each.attributes.get("current_temperature") is not None for each in states):
+                self._entity("heat_pump.indoor", "Room temperature")
+        self._entity("heat_pump.power", "Power of the heat pump", is_optional=chosen != READ_ONLY)
+        self._entity("outdoor", "Outdoor temperature", is_optional=True)
+
+    def _roles(self, device: str, profile: DeviceProfile) -> list[EntityState]:
+        """Determine a profile's entities and their first values; return the entities."""
+        picked = []
+        for role, entity in profile.entities.items():
+            if role in SENSORS:
+                continue
+            text, among = entity.label or role, self._fitting(profile, role)
+            if entity_id := self._entity(
+                f"{device}.entities.{role}", text, among=among, is_optional=bool(entity.needs)
+            ):
+                picked.append(self._found.states[entity_id])
+            if role in profile.restored and entity.normal is None:
+                self._first(f"{device}.first.{role}", entity_id, entity.not_normal)
+        if "$device" in profile.variables:
+            if device_id := self._found.device_of(self.answers.get(f"{device}.power", "")):
+                self.answers.setdefault(f"{device}.device_id", device_id)
+            text = "Device ID: the end of the address of the device's page in Home Assistant"
+            self._ask(SetupQuestion(name=f"{device}.device_id", text=text))
+        return picked
+
+    def _first(
+        self, name: str, entity_id: str, not_normal: Sequence[str], *, is_optional: bool = False
+    ) -> None:
+        """Determine the value that a release restores: the present one, unless that is in doubt."""
+        state = self._found.states[entity_id]
+        now, is_thermostat = shown(state), domain_of(entity_id) == "climate"
+        is_doubtful = now is None or any(is_same(now, typed(entity_id, each)) for each in not_normal)
+        if not (is_doubtful or is_thermostat or self._found.is_steered(name.partition(".")[0])):
+            if not is_optional:  # else the agent follows the family's later changes
+                self.answers.setdefault(name, as_text(now) if isinstance(now, float) else state.state)
+            return
+        text = f"Value of {entity_id} when nobody steers. It is now {as_text(now)}"
+        if is_same(now, 0.0):
+            text += "; if it is a limit, 0 stops the device"
+        options = [str(each) for each in state.attributes.get("options") or ()]
+        choices = tuple(
+            SetupChoice(each, each)
+            for each in (("on", "off") if domain_of(entity_id) == "switch" else options)
+        )
+        default = as_text(now) if is_thermostat and isinstance(now, float) else None
+        self._ask(
+            SetupQuestion(name=name, text=text, choices=choices, default=default, is_optional=is_optional)
+        )
+
+    def _fitting(self, profile: DeviceProfile, role: str) -> list[str]:
+        """Return the entities of a role's domain, those of the profile's integration first."""
+        domain = profile.entities[role].domain if role in profile.entities else "sensor"
+        matches, words = self._found.matches(profile, role), role.split("_")
+        fitting = [
+            each for each in self._found.states if domain_of(each) == domain and ".wattloom_" not in each
+        ]
+        return sorted(fitting, key=lambda k: (k not in matches, -sum(word in k for word in words), k))
+
+    def _power(self, name: str, text: str, signs: Sequence[str]) -> None:
+        """Determine a signed power: its sensor, its sign, and a second sensor if it has one direction."""
+        entity_id = self._entity(name, text)
+        picked = next(each for each in self._found.candidates[name] if each.entity_id == entity_id)
+        is_settled = f"{name}_positive" in self.answers and self._found.is_profiled(entity_id)
+        if picked.positive:
+            self.answers.setdefault(f"{name}_positive", picked.positive)
+        self._choice(f"{name}_positive", f"A positive {entity_id} (now {picked.state}) means", signs)
+        is_one_way = any(word in entity_id for word in _ONE_WAY) and not picked.state.startswith("-")
+        if f"{name}_minus" in self.answers or (is_one_way and not picked.positive and not is_settled):
+            others = [each.entity_id for each in self._found.candidates[name] if each is not picked]
+            text = f"Sensor for the other direction, if {entity_id} is never negative"
+            self._entity(f"{name}_minus", text, among=others, is_optional=True)
+
+    def _entity(
+        self, name: str, text: str, *, among: Sequence[str] | None = None, is_optional: bool = False
+    ) -> str:
+        if among is None:
+            among = [each.entity_id for each in self._found.candidates.get(name, ())]
+        if is_optional and not among and not self.answers.get(name):
+            return ""
+        problem = "" if among else "Home Assistant has no entity that fits; add one, and run this again"
+        if (given := self.answers.get(name)) and given not in among:
+            like = difflib.get_close_matches(given, among, n=1) or among[:8]
+            remedy = f"did you mean {' or '.join(like)}?" if like else "it has none that fits"
+            problem = f"Home Assistant has no entity {given} of the kind and unit that this takes; {remedy}"
+        choices = tuple(SetupChoice(each, _label(self._found.states[each])) for each in among)
+        return self._ask(
+            SetupQuestion(name=name, text=text, choices=choices, is_optional=is_optional, problem=problem)
+        )
+
+    def _choice(self, name: str, text: str, values: Sequence[str], default: str | None = None) -> str:
+        choices = tuple(SetupChoice(each, each) for each in values)
+        return self._ask(SetupQuestion(name=name, text=text, choices=choices, default=default))
+
+    def _ask(self, question: SetupQuestion) -> str:
+        """Return the answer to a question; raise `_Open` if it has no valid one."""
+        name, values = question.name, [each.value for each in question.choices]
+        if self._takes_defaults and (question.default is not None or question.is_optional):
+            self.answers.setdefault(name, question.default or "")
+        given, problem = self.answers.get(name), question.problem
+        if given and values and given not in values and not problem:
+            problem = f"is {given!r}; write one of {', '.join(values)}"
+        is_open = bool(problem) or given is None or not (given or question.is_optional)
+        if is_open or self._takes_defaults:
+            default = given if given is not None and not is_open else question.default
+            self.asked.append(
+                msgspec.structs.replace(question, default=default, problem=problem, advice=self._advice)
+            )
+            self._advice = ""
+        if is_open:
+            raise _Open
+        return given or ""
+
+
+def _label(state: EntityState) -> str:
+    name = state.attributes.get("friendly_name", state.entity_id)
+    return f"{state.entity_id} ({name}: {state.state} {state.unit}".rstrip() + ")"
+
+
+def _tables(answers: Mapping[str, str]) -> dict[str, Any]:
+    """Return answers by dotted names as tables."""
+    tables: dict[str, Any] = {}
+    for name, value in sorted(answers.items()):
+        *outer, field = name.split(".")
+        table = tables
+        for each in outer:
+            if not isinstance(table := table.setdefault(each, {}), dict):
+                raise WrongField(name, f"does not go with an answer for {each}; remove one of them")
+        table[field] = value.split(",") if name == "sun_forecast" else value
+    return tables

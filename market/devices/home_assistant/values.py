@@ -1,0 +1,85 @@
+"""The value of an entity that can be written: how it shows, compares and is set."""
+
+import math
+from typing import Any, Final
+
+from market.agents.ports import DeviceError
+from market.devices.home_assistant.api import EntityState
+from market.devices.home_assistant.units import number
+
+Value = float | str
+Values = dict[str, Value]
+"""Entity values by entity ID."""
+
+PRECISION: Final = 0.01
+"""Tolerance for comparing numbers: some integrations store them with single precision."""
+
+NOT_HEATING: Final = ("off", "cool", "dry", "fan_only")
+"""States of a thermostat in which its target is not for heating."""
+
+_NUMERIC: Final = ("number", "sensor", "climate")
+
+
+def domain_of(entity_id: str) -> str:
+    """Return an entity's domain; a helper counts as the entity that it imitates."""
+    return entity_id.partition(".")[0].removeprefix("input_").replace("boolean", "switch")
+
+
+def shown(entity: EntityState) -> Value | None:
+    """Return the value that an entity was set to; None while it is unavailable."""
+    domain = domain_of(entity.entity_id)
+    if domain == "climate":
+        target = number(entity, "temperature")
+        is_idle = entity.state in NOT_HEATING or (target is None and entity.is_available)
+        return entity.state if is_idle else target
+    if domain in _NUMERIC:
+        return number(entity)
+    return entity.state if entity.is_available else None
+
+
+def typed(entity_id: str, value: Value) -> Value:
+    """Return a value from settings or a profile as its entity takes it; raise `DeviceError` if it cannot."""
+    if domain_of(entity_id) in _NUMERIC:
+        try:
+            if math.isfinite(float(value)):
+                return float(value)
+        except ValueError:
+            pass
+        raise DeviceError(f"{entity_id} cannot be set to {value!r}; write a number")
+    if domain_of(entity_id) == "switch" and value not in ("on", "off"):
+        raise DeviceError(f"{entity_id} cannot be set to {value!r}; write on or off")
+    return value if isinstance(value, str) else as_text(value)
+
+
+def as_text(value: Value | None) -> str:
+    """Return a value for a sentence."""
+    return f"{value:.10g}" if isinstance(value, float | int) else (value or "nothing")[:60]
+
+
+def is_same(one: Value | None, other: Value | None) -> bool:
+    """Tell whether two entity values are equal; numbers may differ by less than `PRECISION`."""
+    if isinstance(one, float | int) and isinstance(other, float | int):
+        return abs(one - other) < PRECISION
+    return one == other
+
+
+def action_for(entity_id: str, value: Value) -> tuple[str, dict[str, Any]]:
+    """Return the action that gives an entity a value, and its data."""
+    domain, data = entity_id.partition(".")[0], {"entity_id": entity_id}
+    if domain == "climate":
+        return "climate.set_temperature", {**data, "temperature": value}
+    if domain.endswith("number"):
+        return f"{domain}.set_value", {**data, "value": value}
+    if domain.endswith("select"):
+        return f"{domain}.select_option", {**data, "option": value}
+    return f"{domain}.turn_{value}", data
+
+
+def stepped(entity: EntityState, value: float) -> float | None:
+    """Round towards zero to a step of a number entity; None if the result is below its minimum."""
+    low, high, step = (number(entity, name) for name in ("min", "max", "step"))
+    value = min(value, high) if high is not None else value
+    value = max(value, low) if low is not None and low < 0 else value
+    if step := step or float(entity.unit == "A"):
+        value = round(math.trunc(value / step + math.copysign(1e-6, value)) * step, 6) + 0.0
+    return None if low is not None and value < low else value

@@ -1,0 +1,181 @@
+"""A device's settings joined with its profile. Settings without one make a profile of their own."""
+
+import hashlib
+import json
+from collections.abc import Mapping
+from dataclasses import dataclass
+from pathlib import Path
+
+import msgspec
+
+from market.agents.ports import DeviceError
+from market.devices.home_assistant.profile import (
+    SENSORS,
+    DeviceProfile,
+    ProfileEntity,
+    ProfileStep,
+    load_profile,
+)
+from market.devices.home_assistant.values import Value, Values, domain_of, is_same, typed
+from market.devices.links import SET_POINT_OF
+from market.devices.settings import (
+    BatteryEntities,
+    CarEntities,
+    DeviceEntities,
+    HeatPumpEntities,
+    HomeAssistantSettings,
+)
+
+
+@dataclass(frozen=True)
+class Wiring:
+    """One steered device.
+
+    Attributes
+    ----------
+    entity_ids : by their names in the profile
+    fixed : the normal values that settings or profile state, by entity ID; the agent finds the others
+    mode_digest : for settings without a profile, the mark of any automation that restores the right mode
+    """
+
+    device: str
+    named: DeviceEntities
+    profile: DeviceProfile
+    entity_ids: Mapping[str, str]
+    fixed: Values
+    mode_digest: str = ""
+
+    @property
+    def restored(self) -> dict[str, str]:
+        """The name of each entity that a release restores, by entity ID."""
+        return {self.entity_ids[name]: name for name in self.profile.restored}
+
+    def is_doubtful(self, entity_id: str, value: Value) -> bool:
+        """Return whether a value that is found is unlikely to be the family's own, such as a limit of 0."""
+        never = self.profile.entities[self.restored[entity_id]].not_normal
+        return any(is_same(value, typed(entity_id, each)) for each in never)
+
+    def options(self, entity_id: str) -> list[str]:
+        """Return the options that the forced modes write to a select."""
+        name = self.restored[entity_id]
+        return sorted({each.to for mode, each in self.profile.steps() if each.set == name} - {"$first"})
+
+
+def wirings_of(settings: HomeAssistantSettings, folder: Path | None) -> dict[str, Wiring]:
+    """Return each device that the settings steer; raise `DeviceError` if they do not fit its profile."""
+    found = {device: wiring_of(device, getattr(settings, device), folder) for device in SET_POINT_OF}
+    return {device: wiring for device, wiring in found.items() if wiring is not None}
+
+
+def wiring_of(device: str, named: DeviceEntities | None, folder: Path | None) -> Wiring | None:
+    """Return one device; None if there is none, or if it is only read."""
+    if named is None:
+        return None
+    if named.profile is not None:
+        return _joined(device, named, load_profile(named.profile, folder), named.entities)
+    if isinstance(named, BatteryEntities):
+        return _battery(named)
+    if isinstance(named, CarEntities):
+        return _car(named)
+    return _thermostat(named) if isinstance(named, HeatPumpEntities) else None
+
+
+def digest(*parts: object) -> str:
+    """Return a short hash that tells settings apart."""
+    return hashlib.sha256(msgspec.json.encode(parts)).hexdigest()[:6]
+
+
+def reach(normal: float) -> float:
+    """Return how far from normal a thermostat's target may be: 3 K, or about as much in °F."""
+    return 3.0 if normal < 40 else 5.0
+
+
+def _joined(
+    device: str, named: DeviceEntities, profile: DeviceProfile, entity_ids: Mapping[str, str], mark: str = ""
+) -> Wiring:
+    table, wanted = f"devices.home_assistant.{device}", profile.entities.keys() - set(SENSORS)
+    if profile.device != device:
+        raise DeviceError(f"[{table}]: the profile {named.profile} is for a {profile.device}; choose another")
+    for part, given, known in (("entities", entity_ids, wanted), ("first", named.first, profile.restored)):
+        if unknown := sorted(given.keys() - set(known)):
+            remedy = f"write one of {', '.join(sorted(known))}" if known else "remove it"
+            raise DeviceError(f"[{table}.{part}]: {unknown[0]} is unknown; {remedy}")
+    for name in sorted(wanted):
+        domain = profile.entities[name].domain
+        if name not in entity_ids and profile.entities[name].needs is None:
+            raise DeviceError(f"[{table}.entities] lacks {name}; add it, with a {domain} entity")
+        if name in entity_ids and domain_of(entity_ids[name]) != domain:
+            raise DeviceError(f"[{table}.entities]: {name} is {entity_ids[name]}; choose a {domain} entity")
+    if len(set(entity_ids.values())) < len(entity_ids):
+        raise DeviceError(f"[{table}.entities] names one entity twice; give each name its own")
+    if "$device" in profile.variables and named.device_id is None:
+        raise DeviceError(f"[{table}] lacks device_id; `wattloom home init` finds it")
+    stated = {name: named.first.get(name, profile.entities[name].normal) for name in profile.restored}
+    fixed = {
+        entity_ids[name]: typed(entity_ids[name], value)
+        for name, value in stated.items()
+        if value is not None
+    }
+    return Wiring(device, named, profile, entity_ids, fixed, mark)
+
+
+# The texts in the three digests below never change: installed automations carry their hashes.
+
+
+def _battery(named: BatteryEntities) -> Wiring | None:
+    """Power is written first, so no forced mode starts with an old one."""
+    if not (named.mode and named.set_point and named.charge and named.discharge):
+        return None
+    inward = "-$power" if named.set_point_positive == "discharging" else "$power"
+    outward = "-$power" if named.set_point_positive == "charging" else "$power"
+    profile = DeviceProfile(
+        title="A mode and a set point",
+        device="battery",
+        entities={
+            "set_point": ProfileEntity(domain="number", is_set_point=True, not_normal=("0",)),
+            "mode": ProfileEntity(domain="select", normal=named.normal),
+        },
+        modes={
+            "hold": _steps(set_point="0", mode=named.charge),
+            "charge": _steps(set_point=inward, mode=named.charge),
+            "discharge": _steps(set_point=outward, mode=named.discharge),
+        },
+    )
+    options = json.dumps([named.charge, named.discharge], ensure_ascii=False)
+    mark = digest({named.mode: named.normal}, f"states('{named.mode}') in {options}")
+    return _joined("battery", named, profile, {"set_point": named.set_point, "mode": named.mode}, mark)
+
+
+def _car(named: CarEntities) -> Wiring | None:
+    if not (named.set_point and named.normal):
+        return None
+    entity_ids = {"set_point": named.set_point}
+    entities = {"set_point": ProfileEntity(domain="number", normal=str(named.normal))}
+    modes = {"charge": _steps(set_point="$power"), "pause": _steps(set_point="$least")}
+    normal: Values = {named.set_point: named.normal}
+    forced = f"states('{named.set_point}') | float({named.normal}) < {named.normal} - 0.01"
+    if named.switch:
+        entity_ids["switch"], entities["switch"] = named.switch, ProfileEntity(domain="switch", normal="on")
+        modes = {"charge": _steps(set_point="$power", switch="on"), "pause": _steps(switch="off")}
+        normal[named.switch], forced = "on", f"{forced} or is_state('{named.switch}', 'off')"
+    profile = DeviceProfile(title="A set point and a switch", device="car", entities=entities, modes=modes)
+    return _joined("car", named, profile, entity_ids, digest(normal, forced))
+
+
+def _thermostat(named: HeatPumpEntities) -> Wiring | None:
+    if not (named.thermostat and named.normal):
+        return None
+    profile = DeviceProfile(
+        title="A thermostat",
+        device="heat_pump",
+        entities={"thermostat": ProfileEntity(domain="climate", normal=str(named.normal))},
+        modes={"heat": _steps(thermostat="$temperature")},
+    )
+    target = f"state_attr('{named.thermostat}', 'temperature') | float(0)"
+    forced = f"0.01 < (({target}) - {named.normal}) | abs <= {reach(named.normal)} + 0.01"
+    mark = digest({named.thermostat: named.normal}, forced)
+    return _joined("heat_pump", named, profile, {"thermostat": named.thermostat}, mark)
+
+
+def _steps(**values: str) -> tuple[ProfileStep, ...]:
+    return tuple(ProfileStep(set=name, to=value) for name, value in values.items())
