@@ -28,9 +28,10 @@ from market.at_home.link import MarketLink
 from market.at_home.page.server import serving_page
 from market.at_home.page.status import AgentStatus, PageBackend
 from market.at_home.sessions import OwnSessions
-from market.at_home.status import LastStep
+from market.at_home.status import LastStep, check_advice
 from market.at_home.store import HANDED_OVER
 from market.at_home.utility import WrongClock
+from market.devices.check import DeviceCheck
 from market.devices.opening import HomeDevices, open_devices
 from market.devices.sensors import Figures
 from market.devices.statistics import SettledSlot
@@ -51,6 +52,8 @@ SIMULATED_HOLD_S: Final = 30
 """Lifetime of a set point on a fast clock, in real seconds: there a step may take longer than a slot."""
 
 NOT_STEERED: Final = "Nothing is steered: devices are in their normal mode."
+STOPPED: Final = "stopped; nothing is steered any more"
+NOT_RELEASED: Final = "stopped, but the release is not confirmed; check that the devices are in normal mode"
 ONLY_SHARES: Final = "None are linked, so the home only shares what it has to spare."
 
 
@@ -61,6 +64,8 @@ class HomeProcess:
         self._link, self._dry_run, self._home = link, dry_run, link.facts.member.home
         self._sessions, self._limits = OwnSessions(link.store), KnownLimits()
         self._devices = self._open_devices()
+        self.check = None if self._devices is None else DeviceCheck(self._devices, link.clock.now_s)
+        self._is_check_advised = False
         hold_s = max(HOLD_S, SIMULATED_HOLD_S * link.clock.pace)
         self._agent = Agent(link.store.known, self._ledger(), link.store, self._devices, hold_s=hold_s)
         self._jobs = Jobs(link.clock)
@@ -97,7 +102,10 @@ class HomeProcess:
                     jobs += [self._jobs.repeat("statistics", self._record_bills, BILLS_S)]
                 await until_first(*jobs)
         finally:
+            if self.check is not None:
+                await asyncio.to_thread(self.check.cancel)
             await asyncio.to_thread(self._agent.stop)
+        tell(STOPPED if self._devices is None or self._devices.is_released else NOT_RELEASED)
 
     async def _ask_portal(self) -> None:
         try:
@@ -193,6 +201,10 @@ class HomeProcess:
         if doing != self._doing and (self._dry_run or not self._doing):
             log.info(doing)
         self._logged_faults, self._doing = status.faults, doing
+        unchecked = self._devices.status.unchecked if self._devices and status.telemetry else ()
+        if unchecked and not self._is_check_advised:
+            self._is_check_advised = True
+            log.info(f"the check is {check_advice(unchecked)}")
         newest = next(reversed(status.sessions), None)
         newer = newer_rules(self._link.rules_version)
         too_old = find_too_old(status.faults, has_newer_rules=newer is not None)
@@ -211,6 +223,7 @@ class HomeProcess:
             balance=status.balance,
             release=too_old or (f"{newer}; when you can, {UPGRADE}" if newer else ""),
             is_too_old=too_old is not None,
+            unchecked=unchecked,
         )
         file = self._link.folder.status_file
         file.with_suffix(".new").write_bytes(msgspec.json.encode(last))  # not synced: that wears memory cards
@@ -219,6 +232,8 @@ class HomeProcess:
     def _doing_now(self) -> str:
         if self._devices is None:
             return ONLY_SHARES
+        if self.check and self.check.report and self.check.report.is_running:
+            return f"A check is running. {self._devices.status}"
         return NOT_STEERED if "step" in self._jobs.faults else str(self._devices.status)
 
     def _status(self) -> AgentStatus:

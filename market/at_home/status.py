@@ -1,6 +1,7 @@
 """The agent's last step, for `wattloom home status`. This module needs neither the network nor a solver."""
 
 import time
+from collections.abc import Sequence
 from datetime import date
 from typing import Final
 
@@ -11,6 +12,7 @@ from market.agents.ports import SetPoints, Telemetry
 from market.at_home.balance_link import BalanceStatus
 from market.at_home.folder import HomeFolder
 from market.at_home.store import HAS_LEFT
+from market.devices.links import device_label
 from market.local_time import local_time
 from market.units import NANO, WH_PER_KWH
 
@@ -31,6 +33,7 @@ class LastStep(msgspec.Struct, frozen=True, kw_only=True):
     doing : the set points, in words
     session, standing : the newest session's day and how it has ended, as a word and as a sentence
     release : says if the ledger has newer rules than this release knows; `is_too_old` if that stops a job
+    unchecked : devices that have not passed `wattloom home check`
     """
 
     at_s: int
@@ -47,6 +50,7 @@ class LastStep(msgspec.Struct, frozen=True, kw_only=True):
     balance: BalanceStatus = BalanceStatus.OFF
     release: str = ""
     is_too_old: bool = False
+    unchecked: tuple[str, ...] = ()
 
 
 class DayCost(msgspec.Struct, frozen=True, kw_only=True):
@@ -123,10 +127,18 @@ def in_words(status: HomeStatus, folder: HomeFolder) -> dict[str, str]:
         lines["page"], lines["devices"] = step.page_url, step.doing
         if step.telemetry is not None:
             lines["power"] = _power(step.telemetry)
+        if step.unchecked:
+            lines["check"] = check_advice(step.unchecked)
         lines["session"] = f"for {step.session}: {step.standing_sentence}" if step.session else "none yet"
         lines["live balance"] = step.balance.sentence
     lines["last bill"] = cost_in_words(status.bills[-1], status.currency) if status.bills else "none yet"
     return lines
+
+
+def check_advice(devices: Sequence[str]) -> str:
+    """Tell the family to check these devices."""
+    names = " and ".join(map(device_label, devices))
+    return f"not passed yet by {names}; stop the agent, and run `wattloom home check`"
 
 
 def cost_in_words(bill: DayCost, currency: str) -> str:

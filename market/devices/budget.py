@@ -3,7 +3,7 @@
 import math
 from typing import Final
 
-DAY_S: Final = 86_400
+from wattloom import DAY_S
 
 SAVED_SHARE: Final = 0.25
 """Share of a day's writes that can be saved up. The rest accrues evenly, so no 24 hours exceed the budget."""

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+import threading
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
 from datetime import tzinfo
 from typing import TYPE_CHECKING, Final
@@ -11,6 +12,8 @@ import msgspec
 from msgspec.structs import replace
 
 from market.agents.ports import DeviceError, Devices, Forecasting, SetPoints, Telemetry, Weather
+from market.devices.back_off import PAUSE_S, BackOff
+from market.devices.budgets import Budgets
 from market.devices.limits import within_limits
 from market.devices.links import (
     BATTERY,
@@ -19,10 +22,14 @@ from market.devices.links import (
     HEAT_PUMP,
     MANUAL_OVERRIDE_S,
     SET_POINT_OF,
+    DeviceFaults,
+    DeviceTraits,
     Misbehaves,
     device_label,
 )
-from market.devices.plausibility import Plausibility
+from market.devices.obedience import Obedience, asking, doing
+from market.devices.plausibility import Plausibility, too_old
+from market.devices.record import DeviceRecord
 from wattloom.logs import log
 
 if TYPE_CHECKING:
@@ -31,38 +38,46 @@ if TYPE_CHECKING:
 DEAD_BAND: Final = {BATTERY: 50.0, CAR: 50.0, HEAT_PUMP: 0.2}
 """Smaller changes of a set point, in W or K, are not sent."""
 
-PAUSE_S: Final = 900
-"""Pause in steering after a device has misbehaved, s."""
+OUTAGE_S: Final = 900
+"""Real seconds of an outage that the reserve outlasts, where a battery has no timeout of its own."""
 
 TRIP_S: Final = 1_800
 """After a longer gap in a car's telemetry, assume that it was away and reset its charged energy."""
 
 
 class GuardStatus(msgspec.Struct, frozen=True, kw_only=True):
-    """The set points in force (None: every device is in its normal mode), and notes for the family."""
+    """The set points in force (None: every device is in its normal mode), and notes for the family.
+
+    Fields
+    ------
+    measured_w : the power of each device that does something else than its set point, after its delay
+    unchecked : devices that have not passed `wattloom home check`
+    """
 
     set_points: SetPoints | None = None
     notes: tuple[str, ...] = ()
     dry_run: bool = False
+    measured_w: dict[str, float] = {}
+    unchecked: tuple[str, ...] = ()
 
     def __str__(self) -> str:
-        points, doing = self.set_points or SetPoints(until_s=0), list[str]()
-        if points.battery_w is not None:
-            verb = "charge" if points.battery_w > 0 else "discharge"
-            power = f"{verb} the battery with {abs(points.battery_w) / 1_000:.1f} kW"
-            doing.append(power if points.battery_w else "hold the battery")
-        if points.car_w is not None:
-            doing.append(
-                f"charge the car with {points.car_w / 1_000:.1f} kW" if points.car_w else "pause the car"
-            )
+        points, parts = self.set_points or SetPoints(until_s=0), list[str]()
+        for device, power_w in ((BATTERY, points.battery_w), (CAR, points.car_w)):
+            if power_w is not None:
+                does = (
+                    f" (but it {doing(device, self.measured_w[device])})" if device in self.measured_w else ""
+                )
+                parts.append(asking(device, power_w) + does)
         if points.heat_pump_c is not None:
-            doing.append(f"heat to {points.heat_pump_c:.1f} °C")
-        done = ", ".join(doing) or "leave the devices in their normal mode"
+            parts.append(f"heat to {points.heat_pump_c:.1f} °C")
+        done = ", ".join(parts) or "leave the devices in their normal mode"
         return f"Would {done}" if self.dry_run else done[0].upper() + done[1:]
 
 
 class Guard:
     """Devices that keep the household's limits, and return to normal mode at start, stop and every fault.
+
+    A fault of one device releases that device alone, and leaves it out for a while.
 
     Parameters
     ----------
@@ -71,6 +86,7 @@ class Guard:
     dry_run : read, and only show in `status` what would be sent
     car_wh : energy charged into the car since it was plugged in
     pace : the agent's seconds per real second
+    record : keeps budgets and passed checks; without it no device waits for a check
     """
 
     def __init__(
@@ -83,40 +99,58 @@ class Guard:
         dry_run: bool = False,
         car_wh: float = 0.0,
         pace: float = 1.0,
+        record: DeviceRecord | None = None,
     ) -> None:
         self.link, self.household = link, household
-        self._zone, self._dry_run, self._car_wh, self._pace = zone, dry_run, car_wh, pace
+        self._zone, self._dry_run, self._car_wh, self.pace = zone, dry_run, car_wh, pace
         self._timeout_s = round(timeout_s * pace)
-        self._plausibility = Plausibility(pace)
+        self._plausibility, self._obedience = Plausibility(pace), Obedience(pace)
+        self._record, self._budgets = record, Budgets(record, pace)
         self._now: Telemetry | None = None
         self._in_force: SetPoints | None = None
-        self._is_release_pending = True
+        self._release_due_s: int | None = 0
         self._left_alone_until_s: dict[str, int] = {}
-        self._pause = 0, ""
+        self._pauses = {device: BackOff() for device in SET_POINT_OF}
+        self._link_pause = BackOff(60, PAUSE_S, spared=2, forgets_s=3_600)
         self._fault = ""
         self._at_s = 0
         self._car_seen_s: int | None = None
+        self._lock, self._is_checking, self._is_closed = threading.RLock(), False, False
+        self.traits = dict.fromkeys(SET_POINT_OF, DeviceTraits())
         self.status = GuardStatus(dry_run=dry_run)
+
+    @property
+    def is_released(self) -> bool:
+        """Whether no set point is in force and no release is owed."""
+        return self._in_force is None and self._release_due_s is None
 
     def read(self, at_s: int) -> Telemetry:
         """Return telemetry that is plausible; otherwise release the devices and raise `DeviceError`."""
-        before, self._now = self._now, None
-        before_s, self._at_s = self._at_s, at_s
         with self._failing_safe():
-            if at_s < before_s - CLOCKS_MAY_DIFFER_S * self._pace:
+            before, self._now = self._now, None
+            before_s, self._at_s = self._at_s, at_s
+            if at_s < before_s - CLOCKS_MAY_DIFFER_S * self.pace:
                 raise DeviceError(f"the clock went back by {(before_s - at_s) // 60} minutes; check the time")
-            if self._is_release_pending or (self._in_force is not None and self._in_force.until_s <= at_s):
+            due_s = self._release_due_s if self._in_force is None else self._in_force.until_s
+            if due_s is not None and due_s <= at_s:
                 self._release()
             now = self.link.read(at_s)
+            self._ask_traits()
             self._note_manual_overrides(now)
-            self._plausibility.check(now, self.household, None if self._dry_run else self._in_force)
+            self._plausibility.check(now, self.household)
+            self._leave_out(self._faults_in(now))
             self._count_car(before, now)
-            self._now = replace(now, sun_w=max(now.sun_w, 0.0), notes=self._notes(now))
+            left_out = tuple(each for each in self.devices() if self._is_checking or self._is_left_out(each))
+            self._now = replace(now, sun_w=max(now.sun_w, 0.0), notes=self._notes(now), left_out=left_out)
             if len(self._now.notes) > len(before.notes if before else ()):
                 log.warning("; ".join(self._now.notes), home=self.household.home)
             if before is None:
                 self._fault = ""
-        return self._now
+            return self._now
+
+    def devices(self) -> list[str]:
+        """Return the names of the devices that the household has."""
+        return [device for device in SET_POINT_OF if getattr(self.household, device) is not None]
 
     def weather(self, at_s: int) -> Weather | None:
         """Return the link's forecast, if it has one; a fault in it leaves the devices as they are."""
@@ -129,58 +163,168 @@ class Guard:
 
     def apply(self, set_points: SetPoints) -> None:
         """Clamp set points to the limits, and send them if needed. Do nothing without valid telemetry."""
-        now, in_force = self._now, self._in_force
-        if now is None:
-            return
         with self._failing_safe():
-            allowed = self._allowed(set_points, now)
-            if allowed is None:
-                if in_force is not None:
-                    self._release()
-            elif in_force is None or _needs_sending(allowed, in_force, now.at_s):
-                self._in_force = allowed
-                if not self._dry_run:
-                    self.link.apply(allowed)
-            self._fault = ""
+            if (now := self._now) is not None and not self._is_checking:
+                self._put_in_force(self._allowed(set_points, now))
 
     def release(self) -> None:
-        """Return every device to its normal mode; if that fails, each `read` tries again."""
+        """Return every device to its normal mode; if that fails, a later `read` tries again."""
         with self._failing_safe():
-            self._release()
+            if not self._is_checking and (faults := self._release()):
+                raise DeviceFaults(faults)
 
     def close(self) -> None:
         """Release the devices as far as they can be reached, and end the link."""
-        was_steering = self._in_force is not None
+        with self._lock:
+            was_steering, self._is_checking, self._is_closed = self._in_force is not None, False, True
+            try:
+                self.release()
+            except DeviceError as error:
+                if was_steering:
+                    log.warning("set points are left to expire", home=self.household.home, reason=str(error))
+            self.link.close()
+
+    @contextmanager
+    def checking(self) -> Iterator[None]:
+        """Let a check steer by `try_out`; `apply` and `release` then do nothing."""
+        with self._lock:
+            if self._dry_run or self._is_checking or self._is_closed:
+                raise DeviceError("no check can start in a dry run, during another, or after the stop")
+            self._is_checking, self._link_pause = True, BackOff(60, PAUSE_S, spared=2, forgets_s=3_600)
+            self._pauses = {device: BackOff() for device in SET_POINT_OF}
         try:
-            self.release()
-        except DeviceError as error:
-            if was_steering:
-                log.warning("set points are left to expire", home=self.household.home, reason=str(error))
-        self.link.close()
+            yield
+        finally:
+            with self._lock, suppress(DeviceError):  # a release that fails stays owed
+                self._is_checking = False
+                if not self._is_closed:
+                    self.release()
+
+    def try_out(self, device: str | None, value: float | None, at_s: int) -> tuple[Telemetry, float | None]:
+        """For a check: read, and steer one device or none. Return the reading and the set point in force."""
+        with self._lock:
+            if not self._is_checking:
+                raise DeviceError("the agent has stopped")
+            now = self.read(max(at_s, self._at_s))
+            if device is None:
+                with self._failing_safe():
+                    self._put_in_force(None)
+                return now, None
+            wanted = SetPoints(until_s=now.at_s + self._timeout_s, **{SET_POINT_OF[device]: value})
+            # The few minutes of a check make no car late.
+            allowed = within_limits(wanted, now, self.household, zone=self._zone, car_wh=float("inf"))
+            is_free = not (self._pauses[device].reason(now.at_s) or self._is_left_alone(device, now))
+            with self._failing_safe():
+                self._put_in_force(_unless_empty(allowed) if is_free else None)
+            if reason := self._pauses[device].reason(now.at_s):
+                raise DeviceError(reason)
+            return now, getattr(self._in_force, SET_POINT_OF[device], None)
+
+    def note_check(self, device: str, *, has_passed: bool) -> None:
+        """Store the result of a device's check."""
+        with self._failing_safe():
+            if self._record is not None:
+                self._record.note_check(device, self.traits[device], has_passed=has_passed)
+
+    def _ask_traits(self) -> None:
+        self.traits = dict.fromkeys(SET_POINT_OF, DeviceTraits()) | dict(getattr(self.link, "traits", dict)())
+        if (battery := self.household.battery) is not None and battery.has_modes_only:
+            self.traits[BATTERY] = replace(self.traits[BATTERY], has_power=False, can_discharge=False)
+
+    def _faults_in(self, now: Telemetry) -> dict[str, str]:
+        faults = self._obedience.judge(now, self.household, self.traits)
+        if old := too_old(now):
+            return {device: old for device in self.devices() if self.traits[device].is_steered}
+        return now.faults if self._is_checking else faults | now.faults  # a check judges by itself
 
     def _allowed(self, wanted: SetPoints, now: Telemetry) -> SetPoints | None:
-        if wanted.until_s <= now.at_s or now.at_s < self._pause[0]:
+        if wanted.until_s <= now.at_s or self._link_pause.reason(now.at_s):
             return None
         wanted = replace(wanted, until_s=min(wanted.until_s, now.at_s + self._timeout_s))
         for device, field in SET_POINT_OF.items():
             new, old = getattr(wanted, field), getattr(self._in_force, field, None)
-            if self._is_left_alone(device, now):
+            if self._is_left_alone(device, now) or self._is_left_out(device) or self._is_in_vain(device, new):
                 wanted = replace(wanted, **{field: None})
             elif new and old is not None and abs(new - old) < DEAD_BAND[device]:
                 wanted = replace(wanted, **{field: old})
-        return _unless_empty(within_limits(wanted, now, self.household, zone=self._zone, car_wh=self._car_wh))
+        allowed = self._limited(wanted, now)
+        afforded = self._budgets.afford(allowed, self._in_force, now, self.household, self.traits)
+        # The limits go before the budget: a set point that stays must still keep them.
+        return _unless_empty(allowed if afforded == allowed else self._limited(afforded, now))
 
-    def _release(self) -> None:
-        self._in_force, self._is_release_pending = None, True
+    def _is_in_vain(self, device: str, value: float | None) -> bool:
+        if device == CAR:
+            return bool(value) and self._obedience.is_car_idle
+        return (value or 0.0) < 0 and not self.traits[device].can_discharge
+
+    def _limited(self, wanted: SetPoints, now: Telemetry) -> SetPoints:
+        battery = self.traits[BATTERY]
+        lag_s = min(now.ages_s.get("stored_wh", 0.0), battery.reading_s) + OUTAGE_S * (
+            not battery.has_timeout
+        )
+        if self.pace > 1:  # a quarter hour would be days
+            lag_s = min(lag_s * self.pace, 5 * self._timeout_s)
+        return within_limits(wanted, now, self.household, zone=self._zone, car_wh=self._car_wh, lag_s=lag_s)
+
+    def _put_in_force(self, points: SetPoints | None) -> None:
+        if points is None:
+            if self._in_force is not None:
+                self._release()
+        elif self._in_force is None or _needs_sending(points, self._in_force, self._at_s):
+            self._send(points)
+        self._fault = ""
+
+    def _send(self, points: SetPoints) -> None:
+        self._budgets.spend(self._at_s, self._in_force, points, self.traits, stores=not self._dry_run)
+        self._in_force = points
         if not self._dry_run:
-            self.link.release()
-        self._is_release_pending = False
+            self._obedience.note(self._at_s, points)
+            try:
+                self.link.apply(points)
+            except DeviceFaults as error:
+                self._leave_out(error.reasons)
+
+    def _release(self) -> Mapping[str, str]:
+        """Release all devices, and return the sentence of each that refuses."""
+        self._budgets.spend(self._at_s, self._in_force, None, self.traits, stores=False)
+        self._in_force, self._release_due_s = None, 0
+        self._obedience.note(self._at_s, None)
+        try:
+            if not self._dry_run:
+                self.link.release()
+        except DeviceFaults as error:
+            self._release_due_s = self._at_s + PAUSE_S
+            self._leave_out(error.reasons)
+            return error.reasons
+        self._release_due_s = None
+        return {}
+
+    def _leave_out(self, faults: Mapping[str, str]) -> None:
+        """Begin a pause for each of these devices, and release those that are steered."""
+        for device, reason in faults.items():
+            self._pauses[device].fail(self._at_s, reason)
+        if faults and self._in_force is not None:
+            others = replace(self._in_force, **{SET_POINT_OF[device]: None for device in faults})
+            if others != self._in_force:
+                self._put_in_force(_unless_empty(others))
+
+    def _is_left_out(self, device: str) -> bool:
+        is_paused = bool(self._pauses[device].reason(self._at_s))
+        return is_paused or not self.traits[device].is_steered or self._awaits_check(device)
+
+    def _is_unchecked(self, device: str) -> bool:
+        traits, record = self.traits[device], self._record
+        return record is not None and traits.is_steered and not record.has_passed(device, traits)
+
+    def _awaits_check(self, device: str) -> bool:
+        return bool(self.traits[device].profile) and not self._dry_run and self._is_unchecked(device)
 
     def _note_manual_overrides(self, now: Telemetry) -> None:
         for device in SET_POINT_OF.keys() & now.by_hand:
             if self._in_force is not None and getattr(self._in_force, SET_POINT_OF[device]) is not None:
                 self._left_alone_until_s[device] = now.at_s + MANUAL_OVERRIDE_S
                 self._in_force = replace(self._in_force, **{SET_POINT_OF[device]: None})
+                self._obedience.note(now.at_s, self._in_force)
 
     def _is_left_alone(self, device: str, now: Telemetry) -> bool:
         return device in now.by_hand or now.at_s < self._left_alone_until_s.get(device, 0)
@@ -200,30 +344,48 @@ class Guard:
     @contextmanager
     def _failing_safe(self) -> Iterator[None]:
         """Release after any fault, also after a plug-in's bug, and keep `status` up to date."""
-        try:
-            yield
-        except Exception as error:
-            self._fault = str(error) if isinstance(error, DeviceError) else describe_unexpected(error)
-            if isinstance(error, Misbehaves):
-                self._pause = self._at_s + PAUSE_S, self._fault
-            if self._in_force is not None:
-                with suppress(Exception):  # the first fault is the one to report
-                    self._release()
-            if isinstance(error, DeviceError):
-                raise
-            raise DeviceError(self._fault) from None
-        finally:
-            self._report()
+        with self._lock:
+            try:
+                yield
+            except Exception as error:
+                self._fault = str(error) if isinstance(error, DeviceError) else describe_unexpected(error)
+                for device in self.devices() if isinstance(error, Misbehaves) else ():
+                    self._pauses[device].fail(self._at_s, self._fault)
+                if self._in_force is not None:
+                    self._link_pause.fail(self._at_s, self._fault)
+                    with suppress(Exception):  # the first fault is the one to report
+                        self._release()
+                if isinstance(error, DeviceError):
+                    raise
+                raise DeviceError(self._fault) from None
+            finally:
+                self._report()
 
     def _notes(self, now: Telemetry) -> tuple[str, ...]:
         alone = [device_label(device) for device in SET_POINT_OF if self._is_left_alone(device, now)]
-        pause = [self._pause[1]] if now.at_s < self._pause[0] else []
-        return *(f"{each} was changed by hand, and is left alone" for each in alone), *pause, *now.notes
+        waiting = [device_label(device) for device in self.devices() if self._awaits_check(device)]
+        return (
+            *(f"{each} was changed by hand, and is left alone" for each in alone),
+            *(f"{each} is not steered until it has passed `wattloom home check`" for each in waiting),
+            *self._pause_notes(),
+            *now.notes,
+        )
+
+    def _pause_notes(self) -> Iterator[str]:
+        if reason := self._link_pause.reason(self._at_s):
+            yield reason
+        for device, pause in self._pauses.items():
+            if reason := pause.reason(self._at_s):
+                yield f"{reason} ({device_label(device)} is left out for now)"
 
     def _report(self) -> None:
-        notes = dict.fromkeys(filter(None, (self._fault, *(self._now.notes if self._now else ()))))
+        notes = (self._fault, *(self._now.notes if self._now else ()), *self._pause_notes())
         self.status = GuardStatus(
-            set_points=_unless_empty(self._in_force), notes=(*notes,), dry_run=self._dry_run
+            set_points=_unless_empty(self._in_force),
+            notes=(*dict.fromkeys(filter(None, notes)),),
+            dry_run=self._dry_run,
+            measured_w=self._obedience.differing,
+            unchecked=tuple(filter(self._is_unchecked, self.devices())),
         )
 
 

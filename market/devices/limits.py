@@ -22,12 +22,19 @@ STEPS: Final = 10
 
 
 def within_limits(
-    wanted: SetPoints, now: Telemetry, household: Household, *, zone: tzinfo, car_wh: float
+    wanted: SetPoints,
+    now: Telemetry,
+    household: Household,
+    *,
+    zone: tzinfo,
+    car_wh: float,
+    lag_s: float = 0.0,
 ) -> SetPoints:
     """Clamp set points to the device and connection limits, for all the time until they expire.
 
     A device without a reading, or with a set point that is no number, is left in its normal mode.
-    `car_wh` is what the car has taken since it was plugged in.
+    `car_wh` is what the car has taken since it was plugged in. The reserve also holds if a discharge goes on
+    unseen for `lag_s`: before an old reading of the level, or after its expiry during an outage.
     """
     connection_w = 1_000 * household.connection_kw
     rest_w = now.grid_w - (now.battery_w or 0.0) - (now.car_w or 0.0)
@@ -43,6 +50,7 @@ def within_limits(
             household,
             may_draw_w=connection_w - max(draws_w),
             may_feed_w=connection_w + min(draws_w),
+            lag_s=lag_s,
         ),
         car_w=car_w,
         heat_pump_c=_heat_pump_c(wanted, now, household),
@@ -50,7 +58,13 @@ def within_limits(
 
 
 def _battery_w(
-    wanted: SetPoints, now: Telemetry, household: Household, *, may_draw_w: float, may_feed_w: float
+    wanted: SetPoints,
+    now: Telemetry,
+    household: Household,
+    *,
+    may_draw_w: float,
+    may_feed_w: float,
+    lag_s: float,
 ) -> float | None:
     battery, power_w = household.battery, _number(wanted.battery_w)
     if battery is None or power_w is None or now.stored_wh is None or now.battery_w is None:
@@ -59,7 +73,10 @@ def _battery_w(
     hours = (wanted.until_s - now.at_s) / 3_600
     above_reserve_wh = (now.stored_wh - battery.reserve_share * capacity_wh) * battery.efficiency
     most_in_w = _stepped(min((capacity_wh - now.stored_wh) / hours, may_draw_w), rated_w)
-    most_out_w = _stepped(min(above_reserve_wh / hours, may_feed_w), rated_w)
+    out_w = min(above_reserve_wh / (hours + lag_s / 3_600), may_feed_w)
+    most_out_w = _stepped(out_w, rated_w)
+    if lag_s > hours * 3_600 and not most_out_w:  # finer steps, or the margin would stay unused
+        most_out_w = _stepped(out_w, rated_w / STEPS)
     if battery.has_modes_only:  # it charges at full power, and stops by itself when it is full
         return None if power_w < 0 else rated_w if power_w > 0 and may_draw_w >= rated_w else 0.0
     return min(max(power_w, -most_out_w), most_in_w) + 0.0  # without a negative zero

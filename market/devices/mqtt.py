@@ -16,7 +16,6 @@ from market.devices.links import (
     HEAT_PUMP,
     READ_BACK_S,
     SET_POINT_OF,
-    Misbehaves,
     SunForecast,
     check_clock,
     device_label,
@@ -83,12 +82,12 @@ class MqttDevices:
             values = {name: value for name, (at, value) in self._values.items() if at >= oldest}
             mistakes = [mistake for at, mistake in self._mistakes.values() if at >= oldest]
             stale = [name for name in self._values if name not in values and name in _READINGS]
+            ages_s = {name: oldest + FRESH_S - self._values[name][0] for name in _READINGS if name in values}
         if values.get("grid_w") is None:
             since = f"in {FRESH_S} s" if "grid_w" in self._values else "yet"
             silence = f"no grid_w has come on {self._topic} {since}; publish it at least once a minute"
             raise DeviceError(mistakes[0] if mistakes else silence)
         by_hand = values.get("by_hand", ())
-        self._read_back(values, by_hand)
         return Telemetry(
             at_s=at_s,
             **{
@@ -97,6 +96,8 @@ class MqttDevices:
                 if values.get(name) is not None
             },
             by_hand=by_hand,
+            ages_s={name: max(round(age_s), 0) for name, age_s in ages_s.items()},
+            faults=self._read_back(values, by_hand),
             notes=(*mistakes, *(f"no {name} has come on {self._topic} in {FRESH_S} s" for name in stale)),
         )
 
@@ -121,8 +122,9 @@ class MqttDevices:
         """Stop listening; the connection belongs to the caller."""
         self._broker.listen(self._home, None)
 
-    def _read_back(self, values: dict[str, Any], by_hand: tuple[str, ...]) -> None:
-        """Raise `Misbehaves` if a device's reported set point has differed from ours for `READ_BACK_S`."""
+    def _read_back(self, values: dict[str, Any], by_hand: tuple[str, ...]) -> dict[str, str]:
+        """Name each device whose reported set point has differed from ours for `READ_BACK_S`."""
+        faults = {}
         for device, (field, rounding) in READ_BACK.items():
             sent = getattr(self._sent, SET_POINT_OF[device])
             shown = values.get(field, sent)
@@ -134,10 +136,11 @@ class MqttDevices:
                 expected, reported = (
                     "normal mode" if each is None else f"{each:g}" for each in (sent, shown)
                 )
-                raise Misbehaves(
+                faults[device] = (
                     f"{device_label(device)} was set to {expected}, and {field} reports {reported};"
                     " check its bridge"
                 )
+        return faults
 
     def _on_message(self, below: str, payload: bytes, was_retained: bool) -> None:
         """Store the values of a message, or only the error if the message is invalid."""

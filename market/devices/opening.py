@@ -16,6 +16,7 @@ from market.devices.guard import Guard, describe_unexpected
 from market.devices.home_assistant.api import HomeAssistant
 from market.devices.home_assistant.link import HomeAssistantDevices
 from market.devices.mqtt import MqttDevices
+from market.devices.record import DeviceRecord
 from market.devices.sensors import Figures, show_sensors
 from market.devices.settings import EVCC, HOME_ASSISTANT, MQTT, DevicesSettings, HomeAssistantSettings
 from market.devices.statistics import SettledSlot, record_statistics
@@ -68,6 +69,7 @@ class HomeDevices(Guard):
             dry_run=dry_run,
             car_wh=car_wh,
             pace=pace,
+            record=DeviceRecord(folder),
         )
 
     def show(self, figures: Figures) -> None:

@@ -5,8 +5,7 @@ from __future__ import annotations
 import math
 from typing import TYPE_CHECKING, Final
 
-from market.agents.ports import DeviceError, SetPoints, Telemetry
-from market.devices.links import Misbehaves
+from market.agents.ports import DeviceError, Telemetry
 
 if TYPE_CHECKING:
     from market.agents.household import Household
@@ -29,6 +28,27 @@ READINGS: Final = 3
 """Minimum number of readings in a row that must fail a check that tolerates short glitches."""
 
 
+OLD_S: Final = 600
+"""Nothing is steered by a meter reading that is older than this, in real seconds."""
+
+
+class Doubts:
+    """Suspicious conditions, each with the time since which it holds."""
+
+    def __init__(self, pace: float) -> None:
+        self._pace = pace
+        self._doubts: dict[str, tuple[int, int]] = {}
+
+    def lasts(self, doubt: str, holds: bool, at_s: int, for_s: int) -> bool:
+        """Return whether a suspicious condition has held at every reading for `for_s` real seconds."""
+        if not holds:
+            self._doubts.pop(doubt, None)
+            return False
+        since_s, count = self._doubts.get(doubt, (at_s, 0))
+        self._doubts[doubt] = min(since_s, at_s), count + 1
+        return count + 1 >= READINGS and at_s - since_s >= for_s * self._pace
+
+
 class Plausibility:
     """Checks one home's readings, each by itself and against the earlier ones.
 
@@ -36,12 +56,11 @@ class Plausibility:
     """
 
     def __init__(self, pace: float = 1.0) -> None:
-        self._pace = pace
-        self._doubts: dict[str, tuple[int, int]] = {}
+        self._pace, self._lasts = pace, Doubts(pace).lasts
         self._level: tuple[int, float] | None = None
         self._unseen_wh = 0.0
 
-    def check(self, now: Telemetry, household: Household, in_force: SetPoints | None) -> None:
+    def check(self, now: Telemetry, household: Household) -> None:
         """Check telemetry for plausibility; raise `DeviceError`, which names the reading and likely cause."""
         _check_ranges(now, household)
         self._check_level(now, household)
@@ -62,13 +81,6 @@ class Plausibility:
                 f"the readings do not add up: with grid {now.grid_w:,.0f} W, sun {now.sun_w:,.0f} W and"
                 f" battery {now.battery_w or 0:,.0f} W the home would use {used_w:,.0f} W; check the sign and"
                 " unit of grid and battery power, and that all solar power is counted"
-            )
-        asked_w, runs_w = (in_force.battery_w if in_force else None) or 0.0, now.battery_w or 0.0
-        is_against = asked_w * runs_w < 0 and min(abs(asked_w), abs(runs_w)) > NOISE_W
-        if self._lasts("direction", is_against, now.at_s, SKEW_S):
-            raise Misbehaves(
-                f"the battery reports {runs_w:,.0f} W at a set point of {asked_w:,.0f} W;"
-                " check the signs of its power and its set point, and that nothing else steers it"
             )
 
     def _check_level(self, now: Telemetry, household: Household) -> None:
@@ -95,14 +107,14 @@ class Plausibility:
                 " check its sensor"
             )
 
-    def _lasts(self, doubt: str, holds: bool, at_s: int, for_s: int) -> bool:
-        """Return whether a suspicious condition has held at every reading for `for_s` real seconds."""
-        if not holds:
-            self._doubts.pop(doubt, None)
-            return False
-        since_s, count = self._doubts.get(doubt, (at_s, 0))
-        self._doubts[doubt] = min(since_s, at_s), count + 1
-        return count + 1 >= READINGS and at_s - since_s >= for_s * self._pace
+
+def too_old(now: Telemetry) -> str:
+    """Return a sentence if the meter's reading is too old to steer by; else nothing."""
+    age_s = now.ages_s.get("grid_w", 0.0)
+    if now.grid_w == 0:  # a battery may keep it there, and some sensors report changes only
+        age_s = min(age_s, now.ages_s.get("battery_w", age_s))
+    old = f"the grid power has not been reported for over {OLD_S // 60} minutes"
+    return f"{old}; check the meter, or choose a sensor that reports each minute" if age_s > OLD_S else ""
 
 
 def _check_ranges(now: Telemetry, household: Household) -> None:

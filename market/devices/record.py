@@ -9,6 +9,7 @@ from identity import files
 from market.agents.ports import DeviceError
 from market.devices.budget import WriteBudget
 from market.devices.links import DeviceTraits
+from wattloom.errors import WattloomError
 
 RECORD_FILE: Final = "devices.json"
 
@@ -54,8 +55,8 @@ class DeviceRecord:
     def _save(self) -> None:
         try:
             files.replace(self._file, msgspec.json.encode(self._known), mode=files.PRIVATE)
-        except OSError as error:
-            raise DeviceError(f"{self._file} cannot be written ({error.strerror}); check its disk") from None
+        except (OSError, WattloomError):
+            raise DeviceError(f"{self._file} cannot be written; check its disk") from None
 
 
 def _set_up(traits: DeviceTraits) -> str:

@@ -159,7 +159,28 @@ def run(
         from market.at_home.run import run_home
 
         asyncio.run(run_home(home, dry_run=dry_run, tell=tell))
-    tell("stopped; nothing is steered any more")
+
+
+@app.command()
+def check(
+    folder: Folder,
+    yes: Annotated[
+        bool, typer.Option("--yes", help="Consent to steering each device for a short time. Default: asked.")
+    ] = False,
+    as_json: AsJson = False,
+) -> None:
+    """Steer each device for a short time, and report what the meter saw; exit code 1 unless all pass.
+
+    A device that is set up by a profile is steered only after it has passed. Stop the agent first, and plug
+    in the car. The report in the folder, and with --json, holds no private data.
+    """
+    from market.at_home.folder import HomeFolder
+    from market.commands.home.check import run_check
+
+    home = HomeFolder(folder)
+    with home.lock():
+        has_passed = run_check(home, has_consent=yes, as_json=as_json)
+    raise typer.Exit(0 if has_passed else 1)
 
 
 @app.command()
@@ -306,4 +327,5 @@ def _say_what_is_next(home: "HomeFolder", settings: "HomeSettings") -> None:
         )
         typer.echo("  it releases your devices if the agent falls silent, and nothing is steered without it")
         typer.echo(f"try it:     wattloom home run {home.path} --dry-run")
+        typer.echo(f"check it:   wattloom home check {home.path}")
     typer.echo(f"then start: wattloom home run {home.path}")

@@ -90,6 +90,26 @@ def test_an_agent_outlives_home_assistant_and_a_killed_one_leaves_no_device_forc
         agent.until(lambda: rig.house.is_forced, "a set point after the outage")
         agent.stop()
         eventually(lambda: not rig.house.is_forced, "the release")
+        assert "run `wattloom home check`" in agent.said
+        assert "stopped; nothing is steered any more" in agent.said
+
+        facts = agent.folder.facts()
+        agent.folder.put_facts(replace(facts, member=replace(facts.member, connection_kw=22)))
+        rig.house.set(stored_wh=0)  # this home's agent knows nothing of the battery, which would hide the car
+        eventually(lambda: float(rig.home_assistant.api.state("sensor.grid_power").state) > 11_000)
+        rig.house.writes.clear()
+        unasked = wattloom_home("check", agent.folder.path)
+        assert (unasked.exit_code, "add --yes to consent" in unasked.output, rig.house.writes) == (
+            2,
+            True,
+            [],
+        )
+        checked = wattloom_home("check", agent.folder.path, "--yes").output
+        assert "passed  pause the car: asked 0.0 kW, measured 0.0 kW" in checked
+        assert "the car has passed" in checked
+        assert not rig.house.is_forced
+        shared = (agent.folder.path / "check-report.json").read_text()
+        assert [each for each in ("home0002", "sensor.", "127.0.0.1") if each in shared] == []
         assert "Traceback" not in agent.said
         assert rig.home_assistant.token not in agent.said
 

@@ -192,13 +192,12 @@ def test_an_implausible_reading_is_named_and_nothing_is_steered_by_it(reading, s
     [
         ({"grid_w": 1.2}, "look like kW given as W", 15),
         ({"grid_w": -2_000}, "the readings do not add up", 3),
-        ({"battery_w": -1_000}, "reports -1,000 W at a set point of 1,000 W", 4),
     ],
 )
 def test_a_contradiction_counts_once_it_has_lasted(reading, sentence, minutes):
     guard = guarded(link := Link(**reading))
     for minute in range(minutes):
-        assert tick(guard, 60 * minute, battery_w=1_000)
+        assert tick(guard, 60 * minute, battery_w=0)
     with pytest.raises(DeviceError, match=sentence):
         guard.read(EVENING_S + 60 * minutes)
     assert link.sent[-1] is None
@@ -210,14 +209,13 @@ def test_a_meter_without_devices_may_feed_in_for_long():
 
 
 def test_a_battery_that_runs_the_wrong_way_is_not_tried_again_at_once():
-    guard = guarded(Link(battery_w=-1_000))
-    for minute in range(4):
-        tick(guard, 60 * minute, battery_w=1_000)
-    with pytest.raises(DeviceError):
-        guard.read(EVENING_S + 240)
-    assert tick(guard, 239 + PAUSE_S, battery_w=1_000) is None
-    assert "check the signs" in guard.status.notes[0]
-    assert tick(guard, 240 + PAUSE_S, battery_w=1_000)
+    guard = guarded(link := Link(battery_w=-1_000))
+    for minute in range(5):
+        assert tick(guard, 60 * minute, battery_w=1_000)
+    assert (guard.read(EVENING_S + 300).left_out, link.sent[-1]) == (("battery",), None)
+    assert tick(guard, 299 + PAUSE_S, battery_w=1_000) is None
+    assert "with 1.0 kW, it discharges with 1.0 kW; check the signs" in guard.status.notes[0]
+    assert tick(guard, 300 + PAUSE_S, battery_w=1_000)
 
 
 def test_a_device_without_a_reading_stays_in_normal_mode():

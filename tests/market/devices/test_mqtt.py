@@ -145,10 +145,9 @@ def test_a_set_point_that_is_reported_is_read_back(bridge, devices, monkeypatch)
     monkeypatch.setattr("market.devices.mqtt.READ_BACK_S", -1)
     devices.read(EVENING_S)
     bridge.publish({"battery_set_w": None})
-    with pytest.raises(
-        DeviceError, match="the battery was set to 1000, and battery_set_w reports normal mode"
-    ):
-        until_it_fails(devices)
+    assert eventually(lambda: devices.read(EVENING_S).left_out) == ("battery",)
+    assert "the battery was set to 1000, and battery_set_w reports normal mode" in devices.status.notes[0]
+    eventually(lambda: bridge.heard[-1][1] == RELEASE)
 
 
 def until_it_fails(devices):

@@ -1,0 +1,39 @@
+"""Pauses after faults, which grow when a fault returns: trying again at once would wear a device out."""
+
+from typing import Final
+
+PAUSE_S: Final = 900
+"""First pause in steering a device after its fault, s."""
+
+LONGEST_PAUSE_S: Final = 6 * 3_600
+
+
+class BackOff:
+    """Doubles its pause with each fault, and starts anew after `forgets_s` of steering without one.
+
+    The first `spared` faults make no pause.
+    """
+
+    def __init__(
+        self,
+        first_s: int = PAUSE_S,
+        longest_s: int = LONGEST_PAUSE_S,
+        *,
+        spared: int = 0,
+        forgets_s: int = 86_400,
+    ) -> None:
+        self._first_s, self._longest_s, self._spared, self._forgets_s = first_s, longest_s, spared, forgets_s
+        self._faults, self._until_s, self._reason = 0, 0, ""
+
+    def fail(self, at_s: int, reason: str) -> None:
+        """Begin a pause, unless one is running."""
+        if not self.reason(at_s):
+            self._faults = 1 if at_s > self._until_s + self._forgets_s else self._faults + 1
+            doublings = self._faults - self._spared - 1
+            pause_s = min(self._first_s << doublings, self._longest_s) if doublings >= 0 else 0
+            self._until_s, self._reason = at_s + pause_s, reason
+
+    def reason(self, at_s: int) -> str:
+        """Return the fault that the running pause is for; empty if there is no pause."""
+        is_running = self._until_s - self._longest_s <= at_s < self._until_s  # the clock may have gone back
+        return self._reason if is_running and self._faults > self._spared else ""

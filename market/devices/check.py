@@ -1,0 +1,255 @@
+"""The check of a home's devices: steer each for a short time, and compare with what the meter sees.
+
+Each step asks for another power than the one before. So a reading that agrees is a new one, and a step ends
+as soon as the device follows.
+"""
+
+import math
+import threading
+import time
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+from typing import Final
+
+from msgspec.structs import replace
+
+from market.agents.ports import DeviceError, Telemetry
+from market.devices.check_report import REASONS as REASONS
+from market.devices.check_report import CheckAction, CheckReport, CheckStep
+from market.devices.guard import Guard
+from market.devices.links import BATTERY, CAR, HEAT_PUMP, READ_BACK_S, SET_POINT_OF
+from market.devices.obedience import TAPERS_SHARE, allowed_w
+from market.devices.plausibility import NOISE_W, READINGS
+
+CONSENT: Final = (
+    "The check charges, holds and discharges the battery, pauses and slows the car, and turns the heating up"
+    " within your comfort band, each for seconds to minutes. Then every device returns to its normal mode."
+)
+
+POLL_S: Final = 1.0
+SPARE_S: Final = 30
+"""A step waits this long beyond a device's delay and the interval of its readings, in real seconds."""
+
+SHARES: Final = (0.4, 0.7)
+"""Powers to try, as shares of the rating: the one that is further from what the battery does by itself."""
+
+ABOVE_RESERVE_SHARE: Final = 0.05
+
+LEAST_CAR_W: Final = 4_200.0
+"""6 A on three phases, below which a car may not charge; used where the model names no minimum."""
+
+
+def check_devices(
+    devices: Guard,
+    *,
+    now_s: Callable[[], int] = lambda: int(time.time()),
+    tell: Callable[[CheckReport], None] = lambda _: None,
+    stop: threading.Event | None = None,
+) -> CheckReport:
+    """Check each device that can be steered, store who has passed, and leave all in normal mode.
+
+    Ask the family first, with `CONSENT`. `now_s` is the agent's clock, and `tell` gets the report at each
+    change. Raises `DeviceError` only if the check cannot start.
+    """
+    with devices.checking():
+        run = _CheckRun(devices, now_s, tell, stop or threading.Event())
+        run.check_all()
+    report = replace(run.report, is_running=False, doing=None)
+    tell(report)
+    return report
+
+
+class DeviceCheck:
+    """Runs the check in a thread, for a page to start and follow; `report` is None before the first."""
+
+    def __init__(self, devices: Guard, now_s: Callable[[], int] = lambda: int(time.time())) -> None:
+        self._devices, self._now_s = devices, now_s
+        self._lock, self._stop = threading.Lock(), threading.Event()
+        self._thread: threading.Thread | None = None
+        self.report: CheckReport | None = None
+
+    def start(self) -> None:
+        """Start a check, unless one is running."""
+        with self._lock:
+            if self._thread is None or not self._thread.is_alive():
+                self.report, self._stop = CheckReport(), threading.Event()
+                self._thread = threading.Thread(target=self._run, name="check", daemon=True)
+                self._thread.start()
+
+    def cancel(self) -> None:
+        """Stop a running check, and wait until it has released the devices."""
+        with self._lock:
+            self._stop.set()
+            if self._thread is not None:
+                self._thread.join()
+
+    def _run(self) -> None:
+        def keep(report: CheckReport) -> None:
+            self.report = report
+
+        try:
+            check_devices(self._devices, now_s=self._now_s, tell=keep, stop=self._stop)
+        except DeviceError as error:
+            steps = [
+                CheckStep(device=each, action="release", verdict="skipped", reason="error", detail=str(error))
+                for each in self._devices.devices()
+            ]
+            keep(CheckReport(steps=tuple(steps)))
+        finally:
+            keep(replace(self.report or CheckReport(), is_running=False, doing=None))
+
+
+class _CheckRun:
+    def __init__(
+        self,
+        guard: Guard,
+        now_s: Callable[[], int],
+        tell: Callable[[CheckReport], None],
+        stop: threading.Event,
+    ) -> None:
+        self._guard, self._now_s, self._tell, self._stop = guard, now_s, tell, stop
+        self._before, _ = guard.try_out(None, None, now_s())
+        steered = {each: guard.traits[each] for each in guard.devices() if guard.traits[each].is_steered}
+        self.report = CheckReport(traits=steered)
+
+    def check_all(self) -> None:
+        for device in self.report.traits:
+            verdicts = set()
+            for step in self._steps(device):
+                verdicts.add(step.verdict)
+                self._show(steps=(*self.report.steps, step), doing=None)
+            if "failed" in verdicts or verdicts == {"passed"}:  # a skipped check leaves an earlier result
+                self._guard.note_check(device, has_passed="failed" not in verdicts)
+
+    def _show(self, **changes: object) -> None:
+        self.report = replace(self.report, **changes)
+        self._tell(self.report)
+
+    def _steps(self, device: str) -> Iterator[CheckStep]:
+        first: CheckAction = "charge" if device == BATTERY else "pause" if device == CAR else "heat"
+        try:
+            self._before, _ = self._guard.try_out(device, None, self._now_s())
+        except DeviceError as error:
+            yield CheckStep(device=device, action=first, verdict="failed", reason="error", detail=str(error))
+            return
+        if reason := self._obstacle(device, self._before):
+            yield CheckStep(device=device, action=first, verdict="skipped", reason=reason)
+            return
+        for action, value in self._plan(device, self._before):
+            yield (step := self._try(device, action, value))
+            if step.verdict != "passed":
+                break
+        if step.reason in ("stopped", "error"):  # the guard releases it, and there is nothing to watch
+            with suppress(DeviceError):
+                self._guard.try_out(None, None, self._now_s())
+        else:
+            yield self._try(device, "release", None)
+
+    def _obstacle(self, device: str, now: Telemetry) -> str:
+        if self._stop.is_set():
+            return "stopped"
+        needed = {BATTERY: (now.battery_w, now.stored_wh), CAR: (now.car_w,), HEAT_PUMP: (now.indoor_c,)}
+        if None in needed[device]:
+            return "no_reading"
+        if device in now.by_hand:
+            return "by_hand"
+        if device == BATTERY and (battery := self._guard.household.battery) is not None:
+            share = (now.stored_wh or 0.0) / (1_000 * battery.capacity_kwh)
+            return "" if battery.reserve_share + ABOVE_RESERVE_SHARE <= share <= 1 - TAPERS_SHARE else "level"
+        is_charging = now.car_is_plugged_in and (now.car_w or 0.0) > 2 * NOISE_W
+        return "not_charging" if device == CAR and not is_charging else ""
+
+    def _plan(self, device: str, now: Telemetry) -> list[tuple[CheckAction, float]]:
+        home, traits = self._guard.household, self._guard.traits[device]
+        if device == BATTERY and home.battery is not None:
+            powers_w = [1_000 * home.battery.power_kw * each for each in SHARES]
+            charge_w, discharge_w = (
+                max((sign * each for each in powers_w), key=lambda watts: _distance(watts, now.battery_w))
+                for sign in (1, -1)
+            )
+            steps: list[tuple[CheckAction, float]] = [("charge", charge_w), ("hold", 0.0)]
+            return [*steps, ("discharge", discharge_w)] if traits.can_discharge else steps
+        if device == CAR and home.car is not None:
+            least_w = max(home.car.least_w, traits.min_w) or min(LEAST_CAR_W, 1_000 * home.car.power_kw)
+            return [("pause", 0.0), ("charge", max(500 * home.car.power_kw, least_w))]
+        return [("heat", home.heat_pump.high_c if home.heat_pump else math.nan)]
+
+    def _try(self, device: str, action: CheckAction, value: float | None) -> CheckStep:
+        """Keep a set point in force until the device has followed for some readings, or its time is up."""
+        self._show(doing=(device, action))
+        traits, began_s = self._guard.traits[device], self._real_s()
+        step, agreeing = CheckStep(device=device, action=action, verdict="failed", asked=value), 0
+        # A thermostat has no power to compare. It passes if its link reads the target back, which takes time.
+        least_s = (
+            min(traits.delay_s, READ_BACK_S) + POLL_S if device == HEAT_PUMP and value is not None else 0
+        )
+        while True:
+            try:
+                now, asked = self._guard.try_out(device, value, self._now_s())
+            except DeviceError as error:
+                return replace(step, reason="error", detail=str(error))
+            if value is not None and not _is_enough(device, asked, value):
+                return replace(step, verdict="skipped", reason=self._obstacle(device, now) or "limit")
+            step = self._judged(replace(step, asked=asked, after_s=round(self._real_s() - began_s)), now)
+            agreeing = 0 if step.reason else agreeing + 1
+            has_passed = agreeing >= READINGS and step.after_s >= least_s
+            if has_passed or (step.reason and step.after_s > traits.delay_s + traits.reading_s + SPARE_S):
+                self._before = now
+                return replace(step, verdict="passed") if has_passed else step
+            if self._stop.wait(POLL_S):
+                return replace(step, verdict="skipped", reason="stopped")
+
+    def _real_s(self) -> float:
+        return self._now_s() / self._guard.pace
+
+    def _judged(self, step: CheckStep, now: Telemetry) -> CheckStep:
+        """Return a step with the figures of a reading, and with a reason if they do not agree."""
+        if step.device == HEAT_PUMP:
+            return step
+        power_w, before_w = (getattr(each, SET_POINT_OF[step.device]) for each in (now, self._before))
+        if power_w is None:
+            return replace(step, reason="no_reading")
+        moved_w = power_w - (before_w or 0.0)
+        meter_w = moved_w + _use_w(now) - _use_w(self._before)
+        low_w, high_w = self._expected_w(step, now)
+        if not low_w <= power_w <= high_w:
+            reason = "not_normal" if step.asked is None else "power"
+        else:
+            reason = "meter" if abs(meter_w - moved_w) > max(abs(moved_w) / 2, NOISE_W) else ""
+        if step.asked is None:  # in normal mode a battery's power would tell the home's own use
+            return replace(step, reason="" if reason == "meter" else reason)
+        return replace(
+            step, reason=reason, measured_w=round(power_w, -2) + 0.0, meter_change_w=round(meter_w, -2) + 0.0
+        )
+
+    def _expected_w(self, step: CheckStep, now: Telemetry) -> tuple[float, float]:
+        home, traits = self._guard.household, self._guard.traits[step.device]
+        if step.asked is not None:
+            low_w, high_w = allowed_w(step.device, step.asked, now, home, traits)
+            # In daily use a device may stop by itself, but here it must show that it moves.
+            if step.asked > 0:
+                return max(low_w, NOISE_W), high_w
+            return low_w, min(high_w, -NOISE_W) if step.asked < 0 else high_w
+        if step.device == CAR or home.battery is None:
+            return NOISE_W, math.inf
+        rated_w = 1_000 * home.battery.power_kw
+        normal_w = min(max((now.battery_w or 0.0) - now.grid_w, -rated_w), rated_w)
+        slack_w = max(NOISE_W, abs(normal_w) / 2)
+        return normal_w - slack_w, normal_w + slack_w
+
+
+def _is_enough(device: str, allowed: float | None, wanted: float) -> bool:
+    """Tell whether the limits leave enough of a set point to learn from. A car may not charge with less."""
+    if allowed is None or device == HEAT_PUMP:
+        return allowed is not None
+    return abs(allowed) >= (wanted if device == CAR else min(abs(wanted), 3 * NOISE_W))
+
+
+def _use_w(now: Telemetry) -> float:
+    """Return the home's own use as the readings imply it; negative if they contradict each other."""
+    return now.grid_w + now.sun_w - sum(each or 0.0 for each in (now.battery_w, now.car_w, now.heat_pump_w))
+
+
+def _distance(power_w: float, other_w: float | None) -> float:
+    """Return how well a power can be told from another; beyond a factor of two, all are equally good."""
+    return min(abs(power_w - (other_w or 0.0)) / abs(power_w), 0.5)

@@ -1,0 +1,142 @@
+"""Whether a device follows its set points, judged by its measured power."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, Final
+
+from market.devices.links import BATTERY, CAR, SET_POINT_OF, DeviceTraits, device_label
+from market.devices.plausibility import NOISE_W, Doubts
+
+if TYPE_CHECKING:
+    from market.agents.household import Household
+    from market.agents.ports import SetPoints, Telemetry
+
+LASTS_S: Final = 120
+"""Time for which a device must miss its set point, beyond its delay and its reading's age, in real s."""
+
+TOLERANCE: Final = 0.15
+"""Share by which a power may exceed its set point: losses, and the grid's voltage."""
+
+LEAST_SHARE: Final = 0.5
+"""Share of its set point that a battery must reach. A cold or warm one gives less than its rating."""
+
+TAPERS_SHARE: Final = 0.1
+"""Within this share of its capacity from full or from its reserve, a battery may stop by itself."""
+
+
+def allowed_w(
+    device: str, set_point_w: float, now: Telemetry, household: Household, traits: DeviceTraits
+) -> tuple[float, float]:
+    """Return the lowest and the highest measured power that count as following a set point."""
+    slack_w = max(NOISE_W, TOLERANCE * abs(set_point_w))
+    low_w, high_w = set_point_w - slack_w, set_point_w + slack_w
+    if device == CAR or (battery := household.battery) is None:
+        return -math.inf, high_w  # a car takes less when it is nearly full, or has fewer phases
+    share = (now.stored_wh or 0.0) / (1_000 * battery.capacity_kwh)
+    if set_point_w > 0:
+        least_w = min(low_w, LEAST_SHARE * set_point_w if traits.has_power else NOISE_W)
+        low_w = -NOISE_W if share > 1 - TAPERS_SHARE else least_w
+        high_w = high_w if traits.has_power else math.inf
+    elif set_point_w < 0:
+        shares_inverter = now.sun_w - set_point_w > 1_000 * battery.power_kw
+        may_stop = shares_inverter or share < battery.reserve_share + TAPERS_SHARE
+        high_w = NOISE_W if may_stop else max(high_w, LEAST_SHARE * set_point_w)
+    if set_point_w >= 0 and (traits.takes_sun or not traits.has_power):
+        high_w = max(high_w, (now.battery_w or 0.0) - now.grid_w + NOISE_W)
+    return low_w, high_w
+
+
+def doing(device: str, power_w: float) -> str:
+    """Say what a measured power means, such as "discharges with 5.0 kW"."""
+    if abs(power_w) < 50:
+        return "stands still" if device == BATTERY else "draws nothing"
+    return f"{'charges' if power_w > 0 else 'discharges'} with {abs(power_w) / 1_000:.1f} kW"
+
+
+def asking(device: str, set_point_w: float) -> str:
+    """Say what a set point asks for, such as "pause the car"."""
+    if not set_point_w:
+        return f"{'hold' if device == BATTERY else 'pause'} {device_label(device)}"
+    verb = "charge" if set_point_w > 0 else "discharge"
+    return f"{verb} {device_label(device)} with {abs(set_point_w) / 1_000:.1f} kW"
+
+
+class Obedience:
+    """Compares the power of battery and car with their set points; `pace` is agent's seconds per real one.
+
+    Attributes
+    ----------
+    differing : the measured power of each device that does something else than it was told, W
+    """
+
+    def __init__(self, pace: float = 1.0) -> None:
+        self._pace, self._doubts = pace, Doubts(pace)
+        self._told: dict[str, list[tuple[float, float | None]]] = {
+            device: [(-math.inf, None)] for device in (BATTERY, CAR)
+        }
+        self._idle: tuple[int, float] | None = None
+        self.differing: dict[str, float] = {}
+
+    @property
+    def is_car_idle(self) -> bool:
+        """Whether the car took nothing at its set point. Normal mode then shows whether it is merely full."""
+        return self._idle is not None
+
+    def note(self, at_s: int, points: SetPoints | None) -> None:
+        """Record the set points that are in force from now on."""
+        for device, told in self._told.items():
+            if (value := getattr(points, SET_POINT_OF[device], None)) != told[-1][1]:
+                told.append((at_s, value))
+
+    def judge(
+        self, now: Telemetry, household: Household, traits: Mapping[str, DeviceTraits]
+    ) -> dict[str, str]:
+        """Return a sentence for each device that has missed its set points for too long."""
+        faults, self.differing = self._judge_idle_car(now, traits[CAR]), {}
+        for device in self._told:
+            power_w = getattr(now, SET_POINT_OF[device])
+            told_w = self._may_show(device, now, traits[device])
+            is_off = is_idle = False
+            if told_w and power_w is not None:
+                ranges = [allowed_w(device, each, now, household, traits[device]) for each in told_w]
+                is_off = not min(low for low, _ in ranges) <= power_w <= max(high for _, high in ranges)
+                is_idle = device == CAR and power_w < NOISE_W < min(told_w)
+                if is_off or min(abs(power_w - each) for each in told_w) > NOISE_W + 0.1 * abs(power_w):
+                    self.differing[device] = power_w
+            if self._doubts.lasts(f"idle {device}", is_idle, now.at_s, LASTS_S):
+                self._idle = now.at_s, told_w[-1]
+            if self._doubts.lasts(device, is_off, now.at_s, LASTS_S):
+                is_against = power_w * told_w[-1] < 0
+                faults[device] = _sentence(device, told_w[-1], doing(device, power_w), is_against=is_against)
+        return faults
+
+    def _may_show(self, device: str, now: Telemetry, traits: DeviceTraits) -> list[float]:
+        """Return the set points that a reading may reflect; nothing if normal mode is among them."""
+        # Some sensors report changes only, so a reading that outlasts their interval counts as a new one.
+        age_s = min(now.ages_s.get(SET_POINT_OF[device], math.inf), traits.reading_s)
+        told, longest_s = self._told[device], self._pace * (traits.delay_s + traits.reading_s)
+        while len(told) > 1 and told[1][0] <= now.at_s - longest_s:
+            del told[0]
+        since_s = now.at_s - self._pace * (traits.delay_s + age_s)
+        first = max((at for at, (at_s, _) in enumerate(told) if at_s <= since_s), default=0)
+        values = [value for _, value in told[first:] if value is not None]
+        return values if len(values) == len(told) - first else []
+
+    def _judge_idle_car(self, now: Telemetry, traits: DeviceTraits) -> dict[str, str]:
+        if self._idle is None or (now.car_is_plugged_in and (now.car_w or 0.0) < NOISE_W):
+            return {}
+        (since_s, told_w), self._idle = self._idle, None
+        is_prompt = now.at_s - since_s <= self._pace * (traits.delay_s + traits.reading_s + LASTS_S)
+        if is_prompt and now.car_is_plugged_in:
+            return {CAR: _sentence(CAR, told_w, "draws nothing, although it charges in normal mode")}
+        return {}
+
+
+def _sentence(device: str, told_w: float, does: str, *, is_against: bool = False) -> str:
+    remedy = "check the signs of its power and its set point, and" if is_against else "check"
+    return (
+        f"{device_label(device)} does not follow: told to {asking(device, told_w)}, it {does};"
+        f" {remedy} that nothing else steers it, then run `wattloom home check`"
+    )
