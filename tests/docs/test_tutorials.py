@@ -54,7 +54,7 @@ def home_assistant(tmp_path, monkeypatch):
     broker = Mosquitto(tmp_path / "mosquitto")
     theirs = RealHomeAssistant(tmp_path / "home-assistant", broker.port)
     with (theirs.folder / "configuration.yaml").open("a") as configuration:  # as the usual start has them
-        configuration.write("input_number:\ninput_select:\ntimer:\nautomation: []\n")
+        configuration.write("input_number:\ninput_select:\ntimer:\nscript:\nautomation: []\n")
     with ExitStack() as stack:
         for each in (broker, theirs):
             stack.callback(each.kill)

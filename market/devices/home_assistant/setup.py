@@ -315,8 +315,7 @@ class _Dialogue:
         now, is_thermostat = shown(state), domain_of(entity_id) == "climate"
         is_doubtful = now is None or any(is_same(now, typed(entity_id, each)) for each in not_normal)
         if not (is_doubtful or is_thermostat or self._found.is_steered(name.partition(".")[0])):
-            if not is_optional:  # else the agent follows the family's later changes
-                self.answers.setdefault(name, as_text(now) if isinstance(now, float) else state.state)
+            self.answers.setdefault(name, as_text(now) if isinstance(now, float) else state.state)
             return
         text = f"Value of {entity_id} when nobody steers. It is now {as_text(now)}"
         if is_same(now, 0.0):

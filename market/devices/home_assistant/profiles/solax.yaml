@@ -7,8 +7,8 @@ reading_s: 30
 lasts_s: 1200  # these commands stay in RAM, so there is no budget
 power_positive: charging
 entities:
-  power: {domain: sensor, unique_id: _battery_power_charge$}
-  level: {domain: sensor, unique_id: _battery_capacity$}
+  power: {domain: sensor, unique_id: '(?<!_pm)(?<!_i\d)_battery_power_charge$'}
+  level: {domain: sensor, unique_id: '(?<!_bms)(?<!_bms_2)(?<!_chargeable)(?<!_remaining)_battery_capacity$'}
   control: {domain: select, label: Remotecontrol Power Control, unique_id: _remotecontrol_power_control$, normal: Disabled}
   set_point: {domain: number, label: Remotecontrol Active Power, unique_id: _remotecontrol_active_power$, is_set_point: true}
   duration: {domain: number, label: Remotecontrol Autorepeat Duration, unique_id: _remotecontrol_autorepeat_duration$, is_set_point: true}
