@@ -1,7 +1,7 @@
 """A week on a fast clock in which broker, Home Assistant, ledger and agent are killed at random.
 
 While Home Assistant or the broker is down, nobody can reach the house, and its devices have no timeout. The
-battery's reserve and the car's departure are asserted for all other times, and printed for those.
+battery's reserve is asserted even then; the car's departure for all other times, and printed for those.
 KILL_DAYS shortens the week, and KILL_SEED repeats the choice of victims.
 """
 
@@ -22,7 +22,7 @@ from market.agents.household import HomeBattery
 from market.local_time import local_time
 from market.units import NANO, to_wh
 from tests.market.at_home.harness import fast_town
-from tests.market.devices.house import DISCHARGE
+from tests.market.devices.house import CONTROLS, DISCHARGE
 from tests.market.devices.rig import ENTITIES, eventually, running_rig
 
 DAYS, SPEED = int(os.environ.get("KILL_DAYS", "7")), 900
@@ -47,7 +47,7 @@ class Life:
         self._house, self._measured, self._clock = house, measured, clock
         self._load_wh, self._sun_wh = to_wh(measured.homes[0].load_kwh), to_wh(measured.homes[0].pv_kwh)
         self.reachable_since, self.broken, self.excused = 0.0, set(), set()
-        self.forced_s = self.lived_s = self.departures = 0
+        self.forced_s = self.discharged_s = self.lived_s = self.departures = 0
         self._car_wh = NEED_WH
 
     @contextmanager
@@ -74,8 +74,10 @@ class Life:
         self.lived_s, self.forced_s = self.lived_s + seconds, self.forced_s + seconds * house.is_forced
         self._car_wh += house.car_w * seconds / 3_600
         house.step(seconds)
-        if house.mode == DISCHARGE and house.battery_w < 0 and house.stored_wh < RESERVE_WH - 100:
-            limits.add(f"{now:%d %H} h: the battery is forced below its reserve")
+        is_discharged = house.mode == DISCHARGE and house.battery_w < 0
+        self.discharged_s += seconds * is_discharged
+        if is_discharged and house.stored_wh < RESERVE_WH - 100:
+            self.broken.add(f"{now:%d %H} h: the battery is forced below its reserve")
         if not 20 <= house.target_c <= 22:
             self.broken.add(f"{now:%d %H} h: the target is {house.target_c} °C")
         is_home = not 7 <= now.hour < 17
@@ -88,6 +90,10 @@ class Life:
         slot = min(int(until_s - self._measured.slot_start_s) // 3_600, len(self._load_wh) - 1)
         house.set(load_w=int(self._load_wh[slot]), sun_w=int(self._sun_wh[slot]))
         house.set(is_plugged_in=is_home, car_is_full=self._car_wh >= 2 * NEED_WH)
+
+
+def settings_of(house):
+    return {entity_id: getattr(house, name) for entity_id, (name, _) in CONTROLS.items()}
 
 
 def recorded(rig):
@@ -115,6 +121,7 @@ def test_random_kills_break_no_limit_leave_no_device_forced_and_lift_no_bill(tmp
         def devices(folder):
             return replace(rig.settings(folder, tuple(ENTITIES)), timeout_s=TIMEOUT_S)
 
+        first = settings_of(rig.house)
         agent = town.pair("home0001", devices, tick_s=5, **MODEL)
         parts = {
             "broker": rig.broker,
@@ -143,7 +150,7 @@ def test_random_kills_break_no_limit_leave_no_device_forced_and_lift_no_bill(tmp
                 life.reachable_since = min(life.reachable_since, time.monotonic())
                 if "agent" in victims:
                     began = time.monotonic()
-                    eventually(lambda: not rig.house.is_forced, "the release without an agent")
+                    eventually(lambda: settings_of(rig.house) == first, "the release without an agent")
                     releases_s.append(round(time.monotonic() - began))
                     agent.start()
             town.service.wait()
@@ -151,9 +158,11 @@ def test_random_kills_break_no_limit_leave_no_device_forced_and_lift_no_bill(tmp
             paid = sum(sum(each.total_nano) for each in bills) / NANO
             agent.until(lambda: recorded(rig) == pytest.approx(paid), "the statistics")
             agent.stop()
-            eventually(lambda: not rig.house.is_forced)
+            eventually(lambda: settings_of(rig.house) == first)
     counts, steered = {name: kills.count(name) for name in parts}, life.forced_s / life.lived_s
     print(f"{counts=}\n{releases_s=}\n{steered=:.0%}\n{sorted(life.excused)=}")  # noqa: T201
+    print(f"forced to discharge for {life.discharged_s / 3_600:.1f} h")  # noqa: T201
+    assert life.discharged_s > 0
     assert life.broken == set()
     assert steered > 0.25
     assert life.departures >= DAYS
