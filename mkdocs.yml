@@ -85,6 +85,7 @@ nav:
       - how-to/family/grid-services.md
       - how-to/family/agent-at-home.md
       - how-to/family/page-at-home.md
+      - how-to/family/check-devices.md
       - how-to/family/evcc-and-mqtt.md
       - how-to/family/your-data.md
       - how-to/family/private-trade.md

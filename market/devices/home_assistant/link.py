@@ -236,7 +236,7 @@ def _traits(wiring: Wiring) -> DeviceTraits:
         delay_s=profile.delay_s,
         reading_s=profile.reading_s,
         writes_per_day=profile.writes_per_day,
-        has_timeout=profile.lasts_s is not None,
+        has_timeout=False,  # `lasts_s` is far longer than a set point
         has_power=not profile.modes_only,
         can_discharge="discharge" in profile.modes,
         takes_sun=profile.takes_sun,
