@@ -24,7 +24,6 @@ from market.devices.links import (
     SET_POINT_OF,
     DeviceFaults,
     DeviceTraits,
-    Misbehaves,
     device_label,
 )
 from market.devices.obedience import Obedience, asking, doing
@@ -349,8 +348,6 @@ class Guard:
                 yield
             except Exception as error:
                 self._fault = str(error) if isinstance(error, DeviceError) else describe_unexpected(error)
-                for device in self.devices() if isinstance(error, Misbehaves) else ():
-                    self._pauses[device].fail(self._at_s, self._fault)
                 if self._in_force is not None:
                     self._link_pause.fail(self._at_s, self._fault)
                     with suppress(Exception):  # the first fault is the one to report

@@ -34,7 +34,7 @@ SunForecast = dict[Moment, Annotated[float, Meta(ge=0, le=1_000_000)]]
 
 
 class Misbehaves(DeviceError):
-    """A device answers but ignores its set point. Retrying at once would only wear it out."""
+    """A device answers but ignores its set point."""
 
 
 class LinkDown(DeviceError):

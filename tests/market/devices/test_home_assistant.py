@@ -12,6 +12,7 @@ import pytest
 from market.agents.devices import HeatPump, HomeCar
 from market.agents.household import HomeBattery, Household
 from market.agents.ports import DeviceError, SetPoints
+from market.devices.check import check_devices
 from market.devices.home_assistant.candidates import find_candidates
 from market.devices.opening import open_devices
 from market.devices.sensors import Figures
@@ -207,6 +208,38 @@ def test_a_device_that_ignores_its_set_point_is_named_and_left_in_peace(rig, ope
     settle(rig)
     faults = devices.read(EVENING_S + 10).faults
     assert "battery_mode was set to Forced charge, and shows Self-consumption" in faults["battery"]
+
+
+def test_a_thermostat_that_takes_no_value_is_left_out_and_the_inverter_is_written_once(
+    rig, opened, monkeypatch
+):
+    monkeypatch.setattr("market.devices.home_assistant.steering.WAIT_S", 0)
+    devices = opened()
+    steer(devices, battery_w=0)
+    eventually(lambda: state(rig, "select.battery_mode") == CHARGE)
+    devices.read(EVENING_S)
+    call = devices.link._api.call
+
+    def refused(action, data, *rest):
+        """Home Assistant itself refuses a target outside of the thermostat's range."""
+        return call(action, data | {"temperature": 99} if "temperature" in data else data, *rest)
+
+    monkeypatch.setattr(devices.link._api, "call", refused)
+    for tick in range(1, 7):
+        now = steer(devices, EVENING_S + 20 * tick, battery_w=0, heat_pump_c=21.5)
+    assert (now.left_out, str(devices.status)) == (("heat_pump",), "Hold the battery")
+    assert "the heat pump is left out" in devices.status.notes[0]
+    assert [each for each in rig.house.writes if "mode" in each[0]] == [("select.battery_mode", CHARGE)]
+
+
+def test_battery_and_charger_pass_the_check_and_are_left_as_they_were(rig, opened, monkeypatch):
+    monkeypatch.setattr("market.devices.check.POLL_S", 0.05)
+    devices = opened()
+    devices.household = msgspec.structs.replace(HOUSEHOLD, heat_pump=None)
+    report = check_devices(devices)
+    assert report.passed == ("battery", "car"), report
+    assert [each.measured_w for each in report.steps] == [2_000, 0, -2_000, None, 0, 5_500, None]
+    assert (rig.house.is_forced, rig.house.set_point_w, devices.status.unchecked) == (False, 0, ())
 
 
 def test_a_dry_run_writes_nothing(rig, opened):
