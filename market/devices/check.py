@@ -180,9 +180,8 @@ class _CheckRun:
         traits, began_s = self._guard.traits[device], self._real_s()
         step, agreeing = CheckStep(device=device, action=action, verdict="failed", asked=value), 0
         # A thermostat has no power to compare. It passes if its link reads the target back, which takes time.
-        least_s = (
-            min(traits.delay_s, READ_BACK_S) + POLL_S if device == HEAT_PUMP and value is not None else 0
-        )
+        read_back_s = max(READ_BACK_S, traits.delay_s + traits.reading_s if traits.profile else 0)
+        least_s = read_back_s + 2 * POLL_S if device == HEAT_PUMP and value is not None else 0
         while True:
             try:
                 now, asked = self._guard.try_out(device, value, self._now_s())

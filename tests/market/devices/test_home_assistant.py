@@ -208,6 +208,8 @@ def test_a_device_that_ignores_its_set_point_is_named_and_left_in_peace(rig, ope
     settle(rig)
     faults = devices.read(EVENING_S + 10).faults
     assert "battery_mode was set to Forced charge, and shows Self-consumption" in faults["battery"]
+    steer(devices, EVENING_S + 20, battery_w=2_000)
+    assert devices.status.set_points is None
 
 
 def test_a_thermostat_that_takes_no_value_is_left_out_and_the_inverter_is_written_once(
@@ -261,8 +263,6 @@ def test_a_dry_run_writes_nothing(rig, opened):
             lambda table: table.update(grid="sensor.battery_level"),
             "sensor.battery_level has the unit %; choose",
         ),
-        (lambda table: table["car"].pop("phases"), "number.charger_current is a current; add `phases`"),
-        (lambda table: table["car"].pop("switch"), "made for other settings; install"),
     ],
 )
 def test_a_wrong_setting_is_named_and_nothing_stays_forced(rig, opened, change, sentence):
@@ -270,6 +270,20 @@ def test_a_wrong_setting_is_named_and_nothing_stays_forced(rig, opened, change, 
         steer(opened(change), **ALL)
     settle(rig)
     assert not rig.house.is_forced
+
+
+@pytest.mark.parametrize(
+    ("setting", "sentence"),
+    [
+        ("phases", "number.charger_current is a current; add `phases`"),
+        ("switch", "made for other settings; install"),
+    ],
+)
+def test_a_wrong_setting_of_the_charger_is_named_and_the_others_go_on(rig, opened, setting, sentence):
+    steer(devices := opened(lambda table: table["car"].pop(setting)), **ALL)
+    assert sentence in devices.status.notes[0]
+    eventually(lambda: (rig.house.battery_w, rig.house.target_c) == (2_000, 21.5))
+    assert (rig.house.current_a, rig.house.charger) == (16, "ON")
 
 
 def test_nothing_is_steered_while_the_automation_is_off(rig, opened):
