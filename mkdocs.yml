@@ -57,6 +57,7 @@ nav:
       - how-to/utility/invoice-contents.md
       - how-to/utility/bank-files.md
       - how-to/utility/bank.md
+      - how-to/utility/accounts.md
       - how-to/utility/letters.md
       - how-to/utility/portal.md
       - how-to/utility/console.md
@@ -108,6 +109,7 @@ nav:
   - Reference:
       - reference/commands.md
       - reference/meter-files.md
+      - reference/accounts.md
       - reference/tariffs.md
       - reference/devices.md
       - reference/stored-formats.md

@@ -11,7 +11,8 @@ from msgspec.structs import replace
 from identity import files
 from market.backup.archive import BackupError
 from market.billing.bank import sepa
-from market.billing.bank.waiting import WAITING, doubt_waiting
+from market.billing.bank.account_terms import ACCOUNTS
+from market.billing.bank.waiting import WAITING, doubt_waiting, read_waiting
 from market.billing.invoicing import numbering
 from market.billing.invoicing.documents import read_issued
 from market.billing.invoicing.issued import IssuedInvoice
@@ -148,16 +149,18 @@ def _invoices_in(copy: Path, town: Town, *, after: int) -> list[IssuedInvoice]:
 def _paid_out(copy: Path, found: list[IssuedInvoice]) -> list[IssuedInvoice]:
     """Return the invoices whose money left the ledger; a bank file lacks those that the ledger refused."""
     written = "".join(file.read_text(encoding="utf-8") for file in (copy / BANK).glob("payouts-*.xml"))
+    set_off = read_waiting(copy).set_off
     return [
         each
         for each in found
-        if each.payment.ledger_nano < 0 and (f">{each.reference}<" in written or not sepa.can_pay_out(each))
+        if each.payment.ledger_nano < 0
+        and (f">{each.reference}<" in written or each.number in set_off or not sepa.can_pay_out(each))
     ]
 
 
 def _names_in(copy: Path) -> list[Path]:
     """Return the files of a copy, invoices last and by number: with those they count as sent."""
-    patterns = ("????-??/*", f"{BANK}/*", f"{REMINDERS}/*", f"{MAIL}/*.json")
+    patterns = ("????-??/*", f"{BANK}/*", f"{REMINDERS}/*", f"{MAIL}/*.json", ACCOUNTS)
     found = [file for pattern in patterns for file in copy.glob(pattern) if file.is_file()]
     found = [file for file in found if file.name != WAITING]  # the two lists are joined
     found += [copy / ISSUED / f"{number}.json" for number in sorted(numbering.issued_numbers(copy))]

@@ -8,6 +8,7 @@ from identity.certificates import Authority
 from identity.tls import TlsIdentity
 from market.backup import archive, databases
 from market.backup.archive import BackupError, Facts
+from market.billing.bank.account_terms import read_terms
 from market.billing.bank.journal import read_journal
 from market.billing.bank.waiting import read_waiting
 from market.billing.invoicing.documents import read_issued
@@ -94,5 +95,5 @@ def _check_tariffs(folder: Path) -> None:
 
 def _check_invoices(folder: Path) -> None:
     invoices = Town(folder).invoices
-    for read in (read_issued, read_gap, read_journal, read_waiting):
+    for read in (read_issued, read_gap, read_journal, read_waiting, read_terms):
         read(invoices)

@@ -24,6 +24,7 @@ from market.billing.bank.journal import JournalStep, Summary, append
 from market.billing.bills.key import BillingError
 from market.billing.invoicing.numbering import BANK, read_gap, require_resumed, state_format, writing
 from market.endpoint import LedgerClient
+from market.office.accounts import plan_write_off
 from market.office.customers import customers_in_file, customers_of
 from market.town.folder import Town
 from market.town.records import Records
@@ -41,7 +42,7 @@ class BookingResult(msgspec.Struct, frozen=True, kw_only=True):
     Fields
     ------
     lines : the new movements, or the one that the clerk has decided about
-    items : the invoices that they touch, as these stand afterwards
+    items : the invoices that they touch, and their corrections, as these stand afterwards
     known, pending : movements that were booked before, and entries that the bank has not booked yet
     other_accounts : accounts that are not the utility's; their statements are ignored
     after_gap : statements before which one may be missing
@@ -134,9 +135,17 @@ class BankDesk:
             return await self._finish(books, step, book=book)
 
     async def settle(self, numbers: Sequence[int], note: str, *, book: bool) -> BookingResult:
-        """Close invoices without the bank, as for cash or a write-off."""
+        """Close invoices without the bank, as for cash."""
         async with self._books(will_write=book) as books:
             step = booking.plan_settlement(books, numbers, note, self.today)
+            return await self._finish(books, step, book=book)
+
+    async def write_off(
+        self, numbers: Sequence[int], note: str, *, book: bool, undo: bool = False
+    ) -> BookingResult:
+        """Write off what is open of invoices, or with `undo` ask for it again."""
+        async with self._books(will_write=book) as books:
+            step = plan_write_off(books, numbers, note, self.today, undo=undo)
             return await self._finish(books, step, book=book)
 
     async def order(
@@ -199,8 +208,11 @@ class BankDesk:
         ever = (
             each for done in books.journal.steps for each in done.decisions if each.movement_id in decided
         )
-        numbers = sorted({number for each in ever for number in each.shares})
-        items = [books.claims[each].item() for each in numbers]
+        numbers = {number for each in ever for number in each.shares} | {
+            each.number for each in step.write_offs
+        }
+        numbers |= {each.head.number for number in numbers for each in books.case_of(number)}
+        items = [books.claims[each].item() for each in sorted(numbers)]
         return BookingResult(is_booked=book, lines=lines, items=items, waiting=waiting)
 
 

@@ -9,10 +9,11 @@ from typing import Final, TypeVar
 import msgspec
 
 from market.billing.bank import blocking_returns, posting, renewing, waiting
+from market.billing.bank.account_terms import follow_setting
 from market.billing.bank.files import write_bank_files
 from market.billing.bank.items import Receivables
 from market.billing.bank.pain import Instruction
-from market.billing.bank.planning import HeldPayment, PaymentPlan, preview, unbanked
+from market.billing.bank.planning import MARKED, HeldPayment, PaymentPlan, preview, unbanked
 from market.billing.bank.renewing import BankFile
 from market.billing.invoicing.numbering import require_resumed, writing
 from market.endpoint import Endpoint, LedgerClient
@@ -96,20 +97,20 @@ async def write_ready(town: Town, records: Records, client: LedgerClient, today:
     folder, customers = town.invoices, customers_of(town, records)
     with writing(folder, patience_s=PATIENCE_S):
         require_resumed(folder)
+        follow_setting(folder, set_off=town.settings.accounts.set_off)
         written, _ = await write_bank_files(folder, client, today=today, customers=customers)
     return [each.name for each in written if each.suffix == ".xml"]
 
 
 def release(town: Town, numbers: Iterable[int]) -> None:
-    """Release payments that are held since a restore or a returned debit; raise `BillingError`."""
+    """Release payments that are held since a restore or a return, or by `mark-paid`; raise `BillingError`."""
     folder = town.invoices
     with writing(folder, patience_s=PATIENCE_S):
         require_resumed(folder)
         with closing(town.records()) as records:
             held = state_of(town, records, market_today(town, records)).waiting
-        returned = {
-            each.number for each in held if any(field in blocking_returns.FIELDS for field, _ in each.faults)
-        }
+        fields = {*blocking_returns.FIELDS, MARKED.field}
+        returned = {each.number for each in held if any(field in fields for field, _ in each.faults)}
         waiting.release(folder, set(numbers), returned=returned)
 
 
@@ -159,6 +160,8 @@ def _payments(ready: Iterable[Instruction]) -> list[ReadyPayment]:
 
 def _waiting(found: Iterable[HeldPayment]) -> list[WaitingPayment]:
     return [
-        WaitingPayment(number=each.number, home=each.home, cents=each.payment.due_cents, faults=[*faults])
-        for each, faults in found
+        WaitingPayment(
+            number=each.number, home=each.home, cents=cents or each.payment.due_cents, faults=[*faults]
+        )
+        for each, faults, cents in found
     ]

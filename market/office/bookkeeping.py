@@ -9,7 +9,15 @@ from msgspec.structs import replace
 
 from chaincode.accounts.records import PaymentRef
 from market.billing.bank import posting
-from market.billing.bank.bookkeeping import BankRow, Export, InvoiceRow, OnLedger, Sum, make_export
+from market.billing.bank.bookkeeping import (
+    BankRow,
+    Export,
+    InvoiceRow,
+    OnLedger,
+    Sum,
+    WriteOffRow,
+    make_export,
+)
 from market.billing.bank.collection import find_payments
 from market.billing.bank.items import Receivables
 from market.billing.bank.waiting import waiting_numbers
@@ -86,7 +94,7 @@ def tables_of(export: Export, *, semicolons: bool = False) -> dict[str, bytes]:
         "invoices": _table(InvoiceRow, export.invoices, separator),
         "bank": _table(BankRow, export.bank, separator),
         "sums": _table(Sum, export.sums, separator),
-    }
+    } | ({"write-offs": _table(WriteOffRow, export.write_offs, separator)} if export.write_offs else {})
 
 
 def _table(kind: type[msgspec.Struct], rows: Sequence[msgspec.Struct], separator: str) -> bytes:

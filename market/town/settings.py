@@ -93,6 +93,12 @@ class DaySettings(_Section, frozen=True, kw_only=True):
     correct_spot_prices: bool = False
 
 
+class AccountsSettings(_Section, frozen=True, kw_only=True):
+    """The `[accounts]` section; with `set_off`, a customer's credits pay any of the customer's invoices."""
+
+    set_off: bool = False
+
+
 class TradingSettings(_Section, frozen=True, kw_only=True):
     """The `[trading]` section: how homes plan, trade and are settled.
 
@@ -193,6 +199,7 @@ class MarketSettings(_Section, frozen=True, kw_only=True):
     ledger: LedgerSettings = LedgerSettings()
     databases: DatabaseSettings = DatabaseSettings()
     day: DaySettings = DaySettings()
+    accounts: AccountsSettings = AccountsSettings()
     trading: TradingSettings = TradingSettings()
     readings: ReadingsSettings = ReadingsSettings()
     monitoring: MonitoringSettings = MonitoringSettings()
@@ -255,6 +262,9 @@ bills = "08:00"               # yesterday is shared among neighbours and billed
 invoices_on = 5               # day of the month on which the last month's invoices are written
 correct_spot_prices = true    # spot prices that come too late for a day's bills still count on the invoice
 # bill_closed_days_from = 2026-01-01  # invoice days before the first start, too, by the tariff
+
+[accounts]                    # see docs/reference/accounts.md
+set_off = true                # a customer's credits pay other open invoices before any money goes out
 
 [trading]
 coordination = "second-order" # how they find plans; "admm": slowly, on the ledger; "none": they only share

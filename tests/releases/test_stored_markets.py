@@ -1,13 +1,14 @@
 """What releases from 0.2.0 on stored of a market's later life opens whole, and goes on."""
 
 import json
+from collections import Counter
 from pathlib import Path
 
 import pytest
 
 from market.at_home.store import HOME_STORE
 from tests.releases import looks
-from tests.releases.shell import RELEASES, unpack
+from tests.releases.shell import RELEASES, run, unpack
 
 pytestmark = pytest.mark.parametrize("release", [each for each in RELEASES if each != "861bf0a"])
 
@@ -42,3 +43,26 @@ def test_an_agent_at_home_finds_its_settings_key_readings_plan_and_bills(opened)
     assert all(seen[each] for each in ("plans", "bills"))
     stored, new = (looks.columns(HOME_STORE.open(Path(file))) for file in ("home/home.db", "new.db"))
     assert stored == new != []
+
+
+def test_invoices_and_journal_open_as_accounts_and_no_file_changes(opened):
+    opened("office")
+    folder = Path("town/invoices")
+    before = {file: file.read_bytes() for file in folder.rglob("*") if file.is_file()}
+    expected, home_of = Counter(), {}
+    for file in folder.glob("issued/*.json"):
+        it = json.loads(file.read_text())
+        home = home_of[file.stem] = it["party_id"].partition(".")[2]
+        expected[home] += it["payment"]["carried_cents"] + max(
+            it["payment"]["due_cents"], 0
+        )  # payouts are out
+    for decision in json.loads((folder / "bank/booked-1.json").read_text())["decisions"]:
+        for number, cents in decision.get("shares", {}).items():
+            if json.loads((folder / f"issued/{number}.json").read_text())["payment"]["due_cents"] > 0:
+                expected[home_of[number]] -= cents
+    found = {home: json.loads(run("market account town", home, "--json")) for home in expected}
+    assert {home: each["entries"][-1]["balance_cents"] for home, each in found.items()} == dict(expected)
+    assert {home: each["balance_cents"] for home, each in found.items()} == dict(expected)
+    assert {"invoice", "payment", "payout"} <= {e["kind"] for it in found.values() for e in it["entries"]}
+    assert not any(each["unbacked_cents"] for each in found.values())
+    assert {file: file.read_bytes() for file in folder.rglob("*") if file.is_file()} == before

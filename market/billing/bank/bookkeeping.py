@@ -13,8 +13,10 @@ from typing import Final, NamedTuple
 import msgspec
 
 from chaincode.api.records import split_party
+from market.billing.bank.account import unbacked_cents
 from market.billing.bank.items import Receivables
 from market.billing.bank.journal import Decision, Journal, Movement, MovementSource
+from market.billing.bank.write_offs import changes_in
 from market.billing.invoicing.corrections import changes_of
 from market.billing.invoicing.issued import Difference, IssuedInvoice
 from market.tariffs.invoice_lines import to_cents
@@ -75,6 +77,21 @@ class BankRow(msgspec.Struct, frozen=True, kw_only=True):
     amount_cents: int
 
 
+class WriteOffRow(msgspec.Struct, frozen=True, kw_only=True):
+    """A write-off with the VAT in it; negative where a payment, a credit note or the clerk makes it less."""
+
+    day: date
+    invoice: int
+    home: str
+    name: str
+    vat_id: str
+    note: str
+    net_cents: int
+    vat_percent: Decimal
+    vat_cents: int
+    gross_cents: int
+
+
 class Sum(msgspec.Struct, frozen=True, kw_only=True):
     """A line of a control: an item, or a total of the items above it."""
 
@@ -94,13 +111,20 @@ class OnLedger(NamedTuple):
 
 
 class Export(msgspec.Struct, frozen=True, kw_only=True):
-    """The accounting export of one month, such as 2026-05; `problems` is empty if all controls agree."""
+    """The accounting export of one month, such as 2026-05; `problems` is empty if all controls agree.
+
+    Fields
+    ------
+    warnings : payouts of the month that were neither earned nor paid in through the bank
+    """
 
     month: str
     invoices: list[InvoiceRow]
     bank: list[BankRow]
     sums: list[Sum]
     problems: list[str]
+    write_offs: list[WriteOffRow] = []
+    warnings: list[str] = []
 
 
 def make_export(
@@ -116,10 +140,13 @@ def make_export(
     moved = [
         each for each in movements if f"{each.day:%Y-%m}" == month and each.source is not MovementSource.CLERK
     ]
+    all_off = sorted(_write_off_rows(books), key=lambda each: (each.day, each.invoice))
+    write_offs = [each for each in all_off if f"{each.day:%Y-%m}" == month]
     sums = [
         *_invoice_sums(invoices, written),
         *_bank_sums(bank, moved),
-        *_open_sums(month, issued, rows, books),
+        *(_write_off_sums(write_offs) if write_offs else ()),
+        *_open_sums(month, issued, rows, all_off, books),
         *(_ledger_sums(ledger) if ledger else ()),
     ]
     problems = [
@@ -128,7 +155,55 @@ def make_export(
         if each.item == DIFFERENCE and each.cents
     ]
     problems += _gaps(month, books.journal)
-    return Export(month=month, invoices=invoices, bank=bank, sums=sums, problems=problems)
+    return Export(
+        month=month,
+        invoices=invoices,
+        bank=bank,
+        sums=sums,
+        problems=problems,
+        write_offs=write_offs,
+        warnings=list(_unbacked(month, books)),
+    )
+
+
+def _unbacked(month: str, books: Receivables) -> Iterator[str]:
+    for case in (case for account in books.cases for case in books.cases_of(account)):
+        days = [each.ordered_on for claim in case for each in claim.orders if each.cents < 0]
+        days += [each.day for claim in case for _, each in claim.booked if each.cents < 0]
+        if (cents := unbacked_cents(case)) and month in {f"{each:%Y-%m}" for each in days}:
+            yield (
+                f"invoice {case[0].head.number} of {case[0].head.home}: {Decimal(cents).scaleb(-2)} was paid "
+                "out, but neither earned nor paid in through the bank"
+            )
+
+
+def _write_off_rows(books: Receivables) -> Iterator[WriteOffRow]:
+    cases = (case for account in books.cases for case in books.cases_of(account))
+    for each in (change for case in cases for change in changes_in(case)):
+        head = each.claim.head
+        yield WriteOffRow(
+            day=each.day,
+            invoice=head.number,
+            home=head.home,
+            name=head.customer.name,
+            vat_id=head.customer.vat_id,
+            note=each.note,
+            net_cents=each.cents - each.vat_cents,
+            vat_percent=head.invoice.vat_percent,
+            vat_cents=each.vat_cents,
+            gross_cents=each.cents,
+        )
+
+
+def _write_off_sums(rows: Sequence[WriteOffRow]) -> Iterator[Sum]:
+    """Yield the write-offs' net and VAT by rate, and their total, which the control of open items checks."""
+    for rate in sorted({each.vat_percent for each in rows}):
+        for item, field in (("net", "net_cents"), ("VAT", "vat_cents")):
+            cents = sum(getattr(each, field) for each in rows if each.vat_percent == rate)
+            yield Sum(check="write-offs", item=item, vat_percent=rate, cents=cents)
+    yield Sum(
+        check="write-offs", item="written off", is_total=True, cents=sum(each.gross_cents for each in rows)
+    )
 
 
 def _gaps(month: str, journal: Journal) -> Iterator[str]:
@@ -221,7 +296,11 @@ def _bank_sums(rows: Sequence[BankRow], moved: Sequence[Movement]) -> Iterator[S
 
 
 def _open_sums(
-    month: str, issued: Sequence[IssuedInvoice], rows: Sequence[BankRow], books: Receivables
+    month: str,
+    issued: Sequence[IssuedInvoice],
+    rows: Sequence[BankRow],
+    write_offs: Sequence[WriteOffRow],
+    books: Receivables,
 ) -> list[Sum]:
     """Return the control sum of open items: invoices less payments against the amount open today."""
 
@@ -234,14 +313,22 @@ def _open_sums(
     for row in rows:
         within = "settled by hand" if row.kind == "by hand" else "paid"
         cents[item_of(row.day, within, "paid later")] -= row.paid_cents
+    for off in write_offs:
+        cents[item_of(off.day, "written off", "written off later")] -= off.gross_cents
     for claim in books.claims.values():  # the ledger has counted it, or the bank has returned it
         implied = sum(books.orders[each].cents for each in claim.implied if each in books.orders)
         cents["paid without a statement"] -= claim.vouched_cents + implied
+        cents["set off from kept credit"] -= claim.from_kept_cents
     in_month = _items(
         "open", {name: cents[name] for name in ("open at the start", "due", "paid", "settled by hand")}
     )
     since = _items(
         "open", {name: cents[name] for name in ("due later", "paid later", "paid without a statement")}
+    )
+    in_month += _items("open", {name: cents[name] for name in ("written off",) if cents[name]})
+    since += _items(
+        "open",
+        {name: cents[name] for name in ("written off later", "set off from kept credit") if cents[name]},
     )
     end = Sum(check="open", item="open at the end", is_total=True, cents=sum(each.cents for each in in_month))
     return [

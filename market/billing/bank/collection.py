@@ -1,7 +1,7 @@
 """The monthly collection: record bank payments and payouts on the ledger, each exactly once."""
 
 import secrets
-from collections.abc import Iterable, Sequence
+from collections.abc import Container, Iterable, Sequence
 
 from chaincode.accounts import keys
 from chaincode.accounts.errors import InsufficientFunds
@@ -42,10 +42,16 @@ async def record_received(client: LedgerClient, collected: Collection) -> list[s
     ]
 
 
-async def take_out(client: LedgerClient, invoices: Iterable[IssuedInvoice]) -> list[IssuedInvoice]:
+async def take_out(
+    client: LedgerClient, invoices: Iterable[IssuedInvoice], *, from_credit: Container[int] = ()
+) -> list[IssuedInvoice]:
     """Debit invoice payouts from the homes' ledger accounts, once; return all invoices not refused.
 
     Do this before the bank pays, so that no home spends the money meanwhile.
+
+    Parameters
+    ----------
+    from_credit : the numbers of those that may use a home's credit, as they stand against unpaid invoices
     """
     paid = []
     for each in invoices:
@@ -57,11 +63,25 @@ async def take_out(client: LedgerClient, invoices: Iterable[IssuedInvoice]) -> l
             if refusal.code != InsufficientFunds.code:
                 raise
             # `burn` checks the balance first, so it may refuse a payout that it made before a crash.
-            if await find_payments(client, [PaymentRef(party_id=each.party_id, reference=each.reference)]):
+            if await find_payments(
+                client, [PaymentRef(party_id=each.party_id, reference=each.reference)]
+            ) or (each.number in from_credit and await _take_from_credit(client, each)):
                 paid.append(each)
         else:
             paid.append(each)
     return paid
+
+
+async def _take_from_credit(client: LedgerClient, invoice: IssuedInvoice) -> bool:
+    """Debit a payout from a home's credit; return False if that is used up, or if rules 1 hold."""
+    amount_nano = -invoice.payment.ledger_nano
+    try:
+        await _count_once(client, "accounts:take_back", invoice.party_id, amount_nano, invoice.reference)
+    except Refused as refusal:
+        if refusal.code not in {InsufficientFunds.code, UnknownFunction.code}:
+            raise
+        return False
+    return True
 
 
 async def find_payments(client: LedgerClient, asked: Sequence[PaymentRef]) -> list[Amount]:

@@ -6,6 +6,7 @@ once, and a payment that stands in a file goes into no other.
 
 import asyncio
 from collections.abc import Sequence, Set
+from contextlib import suppress
 from datetime import date
 from itertools import count
 from pathlib import Path
@@ -15,7 +16,9 @@ from msgspec.structs import replace
 
 from chaincode.api.records import encode
 from identity import files
+from market.billing.bank import posting
 from market.billing.bank.collection import Collection, take_out
+from market.billing.bank.items import Receivables
 from market.billing.bank.pain import Instruction, draw_file
 from market.billing.bank.planning import Checker, make_plan, read_invoices, unbanked
 from market.billing.bank.waiting import WaitingList, read_waiting, write_waiting
@@ -31,6 +34,7 @@ from market.billing.invoicing.numbering import (
     write_gap,
 )
 from market.endpoint import LedgerClient
+from network.client import ClientError
 
 
 class BankFiles(NamedTuple):
@@ -60,27 +64,38 @@ async def write_bank_files(
     checker = Checker(folder, customers or as_issued, today or max(each.issued_on for each in invoices))
     # (1) Check all, and build the files, before money leaves the ledger.
     plan = await asyncio.to_thread(make_plan, folder, invoices, checker)
+    if plan.set_off:  # `wattloom bill received` may have told the ledger alone that a debt is paid
+        await posting.learn(await asyncio.to_thread(Receivables, folder), client, checker.today)
+        plan = await asyncio.to_thread(make_plan, folder, invoices, checker)
     drawn = await asyncio.to_thread(_draw, plan.ready, checker)
     # (2) Take payouts out of the accounts, so that no home spends them meanwhile.
     wanted = [*(each.invoice for each in plan.ready), *plan.unordered]
-    taken = {each.number for each in await take_out(client, wanted)}
+    done = last_banked(folder)
+    new = [each for each in invoices if each.number > done]
+    from_credit = plan.set_off | {each.number for each in new if each.corrects is not None}
+    taken = {each.number for each in await take_out(client, wanted, from_credit=from_credit)}
     if refused := [each for each in wanted if each.number not in taken]:
         covered = [each for each in plan.ready if each.invoice.number in taken]
         drawn = await asyncio.to_thread(_draw, covered, checker)
     # (3) Put the files in place, store the waiting list, and last mark the new invoices as processed.
-    done = last_banked(folder)
-    new = [each for each in invoices if each.number > done]
     written = [_put(folder, kind, numbers, new, content) for kind, numbers, content in drawn]
     uncovered = frozenset(each.number for each in refused)
     waiting = uncovered | {each.invoice.number for each in plan.held}
     before = read_waiting(folder)
     update_owed(folder, before.numbers - waiting, waiting)
-    in_doubt, released = before.in_doubt & waiting, before.released & waiting
+    set_off = (before.set_off - {each.number for each in invoices}) | plan.resting
+    in_doubt, released = before.in_doubt & (waiting | set_off), before.released & waiting
     write_waiting(
-        folder, WaitingList(numbers=waiting, uncovered=uncovered, in_doubt=in_doubt, released=released)
+        folder,
+        WaitingList(
+            numbers=waiting, uncovered=uncovered, in_doubt=in_doubt, released=released, set_off=set_off
+        ),
     )
     if new:
         written.append(_write_owed(folder, f"{new[0].number}-{new[-1].number}", new, waiting))
+    if plan.set_off:
+        with suppress(ClientError):  # the files are written, and the service counts this each morning
+            await posting.count(await asyncio.to_thread(Receivables, folder), client)
     return BankFiles(written, refused)
 
 
@@ -135,7 +150,9 @@ async def book_payouts(folder: Path, client: LedgerClient) -> tuple[int, ...]:
     gap = read_gap(folder)
     if not gap.unbooked:
         return ()
-    booked = await take_out(client, read_invoices(folder, issued_numbers(folder) & set(gap.unbooked)))
+    invoices = read_invoices(folder, issued_numbers(folder) & set(gap.unbooked))
+    corrections = {each.number for each in invoices if each.corrects is not None}
+    booked = await take_out(client, invoices, from_credit=corrections)
     left = tuple(sorted(set(gap.unbooked) - {each.number for each in booked}))
     write_gap(folder, replace(gap, unbooked=left))
     return left

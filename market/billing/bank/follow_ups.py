@@ -16,11 +16,12 @@ from market.billing.bank.orders import end_to_end_id
 from market.billing.bank.planning import Checker, read_invoices
 from market.billing.bank.reasons import PASSING, reason_in_words
 from market.billing.bank.sepa import can_collect, can_pay_out
-from market.billing.bank.waiting import waiting_numbers
+from market.billing.bank.waiting import read_waiting, waiting_numbers
 from market.billing.bills.key import BillingError
 from market.billing.customers import Customers
 from market.billing.invoicing.numbering import BANK, last_banked
 from market.endpoint import LedgerClient
+from market.units import money
 
 
 class FollowUpFile(NamedTuple):
@@ -51,6 +52,8 @@ def plan_file(
     claims, banked = claims_of(books, numbers), last_banked(books.folder)
     unordered = {each for each in numbers if each > banked} | waiting_numbers(books.folder)
     in_doubt = {number for each in books.journal.decisions.values() for number in each.suggested}
+    waiting = read_waiting(books.folder)
+    resting = waiting.set_off - waiting.in_doubt
     checker, instructions, wrong = Checker(books.folder, customers, today), [], list[str]()
     for claim in claims:
         [invoice] = read_invoices(books.folder, [number := claim.head.number])
@@ -62,7 +65,8 @@ def plan_file(
         if not why and number in unordered:
             why = "waits for its first bank file; see `wattloom market bank-files`"
         why = why or "; ".join(map(str, checker.faults(it)))
-        if not why and not anyway and (why := _warning(claim, it, is_in_doubt=number in in_doubt)):
+        warning = _warning(claim, it, is_in_doubt=number in in_doubt, was_set_off=number in resting)
+        if not why and not anyway and (why := warning):
             why += ", or confirm that this is cleared (--anyway)"
         if why:
             wrong.append(f"invoice {number} of {invoice.home}: {why}")
@@ -78,23 +82,26 @@ def plan_file(
 def _hindrance(claim: Claim, today: date, *, is_debit: bool) -> str:
     """Return the reason why no order may be made for an invoice, if any."""
     item, awaited = claim.item(), claim.awaited
+    set_off = f": {money(abs(claim.set_off_cents))} is set off" if claim.set_off_cents else ""
     if is_debit and claim.unpaid_cents <= 0:
-        return "nothing is left to collect"
+        return f"nothing is left to collect{set_off}"
     if not is_debit and claim.unpaid_cents >= 0:
-        return "the home is owed nothing"
+        return f"the home is owed nothing{set_off}"
     if awaited is None or (awaited.cents > 0) != is_debit or is_unanswered(item, today):
         return ""
     later = f", or wait {STATEMENT_DAYS} days longer" if is_debit else ""
     return f"is in {awaited.file} for {awaited.day}; hand in the statement of that day{later}"
 
 
-def _warning(claim: Claim, it: pain.Instruction, *, is_in_doubt: bool) -> str:
+def _warning(claim: Claim, it: pain.Instruction, *, is_in_doubt: bool, was_set_off: bool) -> str:
     """Return a warning that the clerk must clear before the order is made, if any."""
     item, last = claim.item(), claim.orders[-1] if claim.orders else None
     if is_in_doubt:
         return "a movement in doubt may belong to it; assign that or set it aside"
+    if it.cents < 0 and claim.rests_on_mark:
+        return "it pays back an invoice that was marked as paid by hand; see that this money has really come"
     customer, was_for_bank = it.customer, (can_collect if it.cents > 0 else can_pay_out)(it.invoice)
-    if last is None and was_for_bank:
+    if last is None and was_for_bank and not was_set_off:
         return "its first bank file is not in the folder, so the bank may have paid it; put that file back"
     if last is not None and item.state is State.COLLECTING:
         return f"no statement shows its debit of {last.day}; hand that in"

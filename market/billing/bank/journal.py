@@ -22,7 +22,7 @@ from wattloom.formats import read_stated
 
 
 class MovementSource(StrEnum):
-    """The origin of a movement; the clerk enters cash payments and write-offs."""
+    """The origin of a movement; the clerk enters payments that no statement shows, such as cash."""
 
     STATEMENT = "camt.053"
     NOTIFICATION = "camt.054"
@@ -108,6 +108,14 @@ class Received(Record, frozen=True, kw_only=True):
     cents: int
 
 
+class WriteOff(Record, frozen=True, kw_only=True):
+    """The clerk's decision to ask for so much less of an invoice; negative cents take that back."""
+
+    number: int
+    cents: int
+    note: str
+
+
 class Summary(Record, frozen=True, kw_only=True):
     """The summary of an imported bank statement; a notification has no balances."""
 
@@ -136,11 +144,12 @@ class JournalStep(Record, frozen=True, kw_only=True):
     repeats: dict[str, str] = field(default_factory=dict)
     decisions: tuple[Decision, ...] = ()
     received: tuple[Received, ...] = ()
+    write_offs: tuple[WriteOff, ...] = ()
 
     @property
     def is_empty(self) -> bool:
         """Whether it adds nothing to the journal."""
-        return not (self.statements or self.movements or self.repeats or self.decisions or self.received)
+        return self == JournalStep(booked_on=self.booked_on, by=self.by)
 
 
 class Booking(NamedTuple):
@@ -165,11 +174,12 @@ class Journal:
         """Return the journal with one more step; nothing is written."""
         return Journal([*self.steps, step])
 
-    def events(self) -> Iterator[Decision | Received]:
-        """Yield the decisions in force and the ledger's receipts, in the order of recording."""
+    def events(self) -> Iterator[tuple[date, Decision | Received | WriteOff]]:
+        """Yield the decisions in force, the ledger's receipts and the write-offs, as recorded and when."""
         for step in self.steps:
-            yield from step.received
-            yield from (each for each in step.decisions if self.decisions[each.movement_id] is each)
+            in_force = (each for each in step.decisions if self.decisions[each.movement_id] is each)
+            events: tuple[Decision | Received | WriteOff, ...] = (*step.received, *in_force, *step.write_offs)
+            yield from ((step.booked_on, each) for each in events)
 
     def bookings(self) -> Iterator[Booking]:
         """Yield the movements that belong to invoices, by day."""

@@ -1,11 +1,12 @@
 """Plan the next bank files: their payments and dates, and the reasons for holds. Nothing here writes."""
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from datetime import date
 from pathlib import Path
 from typing import Final, NamedTuple
 
+import msgspec
 import stdnum.iban
 from msgspec.structs import replace
 
@@ -13,7 +14,7 @@ from chaincode.api.records import MalformedRecord, decode
 from market.billing.bank import rules, sepa
 from market.billing.bank.blocking_returns import BlockingReturns
 from market.billing.bank.checks import FieldFault, shared_mandates
-from market.billing.bank.items import Receivables
+from market.billing.bank.items import InvoiceHead, Receivables
 from market.billing.bank.orders import read_orders
 from market.billing.bank.pain import Instruction, faults_of, last_collections
 from market.billing.bank.waiting import read_waiting
@@ -28,13 +29,18 @@ UNCOVERED: Final = FieldFault(
 IN_DOUBT: Final = FieldFault(
     "restore", "it may be in a file written after the backup; if the bank never got it, release the payment"
 )
+MARKED: Final = FieldFault(
+    "mark-paid",
+    "it pays back an invoice that was marked as paid by hand; release it if that money has really come",
+)
 
 
 class HeldPayment(NamedTuple):
-    """An invoice whose payment is in no bank file, and why."""
+    """An invoice whose payment is in no bank file, and why; without `cents` it is the whole amount."""
 
     invoice: IssuedInvoice
     faults: list[FieldFault]
+    cents: int = 0
 
     def __str__(self) -> str:
         why = "; ".join(map(str, self.faults))
@@ -51,12 +57,16 @@ class PaymentPlan:
     unordered : invoices that need no order: the home transfers or has paid, or a file has it already
     held : those that a fault keeps out
     uncovered : those of `ready` and `unordered` that the ledger has refused before; each run tries again
+    set_off : the numbers of those that are set off, wholly or in part
+    resting : the numbers of those of `unordered` that get an order if their set-off ends
     """
 
     ready: list[Instruction] = field(default_factory=list)
     unordered: list[IssuedInvoice] = field(default_factory=list)
     held: list[HeldPayment] = field(default_factory=list)
     uncovered: list[HeldPayment] = field(default_factory=list)
+    set_off: set[int] = field(default_factory=set)
+    resting: set[int] = field(default_factory=set)
 
     @property
     def waiting(self) -> list[HeldPayment]:
@@ -119,35 +129,43 @@ def preview(
 
 def unbanked(folder: Path) -> list[IssuedInvoice]:
     """Return the invoices whose payments wait, and those that have had no bank files yet, by number."""
-    done, waiting = last_banked(folder), read_waiting(folder).numbers
-    return read_invoices(folder, (each for each in issued_numbers(folder) if each > done or each in waiting))
+    done, waiting = last_banked(folder), read_waiting(folder)
+    numbers = set(waiting.numbers)
+    if waiting.set_off:  # a payment or a return may have ended a set-off
+        claims = Receivables(folder).claims
+        numbers |= {each for each in waiting.set_off if each in claims and claims[each].unpaid_cents}
+    return read_invoices(folder, (each for each in issued_numbers(folder) if each > done or each in numbers))
 
 
-def make_plan(folder: Path, invoices: Iterable[IssuedInvoice], checker: Checker) -> PaymentPlan:
+def make_plan(folder: Path, invoices: Sequence[IssuedInvoice], checker: Checker) -> PaymentPlan:
     """Sort invoices into those that go to the bank, those that need not, and those that wait."""
     plan, waiting = PaymentPlan(), read_waiting(folder)
     ordered, ended = {each.number for each in checker.orders}, BlockingReturns(folder, checker.orders)
-    paid: Mapping[int, int] = {}
-    if waiting.numbers:  # a home may have paid meanwhile
-        paid = {number: each.paid_cents for number, each in Receivables(folder).claims.items()}
+    stored = issued_numbers(folder)
+    new = [each for each in invoices if each.number not in stored]
+    claims = Receivables(folder, new=msgspec.convert(new, list[InvoiceHead], from_attributes=True)).claims
     for each in invoices:
-        cents = each.payment.due_cents - paid.get(each.number, 0)
+        claim = claims[each.number]
+        cents = claim.unpaid_cents
+        plan.set_off.update([each.number] if claim.set_off_cents else [])
         is_for_bank = sepa.can_collect(each) or sepa.can_pay_out(each)
         if each.number in ordered or not is_for_bank or cents * each.payment.due_cents <= 0:
             plan.unordered.append(each)
+            if is_for_bank and claim.set_off_cents and each.number not in ordered:
+                plan.resting.add(each.number)
         else:
             it = checker.instruction(each, cents, each.reference)
             faults = checker.faults(it)
             if each.number in waiting.in_doubt:  # a release covers only one reason for a hold
                 faults.append(IN_DOUBT)
             elif each.number not in waiting.released:
-                faults += ended.faults(it)
+                faults += ended.faults(it) + ([MARKED] if cents < 0 and claim.rests_on_mark else [])
             if faults:
-                plan.held.append(HeldPayment(each, faults))
+                plan.held.append(HeldPayment(each, faults, cents))
                 continue
             plan.ready.append(it)
         if each.number in waiting.uncovered:
-            plan.uncovered.append(HeldPayment(each, [UNCOVERED]))
+            plan.uncovered.append(HeldPayment(each, [UNCOVERED], cents))
     return plan
 
 

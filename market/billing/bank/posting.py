@@ -7,9 +7,10 @@ second. Later ones are `paid-K-...` and `back-K-...`. Before each, the ledger is
 """
 
 import asyncio
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import date
+from functools import cache
 from pathlib import Path
 from typing import Final
 
@@ -25,7 +26,7 @@ from market.billing.bank.journal import JournalStep, Received, append
 from market.billing.bank.waiting import waiting_numbers
 from market.billing.invoicing.numbering import BANK, state_format
 from market.endpoint import LedgerClient
-from market.tariffs.invoice_lines import to_cents
+from market.tariffs.invoice_lines import NANO_PER_CENT, to_cents
 from market.units import money
 from network.client import Refused, whole
 
@@ -67,7 +68,7 @@ class Debt:
 
     @property
     def wanted_nano(self) -> int:
-        """The amount that the ledger should have recorded by now: the paid part of each invoice."""
+        """The amount that the ledger should have recorded by now: the settled part of each invoice."""
         return _wanted_nano(self.claims)
 
     @property
@@ -94,16 +95,29 @@ class Debt:
 
 
 def _wanted_nano(claims: Sequence[Claim]) -> int:
-    """Return the amount to post; 0 before the first payment, to keep `bill received`'s reference unused."""
+    """Return the amount to post; 0 before the first payment, to keep `bill received`'s reference unused.
+
+    So a set-off waits for the payment of the rest, or for its return.
+    """
     asked = [each for each in claims if each.head.payment.due_cents > 0]
-    return 0 if asked and all(each.paid_cents <= 0 for each in asked) else sum(map(_paid_nano, claims))
+    has_begun = any(each.paid_cents > 0 or (each.undone and each.set_off_cents > 0) for each in asked)
+    is_expected = any(each.unpaid_cents > 0 or each.collecting_cents for each in asked)
+    has_begun |= any(each.written_off_cents for each in asked)
+    return 0 if is_expected and not has_begun else sum(map(_paid_nano, claims))
 
 
 def _paid_nano(claim: Claim) -> int:
     due_cents, ledger_nano = claim.head.payment.due_cents, claim.head.payment.ledger_nano
     if due_cents <= 0:  # no money will come: the invoice sets it off
         return ledger_nano
-    return ledger_nano * min(max(claim.paid_cents, 0), due_cents) // due_cents
+    settled_nano = ledger_nano * min(max(due_cents - claim.unpaid_cents, 0), due_cents) // due_cents
+    return max(settled_nano - claim.from_kept_cents * NANO_PER_CENT, 0)  # the account has that part already
+
+
+def _most_cents(claim: Claim) -> int:
+    """Return what the home has paid once all has come that it was asked for; a set-off is no receipt."""
+    asked_cents = claim.paid_cents + max(claim.unpaid_cents, claim.collecting_cents)
+    return min(asked_cents, claim.head.payment.due_cents)
 
 
 async def learn(books: Receivables, client: LedgerClient, today: date) -> None:
@@ -152,6 +166,28 @@ def uncounted(books: Receivables) -> list[int]:
     """Return the invoices whose payments or returns the ledger still lacks."""
     debts = _debts(books, _read_tallies(books.folder))
     return sorted(claim.head.number for debt in debts if debt.is_due for claim in debt.claims)
+
+
+def unpaid_on_ledger(folder: Path) -> Callable[[int, bool], int]:
+    """Return an `Issuer`'s `unpaid_nano` for a folder; it reads the folder once, when it is first called."""
+    read = cache(lambda: Receivables(folder))
+
+    def unpaid_nano(number: int, is_of_home: bool) -> int:
+        books = read()
+        if number not in books.claims:  # the same run has made it
+            return 0
+        claims = books.case_of(number)
+        if is_of_home:
+            party_id, cases = claims[0].head.party_id, books.cases_of(books.account_of(claims[0].head.home))
+            claims = [each for case in cases for each in case if each.head.party_id == party_id]
+        parts = ((each.head.payment, max(each.paid_cents, 0)) for each in claims)
+        return sum(
+            max(it.ledger_nano, 0) * (it.due_cents - paid) // it.due_cents
+            for it, paid in parts
+            if paid < it.due_cents
+        )
+
+    return unpaid_nano
 
 
 async def debts_on_ledger(books: Receivables, client: LedgerClient) -> list[Debt]:
@@ -219,7 +255,8 @@ def _received(debt: Debt) -> Iterator[Received]:
     if counted_nano > debt.wanted_nano and not debt.is_returning:
         for claim in debt.claims:
             if (due_cents := claim.head.payment.due_cents) > 0:
-                yield Received(number=claim.head.number, cents=due_cents * counted_nano // debt.whole_nano)
+                cents = min(due_cents * counted_nano // debt.whole_nano, _most_cents(claim))
+                yield Received(number=claim.head.number, cents=cents)
 
 
 def _received_beside(books: Receivables, debts: Sequence[Debt], received: set[int]) -> Iterator[Received]:
@@ -236,7 +273,7 @@ def _received_beside(books: Receivables, debts: Sequence[Debt], received: set[in
             state = claim.item().state
             is_collected = state is State.COLLECTING and claim.orders[-1].file in paid_files
             if is_collected or (state is State.OPEN and number in whole):
-                yield Received(number=number, cents=claim.head.payment.due_cents)
+                yield Received(number=number, cents=_most_cents(claim))
 
 
 def _numbers(reference: str) -> range:

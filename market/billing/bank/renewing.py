@@ -25,10 +25,11 @@ from market.billing.bills.key import BillingError
 from market.billing.customers import Customers
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.numbering import BANK
+from market.units import money
 
 
 class DebitNotice(msgspec.Struct, frozen=True, kw_only=True):
-    """A coming debit whose day or mandate its invoice does not announce; the clerk must tell the customer."""
+    """A coming debit whose day, amount or mandate its invoice does not announce; it needs a notice."""
 
     home: str
     number: int
@@ -38,6 +39,7 @@ class DebitNotice(msgspec.Struct, frozen=True, kw_only=True):
 
     def __str__(self) -> str:
         debit = f"invoice {self.number} is collected on {self.day} under mandate {self.mandate}"
+        debit += f"; the amount is {money(self.cents)}"
         return f"{self.home}: tell the customer that {debit}"
 
 
@@ -99,10 +101,11 @@ def list_files(folder: Path, *, today: date) -> list[BankFile]:
 
 
 def is_announced(debit: Order, invoice: IssuedInvoice) -> bool:
-    """Tell whether an invoice states a debit's day and mandate; an earlier release has ordered on any day."""
+    """Tell whether an invoice states a debit's day, amount and mandate; earlier releases took any day."""
     mandate = invoice.customer.mandate
     is_same_day = rules.banking_day(debit.day) == rules.banking_day(invoice.due_on)
-    return is_same_day and mandate is not None and debit.mandate == mandate.reference
+    is_same = is_same_day and debit.cents == invoice.payment.due_cents
+    return is_same and mandate is not None and debit.mandate == mandate.reference
 
 
 def plan_renewal(folder: Path, name: str, *, today: date, customers: Customers) -> RedatedFile:

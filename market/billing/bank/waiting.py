@@ -27,13 +27,16 @@ class WaitingList(Record, frozen=True, kw_only=True):
     ------
     uncovered : those of them whose home's account lacked the money at the last attempt
     in_doubt : those of them that a lost machine may have put into a file after its backup
-    released : those of them that the clerk lets go although an earlier payment has come back
+    released : those of them that the clerk lets go although an earlier payment has come back, or
+        although they rest on `mark-paid`
+    set_off : other invoices, which need no order as long as they are set off
     """
 
     numbers: frozenset[int] = frozenset()
     uncovered: frozenset[int] = frozenset()
     in_doubt: frozenset[int] = frozenset()
     released: frozenset[int] = frozenset()
+    set_off: frozenset[int] = frozenset()
 
 
 def read_waiting(folder: Path) -> WaitingList:
@@ -51,7 +54,7 @@ def write_waiting(folder: Path, waiting: WaitingList) -> None:
     """Write the list durably; an empty list has no file."""
     if waiting == read_waiting(folder):
         return
-    if waiting.numbers:
+    if waiting.numbers or waiting.set_off:
         state_format(folder)
         files.replace(folder / BANK / WAITING, encode(waiting), mode=files.PRIVATE)
     else:
@@ -67,8 +70,9 @@ def waiting_numbers(folder: Path) -> set[int]:
 
 def doubt_waiting(folder: Path, copy: Path | None = None) -> None:
     """After a restore, put the waiting payments of the folder, or of a copy, on hold until `release`."""
-    numbers = read_waiting(folder).numbers | (read_waiting(copy).numbers if copy else frozenset())
-    write_waiting(folder, replace(read_waiting(folder), numbers=numbers, in_doubt=numbers))
+    own, other = read_waiting(folder), read_waiting(copy) if copy else WaitingList()
+    numbers, set_off = own.numbers | other.numbers, own.set_off | other.set_off
+    write_waiting(folder, replace(own, numbers=numbers, set_off=set_off, in_doubt=numbers | set_off))
 
 
 def release(folder: Path, numbers: set[int], *, returned: Set[int] = frozenset()) -> None:
@@ -77,7 +81,8 @@ def release(folder: Path, numbers: set[int], *, returned: Set[int] = frozenset()
     cleared = numbers - waiting.in_doubt
     if others := cleared - returned:
         raise BillingError(
-            f"invoice {min(others)}: its payment is not held since a restore or a return; leave it out"
+            f"invoice {min(others)}: its payment is not held since a restore or a return, nor by mark-paid; "
+            "leave it out"
         )
     waiting = replace(waiting, numbers=waiting.numbers | cleared, released=waiting.released | cleared)
     write_waiting(folder, replace(waiting, in_doubt=waiting.in_doubt - numbers))

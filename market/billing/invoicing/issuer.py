@@ -7,7 +7,7 @@ asks for the difference to the version before. A small difference waits for the 
 import pickle
 import zlib
 from collections import defaultdict
-from collections.abc import Container, Iterable, Mapping, Sequence
+from collections.abc import Callable, Container, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import date
 from typing import NamedTuple
@@ -91,6 +91,8 @@ class Issuer:
     after_number : numbers up to it are taken, even if their invoices were lost
     carry_below_cents : a correction of less waits for the home's next invoice
     pays_rest : whether a home that has left gets a correction for earnings that have become free since
+    unpaid_nano : the ledger's part of what is unpaid of an invoice, or with True of all its home's invoices;
+        it is asked only for credit notes
     """
 
     def __init__(
@@ -104,6 +106,7 @@ class Issuer:
         carry_below_cents: int = 0,
         pays_rest: bool = True,
         meters_of: MetersOf | None = None,
+        unpaid_nano: Callable[[int, bool], int] | None = None,
     ) -> None:
         self.new: list[NewInvoice] = []
         self.sent: dict[str, list[IssuedInvoice]] = defaultdict(list)
@@ -112,7 +115,7 @@ class Issuer:
         self._number = max([after_number, *(sent[-1].number for sent in self.sent.values())])
         self._customers, self._accounts, self._today = customers, dict(accounts), today
         self._carry_below_cents, self._meters_of = carry_below_cents, meters_of
-        self._pays_rest = pays_rest
+        self._pays_rest, self._unpaid_nano = pays_rest, unpaid_nano
         self._small: dict[str, list[_Small]] = defaultdict(list)
 
     def add(self, month: Month, *, without: Container[str] = ()) -> MonthOfInvoices:
@@ -203,6 +206,7 @@ class Issuer:
             figures,
             own_cents + sum(each.total_cents for each in differences),
             own_nano + sum(each.ledger_nano for each in differences),
+            before,
         )
         days = [each.day for each in figures.days]
         days = days or ([before.latest.first, before.latest.last] if before else days_of(first))
@@ -237,10 +241,22 @@ class Issuer:
         self.new.append(NewInvoice(document, figures))
         if payment.ledger_nano < 0 and (account := self._accounts.get(figures.party_id)):
             # So that a later month cannot pay it out again.
-            self._accounts[figures.party_id] = account.give(-payment.ledger_nano)
+            self._accounts[figures.party_id] = account.give(min(-payment.ledger_nano, account.own_nano))
 
-    def _payment(self, home: str, figures: HomeMonth, asked_cents: int, billed_nano: int) -> InvoicePayment:
-        sent = self.sent[home]
+    def _payment(
+        self,
+        home: str,
+        figures: HomeMonth,
+        asked_cents: int,
+        billed_nano: int,
+        before: InvoicedMonth | None = None,
+    ) -> InvoicePayment:
+        sent, until, unpaid_nano = self.sent[home], self._customers.homes[home].until, 0
+        if before is not None and billed_nano < 0 and self._unpaid_nano is not None:
+            has_left = until is not None and until < self._today
+            unpaid_nano = self._unpaid_nano(before.latest.number, has_left)
+            if has_left:  # it gets all in one step, also what the ledger is only about to give back
+                unpaid_nano += max(-figures.open_nano, 0)
         return split_payment(
             asked_cents,
             billed_nano,
@@ -249,6 +265,7 @@ class Issuer:
             left_nano=sent[-1].payment.left_nano if sent else 0,
             set_off_cents=sent[-1].payment.set_off_cents if sent else 0,
             has_bank=bool(self._customers.homes[home].iban),
+            unpaid_nano=unpaid_nano,
         )
 
 
@@ -264,6 +281,7 @@ def make_month(
     closed: Container[date] = (),
     after_number: int = 0,
     meters_of: MetersOf | None = None,
+    unpaid_nano: Callable[[int, bool], int] | None = None,
 ) -> MonthOfInvoices:
     """Return one month's new invoices and corrections, however small; none if nothing has changed.
 
@@ -283,6 +301,7 @@ def make_month(
         after_number=after_number,
         pays_rest=False,
         meters_of=meters_of,
+        unpaid_nano=unpaid_nano,
     )
     return issuer.add(Month(first, tariff, billed, left_out=closed))
 

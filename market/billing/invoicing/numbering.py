@@ -18,8 +18,11 @@ from wattloom.formats import FolderFormat
 
 ISSUED, BANK, GAP = "issued", "bank", "restored.json"
 
-INVOICES_FOLDER: Final = FolderFormat("invoices", version=3)
-"""An earlier release would not respect the `Gap` of format 2, nor read the invoices of format 3."""
+INVOICES_FOLDER: Final = FolderFormat("invoices", version=4)
+"""An earlier release would not respect the `Gap` of format 2, nor read the invoices of format 3.
+
+It would ask for what format 4 has set off or written off.
+"""
 
 LOCK: Final = "writing.lock"
 LOOK_AGAIN_S: Final = 0.05

@@ -38,6 +38,7 @@ def split_payment(
     left_nano: int = 0,
     set_off_cents: int = 0,
     has_bank: bool = True,
+    unpaid_nano: int = 0,
 ) -> InvoicePayment:
     """Return an invoice's bank payment, and the part of it that is posted to the ledger.
 
@@ -55,14 +56,16 @@ def split_payment(
     open_nano : what the ledger has billed and not yet moved
     left_nano, set_off_cents : those of the home's invoice before
     has_bank : whether earnings can be paid out; if not, they stay and pay for later invoices
+    unpaid_nano : what is still to come to the account, such as the ledger's part of an unpaid invoice that
+        this one corrects. A credit note takes so much back whatever the account holds
     """
-    ledger_nano = billed_nano - left_nano
+    ledger_nano, undone_nano = billed_nano - left_nano, max(min(unpaid_nano, -billed_nano), 0)
     if not has_bank:  # only those earnings leave the account that pay for VAT and charges
         charges_nano = (total_cents + set_off_cents) * NANO_PER_CENT - billed_nano
-        ledger_nano = max(ledger_nano, min(-charges_nano, 0))
+        ledger_nano = max(ledger_nano, min(-charges_nano, 0) - undone_nano)
     if account is not None:
-        lacking_nano = open_nano - account.balance_nano
-        ledger_nano = max(min(max(lacking_nano, ledger_nano), billed_nano), ledger_nano, -account.own_nano)
+        lacking_nano, most_nano = open_nano - account.balance_nano, account.own_nano + undone_nano
+        ledger_nano = max(min(max(lacking_nano, ledger_nano), billed_nano), ledger_nano, -most_nano)
     now_left_nano = left_nano - billed_nano + ledger_nano
     # Round the balance, not each change of it, so that no cent is lost over many invoices.
     owed_cents = total_cents + set_off_cents + to_cents(now_left_nano) - to_cents(left_nano)

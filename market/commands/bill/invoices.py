@@ -55,7 +55,7 @@ def invoices(
     exit code is 1 if a home gets no invoice, or its payment waits.
     """
     # Drawing takes a second to load, which no other command of this group should wait for.
-    from market.billing.bank import planning
+    from market.billing.bank import planning, posting
     from market.billing.bank.files import write_bank_files
     from market.billing.invoicing.documents import read_issued, remove_unsent, write_invoice
 
@@ -82,6 +82,7 @@ def invoices(
             issued=read_issued(to),
             today=today,
             after_number=gap.last_number,
+            unpaid_nano=posting.unpaid_on_ledger(to),
         )
         for each in made.new:
             write_invoice(to, each, terms)

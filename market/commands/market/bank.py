@@ -84,12 +84,37 @@ def set_aside(
 def mark_paid(
     folder: Folder,
     invoices: Numbers,
-    note: Annotated[str, typer.Option(help="Note for the journal, such as 'cash' or 'written off'.")],
+    note: Annotated[str, typer.Option(help="Note for the journal, such as 'cash'.")],
     book: Book = False,
     as_json: AsJson = False,
 ) -> None:
-    """Close invoices without the bank, as for cash or a write-off."""
+    """Close invoices that were paid without the bank, as in cash.
+
+    For a debt that is never paid, use write-off: a credit note would pay this money back.
+    """
     _show_outcome(at_desk(folder, lambda desk: desk.settle(invoices, note, book=book)), as_json=as_json)
+
+
+def write_off(
+    folder: Folder,
+    invoices: Numbers,
+    note: Annotated[str, typer.Option(help="Reason for the books, such as 'insolvent'.")],
+    undo: Annotated[
+        bool, typer.Option("--undo", help="Take the write-off back, and ask for it again.")
+    ] = False,
+    book: Book = False,
+    as_json: AsJson = False,
+) -> None:
+    """Write off what is open of invoices. It is no payment, and stands apart in the books with its VAT."""
+    found = at_desk(folder, lambda desk: desk.write_off(invoices, note, book=book, undo=undo))
+    if as_json:
+        show_json(found)
+    else:
+        rows = [
+            (e.number, e.home, money(e.written_off_cents), money(e.open_cents), e.state) for e in found.items
+        ]
+        show_table(("invoice", "home", "written off", "open then", "state"), rows)
+    _end_booking(found)
 
 
 def arrears(
@@ -152,7 +177,7 @@ def refund(
 
 def add_to(app: Commands) -> None:
     """Add these commands to `wattloom market`."""
-    for command in (statement, assign, set_aside, arrears, mark_paid, collect_again, refund):
+    for command in (statement, assign, set_aside, arrears, mark_paid, write_off, collect_again, refund):
         app.command(command.__name__.replace("_", "-"))(command)
 
 
@@ -188,6 +213,10 @@ def _show_outcome(found: BookingResult, *, as_json: bool) -> None:
         warn(
             f"a statement may be missing before {each.statement_id}: no other closes with its opening balance"
         )
+    _end_booking(found)
+
+
+def _end_booking(found: BookingResult) -> None:
     for sentence in found.waiting:
         warn(sentence)
     if not found.is_booked:

@@ -49,8 +49,8 @@ def bank_files(
         list[int] | None,
         typer.Option(
             metavar="NUMBER",
-            help="Invoice whose payment is held since a restore or a return, and may go to the bank, such as "
-            "17. Default: none.",
+            help="Invoice whose payment is held since a restore or a return, or by mark-paid, and may go to "
+            "the bank, such as 17. Default: none.",
         ),
     ] = None,
     as_json: AsJson = False,
@@ -109,7 +109,7 @@ def bookkeeping(
     ],
     to: Annotated[
         Path | None,
-        typer.Option(help="Folder for the three CSV files, such as books. Default: only show the sums."),
+        typer.Option(help="Folder for the CSV files, such as books. Default: only show the sums."),
     ] = None,
     semicolons: Annotated[
         bool,
@@ -140,7 +140,7 @@ def bookkeeping(
         show_table(("check", "item", "VAT, %", "amount"), rows)
         for file in written:
             typer.echo(file)
-    for problem in export.problems:
+    for problem in (*export.warnings, *export.problems):
         warn(problem)
     raise typer.Exit(1 if export.problems else 0)
 

@@ -11,6 +11,7 @@ from typing import Annotated
 import typer
 
 from market.agents.household import HomeBattery, Household
+from market.commands.market import accounts as account_commands
 from market.commands.market import backup as backup_commands
 from market.commands.market import bank as bank_commands
 from market.commands.market import customers as customer_commands
@@ -59,6 +60,7 @@ app = Commands(
             "refund",
             "mark-paid",
         ),
+        "Customers' accounts": ("account", "write-off", "join-accounts"),
         "Letters to customers": ("remind", "mail"),
         "Backups and keys": ("backup", "verify-backup", "restore", "resume-invoices", "renew-keys"),
     },
@@ -69,6 +71,7 @@ customer_commands.add_to(app)
 practice_commands.add_to(app)
 backup_commands.add_to(app)
 bank_commands.add_to(app)
+account_commands.add_to(app)
 app.command()(remind)
 app.command()(mail)
 

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from datetime import date
 from typing import Final
 
+from market.billing.bank.posting import unpaid_on_ledger
 from market.billing.customers import Customers
 from market.billing.invoicing.corrections import standing_of
 from market.billing.invoicing.issued import IssuedInvoice
@@ -73,6 +74,7 @@ async def make_plan(office: Office, customers: Customers, through: date, progres
         meters_of=lambda home, start_s, end_s: (
             homes[home].meters_between(start_s, end_s) if home in homes else ()
         ),
+        unpaid_nano=unpaid_on_ledger(folder),
     )
     by_hand = _months_by_hand(office, months, issued, last)
     plan = RunPlan(

@@ -11,6 +11,7 @@ from datetime import date
 from msgspec.structs import replace
 
 from market.billing.bank import planning, renewing
+from market.billing.bank.account_terms import follow_setting
 from market.billing.customers import Customers
 from market.billing.invoicing.issued import IssuedInvoice
 from market.billing.invoicing.months import months_later
@@ -73,6 +74,7 @@ async def write_run(
     customers = await asyncio.to_thread(customers_of, town, office.records)
     with writing(folder):
         require_resumed(folder)
+        follow_setting(folder, set_off=town.settings.accounts.set_off)
         change = last_change(town)
         # (1) Finish what a restore or a crash has left, so that payouts are booked on the accounts.
         remove_unsent(folder)

@@ -16,7 +16,8 @@ from flask import Blueprint, Response, abort
 from flask.typing import ResponseReturnValue
 
 from chaincode.api.records import encode
-from market.billing.bank.items import OpenItem, open_items
+from market.billing.bank.account import WORDS, AccountEntry, AccountStatement, statement_of
+from market.billing.bank.items import OpenItem, Receivables, open_items
 from market.billing.invoicing.corrections import standing_of
 from market.portal.answers import PageResponse, download, show
 from market.portal.context import own_household, the_portal
@@ -129,6 +130,14 @@ def money() -> PageResponse[Money]:
     return show("money.html", figures, saved=saved)
 
 
+@bp.get("/money/account", endpoint="account")
+@bp.get("/money/account.json", endpoint="account_as_json")
+def account() -> PageResponse[AccountStatement]:
+    """Show the customer's statement of account: invoices, credit notes, payments and the balance."""
+    home = own_household().home
+    return show("money_account.html", statement_of(Receivables(_folder(), home), home))
+
+
 @bp.get("/money/savings", endpoint="savings")
 @bp.get("/money/savings.json", endpoint="savings_as_json")
 def savings() -> PageResponse[Savings]:
@@ -188,6 +197,12 @@ def invoice(number: int) -> ResponseReturnValue:
     home = own_household().home
     file = next(_folder().glob(f"????-??/{home}-{number}.pdf"), None)
     return abort(404) if file is None else Response(file.read_bytes(), mimetype="application/pdf")
+
+
+@bp.app_template_global()
+def entry_name(entry: AccountEntry) -> str:
+    """Return the label of an entry of a statement of account."""
+    return gettext(WORDS[entry.kind])
 
 
 @bp.app_template_global()

@@ -99,6 +99,12 @@ def mark_paid() -> ResponseReturnValue:
     return _book(lambda desk: desk.settle(_numbers(), request.form.get("note", ""), book=_is_confirmed()))
 
 
+@bp.post("/office/bank/write-off")
+def write_off() -> ResponseReturnValue:
+    """Write off what is open of invoices."""
+    return _book(lambda desk: desk.write_off(_numbers(), request.form.get("note", ""), book=_is_confirmed()))
+
+
 @bp.post("/office/bank/collect-again")
 def collect_again() -> ResponseReturnValue:
     """Write a bank file that collects invoices again."""

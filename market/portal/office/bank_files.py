@@ -3,7 +3,7 @@
 import re
 from datetime import date, timedelta
 
-from flask import Blueprint, Response, redirect, render_template, request, url_for
+from flask import Blueprint, Response, abort, redirect, render_template, request, url_for
 from flask.typing import ResponseReturnValue
 
 from market.billing.bank.bookkeeping import Export
@@ -81,11 +81,11 @@ def bookkeeping() -> PageResponse[Export]:
     return answers.show("bookkeeping.html", _export())
 
 
-@bp.get("/office/bookkeeping/<any(invoices, bank, sums):table>.csv")
+@bp.get("/office/bookkeeping/<any(invoices, bank, sums, 'write-offs'):table>.csv")
 def bookkeeping_as_csv(table: str) -> Response:
     """Return one table of a `month`'s export."""
     export = _export()
-    content = tables_of(export, semicolons=language() == "de")[table]
+    content = tables_of(export, semicolons=language() == "de").get(table) or abort(404)
     return download(content, f"{export.month}-{table}.csv", "text/csv")
 
 
@@ -111,6 +111,9 @@ def _remedies() -> dict[str, str]:
         "utility": gettext("Correct the utility's details in customers.yaml."),
         "amount": gettext("Settle this amount by hand."),
         "account": gettext("The home has spent this money on the ledger. It is paid out once it is back."),
+        "mark-paid": gettext(
+            "It pays back an invoice that was marked as paid. Check that this money has come."
+        ),
         "restore": gettext(
             "Held since the restore. Look in your online banking whether the bank has got it."
         ),

@@ -13,6 +13,7 @@ from market.portal.console.pages import refusal
 from market.portal.console.words import ConsoleError
 from market.portal.context import the_account, the_portal
 from market.portal.office import (
+    accounts,
     bank,
     bank_files,
     customer,
@@ -39,6 +40,7 @@ PAGES: Final[tuple[Blueprint, ...]] = (
     bank.bp,
     bank_files.bp,
     letters.bp,
+    accounts.bp,
 )
 
 bp = Blueprint("office", __name__, template_folder="templates")

@@ -16,6 +16,7 @@ PAGES = [
     "/market/private",
     "/money",
     "/money/savings",
+    "/money/account",
     "/money/month/2024-06",
     "/money/day/2024-06-09",
     "/history",

@@ -7,6 +7,7 @@ import market.at_home.page
 import market.office
 import market.portal
 from market.at_home.balance_link import BalanceStatus
+from market.billing.bank import account
 from market.billing.bank.journal import Doubt
 from market.billing.bank.reasons import REASONS, UNKNOWN
 from market.billing.letters.outbox import MailState
@@ -26,6 +27,7 @@ def test_every_sentence_has_a_translation_and_no_translation_is_left_over():
     sentences |= {each.sentence for each in (*Standing, *BalanceStatus)}
     sentences |= {*REASONS.values(), UNKNOWN, *(each.sentence for each in (*Doubt, *Hindrance, *MailState))}
     sentences |= {each.value for each in RefusalReason}
+    sentences |= set(account.WORDS.values())
     assert len(sentences) > 50
     for language in LOCALES.keys() - {"en"}:
         assert catalogue(language).keys() == sentences

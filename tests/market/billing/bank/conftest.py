@@ -4,6 +4,7 @@ from contextlib import closing
 
 import pytest
 
+from market.town.folder import Town
 from tests.market.billing.bank.office import UTILITY, Office, sample_invoice
 from tests.market.service.town import make_town
 
@@ -18,6 +19,9 @@ def sample(tmp_path_factory):
 def town_and_records(tmp_path_factory):
     town = make_town(tmp_path_factory.mktemp("office") / "town")
     (town.path / "customers.yaml").write_text(UTILITY)
+    file = town.path / "market.toml"  # each invoice stands alone, unless a test turns set-off on
+    file.write_text(file.read_text().replace("set_off = true", "set_off = false"))
+    town = Town(town.path)
     with closing(town.records()) as records:
         yield town, records
 

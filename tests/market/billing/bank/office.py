@@ -67,13 +67,13 @@ def returned(cents=2_900, ref="invoice-1", reason="AM04", **more):
     return entry(-cents, detail(ref=ref, reason=reason), **{"day": "2026-03-20"} | more)
 
 
-def issue(folder, sample, number, home, due_cents, ledger_cents, *, organisation="community"):
+def issue(folder, sample, number, home, due_cents, ledger_cents, *, organisation="community", **more):
     """Store an invoice like a sample, without drawing it."""
     payment = replace(sample.payment, due_cents=due_cents, ledger_nano=ledger_cents * NANO_PER_CENT)
     changes = {"party_id": f"{organisation}.{home}", "customer": CUSTOMERS[home], "payment": payment}
     for file in (folder / "issued" / f"{number}.json", folder / sample.month / f"{home}-{number}.pdf"):
         file.parent.mkdir(parents=True, exist_ok=True)
-        file.write_bytes(encode(replace(sample, number=number, **changes)))
+        file.write_bytes(encode(replace(sample, number=number, **changes | more)))
 
 
 class Office:

@@ -140,7 +140,8 @@ async def test_a_new_mandate_needs_a_notice_even_on_the_announced_day(clerk):
     clerk.change(bob=mandate("2026-03-01", "M-new"))
     await clerk.write()
     assert [str(one) for each in list_files(clerk.folder, today=TODAY) for one in each.notices] == [
-        "bob: tell the customer that invoice 2 is collected on 2026-03-18 under mandate M-new"
+        "bob: tell the customer that invoice 2 is collected on 2026-03-18 under mandate M-new; "
+        "the amount is 13.00"
     ]
 
 

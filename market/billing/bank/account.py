@@ -1,0 +1,222 @@
+"""The statement of a customer's account, which clerk and family both see; positive cents are owed by them."""
+
+from collections.abc import Iterator
+from datetime import date
+from enum import StrEnum
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+
+from market.billing.bank.items import Claim, InvoiceHead, OpenItem, Receivables
+from market.billing.bank.journal import Decision, Movement, MovementSource
+from market.billing.bank.set_off import Case
+from market.billing.bank.write_offs import changes_in
+
+
+class EntryKind(StrEnum):
+    """What an entry of an account is; a document may name its own as `kind`."""
+
+    INVOICE = "invoice"
+    CORRECTION = "correction"
+    CREDIT_NOTE = "credit-note"
+    INSTALMENT = "instalment"
+    SETTLEMENT = "settlement"
+    CANCELLATION = "cancellation"
+    CHARGE = "charge"
+    CREDIT = "credit"
+    PAYMENT = "payment"
+    PAYOUT = "payout"
+    RETURN = "return"
+    BY_HAND = "by-hand"
+    WRITE_OFF = "write-off"
+    WRITE_BACK = "write-back"
+
+
+WORDS: Final = {
+    EntryKind.INVOICE: "Invoice",
+    EntryKind.CORRECTION: "Correction",
+    EntryKind.CREDIT_NOTE: "Credit note",
+    EntryKind.INSTALMENT: "Instalment",
+    EntryKind.SETTLEMENT: "Yearly settlement",
+    EntryKind.CANCELLATION: "Cancellation",
+    EntryKind.CHARGE: "Other charge",
+    EntryKind.CREDIT: "Other credit",
+    EntryKind.PAYMENT: "Payment",
+    EntryKind.PAYOUT: "Payout",
+    EntryKind.RETURN: "Returned by the bank",
+    EntryKind.BY_HAND: "Settled without the bank",
+    EntryKind.WRITE_OFF: "Written off",
+    EntryKind.WRITE_BACK: "Write-off reduced",
+}
+
+
+class AccountEntry(msgspec.Struct, frozen=True, kw_only=True):
+    """A line of a statement of account.
+
+    Fields
+    ------
+    invoices : the number of the document, or of those that it pays
+    balance_cents : after it
+    is_ordered : it is a payout in a bank file, which no statement has shown yet
+    reason, fee_cents : the ISO 20022 code of a return, and the bank's fee, which the utility bears
+    """
+
+    day: date
+    kind: EntryKind
+    invoices: list[int]
+    home: str
+    cents: int
+    balance_cents: int = 0
+    is_ordered: bool = False
+    reason: str = ""
+    fee_cents: int = 0
+
+
+class AccountBalance(msgspec.Struct, frozen=True, kw_only=True):
+    """The sums of an account: its balance is `open_cents` less `refund_cents` and `kept_cents`.
+
+    Fields
+    ------
+    open_cents, refund_cents : what is open of its invoices, and what the utility is still to pay out
+    collecting_cents : debits in bank files that no statement has shown yet
+    kept_cents : earnings that stay in the homes' accounts on the ledger, for later invoices
+    unbacked_cents : paid out, although neither earned nor paid in through the bank
+    """
+
+    name: str
+    homes: list[str]
+    balance_cents: int
+    open_cents: int
+    refund_cents: int
+    kept_cents: int
+    collecting_cents: int
+    unbacked_cents: int
+
+
+class AccountStatement(AccountBalance, frozen=True, kw_only=True):
+    """An account with its entries by day, and the state of each of its documents."""
+
+    entries: list[AccountEntry]
+    items: list[OpenItem]
+
+
+def statement_of(books: Receivables, home: str) -> AccountStatement:
+    """Return the statement of account of a home's latest customer."""
+    return statement_of_account(books, books.account_of(home))
+
+
+def statement_of_account(books: Receivables, account: str) -> AccountStatement:
+    """Return the statement of the account with this name."""
+    cases = books.cases_of(account)
+    claims = sorted((each for case in cases for each in case), key=lambda each: each.head.number)
+    found = [
+        *map(_document, claims),
+        *_movements(claims),
+        *(each for case in cases for each in _write_offs(case)),
+    ]
+    entries, balance_cents = [], 0
+    for each in sorted(found, key=lambda each: each.day):
+        balance_cents += each.cents
+        entries.append(replace(each, balance_cents=balance_cents))
+    sums = msgspec.structs.asdict(balance_of(books, account))
+    return AccountStatement(**sums, entries=entries, items=[each.item() for each in claims])
+
+
+def balances_of(books: Receivables) -> list[AccountBalance]:
+    """Return the sums of all accounts: first those with unbacked payouts, then by balance, highest first."""
+    found = [balance_of(books, each) for each in sorted(books.cases)]
+    return sorted(found, key=lambda each: (-each.unbacked_cents, -each.balance_cents))
+
+
+def balance_of(books: Receivables, account: str) -> AccountBalance:
+    """Return the sums of the account with this name."""
+    cases = books.cases_of(account)
+    claims = [each for case in cases for each in case]
+    open_cents = [each.unpaid_cents - each.paying_out_cents for each in claims]
+    kept_cents = -sum(each.head.payment.carried_cents + each.from_kept_cents for each in claims)
+    return AccountBalance(
+        name=max(claims, key=lambda each: each.head.number).head.customer.name if claims else "",
+        homes=sorted({each.head.home for each in claims} | books.terms.homes_of(account)),
+        balance_cents=sum(open_cents) - kept_cents,
+        open_cents=sum(each for each in open_cents if each > 0),
+        refund_cents=-sum(each for each in open_cents if each < 0),
+        kept_cents=kept_cents,
+        collecting_cents=sum(each.collecting_cents for each in claims),
+        unbacked_cents=sum(map(unbacked_cents, cases)),
+    )
+
+
+def unbacked_cents(case: Case) -> int:
+    """Return what has gone out for a case beyond its earnings and what a bank or a set-off has brought."""
+    came_cents = sum(
+        each.paid_cents
+        - max(each.by_hand_cents, 0)
+        + each.paying_out_cents
+        + each.set_off_cents
+        - each.from_kept_cents
+        for each in case
+    )
+    return max(min(sum(each.head.payment.due_cents for each in case), 0) - came_cents, 0)
+
+
+def _document(claim: Claim) -> AccountEntry:
+    payment = claim.head.payment
+    cents = payment.due_cents + payment.carried_cents
+    return _entry(claim, claim.head.issued_on, _document_kind(claim.head, cents), cents)
+
+
+def _document_kind(head: InvoiceHead, cents: int) -> EntryKind:
+    if head.kind in WORDS:
+        return EntryKind(head.kind)
+    if head.corrects is None:
+        return EntryKind.INVOICE
+    return EntryKind.CREDIT_NOTE if cents < 0 else EntryKind.CORRECTION
+
+
+def _movements(claims: list[Claim]) -> Iterator[AccountEntry]:
+    """Yield what has moved, also without a statement; a movement for several invoices is one entry."""
+    booked: dict[str, AccountEntry] = {}
+    for claim in claims:
+        number = claim.head.number
+        for order in (each for each in claim.orders if each.end_to_end_id in claim.implied):
+            yield _entry(
+                claim, order.day, EntryKind.PAYMENT if order.cents > 0 else EntryKind.PAYOUT, -order.cents
+            )
+        if claim.vouched_cents and claim.vouched_on:
+            yield _entry(claim, claim.vouched_on, EntryKind.PAYMENT, -claim.vouched_cents)
+        if claim.paying_out_cents:
+            ordered = _entry(claim, claim.orders[-1].ordered_on, EntryKind.PAYOUT, -claim.paying_out_cents)
+            yield replace(ordered, is_ordered=True)
+        for decision, movement in claim.booked:
+            it = booked.get(movement.movement_id)
+            it = it or replace(
+                _entry(claim, movement.day, _movement_kind(decision, movement), 0), invoices=[]
+            )
+            booked[movement.movement_id] = replace(
+                it,
+                invoices=[*it.invoices, number],
+                cents=it.cents - decision.shares[number],
+                reason=movement.reason,
+                fee_cents=decision.fee_cents,
+            )
+    yield from booked.values()
+
+
+def _movement_kind(decision: Decision, movement: Movement) -> EntryKind:
+    if movement.source is MovementSource.CLERK:
+        return EntryKind.BY_HAND
+    if decision.is_return or movement.is_reversal:
+        return EntryKind.RETURN
+    return EntryKind.PAYMENT if movement.cents > 0 else EntryKind.PAYOUT
+
+
+def _write_offs(case: Case) -> Iterator[AccountEntry]:
+    for each in changes_in(case):
+        yield _entry(
+            each.claim, each.day, EntryKind.WRITE_OFF if each.cents > 0 else EntryKind.WRITE_BACK, -each.cents
+        )
+
+
+def _entry(claim: Claim, day: date, kind: EntryKind, cents: int) -> AccountEntry:
+    return AccountEntry(day=day, kind=kind, invoices=[claim.head.number], home=claim.head.home, cents=cents)

@@ -1,0 +1,249 @@
+"""A claim: an invoice with its orders and payments, and the open item that follows from them."""
+
+from dataclasses import dataclass, field
+from datetime import date
+from decimal import Decimal
+from enum import StrEnum
+
+import msgspec
+
+from chaincode.api.records import split_party
+from market.billing.bank.journal import (
+    Decision,
+    Movement,
+    MovementSource,
+    Received,
+    WriteOff,
+)
+from market.billing.bank.orders import Order
+
+
+class State(StrEnum):
+    """The payment status of an invoice.
+
+    `COLLECTING` and `PAYING_OUT` are in a bank file, and no statement has shown them yet. For `REFUND_DUE`
+    the utility owes money that is in no bank file. `PAID` includes what is set off.
+    """
+
+    OPEN = "open"
+    COLLECTING = "collecting"
+    PART_PAID = "part-paid"
+    RETURNED = "returned"
+    PAID = "paid"
+    PAYING_OUT = "paying-out"
+    REFUND_DUE = "refund-due"
+    WRITTEN_OFF = "written-off"
+
+
+class OpenItem(msgspec.Struct, frozen=True, kw_only=True):
+    """The payment status and open amount of an invoice; positive cents are owed by the home.
+
+    Fields
+    ------
+    month : such as 2026-03
+    open_cents : due and neither paid, set off nor written off; a payout that is in a bank file is not open
+    set_off_cents : paid by the customer's credits; negative: the part of this credit that has paid debts
+    fee_cents : what the bank has charged the utility for returns
+    reason : the ISO 20022 code of the return, while the state is `RETURNED`
+    expected_on : the day of the debit or payout that no statement has shown yet
+    collecting_cents : the amount of that debit
+    """
+
+    number: int
+    home: str
+    month: str
+    due_on: date
+    due_cents: int
+    paid_cents: int
+    open_cents: int
+    fee_cents: int
+    state: State
+    reason: str = ""
+    expected_on: date | None = None
+    set_off_cents: int = 0
+    written_off_cents: int = 0
+    collecting_cents: int = 0
+
+
+class _Party(msgspec.Struct, frozen=True):
+    name: str
+    iban: str = ""
+    account_holder: str = ""
+    since: date | None = None
+    vat_id: str = ""
+
+
+class _Payment(msgspec.Struct, frozen=True):
+    due_cents: int
+    ledger_nano: int
+    carried_cents: int = 0
+
+
+class _Totals(msgspec.Struct, frozen=True):
+    currency: str
+    net_cents: int = 0
+    vat_cents: int = 0
+    vat_percent: Decimal = Decimal(0)
+
+
+class InvoiceHead(msgspec.Struct, frozen=True):
+    """The part of an `IssuedInvoice` that payments need; skipping its days makes reading years quick."""
+
+    number: int
+    party_id: str
+    first: date
+    last: date
+    issued_on: date
+    due_on: date
+    utility: _Party
+    customer: _Party
+    invoice: _Totals
+    payment: _Payment
+    corrects: int | None = None
+    settles: tuple[int, ...] = ()
+    kind: str = ""
+
+    @property
+    def home(self) -> str:
+        """The home's name in readings."""
+        return split_party(self.party_id)[1]
+
+
+@dataclass(slots=True)
+class Claim:
+    """An invoice with its orders, and what has been booked for it.
+
+    Attributes
+    ----------
+    moved_cents, by_hand_cents : the sum of its shares of movements, and the part that the clerk has entered
+    vouched_cents : paid according to the ledger alone; statements that show the payment take its place
+    answered : orders that the bank has shown, and where it last did
+    undone : orders that have come back
+    implied : orders whose return came first; a bank returns only what it has booked, so that counts already
+    returned : the return, unless money has moved for the invoice since
+    booked, waived : its movements, and its write-offs with their days
+    set_off_cents, written_off_cents : as in `OpenItem`; a payment or a credit note makes a write-off less
+    from_kept_cents : the part of the set-off that a credit note has left in the home's account on the ledger
+    rests_on_mark : the clerk has marked an invoice of its case as paid, which no bank has confirmed
+    """
+
+    head: InvoiceHead
+    orders: list[Order] = field(default_factory=list)
+    moved_cents: int = 0
+    vouched_cents: int = 0
+    fee_cents: int = 0
+    answered: dict[str, MovementSource] = field(default_factory=dict)
+    undone: set[str] = field(default_factory=set)
+    implied: set[str] = field(default_factory=set)
+    returned: Movement | None = None
+    by_hand_cents: int = 0
+    vouched_on: date | None = None
+    booked: list[tuple[Decision, Movement]] = field(default_factory=list)
+    waived: list[tuple[date, WriteOff]] = field(default_factory=list)
+    set_off_cents: int = 0
+    from_kept_cents: int = 0
+    written_off_cents: int = 0
+    rests_on_mark: bool = False
+
+    @property
+    def paid_cents(self) -> int:
+        """The amount that the home has paid; negative if it was paid."""
+        return self.moved_cents + self.vouched_cents
+
+    @property
+    def unpaid_cents(self) -> int:
+        """The amount due and neither paid, set off nor written off, whether or not it is in a bank file."""
+        return self.head.payment.due_cents - self.paid_cents - self.set_off_cents - self.written_off_cents
+
+    @property
+    def waived_cents(self) -> int:
+        """The most that may be written off, by the clerk's decisions."""
+        return sum(each.cents for _, each in self.waived)
+
+    @property
+    def collecting_cents(self) -> int:
+        """The unpaid amount that a debit in a bank file is to bring."""
+        ordered_cents = self.awaited.cents - self.vouched_cents if self.awaited else 0
+        return max(min(ordered_cents, self.head.payment.due_cents - self.paid_cents), 0)
+
+    @property
+    def paying_out_cents(self) -> int:
+        """The amount of a payout in a bank file that no statement has shown; never positive."""
+        ordered_cents = self.awaited.cents if self.awaited else 0
+        return min(max(ordered_cents, self.head.payment.due_cents - self.paid_cents), 0)
+
+    @property
+    def is_ordered_in_part(self) -> bool:
+        """Whether its first order was for less than its amount."""
+        return bool(self.orders) and abs(self.orders[0].cents) < abs(self.head.payment.due_cents)
+
+    @property
+    def awaited(self) -> Order | None:
+        """The last order, unless a statement has shown it."""
+        return self.orders[-1] if self.orders and self.orders[-1].end_to_end_id not in self.answered else None
+
+    def book(self, decision: Decision, movement: Movement) -> None:
+        """Count this invoice's share of a movement."""
+        cents, order = decision.shares[self.head.number], decision.order
+        self.fee_cents += decision.fee_cents if self.head.number == min(decision.shares) else 0
+        self.by_hand_cents += cents if movement.source is MovementSource.CLERK else 0
+        self.booked.append((decision, movement))
+        if decision.is_return:
+            if order not in self.answered:
+                self.implied.add(order)
+                self._move(-cents)
+            self.moved_cents += cents
+            self.returned = movement
+            self.undone.add(order)
+        elif order in self.implied and not movement.is_reversal:
+            self.implied.remove(order)
+        else:
+            self._move(cents)
+            self.returned = None
+            self.undone.discard(order)
+        self.answered[order] = movement.source
+
+    def vouch(self, received: Received, day: date) -> None:
+        """Accept a payment that only the ledger has recorded."""
+        self.vouched_cents, self.vouched_on = max(received.cents - self.moved_cents, 0), day
+
+    def _move(self, cents: int) -> None:
+        self.vouched_cents = max(self.vouched_cents - max(cents, 0), 0)
+        self.moved_cents += cents
+
+    def item(self) -> OpenItem:
+        """Return the invoice's open item."""
+        head, awaited, state = self.head, self.awaited, self._state()
+        is_awaited = awaited is not None and state in {State.COLLECTING, State.PAYING_OUT}
+        return OpenItem(
+            number=head.number,
+            home=head.home,
+            month=f"{head.first:%Y-%m}",
+            due_on=head.due_on,
+            due_cents=head.payment.due_cents,
+            paid_cents=self.paid_cents,
+            open_cents=self.unpaid_cents - self.paying_out_cents,
+            fee_cents=self.fee_cents,
+            state=state,
+            reason=self.returned.reason if self.returned and state is State.RETURNED else "",
+            expected_on=awaited.day if awaited and is_awaited else None,
+            set_off_cents=self.set_off_cents,
+            written_off_cents=self.written_off_cents,
+            collecting_cents=self.collecting_cents,
+        )
+
+    def _state(self) -> State:
+        unpaid_cents, awaited = self.unpaid_cents, self.awaited
+        if not unpaid_cents and self.written_off_cents:
+            return State.WRITTEN_OFF
+        if self.collecting_cents or (awaited is not None and awaited.cents > 0 and unpaid_cents > 0):
+            return State.COLLECTING
+        if not unpaid_cents:
+            return State.PAID
+        if self.paying_out_cents == unpaid_cents:
+            return State.PAYING_OUT
+        if self.returned is not None and self.returned.cents * unpaid_cents < 0:
+            return State.RETURNED
+        if unpaid_cents < 0:
+            return State.REFUND_DUE
+        return State.PART_PAID if self.paid_cents > 0 else State.OPEN

@@ -1,0 +1,83 @@
+"""Set-off: which credits of a customer pay which of the customer's debts.
+
+Nothing of it is stored. It follows from the documents, the bank files and the journal as they stand, so a
+late payment or a return moves it. The manual states the same rules: docs/reference/accounts.md.
+"""
+
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+
+from market.billing.bank.claims import Claim
+
+Case = Sequence[Claim]
+"""An invoice and the documents that correct or settle it, by number."""
+
+
+def set_off(cases: Sequence[Case], *, across_until: int | None) -> None:
+    """Give the claims of one account their set-offs and write-offs.
+
+    Parameters
+    ----------
+    across_until : the last invoice number that is set off across cases; None: all
+    """
+    claims = [each for case in cases for each in case]
+    kept: Counter[str] = Counter()
+    for each in claims:
+        each.set_off_cents = each.from_kept_cents = each.written_off_cents = 0
+        kept[each.head.party_id] -= each.head.payment.carried_cents
+    for case in cases:
+        kept[case[0].head.party_id] -= _within(case, kept[case[0].head.party_id])
+    chosen = [each for each in claims if across_until is None or each.head.number <= across_until]
+    _across(sorted((each for each in chosen if each.unpaid_cents), key=lambda each: each.head.number))
+
+
+def _kept_of(case: Case) -> int:
+    """Return the part of a case's credit notes that they have left in the home's account on the ledger."""
+    return max(-sum(each.head.payment.carried_cents for each in case if each.head.corrects is not None), 0)
+
+
+def _shares(cents: int, limits: Iterable[int]) -> Iterator[int]:
+    """Share out an amount in turn: each gets up to its limit, and nothing if that is negative."""
+    for limit in limits:
+        yield (share := max(min(cents, limit), 0))
+        cents -= share
+
+
+def _within(case: Case, kept_cents: int) -> int:
+    """Set a case's credits off against its debts; return how much of the home's kept credit that takes.
+
+    A debit that no statement has shown is no payment yet, so it holds a credit note back. It comes last,
+    because the bank collects it all the same.
+    """
+    if len(case) > 1:
+        _pair(_not_in_files(case), case)
+        _pair([(each, each.unpaid_cents) for each in case], case)
+    taken = list(_shares(min(_kept_of(case), kept_cents), [each.unpaid_cents for each in case]))
+    is_marked = any(each.by_hand_cents > 0 for each in case)
+    for each, cents in zip(case, taken, strict=True):
+        each.set_off_cents += cents
+        each.from_kept_cents = cents
+        each.written_off_cents = max(min(each.waived_cents, each.unpaid_cents), 0)
+        each.rests_on_mark = is_marked
+    return sum(taken)
+
+
+def _across(claims: Sequence[Claim]) -> None:
+    """Set free credits off against debts that are in no bank file."""
+    _pair(_not_in_files(claims), [each for each in claims if not each.rests_on_mark])
+
+
+def _not_in_files(claims: Sequence[Claim]) -> list[tuple[Claim, int]]:
+    return [(each, each.unpaid_cents - each.collecting_cents) for each in claims]
+
+
+def _pair(debts: Sequence[tuple[Claim, int]], creditors: Sequence[Claim]) -> None:
+    """Set credits off against debts, the oldest first; but what an order has left out stays set off."""
+    debts = sorted(debts, key=lambda each: not each[0].is_ordered_in_part)
+    creditors = sorted(creditors, key=lambda each: not each.is_ordered_in_part)
+    free = [max(each.paying_out_cents - each.unpaid_cents, 0) for each in creditors]
+    cents = min(sum(free), sum(max(owed, 0) for _, owed in debts))
+    for (each, _), share in zip(debts, _shares(cents, (owed for _, owed in debts)), strict=True):
+        each.set_off_cents += share
+    for each, share in zip(creditors, _shares(cents, free), strict=True):
+        each.set_off_cents -= share

@@ -1,0 +1,136 @@
+"""Commands of `wattloom market` for customers' accounts: their statements, and homes that share one."""
+
+from collections.abc import Sequence
+from contextlib import closing
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from market.billing.bank.account import (
+    WORDS,
+    AccountBalance,
+    AccountEntry,
+    AccountStatement,
+    balances_of,
+    statement_of,
+    statement_of_account,
+)
+from market.billing.bank.booking import claims_of
+from market.billing.bank.items import Receivables
+from market.billing.bank.reasons import reason_in_words
+from market.office.accounts import join
+from market.office.customers import homes_customers
+from market.town.folder import Town
+from market.units import money
+from wattloom.terminal import AsJson, Commands, fail, show_json, show_table, tell, warn
+
+Folder = Annotated[Path, typer.Argument(help="Folder of the market, such as town.")]
+
+
+def account(
+    folder: Folder,
+    home: Annotated[
+        str | None, typer.Argument(help="Name of a home, such as home0001. Default: list all accounts.")
+    ] = None,
+    invoice: Annotated[
+        int | None,
+        typer.Option(
+            help="Show the account that has this invoice, such as 17, in place of a home's. Default: none."
+        ),
+    ] = None,
+    as_json: AsJson = False,
+) -> None:
+    """Show a customer's statement of account, as the family sees it, or the balances of all customers.
+
+    Positive amounts are the customer's to pay.
+    """
+    town = Town(folder)
+    if home is not None and invoice is not None:
+        fail("name a home or --invoice, not both")
+    books = Receivables(town.invoices)
+    with closing(town.records()) as records:
+        if home is not None and home not in books.tenancies and home not in homes_customers(town, records):
+            fail(f"{home[:80]!r} has no customer; see `wattloom market homes {folder}`")
+    if invoice is not None:
+        claims_of(books, [invoice])
+        (show_json if as_json else _show_statement)(statement_of_account(books, books.accounts[invoice]))
+    elif home is not None:
+        (show_json if as_json else _show_statement)(statement_of(books, home))
+    else:
+        (show_json if as_json else _show_balances)(balances_of(books))
+
+
+def join_accounts(
+    folder: Folder,
+    homes: Annotated[list[str], typer.Argument(help="Homes of one customer, such as home0001 home0002.")],
+    separate: Annotated[
+        bool, typer.Option("--separate", help="Give each of these homes its own account again.")
+    ] = False,
+    anyway: Annotated[
+        bool, typer.Option("--anyway", help="Join them although the customers' names differ.")
+    ] = False,
+    book: Annotated[
+        bool, typer.Option("--book", help="Save it. Default: only show the balances then.")
+    ] = False,
+    as_json: AsJson = False,
+) -> None:
+    """Give a customer's homes one account, with all their invoices so far."""
+    town = Town(folder)
+    with closing(town.records()) as records:
+        found = join(town, records, homes, separate=separate, anyway=anyway, save=book)
+    (show_json if as_json else _show_balances)(found)
+    if not book:
+        tell("nothing is saved yet; add --book")
+
+
+def add_to(app: Commands) -> None:
+    """Add these commands to `wattloom market`."""
+    app.command()(account)
+    app.command("join-accounts")(join_accounts)
+
+
+def _show_balances(found: Sequence[AccountBalance]) -> None:
+    if not found:
+        typer.echo("there are no accounts yet; they come with the invoices")
+        return
+    rows = [
+        (
+            ", ".join(e.homes),
+            e.name,
+            *map(money, (e.balance_cents, e.open_cents, e.refund_cents, e.kept_cents)),
+        )
+        for e in found
+    ]
+    show_table(("homes", "name", "balance", "open", "to pay out", "kept"), rows)
+    for each in found:
+        _warn_of_unbacked(each)
+
+
+def _show_statement(found: AccountStatement) -> None:
+    rows = [
+        (e.day, ", ".join(map(str, e.invoices)), e.home, _text(e), money(e.cents), money(e.balance_cents))
+        for e in found.entries
+    ]
+    if rows:
+        title = f"{found.name}: {', '.join(found.homes)}"
+        show_table(("day", "invoice", "home", "entry", "amount", "balance"), rows, title=title)
+    parts = {"open": found.open_cents, "to pay out": found.refund_cents, "kept": found.kept_cents}
+    typer.echo(
+        f"balance: {money(found.balance_cents)} ({', '.join(f'{k} {money(v)}' for k, v in parts.items())})"
+    )
+    if found.collecting_cents:
+        typer.echo(f"direct debits that no statement shows yet: {money(found.collecting_cents)}")
+    _warn_of_unbacked(found)
+
+
+def _warn_of_unbacked(found: AccountBalance) -> None:
+    if found.unbacked_cents:
+        amount = money(found.unbacked_cents)
+        warn(f"{found.homes[0]}: {amount} was paid out, but neither earned nor paid in through the bank")
+
+
+def _text(entry: AccountEntry) -> str:
+    text = WORDS[entry.kind] + (", in a bank file" if entry.is_ordered else "")
+    text += f": {reason_in_words(entry.reason)}" if entry.reason else ""
+    return text + (f" (fee {money(entry.fee_cents)}, borne by the utility)" if entry.fee_cents else "")

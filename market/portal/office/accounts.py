@@ -1,0 +1,73 @@
+"""The page Accounts: all customers' balances, and each one's statement of account; for staff."""
+
+from typing import Final
+
+import msgspec
+from flask import Blueprint, abort, redirect, request, url_for
+from flask.typing import ResponseReturnValue
+
+from market.billing.bank.account import AccountBalance, AccountStatement, balances_of, statement_of
+from market.billing.bank.items import Receivables
+from market.billing.bills.key import BillingError
+from market.office.accounts import join
+from market.office.customers import customer_of
+from market.portal.answers import PageResponse, show
+from market.portal.context import the_portal
+from market.portal.people.access import require_staff
+
+bp = Blueprint("accounts", __name__)
+bp.before_request(require_staff)
+
+SHOWN: Final = 200
+"""Accounts on the page; the JSON has all."""
+
+
+class Balances(msgspec.Struct, frozen=True, kw_only=True):
+    """The accounts that fit a search: first those with unbacked payouts, then by balance, highest first."""
+
+    accounts: list[AccountBalance]
+
+
+@bp.get("/office/accounts", endpoint="show")
+@bp.get("/office/accounts.json", endpoint="as_json")
+def accounts() -> PageResponse[Balances]:
+    """Show the balances of all customers, or of those with `q` in their name or home."""
+    sought = request.args.get("q", "").strip().casefold()[:140]
+    found = balances_of(Receivables(the_portal().town.invoices))
+    found = [each for each in found if sought in " ".join([each.name, *each.homes]).casefold()]
+    return show("accounts.html", Balances(accounts=found), shown=SHOWN)
+
+
+@bp.get("/office/accounts/<name>", endpoint="statement")
+@bp.get("/office/accounts/<name>.json", endpoint="statement_as_json")
+def statement(name: str) -> PageResponse[AccountStatement]:
+    """Show the statement of account of a home's customer, as the family sees it."""
+    return show("office_account.html", _statement(name), home=name)
+
+
+@bp.post("/office/accounts/<name>")
+def regroup(name: str) -> ResponseReturnValue:
+    """Give the home and an `other` one a shared account, or with `separate` give the home its own."""
+    portal, is_separate = the_portal(), "separate" in request.form
+    homes = [name] if is_separate else [name, request.form.get("other", "").strip()]
+    try:
+        join(
+            portal.town,
+            portal.records,
+            homes,
+            separate=is_separate,
+            anyway="anyway" in request.form,
+            save=True,
+        )
+    except BillingError as error:
+        refusal = str(error).replace(" (--anyway)", "")
+        return show("office_account.html", _statement(name), home=name, refusal=refusal), 422
+    return redirect(url_for(".statement", name=name), 303)
+
+
+def _statement(home: str) -> AccountStatement:
+    portal = the_portal()
+    if not home.replace("-", "").isalnum():  # it becomes part of a file pattern
+        abort(404)
+    found = statement_of(Receivables(portal.town.invoices, home), home)
+    return found if found.entries or customer_of(portal.town, portal.records, home) else abort(404)
