@@ -33,10 +33,13 @@ from market.agents.forecast.outlook import day_problems
 from market.agents.grid.envelopes import Envelopes, envelopes_of
 from market.agents.household import Household
 from market.agents.ledger import Alone, shared_prices_of
+from market.agents.ports import SetPoints, Telemetry
 from market.agents.simulated import SimulatedDevices, Surroundings
 from market.agents.store import MemoryStore, Source
 from market.billing.bills.billed import BilledPeriod
 from market.billing.bills.key import SharingKey, make_period
+from market.devices.budgets import Budgets
+from market.devices.links import BATTERY, DeviceTraits
 from market.homes.checks import FloatArray
 from market.homes.home import Home
 from market.local_time import Ints
@@ -87,6 +90,27 @@ class Sessions(Alone):
         return shared_prices_of(self.planned[day][1] if day in self.planned else None)
 
 
+class BudgetedDevices(SimulatedDevices):
+    """Simulated devices behind the guard's budget of writes; `writes` counts the battery's commands."""
+
+    def __init__(self, home: Household, around: Surroundings, *, at_s: int, per_day: int) -> None:
+        super().__init__(home, around, at_s=at_s)
+        self._budgets, self._traits = Budgets(None, 1.0), {BATTERY: DeviceTraits(writes_per_day=per_day)}
+        self._now, self.writes = super().read(at_s), 0
+
+    def read(self, at_s: int) -> Telemetry:
+        """Return the telemetry, and keep it for the budget."""
+        self._now = super().read(at_s)
+        return self._now
+
+    def apply(self, set_points: SetPoints) -> None:
+        """Obey the set points that the budget can afford."""
+        afforded = self._budgets.afford(set_points, self._points, self._now, self._home, self._traits)
+        self._budgets.spend(self._now.at_s, self._points, afforded, self._traits, stores=False)
+        self.writes += afforded.battery_w != self._points.battery_w
+        super().apply(afforded)
+
+
 def _restless(energy_wh: Ints, parts: int, shape: float, chance: np.random.Generator) -> Ints:
     """Split each slot's energy into uneven parts."""
     shares = np.cumsum(chance.dirichlet([shape] * parts, size=energy_wh.size), axis=1)
@@ -116,6 +140,7 @@ class TownInMemory:
         restless: bool = False,
         may_raise_peak: bool = False,
         modes_only: bool = False,
+        writes_per_day: int | None = None,
         limits: Sequence[Window] = (),
     ) -> None:
         self.replayed, self.settings = replayed, replayed.town.settings
@@ -147,6 +172,8 @@ class TownInMemory:
         for home in self.homes:
             around = Surroundings(starts, measured.zone, *(each.tolist() for each in energy[home.meter]))
             devices = SimulatedDevices(home, around, at_s=replayed.start_s)
+            if writes_per_day is not None and home.battery is not None:
+                devices = BudgetedDevices(home, around, at_s=replayed.start_s, per_day=writes_per_day)
             self.agents.append(Agent(home, self.ledger, self.store, devices))
 
     def months(self, alone_as: "TownInMemory | None" = None) -> Iterator[tuple[date, TownResult]]:
@@ -232,6 +259,11 @@ class TownInMemory:
         flows = self.flows_kw().items()
         return {way: (round(float(kw.max()), 1), round(-float(kw.min()), 1)) for way, kw in flows}
 
+    def writes_per_day(self) -> float:
+        """Return the mean number of commands a day to a battery with a budget."""
+        writes = [each.devices.writes for each in self.agents if isinstance(each.devices, BudgetedDevices)]
+        return round(sum(writes) / max(len(writes), 1) / self.replayed.days, 1)
+
     def _bill(self, day: date) -> list[BilledPeriod]:
         town, slots, period = self.replayed.town, self.settings.slots_of(day), self.ledger.planned[day][1]
         lived = self.store.readings(slots.start, slots.start + 1, source=Source.LIVE)[slots.start]
@@ -268,11 +300,18 @@ def main(
     ] = False,
     may_raise_peak: Annotated[bool, typer.Option(help="Plan without the peak rule.")] = False,
     modes_only: Annotated[bool, typer.Option(help="Give batteries only normal, hold and charge.")] = False,
+    writes_per_day: Annotated[
+        list[int] | None,
+        typer.Option(
+            min=2, help="Live the days again with this budget for each battery; repeat it for more."
+        ),
+    ] = None,
 ) -> None:
-    """Print a line of JSON for each month, and one for all of them."""
+    """Print a line of JSON for each month, and one for all of them, and one for each budget."""
     with tempfile.TemporaryDirectory(prefix="wattloom-") as scratch:
         replayed = open_town(Path(scratch) / "town", data, days=days, tariff=tariff, most_homes=homes)
-        town = TownInMemory(
+        make_town = partial(
+            TownInMemory,
             replayed,
             resale=resale,
             live_balance=live_balance,
@@ -280,13 +319,18 @@ def main(
             may_raise_peak=may_raise_peak,
             modes_only=modes_only,
         )
-        months = []
+        town, months = make_town(), []
         for first, result in town.months():
             months.append(result)
             print(json.dumps(figures(f"{first:%Y-%m}", result)), flush=True)
         print(
             json.dumps(figures("all", TownResult.of(months)) | {"peak_draw_and_feed_in_kw": town.peaks_kw()})
         )
+        for budget in writes_per_day or ():
+            frugal = make_town(writes_per_day=budget)
+            result = TownResult.of([each for _, each in frugal.months(alone_as=town)])
+            writes = {"writes_per_day": frugal.writes_per_day()}
+            print(json.dumps(figures(f"budget {budget}", result) | writes), flush=True)
 
 
 if __name__ == "__main__":

@@ -55,6 +55,18 @@ def test_without_joint_plans_each_home_saves_exactly_its_rebate(tmp_path, monkey
 
 
 @pytest.mark.long
+def test_batteries_in_memory_keep_their_budget_of_writes(tmp_path):
+    town = opened(tmp_path / "town", write_days(tmp_path / "data", days=11), days=2)
+    writes = {}
+    for budget in (8, 10_000):
+        in_memory = TownInMemory(town, restless=True, writes_per_day=budget)
+        list(in_memory.months())
+        writes[budget] = in_memory.writes_per_day()
+    lived_days = 2 + 15 / 24  # the market opens at nine on the day before
+    assert 0 < writes[8] <= 8 * lived_days / 2 < writes[10_000]
+
+
+@pytest.mark.long
 @pytest.mark.parametrize("settlement", ["metered", "firm"])
 def test_the_sums_of_a_replay_are_those_of_its_invoices(tmp_path, settlement):
     data = write_days(tmp_path / "data", days=12, start=datetime(2024, 6, 21, tzinfo=JUNE.tzinfo))
