@@ -5,6 +5,8 @@ from datetime import UTC
 import pytest
 from msgspec.structs import replace
 
+from market.agents.agent import Agent
+from market.agents.batch import step
 from market.agents.devices import HomeCar
 from market.agents.household import HomeBattery, Household
 from market.agents.ports import DeviceError, SetPoints
@@ -14,6 +16,7 @@ from market.devices.evcc_link import FROZEN_S, Evcc, EvccDevices
 from market.devices.links import DeviceFaults, LinkDown
 from market.devices.opening import open_devices
 from market.devices.settings import DevicesSettings, EvccSettings
+from tests.market.agents.test_agent import at, ledger, store_of  # noqa: F401 - a fixture
 from tests.market.devices.evcc_stand_in import running_evcc
 
 BATTERY = HomeBattery(capacity_kwh=10, power_kw=4, modes_only=True)
@@ -61,6 +64,20 @@ def test_a_mode_lasts_beyond_evccs_minute_and_reaches_the_inverter_once(site, de
     assert steer(devices, site, 0, ticks=30).battery_w == 0
     assert steer(devices, site, -2_000, ticks=5).grid_w == 0
     assert site.inverter_writes == ["charge", "hold", "normal"]
+
+
+async def test_an_agent_buys_through_evcc_before_the_dear_hours(site, devices, ledger):  # noqa: F811
+    home = replace(HOME, home="ann")
+    agent, site.soc = Agent(home, ledger, store_of(home), devices), 0.0
+    site.wait(30)
+    for at_s in range(at(15), at(16.2), 30):
+        await step([agent], at_s)
+        assert not agent.faults
+        site.home_w = 500 + at_s % 7
+        site.wait(30)
+    assert 22 < site.soc < 30  # five hours of 500 Wh
+    assert (site.inverter_writes.count("charge"), site.mode) == (1, "normal")
+    assert len(site.inverter_writes) <= 3
 
 
 def test_a_stopped_agent_releases_at_once_and_a_killed_ones_mode_lapses(site, devices):
