@@ -14,6 +14,7 @@ from msgspec.structs import replace
 from market.agents.batch import step
 from market.agents.control.balance import Signal
 from market.agents.control.set_points import report_of, set_points
+from market.agents.control.switching import ModeChoice
 from market.agents.control.targets import PowerBounds
 from market.agents.devices import CarWish, DeviceState, HomeCar
 from market.agents.grid.promises import PromiseVerdict
@@ -121,6 +122,24 @@ def test_a_modes_only_battery_offers_the_live_balance_nothing_and_keeps_the_rese
     called = replace(careful, bounds=PowerBounds(lower_w=-9_000, upper_w=0, groups=1))
     found = [noon.battery_w(called, noon.seen(wh, grid_w=900), None) for wh in (5_000, 4_810)]
     assert found == [None, 0]
+
+
+@pytest.mark.parametrize(
+    ("wanted_w", "before_w", "mode_w"),
+    [
+        (1_500, 0.0, 0.0),
+        (1_500, 3_000, 3_000),
+        (2_950, 0.0, 3_000),
+        (50, 3_000, 0.0),
+        (-250, None, None),
+        (-250, 0.0, 0.0),
+        (-10, None, 0.0),
+        (-490, 0.0, None),
+    ],
+)
+def test_a_mode_stays_until_the_other_one_is_due(wanted_w, before_w, mode_w):
+    choice = ModeChoice(normal_w=-500, charge_w=3_000, before_w=before_w, left_s=1_800, step_s=180)
+    assert choice.set_point_w(wanted_w) == mode_w
 
 
 def test_simulated_devices_do_only_what_their_kind_can():
