@@ -100,7 +100,7 @@ class BudgetedDevices(SimulatedDevices):
 
     def read(self, at_s: int) -> Telemetry:
         """Return the telemetry, and keep it for the budget."""
-        self._now = super().read(at_s)
+        self._now = replace(super().read(at_s), budgeted=(BATTERY,))
         return self._now
 
     def apply(self, set_points: SetPoints) -> None:

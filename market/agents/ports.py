@@ -30,6 +30,7 @@ class Telemetry(msgspec.Struct, frozen=True, kw_only=True):
     ages_s : real seconds since a reading was reported, by its field's name, where the link knows that
     faults : a sentence for each device that the link can read but not steer
     left_out : devices that the guard does not steer now, so that no plan or promise counts on them
+    budgeted : devices with a budget of writes, whose set points should change seldom
     """
 
     at_s: int
@@ -48,6 +49,7 @@ class Telemetry(msgspec.Struct, frozen=True, kw_only=True):
     ages_s: dict[str, float] = {}
     faults: dict[str, str] = {}
     left_out: tuple[str, ...] = ()
+    budgeted: tuple[str, ...] = ()
 
     @property
     def load_w(self) -> float:

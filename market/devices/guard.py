@@ -140,6 +140,8 @@ class Guard:
             self._leave_out(self._faults_in(now))
             self._count_car(before, now)
             left_out = tuple(each for each in self.devices() if self._is_checking or self._is_left_out(each))
+            budgeted = tuple(each for each in self.devices() if self.traits[each].writes_per_day is not None)
+            now = replace(now, budgeted=budgeted)
             self._now = replace(now, sun_w=max(now.sun_w, 0.0), notes=self._notes(now), left_out=left_out)
             if len(self._now.notes) > len(before.notes if before else ()):
                 log.warning("; ".join(self._now.notes), home=self.household.home)

@@ -84,8 +84,10 @@ def set_points(
     if not _applies(targets, telemetry):
         return SetPoints(until_s=until_s)
     targets = for_rest_of_slot(targets, energy, left_h=_hours_left(targets, telemetry))
-    rest_w, battery, car = found = _choices(targets, telemetry)
     signal = signal if signal is not None and signal.is_fresh(telemetry.at_s) else None
+    if signal is None and energy is not None:
+        telemetry = _steadied(targets, telemetry, energy)
+    rest_w, battery, car = found = _choices(targets, telemetry)
     share = None if signal is None else _clip(signal.share, -1.0, 1.0)
     car_w = None if car is None else car_can_w(targets.car, car.at(share or 0.0))
     battery_w = None
@@ -106,6 +108,19 @@ def set_points(
         elif abs(battery_w - _usual_w(targets.battery, telemetry, rest_w + car_more_w)) <= SAME_W:
             battery_w = None
     return SetPoints(until_s=until_s, battery_w=battery_w, car_w=car_w, heat_pump_c=targets.heat_pump_c)
+
+
+def _steadied(targets: SlotTargets, telemetry: Telemetry, energy: SlotEnergy) -> Telemetry:
+    """Return telemetry with the slot's mean use and sun so far, if the battery has a budget of writes.
+
+    A bill counts a slot's energy, so chasing each kettle would waste writes. Limits and promises need the
+    present power, and so does the choice of a mode.
+    """
+    is_bound = targets.duty is not None or (targets.bounds is not None and targets.bounds.groups != 0)
+    if "battery" not in telemetry.budgeted or not energy.heard_s or is_bound or _has_modes_only(targets):
+        return telemetry
+    mean_w = (energy.load_wh - energy.sun_wh) * 3600 / energy.heard_s
+    return replace(telemetry, grid_w=telemetry.grid_w + mean_w - (telemetry.load_w - telemetry.sun_w))
 
 
 def _has_modes_only(targets: SlotTargets) -> bool:

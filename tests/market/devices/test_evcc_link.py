@@ -61,7 +61,8 @@ def test_readings_have_our_signs_and_units(site, link):
 
 def test_a_mode_lasts_beyond_evccs_minute_and_reaches_the_inverter_once(site, devices):
     assert steer(devices, site, 4_000, ticks=30).battery_w == 4_000
-    assert steer(devices, site, 0, ticks=30).battery_w == 0
+    held = steer(devices, site, 0, ticks=30)
+    assert (held.battery_w, held.budgeted) == (0, ("battery",))
     assert steer(devices, site, -2_000, ticks=5).grid_w == 0
     assert site.inverter_writes == ["charge", "hold", "normal"]
 

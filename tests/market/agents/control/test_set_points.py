@@ -6,6 +6,7 @@ from msgspec.structs import replace
 
 from market.agents.control.balance import FRESH_S, BalanceReport, Signal
 from market.agents.control.set_points import report_of, set_points
+from market.agents.control.slot_energy import SlotEnergy
 from market.agents.control.targets import ObligationTargets, PowerBounds, Readiness
 from market.agents.devices import DeviceState, HomeCar
 from market.agents.household import HomeBattery, Household
@@ -61,6 +62,19 @@ def test_a_battery_offers_nothing_at_a_price_that_does_not_pay():
 def test_without_resale_a_battery_gives_only_its_own_sun():
     assert battery_w(course(may_resell=False), seen(5_000), SHORT) is None
     assert battery_w(course(may_resell=False, own_sun_wh=400), seen(5_000), SHORT) == pytest.approx(-400)
+
+
+def test_a_battery_with_a_budget_of_writes_follows_the_slots_mean_unless_a_limit_binds():
+    giving = replace(course(), aim_w=-500)
+    limited = replace(giving, bounds=PowerBounds(lower_w=-9_000, upper_w=9_000, groups=1))
+    energy = SlotEnergy(seen(5_000), heard_s=1_800, load_wh=200)
+
+    def asked_w(targets, budgeted):
+        kettle = seen(5_000, at_s=1_800, grid_w=1_900, budgeted=budgeted)
+        return set_points(targets, kettle, None, until_s=1_860, energy=energy).battery_w
+
+    assert asked_w(giving, ("battery",)) == pytest.approx(-900)
+    assert asked_w(giving, ()) == asked_w(limited, ("battery",)) == pytest.approx(-2_400)
 
 
 def test_without_a_fresh_signal_a_home_looks_after_itself():
