@@ -115,7 +115,15 @@ def _check_spot(tariff: Tariff) -> tuple[str, list[str]]:
     source = tariff.spot_prices
     if tariff.spot is None or not isinstance(source, PriceSource):
         return "", []
-    if tariff.spot.is_url:
+    summary, warnings = _check_source(tariff, source)
+    if source.second is None:
+        return summary, warnings
+    second, more = _check_source(tariff, source.second)
+    return f"{summary}; second source: {second}", [*warnings, *(f"second source: {each}" for each in more)]
+
+
+def _check_source(tariff: Tariff, source: PriceSource) -> tuple[str, list[str]]:
+    if source.is_url:
         source.token()
         return f"from {source.name}, which was not asked; try it with `wattloom tariff show`", []
     series, problems, passed_over = source.read_files()
@@ -161,18 +169,27 @@ def show(tariff: AnyTariff, at: Day = None, as_json: AsJson = False) -> None:
             if price and fixed.covers(day.toordinal())
         ),
     ]
+    source = found.spot_prices if found.follows_spot(day) else None
+    zone = source.bidding_zone(day) if isinstance(source, PriceSource) else None
     if as_json:
         facts = {"tariff": found.name, "day": str(day), "cents_per_kwh": hours, "others": others}
+        facts |= {"bidding_zone": zone} if source else {}
         typer.echo(json.dumps(facts, indent=2))
         return
     titles = ["from", "until", "utility", "charges on neighbours' energy", "feed-in"]
     typer.echo(
         f"{found.name}\n{day}, hundredths of {found.currency} per kWh without VAT of {found.vat_percent} %"
     )
-    show_table(
-        titles,
-        [(hour["from"], hour["until"], *(f"{hour[name]:.4f}" for name in COLUMNS)) for hour in hours],
-    )
+    if source is not None:
+        typer.echo(f"spot prices of the bidding zone {zone}" if zone else "the source names no bidding zone")
+    rows = [
+        (
+            *(_unambiguous(found, hour[end]) for end in ("start", "end")),
+            *(f"{hour[name]:.4f}" for name in COLUMNS),
+        )
+        for hour in hours
+    ]
+    show_table(titles, rows)
     for sentence in others:
         typer.echo(sentence)
 
@@ -298,12 +315,24 @@ def prices_of_day(tariff: Tariff, day: date) -> list[dict[str, Any]]:
     ends_s = [*starts_s[changes[1:]], starts_s[-1] + QUARTER_S]
     return [
         {"from": _clock(tariff, starts_s[first]), "until": _clock(tariff, end_s)}
+        | {"start": _moment(tariff, starts_s[first]), "end": _moment(tariff, end_s)}
         | {
             name: float(Decimal(int(nano)) / CENT_PER_KWH)
             for name, nano in zip(COLUMNS, table[first], strict=True)
         }
         for first, end_s in zip(changes, ends_s, strict=True)
     ]
+
+
+def _moment(tariff: Tariff, at_s: np.int64) -> str:
+    return local_time(int(at_s), tariff.zone).isoformat(timespec="minutes")
+
+
+def _unambiguous(tariff: Tariff, moment: str) -> str:
+    """Return the time of day of an ISO time; in the hour that clocks repeat, with its UTC offset."""
+    local = datetime.fromisoformat(moment).replace(tzinfo=tariff.zone)
+    is_repeated = local.replace(fold=0).utcoffset() != local.replace(fold=1).utcoffset()
+    return f"{local:%H:%M}" + f" (UTC{moment[-6:]})" * is_repeated
 
 
 def _clock(tariff: Tariff, at_s: np.int64) -> str:

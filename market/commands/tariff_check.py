@@ -1,12 +1,10 @@
 """`wattloom tariff check --town`: test a tariff against a town, in a dry run of a year of days."""
 
-from datetime import date, timedelta
+from datetime import date
 from typing import Final
 
 from identity.credentials import load_roots
-from market.billing.bills.key import make_period
-from market.service.duties.opening import AHEAD
-from market.tariffs.history import require_clock
+from market.office.tariff_preview import require_openable
 from market.tariffs.marketable import needs_rules_2, require_rules
 from market.tariffs.tariff import Tariff
 from market.town.folder import Town
@@ -24,17 +22,8 @@ def require_fit(town: Town, tariff: Tariff, *, today: date) -> None:
     BillingError : the sharing key does not fit the prices
     ClientError : the rules of the town's network matter, and no gateway tells them
     """
-    settings, key, kept = town.settings, town.sharing_key(), town.tariffs.newest()
-    require_clock(tariff, settings.zone)
-    town.tariffs.require_fit(tariff)
-    first = today + timedelta(days=1 if kept is None else AHEAD + 1)
-    for day in (first + timedelta(days=ahead) for ahead in range(366)):
-        if day.toordinal() >= tariff.end and day > today + timedelta(days=AHEAD + 1):
-            break
-        holding = (tariff if tariff.valid_from <= day else kept or tariff).with_spot(None)
-        make_period(
-            holding, key, first=day, days=1, slot_s=settings.slot_s, organisation=settings.organisation
-        )
+    settings = town.settings
+    require_openable(town, tariff, today=today)
     if settings.ledger.gateways and needs_rules_2(tariff):
         roots = load_roots(town.path / settings.ledger.gateway_ca)
         with Client(settings.ledger.gateways, ca_certificate=roots, patience_s=PATIENCE_S) as client:

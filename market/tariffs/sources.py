@@ -20,6 +20,7 @@ import numpy as np
 from market.data.tables.sources import FilePart, Intake, parts_of
 from market.data.tables.table import DataError, NoReadings, Opener, lines_of, read_text, reading, too_long
 from market.local_time import Ints, local_time
+from market.tariffs.bidding_zones import bidding_zone_in
 from market.tariffs.entsoe import read_entsoe
 from market.tariffs.errors import NoPrice
 from market.tariffs.price_json import read_json
@@ -41,6 +42,9 @@ SUFFIXES: Final = (*CHECKED, ".json", ".zip", ".xlsx")
 
 SMALL_BYTES: Final = 4 * 1024 * 1024
 """Files up to this size are read once more, to see whether a missing day is there for another auction."""
+
+HEAD_BYTES: Final = 65_536
+"""A file names its bidding zone within so many bytes."""
 
 MOST_CAUSES: Final = 3
 """Number of files that a message names."""
@@ -97,6 +101,20 @@ class PriceSource:
     def has_read(self, day: date) -> bool:
         """Tell whether this source itself has given all prices of a day."""
         return all(at_s in self._series for at_s in quarters_of(day, self._zone))
+
+    def bidding_zone(self, day: date) -> str | None:
+        """Return the zone that the URL or the file names from which `of_day` has a day; None if none."""
+        if self.second is not None and self.second.has_read(day):
+            return self.second.bidding_zone(day)
+        if self.is_url:
+            return bidding_zone_in(self._spot.prices)
+        path, start_s = self._folder / self._spot.prices, quarters_of(day, self._zone).start
+        for file in sorted(path.glob("[!.]*")) if path.is_dir() else [path]:
+            is_read = file == path or (file.suffix.lower() in SUFFIXES and file.is_file())
+            if is_read and start_s in _read_file(file, _stamp(file), self._wanted).series:
+                with file.open("rb") as opened:
+                    return bidding_zone_in(opened.read(HEAD_BYTES).decode(errors="replace"))
+        return None
 
     def _own(self, day: date) -> Ints:
         quarters = quarters_of(day, self._zone)

@@ -12,6 +12,7 @@ import numpy as np
 from msgspec import UNSET, Meta, UnsetType
 
 from market.local_time import Ints, day_start_s
+from market.tariffs.bidding_zones import NAMES, bidding_zone_in
 from market.tariffs.charges import CENT_PER_KWH, HIGHEST_CENTS, whole_units
 from market.tariffs.times import Calendar
 from wattloom.form import WrongField
@@ -68,6 +69,10 @@ class Spot(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True
         for field, place in places.items():
             if "://" in place:
                 _check_url(field, place)
+        first, second = map(bidding_zone_in, places.values())
+        if first != second and {first, second} <= set(NAMES.values()):
+            problem = f"is of the bidding zone {second}, and prices of {first}"
+            raise WrongField("second_prices", f"{problem}; name the same zone")
         if any("{token}" in place for place in places.values()) != bool(self.token_file):
             raise WrongField("token_file", "belongs to {token} in the URL of prices; give both or neither")
 

@@ -75,6 +75,9 @@ class DutyResult:
         return cls("; ".join(each.note for each in parts if each.note), worst)
 
 
+AHEAD: Final = 7
+"""Number of days opened in advance; the service can be down this long before a day cannot be billed."""
+
 SLOT_WITHIN_S = DAY_S
 """How long after it was due a missed slot is still caught up, s; so no energy is missing from a day."""
 

@@ -25,6 +25,7 @@ from market.commands.market.moves import change_meter, move
 from market.commands.market.proof import proof
 from market.commands.market.replay import replay
 from market.commands.market.status import bills, status
+from market.commands.market.tariff import change_tariff
 from market.local_time import local_time
 from market.local_time import time_zone as zone_named
 from market.replay.practice import PRACTICE
@@ -45,7 +46,16 @@ app = Commands(
     help="Run a community's energy market and its web portal, or simulate one.",
     panels={
         "Try it (simulations only)": ("demo", "replay", "practice", "advance"),
-        "Run a real market": ("init", "serve", "portal", "status", "readings", "bills", "proof"),
+        "Run a real market": (
+            "init",
+            "serve",
+            "portal",
+            "status",
+            "readings",
+            "bills",
+            "proof",
+            "change-tariff",
+        ),
         "Homes and people": (
             *("homes", "customer", "import-homes", "export-homes", "add-home", "change-home"),
             *("move", "change-meter", "invite", "invite-homes"),
@@ -273,4 +283,5 @@ app.command("invoices")(invoices)
 app.command("bank-files")(bank_files)
 app.command("bookkeeping")(bookkeeping)
 app.command("proof")(proof)
+app.command("change-tariff")(change_tariff)
 app.command("replay")(replay)

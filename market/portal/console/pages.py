@@ -34,6 +34,7 @@ def console_navigation() -> list[tuple[str, str]]:
         ("console.grid.show", gettext("Grid")),
         ("homes.show", gettext("Homes")),
         ("office.readings.show", gettext("Readings")),
+        ("office.tariff.show", gettext("Tariff")),
         ("office.invoices.show", gettext("Invoices")),
         ("office.bank.show", gettext("Bank")),
         ("account.show", gettext("Account")),

@@ -23,6 +23,7 @@ from market.portal.office import (
     letters,
     moves,
     readings,
+    tariff,
 )
 from market.portal.office.uploads import LONGEST_UPLOAD, too_large
 from market.portal.people.access import require_office
@@ -39,6 +40,7 @@ PAGES: Final[tuple[Blueprint, ...]] = (
     invoices.bp,
     bank.bp,
     bank_files.bp,
+    tariff.bp,
     letters.bp,
     accounts.bp,
 )

@@ -29,15 +29,13 @@ from market.tariffs.sealed import digest_of
 from market.tariffs.spot import quarters_of
 from market.tariffs.stored_prices import DayPrices, Origin, Stage
 from market.tariffs.tariff import Tariff, TariffError
+from market.town.agenda import AHEAD as AHEAD
 from market.town.folder import KEY_DAYS
 from market.town.proofs import read_lineage, sealed_tariff
 from market.units import NANO, WH_PER_KWH
 from network.client import Refused, list_all_async
 from wattloom import DAY_S
 from wattloom.logs import log
-
-AHEAD: Final = 7
-"""Number of days opened in advance; the service can be down this long before a day cannot be billed."""
 
 SPOT_NANO_PER_WH: Final = 500_000
 """50 cents per kWh: ten times this is about the most that European day-ahead markets allow."""

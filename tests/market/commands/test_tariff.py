@@ -1,13 +1,15 @@
 """`wattloom tariff`: what a clerk sees."""
 
 import json
-from datetime import UTC, datetime, timedelta
+import re
+from datetime import UTC, date, datetime, timedelta
 
 import pytest
 from typer.testing import CliRunner
 
 from market.commands.tariff import app
 from market.tariffs.files import PUBLISHED
+from tests.market.tariffs.spot_samples import SPOT_TARIFF, document, time_series
 
 
 def call(*arguments):
@@ -117,3 +119,20 @@ def test_a_bill_that_cannot_be_made_names_the_reason(march, options, sentence):
     result = call("bill", march, "--tariff", "at-upper-austria-2025", *options)
     assert result.exit_code == 2
     assert sentence in result.stderr
+
+
+def test_a_day_is_shown_with_its_bidding_zone_and_both_hours_when_clocks_go_back(tmp_path):
+    points = {position: position for position in range(1, 26)}
+    series = time_series(points, day=date(2026, 10, 25), area="10YAT-APG------L")
+    (tmp_path / "prices.xml").write_text(document(series))
+    (file := tmp_path / "spot.yaml").write_text(SPOT_TARIFF.replace("prices.csv", "prices.xml"))
+    shown = call("show", file, "--at", "2026-10-25").stdout
+    assert "bidding zone AT" in shown
+    assert re.search(r"02:00 \(UTC\+02:00\) +02:00 \(UTC\+01:00\)", shown)
+    assert re.search(r"02:00 \(UTC\+01:00\) +03:00 ", shown)
+    facts = json.loads(call("show", file, "--at", "2026-10-25", "--json").stdout)
+    assert facts["bidding_zone"] == "AT"
+    assert [(each["from"], each["start"]) for each in facts["cents_per_kwh"][2:4]] == [
+        ("02:00", "2026-10-25T02:00+02:00"),
+        ("02:00", "2026-10-25T02:00+01:00"),
+    ]

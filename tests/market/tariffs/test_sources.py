@@ -3,18 +3,30 @@
 import json
 import threading
 import zipfile
-from datetime import datetime
+from datetime import datetime, timedelta
 from decimal import Decimal
+from functools import partial
 from http.server import BaseHTTPRequestHandler, HTTPServer
+from urllib.parse import parse_qsl, urlsplit
 
 import pytest
 
 from market.tariffs import sources
-from market.tariffs.errors import NoPrice
+from market.tariffs.errors import NoPrice, TariffError
+from market.tariffs.files import read_tariff
+from market.tariffs.sealed import seal
 from market.tariffs.sources import PriceSource
 from market.tariffs.spot import Spot, quarters_of
 from tests.market.data.tables.test_sources import workbook
-from tests.market.tariffs.spot_samples import JUNE, VIENNA, acknowledgement, document, table, time_series
+from tests.market.tariffs.spot_samples import (
+    JUNE,
+    SPOT_TARIFF,
+    VIENNA,
+    acknowledgement,
+    document,
+    table,
+    time_series,
+)
 
 TOKEN = "0f9a-secret"
 XML = document(time_series({1: 50, 13: -20}, curve="A03"))
@@ -217,3 +229,73 @@ def test_a_workbook_is_read_unless_it_is_in_a_zip_file(tmp_path):
     pack(tmp_path / "june.zip", {"june.xlsx": file.read_bytes()})
     with pytest.raises(NoPrice, match="has a workbook in a zip file; unpack it"):
         source(tmp_path, "june.zip").of_day(JUNE)
+
+
+class EnergyCharts(BaseHTTPRequestHandler):
+    """`GET /price` by the OpenAPI description of api.energy-charts.info: `PriceModel`, or status 404."""
+
+    def do_GET(self):
+        url = urlsplit(self.path)
+        self.server.asked.append(self.path)
+        has_it = (url.path, dict(parse_qsl(url.query))) == (
+            "/price",
+            {"bzn": "AT", "start": str(JUNE), "end": str(JUNE)},
+        )
+        body = ENERGY_CHARTS.encode() if has_it else b""
+        self.send_response(200 if has_it else 404)
+        self.send_header("Content-Length", len(body))
+        self.end_headers()
+        self.wfile.write(body)
+
+    def log_message(self, *_):
+        pass
+
+
+def test_a_second_source_gives_the_days_that_the_first_lacks_and_never_gets_its_token(server, tmp_path):
+    (tmp_path / "token").write_text(TOKEN)
+    with HTTPServer(("127.0.0.1", 0), EnergyCharts) as second:
+        second.asked = []
+        thread = threading.Thread(target=second.serve_forever, args=(0.01,))
+        thread.start()
+        both = partial(
+            source,
+            tmp_path,
+            f"http://127.0.0.1:{server.server_port}/api?securityToken={{token}}",
+            second_prices=f"http://127.0.0.1:{second.server_port}/price?bzn=AT&start={{day}}&end={{day}}",
+            token_file="token",
+        )
+        try:
+            assert (both().of_day(JUNE).tolist(), second.asked) == (PRICES, [])
+            server.answer = (200, acknowledgement("No matching data found"), {})
+            asked = both()
+            assert asked.of_day(JUNE).tolist() == PRICES
+            assert second.asked == [f"/price?bzn=AT&start={JUNE}&end={JUNE}"]
+            assert asked.bidding_zone(JUNE) == "AT"
+            with pytest.raises(NoPrice, match=r"No matching data found.*second source: .*status 404"):
+                asked.of_day(JUNE + timedelta(days=1))
+        finally:
+            second.shutdown()
+            thread.join()
+
+
+def test_a_second_source_is_in_no_sealed_tariff(tmp_path):
+    texts = (SPOT_TARIFF, SPOT_TARIFF.replace("prices.csv,", "prices.csv, second_prices: other.csv,"))
+    sealed = set()
+    for text in texts:
+        (tmp_path / "tariff.yaml").write_text(text)
+        sealed.add(seal(read_tariff(tmp_path / "tariff.yaml").with_spot(None), JUNE))
+    assert len(sealed) == 1
+
+
+@pytest.mark.parametrize(
+    ("second", "told"),
+    [
+        ("http://example.org/prices", "second_prices: could be changed on its way"),
+        ("https://api.energy-charts.info/price?bzn=DE-LU", "second_prices: is of the bidding zone DE-LU"),
+    ],
+)
+def test_a_second_source_is_checked_like_the_first_and_has_its_bidding_zone(tmp_path, second, told):
+    places = f'"https://example.org/api?in_Domain=10YAT-APG------L", second_prices: "{second}",'
+    (tmp_path / "tariff.yaml").write_text(SPOT_TARIFF.replace("prices.csv,", places))
+    with pytest.raises(TariffError, match=told):
+        read_tariff(tmp_path / "tariff.yaml")

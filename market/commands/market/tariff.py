@@ -1,0 +1,61 @@
+"""`wattloom market change-tariff`: preview a new tariff, and put it in place."""
+
+import time
+from contextlib import closing
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from market.commands.market.customers import Apply, Folder
+from market.office.tariff_preview import RecentBills, enter_tariff
+from market.office.today import bank_today
+from market.tariffs.files import read_tariff, tariff_file
+from market.town.folder import Town
+from market.units import money
+from wattloom.terminal import AsJson, show_json, show_table, tell, warn
+
+
+def change_tariff(
+    folder: Folder,
+    file: Annotated[Path, typer.Argument(help="The new tariff file, such as new.yaml.")],
+    apply: Apply = False,
+    as_json: AsJson = False,
+) -> None:
+    """Show what a new tariff changes and from which day, or put it in place.
+
+    The preview also bills the last 30 days' readings by it. Opened and invoiced days keep their tariff.
+    """
+    town = Town(folder)
+    read_tariff(file)  # names a file that is missing or too large
+    with closing(town.records()) as records:
+        text, today = tariff_file(file).read_bytes(), bank_today(town, records, time.time)
+        found = enter_tariff(town, records, text, shown_as=str(file), today=today, apply=apply)
+    if as_json:
+        show_json(found)
+        return
+    is_late = found.first > found.valid_from
+    typer.echo(f"{found.name} holds from {found.first}" + "; earlier days keep their tariff" * is_late)
+    if found.changes:
+        rows = [(str(each.first), each.what, each.before, each.after) for each in found.changes]
+        show_table(("from", "what", "so far", "new"), rows)
+    else:
+        typer.echo("it changes no price")
+    if found.recent is not None:
+        typer.echo(_compared(found.recent, found.currency))
+    if found.replaces is not None:
+        warn(f"it replaces the change that waits, which will not hold then: {found.replaces}")
+    for warning in found.warnings:
+        warn(warning)
+    tell(f"it is now {folder / town.settings.tariff}" if apply else "nothing was changed; --apply enters it")
+
+
+def _compared(recent: RecentBills, currency: str) -> str:
+    before, after, least, most = map(
+        money, (recent.before_cents, recent.after_cents, recent.least_cents, recent.most_cents)
+    )
+    assumed = f"; {recent.days_at_fallback} days have the fallback spot price" * bool(recent.days_at_fallback)
+    return (
+        f"{recent.first} to {recent.last}, {recent.homes} homes, with VAT and without sharing: {after} "
+        f"{currency} in place of {before}; one home's change is {least} to {most}{assumed}"
+    )

@@ -1,0 +1,82 @@
+"""The tariff: staff edit its text, preview the effect, and confirm."""
+
+from contextlib import suppress
+from datetime import date
+
+import msgspec
+from flask import Blueprint, render_template, request
+from flask.typing import ResponseReturnValue
+
+from market.billing.bills.key import BillingError
+from market.office.tariff_entry import read_next
+from market.office.tariff_preview import enter_tariff
+from market.portal.answers import PageResponse, show
+from market.portal.context import the_portal
+from market.portal.people.access import require_staff
+from market.tariffs.errors import TariffError
+from market.tariffs.files import published_names, tariff_file
+from wattloom.form import FieldError, read_text
+
+bp = Blueprint("tariff", __name__)
+bp.before_request(require_staff)
+
+
+class DatedTariff(msgspec.Struct, frozen=True, kw_only=True):
+    """A tariff's name and its first day in this market."""
+
+    name: str
+    first: date
+
+
+class TariffPage(msgspec.Struct, frozen=True, kw_only=True):
+    """The tariffs that days have got, the oldest first; the change that waits; and the tariff file's text."""
+
+    tariffs: list[DatedTariff]
+    waiting: DatedTariff | None
+    text: str
+
+
+@bp.get("/office/tariff", endpoint="show")
+@bp.get("/office/tariff.json", endpoint="as_json")
+def form() -> PageResponse[TariffPage]:
+    """Show the tariffs, and the tariff file for editing."""
+    return show("tariff.html", _page())
+
+
+@bp.post("/office/tariff")
+def enter() -> ResponseReturnValue:
+    """Show what the `text` of a tariff changes; with the `digest` of that preview, enter it."""
+    portal, digest = the_portal(), request.form.get("digest")
+    text = request.form.get("text", "").replace("\r\n", "\n")
+    try:
+        preview = enter_tariff(
+            portal.town,
+            portal.records,
+            text.encode(),
+            shown_as=portal.town.settings.tariff,
+            today=portal.today(),
+            apply=digest is not None,
+            digest=digest,
+            keeps_places=True,
+        )
+    except (TariffError, BillingError) as error:
+        return render_template("tariff.html", figures=_page(), text=text, problem=str(error)), 422
+    is_stale = digest is not None and not preview.is_applied
+    page = render_template("tariff.html", figures=_page(), text=text, preview=preview, is_stale=is_stale)
+    return page, 409 if is_stale else 200
+
+
+def _page() -> TariffPage:
+    town, text = the_portal().town, ""
+    name, noted = town.settings.tariff, read_next(town)
+    with suppress(FieldError):  # a new text mends a file that is lost
+        text = read_text(tariff_file(name) if name in published_names() else town.path / name)
+    held = ((first, town.tariffs.of_day(first)) for first in town.tariffs.first_days())
+    waiting = (
+        noted.waiting if noted and noted.waiting and noted.waiting.tariff != town.tariffs.newest() else None
+    )
+    return TariffPage(
+        tariffs=[DatedTariff(name=tariff.name, first=first) for first, tariff in held if tariff],
+        waiting=DatedTariff(name=waiting.tariff.name, first=waiting.first) if waiting else None,
+        text=text,
+    )

@@ -1,0 +1,154 @@
+"""A new tariff from the console and from its command, in a market that has billed two days."""
+
+import asyncio
+import html
+import json
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from typer.testing import CliRunner
+
+from market.commands.market.main import app as commands
+from market.portal.people.accounts import Role
+from market.town.clock import ReplayClock
+from market.town.folder import SETTINGS, SIMULATED
+from tests.market.portal.conftest import copy_of, hidden_fields
+from tests.market.service.duties.test_days_prices import at, fixed, serve, spot
+from tests.market.service.duties.test_opening import june, state
+from tests.market.service.town import make_town, opened, write_readings
+
+NEW = fixed(30, june(20)) + "fixed: [{name: <b>Meter, per_day: 0.5}]\n"
+
+
+@pytest.fixture(scope="module")
+def billed(tmp_path_factory):
+    """It is 4 June after the session, so 11 June is open. Ann has drawn 48 kWh, and Bob 24."""
+    town = make_town(tmp_path_factory.mktemp("made") / "town", chain_id=SIMULATED)
+    state(town, fixed(20))
+
+    async def work():
+        async with opened(town) as market:
+            for day in (june(2), june(3)):
+                write_readings(town.inbox / f"ann-{day}.csv", day, meters=["AT1"], kwh="1")
+                write_readings(town.inbox / f"bob-{day}.csv", day, meters=["AT2"])
+            await serve(market, at(4, 12))
+
+    with ThreadPoolExecutor(1) as thread:  # Playwright may have this thread's event loop
+        thread.submit(asyncio.run, work()).result()
+    return town
+
+
+@pytest.fixture
+def town(billed, tmp_path):
+    return copy_of(billed, tmp_path)
+
+
+@pytest.fixture
+def staff(sign_in):
+    return sign_in("", Role.STAFF)
+
+
+def command(town, text, *more):
+    (file := town.path.parent / "new.yaml").write_text(text)
+    return CliRunner().invoke(commands, ["change-tariff", str(town.path), str(file), *more])
+
+
+def confirm(browser, shown):
+    fields = {name: html.unescape(value) for name, value in hidden_fields(shown).items()}
+    return browser.post("/office/tariff", data=fields)
+
+
+def stated(town):
+    return (town.path / "tariff.yaml").read_text()
+
+
+def test_a_preview_names_the_changes_their_day_and_what_recent_readings_would_have_cost(town):
+    found = json.loads(command(town, NEW, "--json").stdout)
+    assert (found["first"], found["is_applied"], stated(town)) == ("2024-06-20", False, fixed(20))
+    assert [(each["what"], each["before"][:17], each["after"][:17]) for each in found["changes"]] == [
+        ("name", "20 cents", "30 cents"),
+        ("charges Energy", "cents_per_kwh: 20", "cents_per_kwh: 30"),
+        ("fixed <b>Meter", "", "per_day: 0.5"),
+    ]
+    assert found["recent"] == {
+        "first": "2024-06-02",
+        "last": "2024-06-03",
+        "homes": 2,
+        "before_cents": 72 * 20 * 12 // 10,
+        "after_cents": (72 * 30 + 4 * 50) * 12 // 10,
+        "least_cents": (24 * 10 + 100) * 12 // 10,
+        "most_cents": (48 * 10 + 100) * 12 // 10,
+        "days_at_fallback": 0,
+    }
+
+
+def test_the_command_leaves_open_days_alone_and_warns_of_the_change_that_it_replaces(town):
+    assert "28.32 EUR in place of 17.28" in command(town, NEW, "--apply").stdout
+    result = command(town, spot(june(5)), "--apply")
+    assert "holds from 2024-06-12; earlier days keep their tariff" in result.stdout
+    assert "2 days have the fallback spot price" in result.stdout
+    assert "will not hold then: 30 cents" in result.stderr
+    assert stated(town) == spot(june(5))
+    assert town.tariff().prices([at(11, 0)]).utility.tolist() == [200_000]
+
+
+@pytest.mark.long
+async def test_a_tariff_that_is_entered_while_the_service_is_stopped_holds_from_the_day_shown(town):
+    assert json.loads(command(town, fixed(30), "--apply", "--json").stdout)["first"] == "2024-06-12"
+    async with opened(town, ReplayClock(at(20, 9))):
+        assert town.tariff().prices([at(11, 0), at(12, 0)]).utility.tolist() == [200_000, 300_000]
+
+
+def test_staff_preview_a_tariff_and_enter_it(staff, town):
+    assert staff.get("/office/tariff.json").json["text"] == fixed(20)
+    shown = staff.post("/office/tariff", data={"text": NEW.replace("\n", "\r\n")})
+    assert "30 cents holds from 2024-06-20" in shown.text
+    assert "28.32" in shown.text
+    assert "<b>Meter" not in shown.text
+    assert stated(town) == fixed(20)
+    assert "The tariff is entered" in confirm(staff, shown).text
+    assert stated(town) == NEW
+    page = staff.get("/office/tariff.json").json
+    assert page["tariffs"] == [{"name": "20 cents", "first": "2024-06-02"}]
+    assert page["waiting"] == {"name": "30 cents", "first": "2024-06-20"}
+    german = staff.post("/office/tariff", data={"text": NEW}, headers={"Accept-Language": "de"})
+    assert "30 cents gilt ab 2024-06-20" in german.text
+
+
+def test_a_preview_that_another_change_has_outdated_enters_nothing(staff, town):
+    shown = staff.post("/office/tariff", data={"text": NEW})
+    command(town, fixed(25, june(15)), "--apply")
+    assert confirm(staff, shown).status_code == 409
+    assert stated(town) == fixed(25, june(15))
+
+
+@pytest.mark.parametrize(
+    ("text", "told"),
+    [
+        (fixed("dear"), "tariff.yaml, line 9, charges[0].cents_per_kwh"),
+        (NEW.replace("percent: 20", "percent: 10"), "vat_percent: is 20 so far"),
+        (NEW.replace("EUR", "USD"), "currency: the accounts are in EUR"),
+        (NEW + "valid_until: 2024-06-01", "valid_until"),
+        (spot(june(20)), "spot.prices: cannot be changed in the console"),
+    ],
+    ids=["number", "VAT", "currency", "days", "source"],
+)
+def test_a_mistake_is_named_by_its_field_and_changes_nothing(staff, town, text, told):
+    answer = staff.post("/office/tariff", data={"text": text, "digest": ""})
+    assert (answer.status_code, stated(town)) == (422, fixed(20))
+    assert told in html.unescape(answer.text)
+
+
+def test_only_staff_see_or_change_the_tariff(sign_in):
+    auditor, home = sign_in("", Role.AUDITOR), sign_in("bob")
+    for method in ("GET", "POST"):
+        answers = [each.open("/office/tariff", method=method).status_code for each in (auditor, home)]
+        assert answers == [403, 404]
+
+
+def test_a_published_tariff_is_not_overwritten(town):
+    file = town.path / SETTINGS
+    file.write_text(file.read_text().replace('"tariff.yaml"', '"at-upper-austria-2025"'))
+    result = command(town, NEW, "--apply")
+    assert (result.exit_code, stated(town)) == (2, fixed(20))
+    assert "names a published tariff" in result.stderr
