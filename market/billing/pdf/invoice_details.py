@@ -145,6 +145,8 @@ class _Details:
         )
         if self.issued.tariff_days:
             paper.paragraph(words.say("The proof covers only the days that the ledger has billed."))
+        if self.issued.late_price_days:
+            paper.paragraph(words.say("The proof does not cover the exchange prices that came late."))
         paper.heading(words.say("Questions and complaints"), room=10)
         contact = utility.contact or ", ".join((utility.name, *utility.address))
         paper.paragraph(words.say("Please ask us first: %(contact)s", contact=contact))
