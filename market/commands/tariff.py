@@ -172,7 +172,12 @@ def show(tariff: AnyTariff, at: Day = None, as_json: AsJson = False) -> None:
     source = found.spot_prices if found.follows_spot(day) else None
     zone = source.bidding_zone(day) if isinstance(source, PriceSource) else None
     if as_json:
-        facts = {"tariff": found.name, "day": str(day), "cents_per_kwh": hours, "others": others}
+        facts: dict[str, object] = {
+            "tariff": found.name,
+            "day": str(day),
+            "cents_per_kwh": hours,
+            "others": others,
+        }
         facts |= {"bidding_zone": zone} if source else {}
         typer.echo(json.dumps(facts, indent=2))
         return

@@ -238,7 +238,7 @@ def _as_on(tariff: Tariff, day: date) -> Tariff:
 def _recent_bills(town: Town, records: Records, tariff: Tariff, today: date) -> RecentBills | None:
     settings, kept = town.settings, town.spot_prices
     start_s, end_s = (settings.slots_of(today - timedelta(days=back)).start for back in (RECENT_DAYS, 0))
-    late = {day: found for day in kept.days(Stage.LATE) if (found := kept.read(day, Stage.LATE))}
+    late = {day: came for day in kept.days(Stage.LATE) if (came := kept.read(day, Stage.LATE))}
     prices, homes = MorePrices(kept, late=late), sorted(each.home for each in records.households())
     old, new = town.tariff(before=today).with_spot(prices), tariff.with_spot(prices)
     totals, days = [], set[date]()
